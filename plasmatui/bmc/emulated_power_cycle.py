@@ -45,10 +45,9 @@ async def switch_off_and_on(
             await while_off()
         await send_power_command(switch, PowerAction.ON)
     except BmcError as error:
-        left = "may still be off" if error.is_answer_lost else "was left off"
         # Not "unsupported" or "rejected", which mean that nothing was done.
         id_ = error.id if error.is_answer_lost else "left-off"
-        raise BmcError(id_, f"{error.message}. The machine was switched off and {left}") from error
+        raise BmcError(id_, f"{error.message}, after the machine had been switched off") from error
     return f"{why} {_ACTION_NAMES.get(action, action)}: it was switched off and on"
 
 

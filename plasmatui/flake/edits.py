@@ -24,6 +24,11 @@ _TOKEN: Final = re.compile(
 )
 """Enough of Nix's syntax to tell the white space between its words from that in its strings."""
 
+CONFLICT_ADVICE = (
+    "Either move the edit to local.nix or modules/ and run `plasmatui setup flake`, which replaces edited files and "
+    "keeps copies, or take back the change of the inventory."
+)
+
 
 class State(Enum):
     """How a file compares with the text that would be generated now."""
@@ -101,8 +106,4 @@ def _tokens(text: str) -> list[str]:
 
 
 def conflict_text(paths: str) -> str:
-    return (
-        f"The inventory needs a change in {paths} of the flake, which somebody has edited. Either move the edit to "
-        "local.nix or modules/ and run `plasmatui setup flake`, which replaces edited files and keeps copies, or take "
-        "back the change of the inventory."
-    )
+    return f"The inventory needs a change in {paths} of the flake, which somebody has edited."

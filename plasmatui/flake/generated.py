@@ -15,7 +15,17 @@ from plasmatui.flake import node_configs
 from plasmatui.flake.boot_network import differences, network_of, with_recorded_network
 from plasmatui.flake.console_password import HASH_FILE
 from plasmatui.flake.deployed import has_header, look, machine_in, text_of, was_rendered
-from plasmatui.flake.edits import State, conflict_text, digest, is_recorded, is_same, locate, state_of, token_digest
+from plasmatui.flake.edits import (
+    CONFLICT_ADVICE,
+    State,
+    conflict_text,
+    digest,
+    is_recorded,
+    is_same,
+    locate,
+    state_of,
+    token_digest,
+)
 from plasmatui.flake.firewall import Firewall
 from plasmatui.flake.git import GIT_TIMEOUT as GIT_TIMEOUT
 from plasmatui.flake.git import committed_files, tell_git
@@ -62,7 +72,7 @@ class Draft:
         folders = {"", *(f"nodes/{name}" for name in building)} if building else set()
         needed = (path for path in self.having(State.CONFLICT) if locate(path)[0] in folders)
         if conflicts := [path for path in needed if not path.startswith("netboot/")]:
-            raise EditConflictError(conflict_text(_some(conflicts)))
+            raise EditConflictError(f"{conflict_text(_some(conflicts))} {CONFLICT_ADVICE}")
         text = "The flake is built with the edits in {}. Move them to local.nix or modules/, which are yours."
         edited = self.having(State.EDITED, State.CONFLICT)
         return [text.format(_some(edited))] if edited else []

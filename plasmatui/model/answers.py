@@ -21,13 +21,15 @@ from plasmatui.model.system import Generation
 from plasmatui.model.words import Power, Role
 
 
-class Problem(msgspec.Struct, frozen=True):
+class Problem(msgspec.Struct, frozen=True, omit_defaults=True):
     """An error. `id` is for programs (a finding's id, "unknown-node", "read-only", "timeout", "refused", "pen-held",
     "role", "locked", "busy", "unsupported", "no-bmc", "no-such-operation", "no-past", "inventory", "cancelled",
-    "internal"). `message` is for users: what happened, where, and what to do."""
+    "internal"). `message` is for users: what happened, where, and what to do. `remedy` is its end that says what to
+    do, if that is known apart."""
 
     id: str
     message: str
+    remedy: str = ""
 
 
 class Done(msgspec.Struct, frozen=True, tag="done"):

@@ -16,14 +16,22 @@ class CommandError(Exception):
         id: "ssh-refused", "ssh-hostkey-changed" (ids of findings), "ssh-lost", "ssh-timeout", "sudo-refused",
             "command-failed", "program-missing" or "refused".
         message: one line: what happened, on which host, why, what to do. Never a secret.
-        fault: `message` without the remedy, if that was given separately.
+        fault, remedy: the two parts of `message`, if the remedy was given separately.
         lasting: whether another try fails, too, until an administrator has fixed the cause.
     """
 
-    def __init__(self, id: str, message: str, *, lasting: bool = False) -> None:  # noqa: A002 - a finding's id
-        super().__init__(message)
+    def __init__(
+        self,
+        id: str,  # noqa: A002 - a finding's id
+        message: str,
+        *,
+        lasting: bool = False,
+        remedy: str = "",
+    ) -> None:
         self.id = id
-        self.message = self.fault = message
+        self.fault, self.remedy = message, remedy
+        self.message = f"{message}. {remedy}" if remedy else message
+        super().__init__(self.message)
         self.lasting = lasting
 
 

@@ -19,11 +19,25 @@ OF_LOGIN: Final = ("ssh-refused", "ssh-lost", "ssh-timeout")
 
 POWER_CUT: Final = "power-cut"
 
+JOIN_REFUSED: Final = "join-refused"
+
 NOT_RECOVERED: Final = "not-recovered"
 """The error of a node that a repair has not made healthy."""
 
 _OF_LOST_MACHINE: Final = frozenset(
-    (*OF_LOGIN, POWER_CUT, RUN_UNFINISHED, "timeout", "install-copy-failed", "migration-failed", "service-silent")
+    (
+        *OF_LOGIN,
+        POWER_CUT,
+        RUN_UNFINISHED,
+        JOIN_REFUSED,
+        "timeout",
+        "stalled",
+        "install-copy-failed",
+        "install-failed",
+        "erase-failed",
+        "migration-failed",
+        "service-silent",
+    )
 )
 
 ERRORS_WITH_JOURNAL: Final = frozenset(

@@ -14,7 +14,8 @@ class Basis(msgspec.Struct, frozen=True):
     Attributes:
         evidence: its evidence.
         is_same_fact: the step's fact says no more than its headline.
-        has_own_fix: the step's `what` is its remedy, so a view that shows that remedy leaves `what` out.
+        has_own_fix: the step's text is its remedy.
+        position: where that operation has left the node, in whole sentences.
     """
 
     evidence: tuple[str, ...] = ()
@@ -22,6 +23,7 @@ class Basis(msgspec.Struct, frozen=True):
     operation: int = 0
     is_same_fact: bool = True
     has_own_fix: bool = False
+    position: str = ""
 
 
 class Run(msgspec.Struct, frozen=True, tag="run", tag_field="kind"):
@@ -35,6 +37,7 @@ class Run(msgspec.Struct, frozen=True, tag="run", tag_field="kind"):
         node_set: a short form of many `nodes`, such as "node[01-12]".
         order: the operation that it starts.
         retry_of: the operation that it tries again. Its nodes then follow from that, and are not on the command line.
+        remedy: what to do first, if the command only tries again.
     """
 
     name: str
@@ -45,6 +48,7 @@ class Run(msgspec.Struct, frozen=True, tag="run", tag_field="kind"):
     order: Order | None = None
     retry_of: int = 0
     basis: Basis = Basis()
+    remedy: str = ""
 
     @property
     def line(self) -> str:

@@ -30,6 +30,7 @@ from plasmatui.model.orders.service import UndrainOrder as UndrainOrder
 from plasmatui.model.orders.update import RebootOrder as RebootOrder
 from plasmatui.model.orders.update import RollbackOrder as RollbackOrder
 from plasmatui.model.orders.update import UpdateOrder as UpdateOrder
+from plasmatui.model.position import NodePosition
 from plasmatui.model.step import PhaseRecord
 from plasmatui.model.step import Step as Step
 from plasmatui.model.step import StepRecord as StepRecord
@@ -251,6 +252,7 @@ class NodeRecord(msgspec.Struct, frozen=True):
         patient_until: Unix seconds until which `--yes` leaves its question open, because it may resolve by itself.
         served: `ServiceHistory.times` when its steps began. None in records of older versions.
         machine_fault: id of the finding for a fault of the machine that made it fail, and that `message` describes.
+        position: where it stood when it failed. None unless it has failed in its steps, and in records of 0.13.0.
     """
 
     node: str
@@ -275,6 +277,7 @@ class NodeRecord(msgspec.Struct, frozen=True):
     meanings: tuple[str, ...] = ()
     destroying: tuple[str, ...] = ()
     machine_fault: str = ""
+    position: NodePosition | None = None
 
     @property
     def whole_question(self) -> str:

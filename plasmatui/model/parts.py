@@ -124,6 +124,7 @@ class Part(msgspec.Struct, frozen=True, omit_defaults=True):
         detail: its line of evidence without the serial number, for views that have just named the part. It is "" if
             there is no shorter form, or an earlier version stored the fault.
         array: None unless it is an array or pool, or a disk of one. A fault that an earlier version stored has none.
+        remedy: what helps against its `defect` on this host, such as the command that removes an old host key.
     """
 
     name: str
@@ -143,6 +144,7 @@ class Part(msgspec.Struct, frozen=True, omit_defaults=True):
     detail: str = ""
     array: ArrayStatus | None = None
     defect: Defect | None = None
+    remedy: str = ""
 
     @property
     def short_name(self) -> str:

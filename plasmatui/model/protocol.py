@@ -1,6 +1,6 @@
 """Version and frame size of the protocol (`wire`). They stand apart for clients that load only a few messages."""
 
-PROTOCOL = 35
+PROTOCOL = 36
 """Increase this whenever a struct of `wire` changes in a way that an older side cannot read."""
 
 MAX_FRAME = 16 * 1024 * 1024

@@ -40,6 +40,7 @@ TOGETHER: Final = Recipe("repair", "Bring back nodes that became unreachable tog
 NO_BOOT: Final = Recipe("repair", "Bring back a node that no longer boots")
 OLDER_GENERATION: Final = Recipe("repair", "Choose an older generation by hand")
 CONSOLE: Final = Recipe("repair", "Log in on the console")
+SSH_REFUSED: Final = Recipe("symptoms", "SSH is refused")
 FAILED_UNIT: Final = Recipe("services", "Fix a failed unit")
 STOPPED_SERVICE: Final = Recipe("services", "Start a service that was stopped")
 FAILED_CHECK: Final = Recipe("services", "Fix a service that fails its health check")
@@ -342,6 +343,10 @@ FOR_LOGIN: Final = {
 
 FOR_WHOLE_OUTAGE: Final = f"{_CHECK_SHARED} Power-cycle a node only if its own console shows that it has hung."
 """What to do about several nodes of `Cause.SHARED_OUTAGE`. It has no command, which would restart them all."""
+
+FOR_REJECTED_UPDATE: Final = "Correct the configuration before the next update."
+FOR_REJECTED_GENERATION: Final = "Choose another generation: `plasmatui generations NODE` lists them."
+FOR_POWER_LOSS: Final = "Check its power before you try again."
 
 FOR_CRASHED_CHECK: Final = "Report the bug, and attach the directory that `plasmatui bundle NODE -o report` writes."
 

@@ -45,8 +45,16 @@ _DEFECT_BY_FAILURE = {
 class ConnectError(CommandError):
     """An SSH connection failed. `why` classifies the cause, so that callers can decide whether to keep waiting."""
 
-    def __init__(self, id: str, message: str, why: ConnectFailure, *, lasting: bool = False) -> None:  # noqa: A002
-        super().__init__(id, message, lasting=lasting)
+    def __init__(
+        self,
+        id: str,  # noqa: A002
+        message: str,
+        why: ConnectFailure,
+        *,
+        lasting: bool = False,
+        remedy: str = "",
+    ) -> None:
+        super().__init__(id, message, lasting=lasting, remedy=remedy)
         self.why = why
 
 
@@ -57,9 +65,10 @@ class AgentGoneError(ConnectError):
     def __init__(self, where: str, agent: str) -> None:
         super().__init__(
             "ssh-refused",
-            f"ssh to {where}: the SSH agent at {clean_line(agent, 120)} is gone, as after a logout. Run any plasmatui "
-            "command in a login that has an agent, and the engine will use that agent. Or set `ssh.key`",
+            f"ssh to {where}: the SSH agent at {clean_line(agent, 120)} is gone, as after a logout",
             ConnectFailure.DENIED,
+            remedy="Run any plasmatui command in a login that has an agent, and the engine will use that agent. "
+            "Or set `ssh.key`",
         )
 
 
@@ -144,7 +153,4 @@ def explain_proxy_failure(where: str, output: str) -> ConnectError:
 def _make_connect_error(
     where: str, what: str, why: ConnectFailure, remedy: str = "", *, lasting: bool = False
 ) -> ConnectError:
-    fault = f"ssh to {where}: {what}"
-    error = ConnectError("ssh-refused", f"{fault}. {remedy}" if remedy else fault, why, lasting=lasting)
-    error.fault = fault
-    return error
+    return ConnectError("ssh-refused", f"ssh to {where}: {what}", why, lasting=lasting, remedy=remedy)

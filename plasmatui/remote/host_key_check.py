@@ -182,8 +182,9 @@ class HostKeyChecker(asyncssh.SSHClient):
             )
         if self.runs_installer and self.known_hosts[0]:
             node = self._target.node
-            message = f"{node} is running the installer, not its own system. `plasmatui ssh {node}` opens a shell there"
-            return ConnectError("ssh-hostkey-changed", message, ConnectFailure.HOST_KEY, lasting=True)
+            message = f"{node} is running the installer, not its own system"
+            remedy = f"`plasmatui ssh {node}` opens a shell there"
+            return ConnectError("ssh-hostkey-changed", message, ConnectFailure.HOST_KEY, lasting=True, remedy=remedy)
         if self._certificate_problem and not self.known_hosts[0]:
             message = f"{where}has a certificate that is not valid: {clean_line(self._certificate_problem, 200)}"
             return ConnectError("ssh-hostkey-changed", message, ConnectFailure.HOST_KEY, lasting=True)
@@ -197,34 +198,36 @@ class HostKeyChecker(asyncssh.SSHClient):
                 if rules.ignored_lax_settings
                 else ""
             )
-            message = f"{where}is unknown{ignored}; {self._how_to_trust_key()}"
-            return ConnectError("ssh-refused", message, ConnectFailure.UNKNOWN_KEY, lasting=True)
+            message, remedy = f"{where}is unknown{ignored}", self._how_to_trust_key()
+            return ConnectError("ssh-refused", message, ConnectFailure.UNKNOWN_KEY, lasting=True, remedy=remedy)
+        why, remedy = self._explain_changed_key()
         return ConnectError(
-            "ssh-hostkey-changed", f"{where}{self._explain_changed_key()}", ConnectFailure.HOST_KEY, lasting=True
+            "ssh-hostkey-changed", f"{where}{why}", ConnectFailure.HOST_KEY, lasting=True, remedy=remedy
         )
 
-    def _explain_changed_key(self) -> str:
-        another = "another system answers at its address, or the connection is intercepted. Look at its console"
+    def _explain_changed_key(self) -> tuple[str, str]:
+        """Return how the key differs, and what to do about it."""
+        another, look = "another system answers at its address, or the connection is intercepted", "Look at its console"
         if isinstance(self._trust, PinnedKeys):
-            return f"is not one that its console showed in this boot: {another}"
+            return f"is not one that its console showed in this boot: {another}", look
         if isinstance(self._trust, AcceptNew):
-            return f"has changed since the last login to this installer: the node was booted again, {another}"
+            return f"has changed since the last login to this installer: the node was booted again, {another}", look
         if self._target.role is Role.INSTALLER:
-            return (
-                "is not the known one. An installer has a new key at every boot, so it must print the fingerprint on "
-                f"the serial console, or {_ACCEPT_NEW_HINT}"
+            return "is not the known one", (
+                "An installer has a new key at every boot, so it must print the fingerprint on the serial console, or "
+                f"{_ACCEPT_NEW_HINT}"
             )
         text = "is not the known one. Either the node was reinstalled, or the connection is intercepted"
         command = self.removal_command()
-        return f"{text}. If its console shows this fingerprint, run: {command}" if command else text
+        return text, command and f"If its console shows this fingerprint, run `{command}`"
 
     def _how_to_trust_key(self) -> str:
         target = self._target
         if target.role is Role.INSTALLER:
-            return f"its image must print the fingerprint on the serial console, or {_ACCEPT_NEW_HINT}"
+            return f"Its image must print the fingerprint on the serial console, or {_ACCEPT_NEW_HINT}"
         port = "" if target.port == DEFAULT_SSH_PORT else f"-p {target.port} "
         host = target.config_host or target.address
-        return f"compare its fingerprint with the console once, with: ssh {port}{target.user}@{host}"
+        return f"Compare its fingerprint with the console once, with `ssh {port}{target.user}@{host}`"
 
 
 def _describe_key(key: asyncssh.SSHKey | None) -> str:

@@ -33,6 +33,6 @@ class ShellGreetingError(CommandError):
     def __init__(self, node: str, user: str, greeting: str) -> None:
         super().__init__(
             "command-failed",
-            f"{node}: the login shell of {user} prints {clean_line(greeting, 60)!r}, which breaks commands and copies. "
-            "Let its startup files, such as ~/.bashrc, print only in interactive shells",
+            f"{node}: the login shell of {user} prints {clean_line(greeting, 60)!r}, which breaks commands and copies",
+            remedy="Let its startup files, such as ~/.bashrc, print only in interactive shells",
         )

@@ -156,8 +156,8 @@ class _AttemptTracker:
                 FailedAttempt(self._attempt_count, self._timeout - left, error.fault, pause, why, same_boot)
             )
         if left <= 0:
-            message = f"{what} within {self._timeout:g} s: {error.message}"
+            message = f"{what} within {self._timeout:g} s: {error.fault}"
             if isinstance(error, ConnectError):
-                raise ConnectError(error.id, message, error.why, lasting=error.lasting) from error
-            raise CommandError(error.id, message, lasting=error.lasting) from error
+                raise ConnectError(error.id, message, error.why, lasting=error.lasting, remedy=error.remedy) from error
+            raise CommandError(error.id, message, lasting=error.lasting, remedy=error.remedy) from error
         await asyncio.sleep(pause)

@@ -19,12 +19,15 @@ from plasmatui.model.judgement import Fault
 from plasmatui.model.messages import for_each, group_messages, without_name
 from plasmatui.model.next_step import ByHand, NextStep
 from plasmatui.model.node import NodeState
+from plasmatui.model.operation import NodeRecord, OperationRecord
 from plasmatui.report.failure_cause import (
     describe_operation_ending,
-    diagnosis_replaces_remedy,
-    finding_behind_failed_operation,
+    describe_present_position,
+    finding_behind_row,
+    only_follows_from_failure,
+    remedy_beside_step,
 )
-from plasmatui.report.fault_text import build_fault_text, remedy_unless_replaced, without_shown_facts
+from plasmatui.report.fault_text import build_fault_text, gives_advice, remedy_unless_replaced, without_shown_facts
 from plasmatui.report.merged_steps import merge_steps
 from plasmatui.report.next_step_text import describe_next_step
 from plasmatui.report.next_steps import NextStepAdvisor
@@ -89,10 +92,14 @@ def _paragraph_of(subject: AlertSubject, fault: Fault) -> _Paragraph:
 
 
 def problem_lines(
-    faults: Mapping[AlertSubject, Fault], now: float, situation: NextStepAdvisor | None = None
+    faults: Mapping[AlertSubject, Fault],
+    now: float,
+    situation: NextStepAdvisor | None = None,
+    sent_earlier: Collection[AlertSubject] = (),
 ) -> Iterator[str]:
     """Yield an alert's lines for `faults`: one paragraph for each kind of fault, the worst first. If `situation` is
-    given, each paragraph includes the next steps."""
+    given, each paragraph includes the next steps. `sent_earlier` has the alerts that are still open."""
+    operations = {subject.operation for subject in faults}
     alike: dict[_Paragraph, list[AlertSubject]] = {}
     for subject, fault in faults.items():
         alike.setdefault(_paragraph_of(subject, fault), []).append(subject)
@@ -102,37 +109,73 @@ def problem_lines(
         yield ""
         yield f"PROBLEM {nodes or 'cluster'}: {title}"
         own = {subject: faults[subject] for subject in subjects}
-        if situation is not None and (lines := _see_cause_lines(subjects, faults, situation)):
+        if situation is not None and (lines := _see_cause_lines(own, faults, sent_earlier, situation)):
             yield from lines
             yield f"  More: `plasmatui ops show {operation}`"
             continue
         if operation:
-            yield from _cause_lines(own)
-            yield from _lines_grouped_by_nodes(
-                (each.node, line) for each, fault in own.items() for line in fault.evidence
-            )
+            yield from _cause_and_evidence_lines(own)
+            yield from _position_lines(subjects, situation) if situation is not None else ()
         else:
             yield from _fact_and_evidence_lines(own, situation.state_by_node if situation is not None else {}, now)
         steps = _next_steps(subjects, situation)[:MAX_NEXT_STEPS] if situation is not None else []
-        is_replaced = situation is not None and _diagnosis_replaces_remedies(subjects, situation)
-        if remedy and (not steps or (remedy_unless_replaced(own[subjects[0]].finding) and not is_replaced)):
+        if remedy and (situation is None or not steps or _lacks_advice(own, steps, situation)):
             text = for_each(remedy, nodes) if subjects[1:] else own[subjects[0]].finding.remedy
             yield f"  {text.replace('NODE', nodes)}"
+        of_machines = [row.machine_fault for row in _failed_rows(subjects, situation)] if situation is not None else []
         for step in steps:
-            rest = without_shown_facts(step, (id_,), (operation,))
+            rest = without_shown_facts(step, (id_, *of_machines), operations)
             if isinstance(rest, ByHand) and not rest.fact and fold(rest.nodes) != nodes:
                 rest = replace(rest, fact=f"{fold(rest.nodes)}:")
             yield f"  Next: {describe_next_step(rest)}"
         yield f"  More: `plasmatui ops show {operation}`" if operation else f"  More: `plasmatui explain {id_}`"
 
 
-def _cause_lines(faults: Mapping[AlertSubject, Fault]) -> Iterator[str]:
+def _operation_of(subjects: list[AlertSubject], situation: NextStepAdvisor) -> OperationRecord | FailedOperation | None:
+    return situation.running_operations.get(subjects[0].operation) or _failed_operation_of(subjects, situation)
+
+
+def _failed_rows(subjects: list[AlertSubject], situation: NextStepAdvisor) -> list[NodeRecord]:
+    """Return the rows of the nodes that `subjects` report as failed, in an operation that runs or has ended."""
+    operation = _operation_of(subjects, situation)
+    nodes = {each.node for each in subjects if each.id == "failed" and each.node in situation.state_by_node}
+    return [row for row in operation.nodes if row.node in nodes] if operation is not None else []
+
+
+def _position_lines(
+    subjects: list[AlertSubject], situation: NextStepAdvisor, *, is_fault_shown: bool = False
+) -> Iterator[str]:
+    texts = {
+        row.node: describe_present_position(row, situation.state_by_node[row.node], is_fault_shown=is_fault_shown)
+        for row in _failed_rows(subjects, situation)
+    }
+    if len(subjects) == 1:
+        return (f"  {text}" for text in texts.values() if text)
+    return _lines_grouped_by_nodes((node, text) for node, text in texts.items() if text)
+
+
+def _lacks_advice(faults: Mapping[AlertSubject, Fault], steps: list[NextStep], situation: NextStepAdvisor) -> bool:
+    """Whether none of `steps` says what to do about these faults, so that their remedy is needed."""
+    subjects = list(faults)
+    failure = _failed_operation_of(subjects, situation)
+    if failure is None:
+        return not any(map(gives_advice, steps)) and bool(remedy_unless_replaced(faults[subjects[0]].finding))
+    return any(
+        remedy_beside_step(
+            situation.state_by_node[row.node], row, failure.number, failure.end, situation.next_step(row.node)
+        )
+        for row in _failed_rows(subjects, situation)
+    )
+
+
+def _cause_and_evidence_lines(faults: Mapping[AlertSubject, Fault]) -> Iterator[str]:
     """Yield why an operation is held, or why it has failed on each node."""
     first = next(iter(faults))
     if len(faults) == 1 or first.id != "failed":
         yield f"  {faults[first].finding.cause}"
     else:
         yield from _lines_grouped_by_nodes((each.node, fault.finding.cause) for each, fault in faults.items())
+    yield from _lines_grouped_by_nodes((each.node, line) for each, fault in faults.items() for line in fault.evidence)
 
 
 def _failed_operation_of(subjects: list[AlertSubject], situation: NextStepAdvisor) -> FailedOperation | None:
@@ -143,33 +186,35 @@ def _failed_operation_of(subjects: list[AlertSubject], situation: NextStepAdviso
     return next((each for each in situation.failed_operations if each.number == subjects[0].operation), None)
 
 
-def _diagnosis_replaces_remedies(subjects: list[AlertSubject], situation: NextStepAdvisor) -> bool:
-    failure = _failed_operation_of(subjects, situation)
-    if failure is None:
-        return False
-    return all(
-        diagnosis_replaces_remedy(situation.state_by_node[row.node], row, failure.end)
-        for subject in subjects
-        if (row := failure.row_of(subject.node)) is not None
-    )
-
-
 def _see_cause_lines(
-    subjects: list[AlertSubject], faults: Collection[AlertSubject], situation: NextStepAdvisor
+    own: Mapping[AlertSubject, Fault],
+    in_message: Collection[AlertSubject],
+    sent_earlier: Collection[AlertSubject],
+    situation: NextStepAdvisor,
 ) -> list[str]:
-    """Return a line that points from a failed operation to the faults that caused it. Return no lines unless this alert
-    reports the cause for every failed node, because each alert must be complete by itself."""
-    failure = _failed_operation_of(subjects, situation)
+    """Return the lines for a failed operation that is one fault with a finding of each of its nodes. They point to the
+    alert for that finding, which has the next step. Return no lines unless every node has such an alert."""
+    subjects = list(own)
+    failure = _operation_of(subjects, situation)
     if failure is None:
         return []
-    reported = {(subject.node, subject.id) for subject in faults}
-    causes = {
-        each.node: finding_behind_failed_operation(situation.state_by_node[each.node], failure) for each in subjects
-    }
-    ids = sorted({cause.id for node, cause in causes.items() if cause is not None})
-    if not all(cause is not None and (node, cause.id) in reported for node, cause in causes.items()):
+    rows = _failed_rows(subjects, situation)
+    found = ((row, finding_behind_row(situation.state_by_node[row.node], row, failure)) for row in rows)
+    causes = [(row, cause) for row, cause in found if cause is not None]
+    needed = {(row.node, cause.id) for row, cause in causes}
+    not_here = needed - {(each.node, each.id) for each in in_message}
+    if len(causes) < len(subjects) or not_here - {(each.node, each.id) for each in sent_earlier}:
         return []
-    return [f"  {describe_operation_ending(failure, causes)} For the cause, see {', '.join(ids)} in this message."]
+    where = "in an earlier message" if not_here == needed else "here and earlier" if not_here else "in this message"
+    see = f"see {', '.join(sorted({id_ for _, id_ in needed}))} {where}."
+    positions = _position_lines(subjects, situation, is_fault_shown=True)
+    if any(only_follows_from_failure(cause, row) for row, cause in causes):
+        return [*_cause_and_evidence_lines(own), *positions, f"  For the next step, {see}"]
+    if isinstance(failure, FailedOperation):
+        ending = describe_operation_ending(failure, [row.node for row in rows])
+    else:
+        ending = "The operation is still running on other nodes."
+    return [f"  {ending} For the cause, {see}", *positions]
 
 
 def _fact_and_evidence_lines(

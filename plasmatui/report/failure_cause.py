@@ -8,17 +8,34 @@ from typing import Final
 
 from plasmatui.inventory.ranges import fold
 from plasmatui.model.evidence import OF_SERVICES
-from plasmatui.model.failed import NOT_RECOVERED, OF_LOGIN, FailedOperation, may_have_lost_machine
-from plasmatui.model.health import IN_INSTALLER, LOGIN_LOST, NODE_DOWN, POWER_LOST, UNIT_FAILED, UNIT_WARNING
+from plasmatui.model.failed import JOIN_REFUSED, NOT_RECOVERED, OF_LOGIN, FailedOperation, may_have_lost_machine
+from plasmatui.model.health import DISK_FULL, IN_INSTALLER, LOGIN_LOST, NODE_DOWN, POWER_LOST, UNIT_FAILED, UNIT_WARNING
 from plasmatui.model.judgement import boot_fault, judge
+from plasmatui.model.next_step import Basis, ByHand, NextStep, Run
 from plasmatui.model.node import Finding, NodeState
-from plasmatui.model.operation import NodeRecord
+from plasmatui.model.operation import NodeRecord, OperationRecord
+from plasmatui.model.position import Wipe
 from plasmatui.model.retry_evidence import has_logged_in_since, was_skipped_for_storage
-from plasmatui.model.words import Power
-from plasmatui.report.operation import operation_name
+from plasmatui.model.standing import present_position
+from plasmatui.model.words import Power, Severity
+from plasmatui.report.fault_text import fact_with_evidence, without_shown_facts
+from plasmatui.report.operation import failure_reason, further_evidence, operation_name, remedy_in_operation
+from plasmatui.report.position_text import describe_position
 
 MAX_DETECTION_DELAY: Final = 45.0
 """Maximum seconds after a failure until monitoring has checked the node's services again."""
+
+MAX_FINDING_DELAY: Final = 300.0
+"""The same for a finding that begins only after a grace period."""
+
+_OF_UNITS: Final = (UNIT_FAILED, UNIT_WARNING)
+_FINDINGS_BY_ERROR: Final = {
+    JOIN_REFUSED: _OF_UNITS,
+    "ssh-hostkey-changed": (LOGIN_LOST,),
+}
+"""The findings under which monitoring reports what a step has seen as this error."""
+
+_MOUNTS_BY_ERROR: Final = {"bootloader-failed": ("/boot", "/boot/efi"), "install-no-space": ("/", "/nix", "/nix/store")}
 
 _UNREACHABLE_FINDINGS: Final = (NODE_DOWN, LOGIN_LOST, "service-silent")
 _REPAIRED_FINDINGS: Final = (NODE_DOWN, LOGIN_LOST, POWER_LOST, IN_INSTALLER, UNIT_FAILED, UNIT_WARNING, *OF_SERVICES)
@@ -34,21 +51,54 @@ def finding_behind_node_failure(
     """
     if row.error == NOT_RECOVERED:
         return finding_that_outlasted_repair(state, end)
+    if (full := _full_file_system_behind(state, row, end)) is not None:
+        return full
     same = state.finding(row.error)
     if has_rolled_back:  # it has passed its checks since
         return same if same is not None and same.since <= end else None
     if _may_be_down_since_failure(state, row, end) and (outage := _outage_finding_at(state, row, end)) is not None:
         return outage
-    return same
+    ids = _FINDINGS_BY_ERROR.get(row.error, ())
+    if row.position is not None and row.position.footprint.wipe is Wipe.NOT_BEGUN:
+        ids = (*ids, IN_INSTALLER)
+    found = (each for each in map(state.finding, ids) if each is not None and each.since <= end + MAX_FINDING_DELAY)
+    return same or next(found, None)
+
+
+def _full_file_system_behind(state: NodeState, row: NodeRecord, end: float) -> Finding | None:
+    """Return the fault of a full file system to which the failed step had to write."""
+    full = state.finding(DISK_FULL)
+    if full is None or full.severity is not Severity.ERROR or full.since > end + MAX_FINDING_DELAY:
+        return None
+    mounts = _MOUNTS_BY_ERROR.get(row.error, ())
+    return full if any(part.name in mounts for part in full.subjects) else None
+
+
+def only_follows_from_failure(finding: Finding, row: NodeRecord) -> bool:
+    """Whether the `finding` behind a failure is what that has left, so that only the `row` says why."""
+    return finding.id in (IN_INSTALLER, *_OF_UNITS) and row.error not in (finding.id, NOT_RECOVERED)
 
 
 def finding_behind_failed_operation(state: NodeState, failure: FailedOperation) -> Finding | None:
     """Return the node's finding that explains why an ended operation has failed on it; see
     `finding_behind_node_failure`. None for a node on which it has not failed."""
     row = failure.row_of(state.name)
-    if row is None:
-        return None
-    return finding_behind_node_failure(state, row, failure.end, has_rolled_back=state.name in failure.went_back)
+    return None if row is None else finding_behind_row(state, row, failure)
+
+
+def finding_behind_row(
+    state: NodeState, row: NodeRecord, operation: OperationRecord | FailedOperation
+) -> Finding | None:
+    """The same for a failed `row` of an operation that may still be running."""
+    has_rolled_back = isinstance(operation, FailedOperation) and row.node in operation.went_back
+    return finding_behind_node_failure(state, row, time_of_failure(row, operation), has_rolled_back=has_rolled_back)
+
+
+def time_of_failure(row: NodeRecord, operation: OperationRecord | FailedOperation) -> float:
+    """Return when a node has failed, in Unix seconds. The rows of a `FailedOperation` have no steps."""
+    if isinstance(operation, FailedOperation):
+        return operation.end
+    return max((step.end for step in row.steps), default=operation.begin)
 
 
 def diagnosis_replaces_remedy(state: NodeState, row: NodeRecord, end: float) -> bool:
@@ -97,16 +147,57 @@ def describe_operation_ending(failure: FailedOperation, nodes: Collection[str], 
         text = f"{name} stopped {'here' if are_obvious else f'at {fold(nodes)}'}"
     else:
         text = f"{name} failed {'here' if are_obvious else f'on {fold(nodes)}'}"
-    if set(nodes) <= set(failure.went_back):
+    of_old_records = {row.node for row in failure.nodes if row.position is None}  # otherwise the position says it
+    if set(nodes) <= of_old_records.intersection(failure.went_back):
         text += ", and rolled back"
-    elif set(nodes) <= set(failure.not_back):
+    elif set(nodes) <= of_old_records.intersection(failure.not_back):
         text += ", and its rollback failed too"
     return f"{text}; {fold(failure.not_begun)} not started." if failure.not_begun else f"{text}."
 
 
-def describe_failures_from_finding(state: NodeState, failed: Iterable[FailedOperation], finding: str) -> list[str]:
-    """Return a sentence from `describe_operation_ending` for each operation that failed because of the node's finding
-    with the id `finding`."""
+def describe_present_position(row: NodeRecord, state: NodeState, *, is_fault_shown: bool = False) -> str:
+    """Say where the node of a failed `row` stands now."""
+    return describe_position(present_position(row, state), is_fault_shown=is_fault_shown or bool(row.machine_fault))
+
+
+def remedy_beside_step(state: NodeState, row: NodeRecord, number: int, end: float, step: NextStep | None) -> str:
+    """Return the remedy for a node that has failed in the operation `number`, if its next `step` does not deal with
+    that failure: it only waits, or it is for another fault."""
+    if diagnosis_replaces_remedy(state, row, end):
+        return ""
+    if isinstance(step, Run | ByHand):
+        is_undrain = isinstance(step, Run) and step.basis == Basis()  # offered only when the cause is gone
+        if is_undrain or step.basis.operation == number or finding_behind_node_failure(state, row, end) is not None:
+            return ""
+    return remedy_in_operation(number, row)
+
+
+def failures_behind_finding(state: NodeState, failed: Iterable[FailedOperation], finding: str) -> list[FailedOperation]:
+    """Return the failed operations that are one fault with the node's finding with the id `finding`."""
     causes = ((failure, finding_behind_failed_operation(state, failure)) for failure in failed)
-    explained = (failure for failure, cause in causes if cause is not None and cause.id == finding)
-    return [describe_operation_ending(failure, (state.name,), are_obvious=True) for failure in explained]
+    return [failure for failure, cause in causes if cause is not None and cause.id == finding]
+
+
+def describe_failures_from_finding(state: NodeState, failed: Iterable[FailedOperation], finding: str) -> list[str]:
+    """Say how each operation of `failures_behind_finding` ended, and where the last one has left the node."""
+    explained = failures_behind_finding(state, failed, finding)
+    texts = [describe_operation_ending(failure, (state.name,), are_obvious=True) for failure in explained]
+    row = explained[-1].row_of(state.name) if explained else None
+    if row is None or was_skipped_for_storage(explained[-1], row):
+        return texts
+    if (cause := state.finding(finding)) is not None and only_follows_from_failure(cause, row):
+        texts[-1] = f"{texts[-1].removesuffix('.')}: {fact_with_evidence(failure_reason(row), further_evidence(row))}"
+    position = describe_present_position(row, state, is_fault_shown=True)
+    return [*texts[:-1], f"{texts[-1].rstrip('. ')}. {position}".rstrip()]
+
+
+def without_told_facts(
+    step: NextStep, state: NodeState, failed: Iterable[FailedOperation], findings: Collection[str], operation: int = 0
+) -> NextStep:
+    """Return a node's `step` for a view that shows these `findings` and the failed `operation`. A finding is shown with
+    the operations that it has made fail, and an operation with the fault of its machine."""
+    own = [each for each in failed if each.row_of(state.name) is not None]
+    operations = {operation, *(each.number for id_ in findings for each in failures_behind_finding(state, own, id_))}
+    rows = (each.row_of(state.name) for each in own if each.number in operations)
+    of_machine = (row.machine_fault for row in rows if row is not None)
+    return without_shown_facts(step, (*findings, *of_machine), operations)

@@ -13,7 +13,6 @@ from dataclasses import dataclass
 from msgspec.structs import replace
 
 from plasmatui.model.evidence import OF_SERVICES
-from plasmatui.model.failed import RUN_FAILED, RUN_LEFT_PROCESSES
 from plasmatui.model.health import IN_INSTALLER, POWER_LOST, machine_word
 from plasmatui.model.judgement import Fault
 from plasmatui.model.next_step import Basis, NextStep, Run, Wait
@@ -23,7 +22,7 @@ from plasmatui.model.repairs import ACTIONS
 from plasmatui.model.why_off import WhyOff, bmc_lines
 from plasmatui.model.words import without_node
 from plasmatui.report.faults import distinct_parts_of, fault_label, fits_on_tile, serials_of
-from plasmatui.report.finding import SHORT_EVIDENCE_LINES, log_name_and_message
+from plasmatui.report.finding import SHORT_EVIDENCE_LINES, short_evidence
 
 
 @dataclass(frozen=True)
@@ -34,7 +33,7 @@ class FaultText:
         fact: a few words, as on the node's tile.
         cause: the conclusion from log lines, as for a failed boot. Empty if monitoring observes the fault directly.
         evidence: what the machine has reported.
-        remedy: the finding's remedy, unless the next step replaces it.
+        remedy: the finding's remedy, unless `ACTIONS` has a better one. It becomes the text of the next step.
     """
 
     fact: str
@@ -57,10 +56,7 @@ def build_fault_text(state: NodeState, faults: Sequence[Fault], now: float = 0.0
         fact += f", serial number {serials}"
     fix = remedy_unless_replaced(finding)
     if not _is_observed_directly(state, finding):
-        log_lines = (
-            ": ".join(filter(None, log_name_and_message(line))) for line in finding.evidence[:SHORT_EVIDENCE_LINES]
-        )
-        return FaultText(fact, finding.cause, tuple(dict.fromkeys(log_lines)), fix)
+        return FaultText(fact, finding.cause, short_evidence(finding.evidence), fix)
     if len(distinct_parts_of(faults)) == 1:  # with several, each line must say which part it is about
         faults = [_without_serial(fault, serials) for fault in faults]
     lines = [line for fault in faults for line in _evidence_lines(state, fault, now, is_alone=len(faults) == 1)]
@@ -90,13 +86,13 @@ def _without_serial(fault: Fault, shown: str) -> Fault:
 
 
 def remedy_unless_replaced(finding: Finding) -> str:
-    """Return the remedy of a finding or a failed operation, or "" if its next step replaces it."""
-    return "" if is_remedy_replaced(finding.id) else finding.remedy
+    """Return the remedy of a finding, or "" if `ACTIONS` has a better one."""
+    return "" if finding.id in ACTIONS else finding.remedy
 
 
-def is_remedy_replaced(id_: str) -> bool:
-    """Whether the next step for this finding or error has advice of its own."""
-    return id_ in ACTIONS or id_ in (RUN_FAILED, RUN_LEFT_PROCESSES)
+def gives_advice(step: NextStep | None) -> bool:
+    """Whether a step says what to do, so that no remedy is shown beside it."""
+    return step is not None and not isinstance(step, Wait)
 
 
 def _evidence_lines(state: NodeState, fault: Fault, now: float, *, is_alone: bool) -> tuple[str, ...]:
@@ -147,7 +143,7 @@ def without_shown_facts(step: NextStep, findings: Collection[str] = (), operatio
         return replace(step, basis=Basis())
     if isinstance(step, Run):
         return replace(step, why="", basis=Basis())
-    return replace(step, fact="", what="" if basis.has_own_fix else step.what, basis=Basis())
+    return replace(step, fact="", basis=Basis())
 
 
 def shorten_evidence(evidence: Sequence[str]) -> tuple[str, ...]:

@@ -30,7 +30,12 @@ from plasmatui.model.repairs import TREATMENTS
 from plasmatui.model.why_off import OffReason
 from plasmatui.model.words import Severity
 from plasmatui.report.conditions import CONDITION_BY_VERDICT, colour_of, sign_of
-from plasmatui.report.finding import REMEDY_LABEL, SHORT_EVIDENCE_LINES, explain_command_line, log_name_and_message
+from plasmatui.report.finding import (
+    REMEDY_LABEL,
+    SHORT_EVIDENCE_LINES,
+    explain_command_line,
+    short_evidence,
+)
 from plasmatui.report.glyphs import SEVERITY_SIGNS, Glyphs
 from plasmatui.report.lines import TextLine, text_line
 from plasmatui.report.operation import operation_name
@@ -285,16 +290,29 @@ def explanation_lines(glyph: Glyphs, finding: Finding, now: float, *, whole: boo
 
 
 def standalone_finding_lines(
-    glyph: Glyphs, finding: Finding, now: float, *, whole: bool = False, appearance: tuple[str, str] | None = None
+    glyph: Glyphs,
+    finding: Finding,
+    now: float,
+    *,
+    whole: bool = False,
+    appearance: tuple[str, str] | None = None,
+    with_remedy: bool = True,
 ) -> list[TextLine]:
     """Return the lines for a finding that is shown without a headline, such as that of a boot: its cause, evidence and
     remedy.
 
-    `whole`: with all of the evidence, and a link to the manual. `appearance`: sign and style, if not the severity's."""
+    `whole`: with all of the evidence, and a link to the manual. `appearance`: sign and style, if not the severity's.
+    `with_remedy`: False if a next step follows, which says what to do."""
     name, role = SEVERITY_SIGNS[finding.severity]
     sign, style = appearance or (glyph[name], f"role-{role}")
     cause = text_line((f" {sign} {finding.cause}", f"bold {style}"), hang=3)
-    return [cause, *_evidence_lines(glyph, finding, now, whole=whole), *_remedy_lines(finding, whole=whole)]
+    shown = finding if with_remedy or whole else replace(finding, remedy="")
+    return [cause, *_evidence_lines(glyph, shown, now, whole=whole), *_remedy_lines(shown, whole=whole)]
+
+
+def to_fix_line(remedy: str) -> TextLine:
+    """Return the line for a remedy that no next step has."""
+    return text_line((f"   {REMEDY_LABEL}: ", "role-busy"), (remedy, ""), hang=3)
 
 
 def _evidence_lines(glyph: Glyphs, finding: Finding, now: float, *, whole: bool) -> list[TextLine]:
@@ -328,8 +346,6 @@ def _remedy_lines(finding: Finding, *, whole: bool) -> list[TextLine]:
     if whole:
         lines.append(explain_command_line(finding.id))
     elif not finding.subjects:
-        gists = dict.fromkeys(
-            ": ".join(filter(None, log_name_and_message(line))) for line in finding.evidence[:SHORT_EVIDENCE_LINES]
-        )
+        gists = short_evidence(finding.evidence)
         lines += [text_line((f"   {' '.join(text.split())}", "role-muted"), hang=5, cut=True) for text in gists]
     return lines

@@ -53,6 +53,12 @@ def _format_request(request: str, status: str, client: str) -> str:
     return f"{request} {status}, asked by {client}"
 
 
+def short_evidence(evidence: Sequence[str]) -> tuple[str, ...]:
+    """Return the first few lines of `evidence`, each as the name of its log and its message."""
+    lines = (": ".join(filter(None, log_name_and_message(line))) for line in evidence[:SHORT_EVIDENCE_LINES])
+    return tuple(dict.fromkeys(lines))
+
+
 def short_evidence_lines(evidence: Sequence[str], width: int, indent: int = 3) -> list[TextLine]:
     """Return the first few lines of `evidence` in short form, each truncated to one row: the log's name in a column of
     `width`, and then its message."""

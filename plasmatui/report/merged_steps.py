@@ -10,6 +10,9 @@ from plasmatui.inventory.ranges import fold
 from plasmatui.model.messages import for_each, group_messages, without_name
 from plasmatui.model.next_step import Basis, ByHand, NextStep, Run, Wait
 
+MAX_MERGED_REMEDIES = 3
+"""With more, a retry shows none, and each node's own step has its remedy."""
+
 
 def merge_steps(steps: Iterable[NextStep | None]) -> list[NextStep]:
     """Merge next steps that differ only in their nodes into one step for all those nodes. The order is kept, and None
@@ -25,7 +28,7 @@ def without_nodes(step: NextStep) -> NextStep:
     """Return `step` with its node's name and evidence removed, as a key that is equal for the same step on other
     nodes."""
     if isinstance(step, Run):
-        return Run(step.name, options=step.options)
+        return Run(step.name, options=step.options, remedy=_remedy_pattern(step))
     if isinstance(step, Wait) or len(step.nodes) != 1:
         return step
     then = None if step.then is None else Run(step.then.name, options=step.then.options)
@@ -33,9 +36,17 @@ def without_nodes(step: NextStep) -> NextStep:
     return replace(pattern, nodes=(), then=then, basis=replace(step.basis, evidence=()))
 
 
+def _remedy_pattern(step: Run) -> str:
+    # A retry is one command for all its nodes, whatever each of them needs first.
+    return without_name(step.nodes[0], step.remedy) if len(step.nodes) == 1 and not step.retry_of else ""
+
+
 def _merge_equal_steps(same: Sequence[NextStep]) -> NextStep:
     first = same[0]
     nodes = tuple(dict.fromkeys(node for step in same if not isinstance(step, Wait) for node in step.nodes))
+    if isinstance(first, Run) and first.retry_of:
+        remedies = dict.fromkeys(step.remedy for step in same if isinstance(step, Run) and step.remedy)
+        return replace(first, remedy=" ".join(remedies) if len(remedies) <= MAX_MERGED_REMEDIES else "")
     if isinstance(first, Wait) or nodes == first.nodes:
         return first
     if isinstance(first, Run):
@@ -63,4 +74,5 @@ def _merge_evidence(steps: Sequence[ByHand]) -> tuple[str, ...]:
 def _command_for_nodes(step: Run, nodes: tuple[str, ...]) -> Run:
     if not step.nodes or step.retry_of:
         return step
-    return replace(step, nodes=nodes, why="", node_set=fold(nodes), basis=Basis())
+    remedy = for_each(_remedy_pattern(step), fold(nodes))
+    return replace(step, nodes=nodes, why="", node_set=fold(nodes), basis=Basis(), remedy=remedy)

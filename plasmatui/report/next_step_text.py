@@ -18,14 +18,17 @@ def command_line_of(step: Run) -> str:
 def describe_next_step(step: NextStep) -> str:
     """Return a step in whole sentences. Its commands can be pasted."""
     if isinstance(step, Run):
-        return f"{fact_with_evidence(step.why, step.basis.evidence)} Run `{command_line_of(step)}`.".lstrip()
+        command = f"{'Then run' if step.remedy else 'Run'} `{command_line_of(step)}`."
+        fact = fact_with_evidence(step.why, step.basis.evidence)
+        return " ".join(filter(None, (fact, step.basis.position, step.remedy, command)))
     if isinstance(step, Wait):
         if step.operation:
             return f"{step.why} Wait for it to finish: `plasmatui ops follow {step.operation}`."
         return f"{step.why} Wait until {units.moment(step.until)} at the latest."
     then = f" Then run `{command_line_of(step.then)}`." if step.then is not None else ""
     recipe = f"See `{help_command(step.recipe.page, step.recipe.heading)}`."
-    sentences = (fact_with_evidence(step.fact, step.basis.evidence), *step.notes, step.what, *step.hazards, recipe)
+    fact = fact_with_evidence(step.fact, step.basis.evidence)
+    sentences = (fact, step.basis.position, *step.notes, step.what, *step.hazards, recipe)
     return " ".join(filter(None, sentences)) + then
 
 

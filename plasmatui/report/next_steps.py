@@ -52,6 +52,7 @@ from plasmatui.model.repairs import RESCUE as RESCUE  # released under this modu
 from plasmatui.model.retry_evidence import allows_undrain, unread_changes
 from plasmatui.model.step import Effect
 from plasmatui.model.words import OperationState, Power, Severity
+from plasmatui.report.failure_cause import failures_behind_finding
 from plasmatui.report.merged_steps import merge_steps
 from plasmatui.report.merged_steps import merge_steps as merged  # noqa: F401 - released here
 from plasmatui.report.operation import is_queued
@@ -60,6 +61,7 @@ from plasmatui.report.operation_next_steps import (
     failed_by_power_loss,
     failure_evidence_of,
     recipe_after_failure,
+    remedy_of_failure,
     step_after_failed_operation,
     step_for_failure_in_running_op,
     step_while_running,
@@ -188,8 +190,18 @@ class NextStepAdvisor:
         is_warning = faults[0].finding.severity is not Severity.ERROR
         if is_warning and state.operation:
             return None
+        if is_warning and (step := self._step_for_failure_behind(state, id_)) is not None:
+            return step
         is_own = is_warning or faults[0].verdict is Verdict.NEEDS_PART or id_ == state.bmc.finding
         return (None if is_own else self._step_for_diagnosis(state)) or self._step_for_faults(state, faults)
+
+    def _step_for_failure_behind(self, state: NodeState, finding: str) -> NextStep | None:
+        """Return the node's step, if that is for an operation which this finding has made fail."""
+        failure = self._last_failure_by_node.get(state.name)
+        if failure is None or not failures_behind_finding(state, (failure,), finding):
+            return None
+        step = self._step_for_node(state)
+        return step if isinstance(step, ByHand) and step.basis.operation == failure.number else None
 
     # The diagnosis and its treatment
 
@@ -277,15 +289,20 @@ class NextStepAdvisor:
 
     @cached_property
     def _step_by_outage(self) -> dict[int, ByHand]:
-        silent: dict[int, list[NodeState]] = {}
+        sharing: dict[int, list[NodeState]] = {}
         for state in self.state_by_node.values():
-            if state.signs.outage and self._diagnose(state) is Cause.SHARED_OUTAGE:
-                silent.setdefault(state.signs.outage, []).append(state)
+            if state.signs.outage:
+                sharing.setdefault(state.signs.outage, []).append(state)
         treatment, steps = TREATMENTS[Cause.SHARED_OUTAGE], {}
-        for outage, states in silent.items():
-            nodes = tuple(sorted(state.name for state in states))
-            if len(nodes) > 1:
-                fact = f"{fold(nodes)} became unreachable at about the same time."
+        for outage, members in sharing.items():
+            silent = [each for each in members if self._diagnose(each) is Cause.SHARED_OUTAGE]
+            if not silent:
+                continue
+            # The services of a node may time out some seconds after those of another.
+            states = [each for each in members if each in silent or not (is_in_trouble(each) or each.signs.answers)]
+            nodes = tuple(sorted(state.name for state in silent))
+            if len(states) > 1:
+                fact = f"{fold(state.name for state in states)} became unreachable at about the same time."
                 what = FOR_WHOLE_OUTAGE
                 note = describe_common_factors(states, self.state_by_node, self.inventory_nodes)
             else:
@@ -327,7 +344,7 @@ class NextStepAdvisor:
         next step. Otherwise return a wait or a manual step."""
         nodes = self._known_nodes_of(retry)
         own_steps = {node: self._step_for_node(self.state_by_node[node]) for node in nodes}
-        others = {node: step for node, step in own_steps.items() if step is not None and step != retry}
+        others = {node: step for node, step in own_steps.items() if step is not None and not _is_same(step, retry)}
         if not others:
             return self._command_if_accepted(retry)
         if (wait := next((step for step in others.values() if isinstance(step, Wait)), None)) is not None:
@@ -361,12 +378,18 @@ class NextStepAdvisor:
         nodes = self._known_nodes_of(step)
         doubted = _as_manual_step(step, _CHECK_FIRST_ADVICE, hazards[0].recipe, nodes)
         failure = self._last_failure_by_node.get(nodes[0]) if step.retry_of and len(nodes) == 1 else None
-        if failure is None or not failed_by_power_loss(nodes[0], failure):
+        if failure is None:
             return _add_hazard_warnings(doubted, hazards)
+        basis = failure_evidence_of(self.state_by_node[nodes[0]], failure)
+        if not failed_by_power_loss(nodes[0], failure):
+            new = [each for each in hazards if not any(each.text in line for line in basis.evidence)]
+            if len(new) < len(hazards):  # the same hazard has stopped the operation
+                doubted = replace(doubted, what=remedy_of_failure(nodes[0], failure) or doubted.what, basis=basis)
+            return _add_hazard_warnings(doubted, new)
         # The failure says why the machine is off, and views leave that out where they have shown it.
         short = Hazard(HazardKind.UNSAFE_TO_START, unsafe_start_warning(nodes[0]))
         hazards = [short if each.kind is short.kind else each for each in hazards]
-        return _add_hazard_warnings(replace(doubted, basis=failure_evidence_of(nodes[0], failure)), hazards)
+        return _add_hazard_warnings(replace(doubted, basis=basis), hazards)
 
     def _with_hazards(self, step: ByHand, command: Run) -> ByHand:
         """Add the hazards of `command` to `step` as warnings. Leave out those that the step already explains: a failed
@@ -515,6 +538,11 @@ class NextStepAdvisor:
         return {row.node: failure for failure in self.failed_operations for row in failure.nodes}
 
 
+def _is_same(step: NextStep, retry: Run) -> bool:
+    """Whether a node's own step is the `retry`. Each of its nodes may have another remedy."""
+    return isinstance(step, Run) and replace(step, remedy=retry.remedy) == retry
+
+
 def _follow_up_repair(step: NextStep | None) -> Run | None:
     """Return the command that follows a manual `step`, if it is a retry or a standard repair and has no override
     option. Otherwise return None."""
@@ -533,7 +561,10 @@ def _power_on_follow_up_or_step(step: NextStep | None) -> NextStep | None:
 
 def _as_manual_step(command: Run, doubt: str, recipe: Recipe, nodes: tuple[str, ...]) -> ByHand:
     """Turn `command` into a manual step: the user must first check `doubt`, and may then run the command."""
-    return ByHand(doubt, recipe, nodes, then=replace(command, why=""), fact=command.why, basis=command.basis)
+    is_advised = command.remedy and doubt == _CHECK_FIRST_ADVICE
+    what = command.remedy if is_advised else f"{command.remedy} {doubt}".lstrip()
+    then = replace(command, why="", remedy="")
+    return ByHand(what, recipe, nodes, then=then, fact=command.why, basis=command.basis)
 
 
 def _add_hazard_warnings(step: ByHand, hazards: Sequence[Hazard]) -> ByHand:
@@ -547,7 +578,7 @@ def _add_hazard_warnings(step: ByHand, hazards: Sequence[Hazard]) -> ByHand:
 def _with_planner_refusal(step: ByHand, command: Run, check: PlanCheck) -> ByHand:
     risk = " Override the guard only if you accept that." if check.override else ""
     refusal = f"`{command.name}` would be refused: {check.refusal.removesuffix('.')}.{risk}"
-    then = replace(command, options=(*command.options, *check.override), why="")
+    then = replace(command, options=(*command.options, *check.override), why="", remedy="")
     return replace(step, hazards=(*step.hazards, refusal), then=then)
 
 

@@ -16,11 +16,13 @@ from plasmatui.model.operation import (
     StepRecord,
 )
 from plasmatui.model.operation import order_words as order_words
+from plasmatui.model.repairs import ACTIONS
 from plasmatui.model.step import Effect, Phase
 from plasmatui.model.words import OperationState, StepResult, without_node
 from plasmatui.report import glyphs
 from plasmatui.report.glyphs import Glyphs
 from plasmatui.report.lines import TextLine, TextPart, text_line
+from plasmatui.report.position_text import describe_position
 from plasmatui.report.slow_steps import describe_if_slow, is_late
 
 _STORE_PATH_RE = re.compile(r"'?/nix/store/[0-9a-z]{32}-([^'\s]+)'?")
@@ -141,10 +143,12 @@ def format_before_after(glyph: Glyphs, node: NodeRecord) -> str:
 
 
 def outcome_parts(glyph: Glyphs, node: NodeRecord) -> list[TextPart]:
-    """Return the result of a node, and the error if there is one."""
+    """Return the result of a node. That of a failed one is its error, and where it stood then."""
     result, message = format_before_after(glyph, node), without_node(node.message, node.node)
     error = node.error if node.error != node.state else ""
-    if message and _has_tried_rollback(node):  # the message gives the cause first, and then how the rollback ended
+    if position := position_at_failure(node):
+        result, message = "", f"{message.rstrip('. ')}. {position}"
+    elif message and _has_tried_rollback(node):  # in records of 0.13.0, the message says how the rollback ended
         result = ""
     parts: list[TextPart] = [(result, "")] if result else []
     if result and (error or message):
@@ -152,6 +156,11 @@ def outcome_parts(glyph: Glyphs, node: NodeRecord) -> list[TextPart]:
     if error:
         parts.append((f"{error}: " if message else error, "bold role-error"))
     return [*parts, (message, "")] if message else parts
+
+
+def position_at_failure(node: NodeRecord) -> str:
+    """Return where a node stood when it failed, or ""."""
+    return describe_position(node.position, is_fault_shown=bool(node.machine_fault))
 
 
 def _has_tried_rollback(node: NodeRecord) -> bool:
@@ -234,13 +243,17 @@ def step_time_parts(now: float, step: StepRecord) -> list[TextPart]:
 
 
 def remedy_and_evidence_lines(glyph: Glyphs, record: OperationRecord, node: NodeRecord, indent: int) -> list[TextLine]:
-    """Return the lines with a failed node's remedy and evidence. Evidence that its message already contains is left
-    out."""
+    """Return the lines with a failed node's evidence and remedy."""
     lines = []
     if node.state is OperationState.FAILED and (text := node_remedy(record, node)):
         lines.append(_indented_line(indent, f"{glyph['arrow']} {text}", "role-busy"))
-    shown = [line for line in node.evidence if line not in node.message]
-    return lines + [_indented_line(indent, f"{glyph['sep']} {line}", "role-muted") for line in shown]
+    return [_indented_line(indent, f"{glyph['sep']} {line}", "role-muted") for line in further_evidence(node)] + lines
+
+
+def further_evidence(node: NodeRecord) -> tuple[str, ...]:
+    """Return the lines of a node's evidence that its message does not contain."""
+    lines = dict.fromkeys(without_node(line, node.node) for line in node.evidence)
+    return tuple(line for line in lines if line not in node.message)
 
 
 def node_remedy(record: OperationRecord, node: NodeRecord) -> str:
@@ -251,13 +264,13 @@ def node_remedy(record: OperationRecord, node: NodeRecord) -> str:
 def remedy_in_operation(number: int, node: NodeRecord) -> str:
     """Return what to do about a node that has failed in the operation with this number."""
     # The catalogue's remedy is for the error, which is only a symptom of a machine's fault.
-    text = node.remedy if node.remedy or node.machine_fault else _catalogue_remedy(node.error)
+    text = node.remedy if node.remedy or node.machine_fault else _standard_remedy(node.error)
     return text.replace("NUMBER", str(number)).replace("NODE", node.node)
 
 
-def _catalogue_remedy(error: str) -> str:
-    if not error:
-        return ""
+def _standard_remedy(error: str) -> str:
+    if not error or error in ACTIONS:
+        return ACTIONS.get(error, "")
     # Reading the catalogue takes longer than a command that succeeds should wait.
     from plasmatui.model.findings import FAILURES, FINDINGS
 

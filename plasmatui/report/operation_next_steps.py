@@ -18,11 +18,20 @@ from plasmatui.model.next_step import Basis, ByHand, NextStep, Run, Wait
 from plasmatui.model.node import NodeState
 from plasmatui.model.operation import OperationRecord, Order, ProvisionOrder
 from plasmatui.model.order import command_line
-from plasmatui.model.repairs import AFTER_COMMAND, AFTER_FAILURE, FAILED_INSTALLATION, FAILED_OPERATION, FAILED_UPDATE
+from plasmatui.model.repairs import (
+    AFTER_COMMAND,
+    AFTER_FAILURE,
+    FAILED_INSTALLATION,
+    FAILED_OPERATION,
+    FAILED_UPDATE,
+    FOR_POWER_LOSS,
+    FOR_REJECTED_GENERATION,
+    FOR_REJECTED_UPDATE,
+)
 from plasmatui.model.retries import can_start_anew
 from plasmatui.model.retry_evidence import has_booted_since, has_stopped_halfway, is_cause_gone, unread_changes
-from plasmatui.model.traits import Subject
-from plasmatui.report.fault_text import is_remedy_replaced
+from plasmatui.model.traits import Retry, Subject
+from plasmatui.report.failure_cause import describe_present_position
 from plasmatui.report.operation import awaits_answer, failure_reason, remedy_in_operation
 
 MAX_QUOTED_OUTPUT_LINES = 3
@@ -96,15 +105,16 @@ def failure_sentence(failure: FailedOperation) -> str:
     return f"Operation {failure.number} ({failure.words}) has failed{again}."
 
 
-def failure_evidence_of(node: str, failure: FailedOperation) -> Basis:
-    """Return why an operation has failed on a node, with the last output of a `--run` command."""
-    row = failure.row_of(node)
+def failure_evidence_of(state: NodeState, failure: FailedOperation) -> Basis:
+    """Return why an operation has failed on a node, with the last output of a `--run` command, and where it stands."""
+    row = failure.row_of(state.name)
     if row is None:
         return Basis(operation=failure.number)
     output = (
         row.evidence[-MAX_QUOTED_OUTPUT_LINES:] if failure.runs_command and row.error not in ERRORS_WITH_JOURNAL else ()
     )
-    return Basis(tuple(filter(None, (failure_reason(row), *output))), operation=failure.number)
+    evidence = tuple(filter(None, (failure_reason(row), *output)))
+    return Basis(evidence, operation=failure.number, position=describe_present_position(row, state))
 
 
 def recipe_after_failure(failure: FailedOperation) -> Recipe:
@@ -119,30 +129,36 @@ def step_after_failed_operation(
     step. `states` is ignored, and kept for programs of version 0.10.0."""
     if not has_stopped_halfway(state, failure):
         return _step_when_retry_would_redo_work(state, failure, recipe)
+    remedy = remedy_of_failure(state.name, failure)
     if not is_cause_gone(state, failure):
-        return with_remedy(_manual_step_then_retry(state, failure, recipe, ""), remedy_of_failure(state.name, failure))
+        return with_remedy(_manual_step_then_retry(state, failure, recipe, ""), remedy)
+    row = failure.row_of(state.name)
+    # Nothing reads a blank machine, and a planner does not see all that makes a step refuse.
+    may_remain = failure.traits.retry is Retry.IF_BLANK or (row is not None and row.error == "refused" and row.remedy)
+    if not may_remain:
+        remedy = ""
     if unread_changes(state, failure):
-        return _manual_step_then_retry(state, failure, recipe, f"Check that {state.name} is healthy again.")
-    return retry_command(failure)
+        return _manual_step_then_retry(state, failure, recipe, remedy or f"Check that {state.name} is healthy again.")
+    return replace(retry_command(failure), remedy=remedy)
 
 
 def with_remedy(step: ByHand, remedy: str) -> ByHand:
-    """Return a step that says to fix the cause: by the `remedy` of its finding or failure, if that is known."""
-    if not remedy:
-        return replace(step, what=FIX_CAUSE_ADVICE)
-    return replace(step, what=remedy.replace("NODE", step.nodes[0]), basis=replace(step.basis, has_own_fix=True))
+    """Return a step that first says to fix the cause: by the `remedy` of its finding or failure, if that is known."""
+    what = f"{remedy.replace('NODE', step.nodes[0]) or FIX_CAUSE_ADVICE} {step.what}".rstrip()
+    return replace(step, what=what, basis=replace(step.basis, has_own_fix=bool(remedy)))
 
 
 def remedy_of_failure(node: str, failure: FailedOperation) -> str:
-    """Return the remedy for the error that an operation had on a node, or "" if its next step says it better."""
+    """Return the remedy for the error that an operation had on a node, or ""."""
     row = failure.row_of(node)
-    return "" if row is None or is_remedy_replaced(row.error) else remedy_in_operation(failure.number, row)
+    if row is None:
+        return ""
+    return remedy_in_operation(failure.number, row) or (FOR_POWER_LOSS if failed_by_power_loss(node, failure) else "")
 
 
-def _manual_step(node: str, failure: FailedOperation, what: str, recipe: Recipe, *notes: str) -> ByHand:
-    return ByHand(
-        what, recipe, (node,), fact=failure_sentence(failure), basis=failure_evidence_of(node, failure), notes=notes
-    )
+def _manual_step(state: NodeState, failure: FailedOperation, what: str, recipe: Recipe, *notes: str) -> ByHand:
+    basis = failure_evidence_of(state, failure)
+    return ByHand(what, recipe, (state.name,), fact=failure_sentence(failure), basis=basis, notes=notes)
 
 
 def _manual_step_then_retry(
@@ -152,62 +168,63 @@ def _manual_step_then_retry(
     unready = tuple(each.service for each in state.facts.workloads if each.ready is False)
     if unready:
         notes = (*notes, f"{state.name} is not ready in {', '.join(unready)}.")
-    return replace(_manual_step(state.name, failure, what, recipe, *notes), parts=unready, then=retry_command(failure))
+    return replace(_manual_step(state, failure, what, recipe, *notes), parts=unready, then=retry_command(failure))
 
 
 def _step_when_retry_would_redo_work(state: NodeState, failure: FailedOperation, recipe: Recipe) -> ByHand:
     """Return the manual step for an operation that failed without leaving its work half done. A retry would repeat work
     instead of resuming it, so the step tells the user what to consider first."""
-    node = state.name
+    node, remedy = state.name, remedy_of_failure(state.name, failure)
     if_needed = "Retry only if you still need the operation."
     if failure.changes_system and failure.has_turned_back(node):
-        return step_after_rollback(node, failure)
+        return step_after_rollback(state, failure)
     if failure.wipes and state.holds_system:
-        notes = f"{node} still has its installed system.", "Retry only if you still want to overwrite its data."
-        return with_remedy(_manual_step(node, failure, "", recipe, *notes), remedy_of_failure(node, failure))
+        goal = "remove it" if failure.kind == "decommission" else "overwrite its data"
+        if_wanted = f"Retry only if you still want to {goal}."
+        return with_remedy(_manual_step(state, failure, if_wanted, recipe), remedy)
     if Subject.BOOT in failure.traits.subjects and state.holds_system and is_up(state):
-        return _manual_step(node, failure, if_needed, recipe, f"{node} is running its installed system.")
+        step = _manual_step(state, failure, if_needed, recipe)
+        return with_remedy(step, remedy) if remedy else step
     if node in failure.achieved:
-        return _step_after_failed_checks(node, failure)
+        return _step_after_failed_checks(state, failure)
     if failure.runs_command:
-        return _step_after_failed_command(node, failure)
+        return _step_after_failed_command(state, failure)
     if failure.kind == "reboot" and has_booted_since(state, failure):
         return _manual_step_then_retry(state, failure, recipe, if_needed, f"{node} has booted since.")
-    return with_remedy(_manual_step_then_retry(state, failure, recipe, "", if_needed), remedy_of_failure(node, failure))
+    return with_remedy(_manual_step_then_retry(state, failure, recipe, if_needed), remedy)
 
 
-def step_after_rollback(node: str, failure: FailedOperation) -> ByHand:
+def step_after_rollback(state: NodeState, failure: FailedOperation) -> ByHand:
     """Return the manual step for a node whose change was rolled back. It offers no retry, which would activate the
     rejected system again."""
-    if node not in failure.went_back:
-        return with_remedy(_manual_step(node, failure, "", FAILED_UPDATE), remedy_of_failure(node, failure))
-    if failed_by_power_loss(node, failure):
-        what = "Check its power before you try again."
-    elif failure.kind == "update":
-        what = "Correct the configuration before the next update."
-    else:
-        what = f"Choose another generation: `plasmatui generations {node}` lists them."
-    return _manual_step(node, failure, what, FAILED_UPDATE)
+    node, remedy = state.name, remedy_of_failure(state.name, failure)
+    row = failure.row_of(node)
+    if node in failure.went_back and row is not None and row.position is None:  # 0.13.0 kept the fault's own remedy
+        of_rejected = FOR_REJECTED_UPDATE if failure.kind == "update" else FOR_REJECTED_GENERATION
+        remedy = FOR_POWER_LOSS if failed_by_power_loss(node, failure) else of_rejected
+    return with_remedy(_manual_step(state, failure, "", FAILED_UPDATE), remedy)
 
 
 def _unstarted_nodes_notes(failure: FailedOperation) -> tuple[str, ...]:
     return (f"The operation has not reached {fold(failure.not_begun)}.",) if failure.not_begun else ()
 
 
-def _step_after_failed_checks(node: str, failure: FailedOperation) -> ByHand:
+def _step_after_failed_checks(state: NodeState, failure: FailedOperation) -> ByHand:
     """Return the next step for a node whose reboot or command finished, but whose health checks then failed. The step
     is manual, because nothing is left to resume and the checks may fail again after each boot."""
     done, again = ("command", "run the command") if failure.runs_command else ("reboot", "reboot it")
-    notes = (f"{node} failed only after its {done} had finished.", *_unstarted_nodes_notes(failure))
-    step = _manual_step(node, failure, f"Retry only if you want to {again} again.", AFTER_FAILURE, *notes)
+    notes = (f"{state.name} failed only after its {done} had finished.", *_unstarted_nodes_notes(failure))
+    step = _manual_step(state, failure, f"Retry only if you want to {again} again.", AFTER_FAILURE, *notes)
+    step = with_remedy(step, remedy) if (remedy := remedy_of_failure(state.name, failure)) else step
     return replace(step, then=retry_command(failure)) if failure.not_begun and not failure.is_retry else step
 
 
-def _step_after_failed_command(node: str, failure: FailedOperation) -> ByHand:
+def _step_after_failed_command(state: NodeState, failure: FailedOperation) -> ByHand:
     """Return the step after a failed `--run` command. Only a person decides that a command runs a second time."""
+    node = state.name
     if error_id_on_node(node, failure) == RUN_LEFT_PROCESSES:
         what = "A reboot will kill these processes, so check that they are idle."
         reboot = Run("reboot", (node,), ("--override", HazardKind.BUSY.value))
-        return replace(_manual_step(node, failure, what, AFTER_COMMAND, *_unstarted_nodes_notes(failure)), then=reboot)
-    step = _manual_step(node, failure, f"{FIX_CAUSE_ADVICE} A retry will run the command again.", AFTER_COMMAND)
-    return replace(step, then=retry_command(failure))
+        return replace(_manual_step(state, failure, what, AFTER_COMMAND, *_unstarted_nodes_notes(failure)), then=reboot)
+    step = _manual_step(state, failure, "A retry will run the command again.", AFTER_COMMAND)
+    return replace(with_remedy(step, remedy_of_failure(node, failure)), then=retry_command(failure))

@@ -27,9 +27,8 @@ from plasmatui.model.words import Health, OperationState, Severity, without_node
 from plasmatui.report import glyphs
 from plasmatui.report.conditions import CONDITION_BY_VERDICT, Condition, colour_of, sign_of
 from plasmatui.report.failure_cause import (
-    diagnosis_replaces_remedy,
     finding_behind_failed_operation,
-    finding_behind_node_failure,
+    finding_behind_row,
 )
 from plasmatui.report.fault_text import short_detail
 from plasmatui.report.faults import (
@@ -45,6 +44,7 @@ from plasmatui.report.merged_steps import without_nodes
 from plasmatui.report.operation import (
     awaits_answer,
     failure_reason,
+    further_evidence,
     group_by_failure_reason,
     operation_name,
     order_words,
@@ -302,41 +302,15 @@ def is_drained_or_in_operation(state: NodeState) -> bool:
     return state.is_drained or bool(state.operation)
 
 
-def failure_as_finding(
-    rows: Sequence[NodeRecord], number: int, since: float, states: Mapping[str, NodeState]
-) -> Finding:
-    """Return why these nodes have failed in an operation, as a finding."""
+def failure_as_finding(rows: Sequence[NodeRecord], number: int, since: float) -> Finding:
+    """Return why these nodes have failed in an operation, as a finding. The evidence of several nodes is left to the
+    view of each."""
     first, reasons = rows[0], group_by_failure_reason(rows)
     cause = (
         failure_reason(first) if len(rows) == 1 else "; ".join(f"{fold(names)}: {why}" for why, names in reasons[:3])
     )
-    is_advised = diagnosis_replaces_remedy(states[first.node], first, _end_time_of(first, since))
-    remedy = "" if is_advised else remedy_in_operation(number, first)
-    return Finding(first.error or "failed", Severity.ERROR, cause, remedy, since, first.evidence)
-
-
-def finding_of_failed_node(
-    operation: OperationRecord | FailedOperation, row: NodeRecord, states: Mapping[str, NodeState]
-) -> Finding:
-    """Return why one node has failed in an operation that runs or has ended."""
-    if isinstance(operation, FailedOperation):
-        return _finding_of_ended_operation(operation, (row,), states)
-    return failure_as_finding((row,), operation.number, operation.begin, states)
-
-
-def _finding_of_ended_operation(
-    failure: FailedOperation, rows: Sequence[NodeRecord], states: Mapping[str, NodeState]
-) -> Finding:
-    finding = failure_as_finding(rows, failure.number, failure.end, states)
-    has_rolled_back = all(row.node in failure.went_back for row in rows)
-    if has_rolled_back and not rows[0].remedy:  # the catalogue's remedy is for a node that still has the fault
-        return replace(finding, remedy="")
-    return finding
-
-
-def _end_time_of(row: NodeRecord, otherwise: float) -> float:
-    """Return when a node's last step ended, or `otherwise`. The rows of a `FailedOperation` have no steps."""
-    return max((step.end for step in row.steps), default=otherwise)
+    evidence = further_evidence(first) if len(reasons) == 1 else ()
+    return Finding(first.error or "failed", Severity.ERROR, cause, remedy_in_operation(number, first), since, evidence)
 
 
 def _problems_of_failed_operation(failure: FailedOperation, states: Mapping[str, NodeState]) -> Iterator[ListedProblem]:
@@ -348,7 +322,7 @@ def _problems_of_failed_operation(failure: FailedOperation, states: Mapping[str,
         return
     names = tuple(row.node for row in rows)
     left = f"{len(failure.not_begun)} not started" if failure.not_begun else ""
-    finding = _finding_of_ended_operation(failure, rows, states)
+    finding = failure_as_finding(rows, failure.number, failure.end)
     yield ListedProblem(
         f"operation {failure.number}",
         ProblemSource.FAILED_OPERATION,
@@ -376,16 +350,12 @@ def _problems_of_running_operation(
 
     rows = [row for row in record.nodes if row.node in states]
     failed = [row for row in rows if row.state is OperationState.FAILED]
-    if own := [
-        row
-        for row in failed
-        if finding_behind_node_failure(states[row.node], row, _end_time_of(row, record.begin)) is None
-    ]:
+    if own := [row for row in failed if finding_behind_row(states[row.node], row, record) is None]:
         yield problem(
             ProblemSource.RUNNING_OPERATION,
             f"{name} failed",
             own,
-            failure_as_finding(own, number, record.begin, states),
+            failure_as_finding(own, number, record.begin),
         )
     if late := [row for row in rows if _is_health_check_overdue(row, states[row.node], now)]:
         step = late[0].steps[-1]

@@ -12,14 +12,15 @@ from msgspec.structs import replace
 from plasmatui.model.array_repairs import repair_of, urgency_of
 from plasmatui.model.diagnosis import Cause
 from plasmatui.model.evidence import OF_SERVICES, failed_workloads
-from plasmatui.model.failed import FailedOperation
+from plasmatui.model.failed import JOIN_REFUSED, FailedOperation
 from plasmatui.model.findingkind import Recipe
 from plasmatui.model.health import GENERATION_DRIFT, LOGIN_LOST, POWER_LOST, STORAGE_MISSING, kind_of
 from plasmatui.model.judgement import Fault, boot_fault, judge
-from plasmatui.model.next_step import Basis, ByHand, NextStep
+from plasmatui.model.next_step import Basis, ByHand, NextStep, Run, Wait
 from plasmatui.model.node import NodeState
 from plasmatui.model.operation import Order
 from plasmatui.model.parts import Verdict
+from plasmatui.model.position import Wipe
 from plasmatui.model.repairs import (
     ACTIONS,
     BEFORE_POWER_ON,
@@ -31,12 +32,14 @@ from plasmatui.model.repairs import (
     POWER_CYCLE,
     PROVEN_SYSTEM_FAILS,
     REMEDIES,
+    SSH_REFUSED,
     TREATMENTS,
     Treatment,
 )
 from plasmatui.model.retry_evidence import allows_undrain
 from plasmatui.model.why_off import bmc_lines
 from plasmatui.model.words import BmcStatus
+from plasmatui.report.failure_cause import finding_behind_failed_operation
 from plasmatui.report.fault_text import build_fault_text, remedy_unless_replaced
 from plasmatui.report.faults import are_monitoring_crashes
 from plasmatui.report.operation_next_steps import (
@@ -72,11 +75,13 @@ def step_for_cause(state: NodeState, cause: Cause, failure: FailedOperation | No
         )
         if cause is Cause.UNIT and _has_no_unit_to_start(state):
             return replace(of_parts, what=FIX_CAUSE_ADVICE)
-        return replace(of_parts, then=by_hand.then)
+        return _with_remedy_of_failure(state, failure, replace(of_parts, then=by_hand.then))
     explained = _step_refined_by_finding(state, cause, by_hand)
     if explained is None and failure is not None:
-        explained = _step_refined_by_failure(cause, failure, by_hand, is_rented=is_rented)
+        explained = _step_refined_by_failure(state, cause, failure, by_hand, is_rented=is_rented)
     step = explained or _command_unless_tried(state, cause, treatment, by_hand)
+    if cause in (Cause.BOOT, Cause.BOOT_STALLED) and _has_network_boot_stopped(state, failure):
+        return _step_for_network_boot(state, step)
     may_be_cable = cause in _POSSIBLE_CABLE_CAUSES and not _login_advice(state)
     if may_be_cable and isinstance(step, ByHand) and (ports := describe_last_known_ports(state)):
         return replace(step, notes=(*step.notes, ports))
@@ -86,8 +91,38 @@ def step_for_cause(state: NodeState, cause: Cause, failure: FailedOperation | No
 def _login_advice(state: NodeState) -> str:
     """Return what to do about a login that fails for a known reason, or ""."""
     lost = state.finding(LOGIN_LOST)
-    defects = (part.defect for part in lost.subjects) if lost is not None else ()
-    return next((FOR_LOGIN[defect] for defect in defects if defect is not None), "")
+    for part in lost.subjects if lost is not None else ():
+        if part.defect is not None:
+            return f"{FOR_LOGIN[part.defect]} {part.remedy}." if part.remedy else FOR_LOGIN[part.defect]
+    return ""
+
+
+def _with_remedy_of_failure(state: NodeState, failure: FailedOperation | None, step: ByHand) -> ByHand:
+    """Return the step for a failed unit. An operation that it has made fail may have found out what helps."""
+    row = failure.row_of(state.name) if failure is not None else None
+    if failure is None or row is None or row.error != JOIN_REFUSED or not row.remedy:
+        return step
+    cause = finding_behind_failed_operation(state, failure)
+    is_same_fault = cause is not None and cause.id == step.basis.finding
+    return with_remedy(replace(step, what=""), remedy_of_failure(state.name, failure)) if is_same_fault else step
+
+
+def _has_network_boot_stopped(state: NodeState, failure: FailedOperation | None) -> bool:
+    """Whether the boot that has stopped was to start the installer, so that it says nothing about any generation."""
+    if failure is None or not (failure.wipes or failure.kind == "boot"):
+        return False
+    row = failure.row_of(state.name)
+    has_new_system = row is not None and row.position is not None and row.position.footprint.wipe is Wipe.REINSTALLED
+    return not has_new_system and finding_behind_failed_operation(state, failure) is not None
+
+
+def _step_for_network_boot(state: NodeState, step: NextStep) -> NextStep:
+    stopped = boot_fault(state)
+    if stopped is None or isinstance(step, Wait):
+        return step
+    remedy = stopped.finding.remedy.replace("NODE", state.name)
+    text = f"{remedy} Its installed system does not depend on that, and `recover` starts it."
+    return replace(step, remedy=text) if isinstance(step, Run) else replace(step, what=text)
 
 
 def _has_no_unit_to_start(state: NodeState) -> bool:
@@ -103,7 +138,7 @@ def _treatment_for(state: NodeState, cause: Cause) -> Treatment:
     if cause is Cause.BOOT and state.proven_system_fails:
         return PROVEN_SYSTEM_FAILS
     if cause is Cause.LOGIN and (repair := _login_advice(state)):
-        return dataclasses.replace(TREATMENTS[cause], by_hand=repair, same_fact_as=(LOGIN_LOST,))
+        return dataclasses.replace(TREATMENTS[cause], by_hand=repair, recipe=SSH_REFUSED, same_fact_as=(LOGIN_LOST,))
     if cause is Cause.LOGIN and state.signs.console_moves and not state.signs.answers:
         fact = "The console of NODE is still active, so only its network may have failed."
         return dataclasses.replace(TREATMENTS[cause], fact=fact, command=POWER_CYCLE, needs_bmc=True)
@@ -152,27 +187,23 @@ def _step_refined_by_finding(state: NodeState, cause: Cause, by_hand: ByHand) ->
     kind = kind_of(stopped.finding.id)
     if kind is None or kind.recipe is None:  # another generation may help
         return None
-    return with_remedy(replace(by_hand, recipe=kind.recipe), remedy_unless_replaced(stopped.finding))
+    return with_remedy(replace(by_hand, what="", recipe=kind.recipe), remedy_unless_replaced(stopped.finding))
 
 
 def _step_refined_by_failure(
-    cause: Cause, failure: FailedOperation, by_hand: ByHand, *, is_rented: bool
+    state: NodeState, cause: Cause, failure: FailedOperation, by_hand: ByHand, *, is_rented: bool
 ) -> ByHand | None:
     """Return the manual step `by_hand`, adapted to the failed operation that led to `cause`, or None if that adds
     nothing."""
-    (node,) = by_hand.nodes
+    remedy = remedy_of_failure(state.name, failure)
+    step = replace(by_hand, fact=failure_sentence(failure), basis=failure_evidence_of(state, failure))
     if cause is Cause.INSTALLER and failure.wipes:
-        step = replace(
-            by_hand,
-            fact=failure_sentence(failure),
-            basis=failure_evidence_of(node, failure),
-            notes=(f"{node} is in the installer, and still has its installed system.",),
-            recipe=recipe_after_failure(failure),
-        )
+        step = replace(step, what="", recipe=recipe_after_failure(failure))
         if is_rented:  # `recover` leaves an installer through the BMC
-            notes = (*step.notes, "To boot that system, reset it in the provider's control panel.")
-            step = replace(step, notes=notes, then=None)
-        return with_remedy(step, remedy_of_failure(node, failure))
+            step = replace(step, what="To boot its old system, reset it in the provider's control panel.", then=None)
+        return with_remedy(step, remedy)
+    if cause is Cause.UNFINISHED_DRAIN:
+        return with_remedy(replace(step, what="To give up instead, put the node back into service."), remedy)
     if cause is Cause.OUT_OF_REACH and not failure.wipes:
         return replace(by_hand, then=retry_command(failure))
     return None
@@ -182,13 +213,11 @@ def _step_before_undrain(state: NodeState, failure: FailedOperation, by_hand: By
     """Return the manual step to do before undraining a node that a failed operation left out of service, since the
     failure's cause may still exist."""
     node = state.name
-    step = replace(by_hand, fact=failure_sentence(failure), basis=failure_evidence_of(node, failure))
+    step = replace(by_hand, fact=failure_sentence(failure), basis=failure_evidence_of(state, failure))
     if error_id_on_node(node, failure) == STORAGE_MISSING:  # while monitoring misses any, that is the cause instead
         return replace(step, what="Check that all its file systems, arrays and pools are back.", recipe=MISSING_STORAGE)
-    notes = [f"{node} is out of service."]
-    if state.units_down.others:
-        notes.append(f"Failed units: {first_few(state.units_down.others)}.")
-    return with_remedy(replace(step, notes=tuple(notes)), remedy_of_failure(node, failure))
+    notes = (f"Failed units: {first_few(state.units_down.others)}.",) if state.units_down.others else ()
+    return with_remedy(replace(step, what="", notes=notes), remedy_of_failure(node, failure))
 
 
 def _command_unless_tried(state: NodeState, cause: Cause, treatment: Treatment, by_hand: ByHand) -> NextStep:
@@ -247,7 +276,8 @@ def command_unless_already_failed(state: NodeState, order: Order, by_hand: ByHan
     return the manual step `by_hand`, with `order` to follow."""
     if any(each.words == order.brief() and not each.succeeded for each in state.attempts):
         return replace(by_hand, then=command_step(order, state.name))
-    return replace(command_step(order, state.name, by_hand.fact), basis=by_hand.basis)
+    remedy = by_hand.what if by_hand.basis.has_own_fix else ""
+    return replace(command_step(order, state.name, by_hand.fact), basis=by_hand.basis, remedy=remedy)
 
 
 def manual_step_for_finding(state: NodeState, faults: Sequence[Fault]) -> ByHand:

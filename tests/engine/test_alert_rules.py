@@ -1,6 +1,7 @@
 """When a fault raises an alert, and what is said of its end."""
 
 import asyncio
+import time
 from unittest.mock import Mock
 
 import msgspec
@@ -8,7 +9,7 @@ import pytest
 import pytest_asyncio
 from msgspec.structs import replace
 
-from plasmatui.engine.alerts.scheduler import AlertScheduler
+from plasmatui.engine.alerts.scheduler import MAX_WAIT_FOR_CAUSE, AlertScheduler
 from plasmatui.engine.health.machine_findings import MachineMonitor
 from plasmatui.engine.health.part_faults import NodeParts
 from plasmatui.model.failed import FailedOperation
@@ -118,6 +119,14 @@ async def test_fault_is_resolved_only_if_its_subject_is_seen_to_be_well(site, fa
     site.store.raft_group_states = (group("n1", "n2", "n3", readable=False),)
     assert await site.alerts(200, findings=[fault])
     assert await site.alerts(findings=[], **then) == {ending} - {None}
+
+
+@pytest.mark.parametrize(("error", "waits"), [("ssh-lost", True), ("build-failed", False)])
+async def test_failed_operation_waits_for_the_alert_of_a_lost_machine_but_not_for_ever(site, error, waits):
+    site.store.failed_operations = (replace(failure("update", error), end=time.time()),)
+    lost = {"findings": [finding("node-down", since=time.time())], "bmc": BmcState(BmcStatus.CONNECTING)}
+    assert ("failed" in await site.alerts(100, **lost)) is not waits
+    assert ("failed" in await site.alerts(MAX_WAIT_FOR_CAUSE + 100)) is waits
 
 
 async def test_service_and_majority_are_resolved_by_their_own_answers(site):

@@ -215,7 +215,7 @@ async def test_pool_whose_import_has_failed_is_lost_storage_and_not_a_unit_to_ig
 
 async def test_failed_import_of_a_pool_that_the_node_never_had_is_a_failed_unit(work):
     failure = await work.wait({0: sample(failed=("zfs-import-new.service",))})
-    assert (failure.id, "--ignore-unit" in failure.message) == ("activation-failed", True)
+    assert (failure.id, "--ignore-unit" in failure.remedy) == ("activation-failed", True)
 
 
 async def test_own_check_counts_only_if_it_has_passed_before(work):

@@ -267,7 +267,7 @@ def test_who_can_join() -> None:
     cluster.dead |= {"n1", "n2", "n3"}
     problem = why_not_join(tuple(map(cluster.group, GROUPS)), "n4")
     assert problem is not None
-    assert problem[0] == "quorum-lost"
+    assert problem.id == "quorum-lost"
     assert why_not_join((), "n4") is None
 
 

@@ -449,7 +449,7 @@ async def test_stopping_leaves_steps_uncertain_and_refuses_new_orders(rig: Rig) 
 async def test_what_is_off_is_not_cycled(rig: Rig, action: PowerAction) -> None:
     record = await rig.run(power(action), "n1")
     assert node(record).error == "refused"
-    assert "power on n1" in node(record).message
+    assert "power on n1" in node(record).remedy
     assert rig.machine().calls == ["power"]
 
 

@@ -17,7 +17,7 @@ from plasmatui.operations.drain.rolling_steps import LeftOutOfServiceError
 from plasmatui.operations.recover import last_good_generation, provider_rescue, recover
 from plasmatui.operations.recover.node_condition import NodeCondition
 from plasmatui.operations.recover.unresponsive_node import MAX_SELF_TEST_SECONDS, Liveness, LivenessReading
-from plasmatui.operations.runner.errors import NodeCancelledError, NodeFailedError
+from plasmatui.operations.runner.errors import NodeCancelledError, NodeFailedError, message_with_remedy
 from tests.support.states import node
 from tests.support.stepwork import StepWork, answer, failure_of, in_turn
 
@@ -159,8 +159,8 @@ async def test_smallest_repairs_come_first_and_end_when_the_node_serves(work, co
         ([FAILED_UNIT], "", "units", "Units that are not running: backup"),
         ([up("iam", has_lost_storage=True)], "see-last-good", "", "has lost a file system"),
         ([SILENT], "", "reset", "is not responding"),
-        ([OFF, STOPPED_SERVICE], "", "on", "will not be restarted again"),
-        ([STOPPED_BOOT, UNHEALTHY], "", "reset", "will not be restarted again"),
+        ([OFF, STOPPED_SERVICE], "", "on", "is up again after powering it on, but not healthy"),
+        ([STOPPED_BOOT, UNHEALTHY], "", "reset", "is up again after a boot, but not healthy"),
         ([replace(UNHEALTHY, has_worked_on_system=True)], "", "reboot", "an older one was not activated"),
         ([OFF, BROKEN_DEFAULT], "", "on keep", "default generation"),
         ([down(waits_for_passphrase=True)], "unlock", "", "Enter it on its console"),
@@ -170,7 +170,7 @@ async def test_smallest_repairs_come_first_and_end_when_the_node_serves(work, co
 )
 async def test_failure_says_what_is_left(work, conditions, unplanned, repairs, reason):
     work.unplanned = unplanned.split()
-    assert reason in (await work.run(*conditions)).message
+    assert reason in message_with_remedy(await work.run(*conditions))
     assert work.repairs == repairs.split()
 
 
@@ -205,7 +205,7 @@ async def test_reset_needs_a_whole_silence_or_a_dead_console(work, monkeypatch, 
 async def test_node_that_a_person_switches_off_during_the_wait_stays_off(work, monkeypatch):
     work.recheck_plan.side_effect = lambda: setattr(work, "times_lent", 1)
     answer(monkeypatch, recover, find_powered_off=("n1",))
-    assert "so it stays off" in (await work.run(SILENT)).message
+    assert "powered off by another operation" in (await work.run(SILENT)).message
 
 
 @pytest.mark.parametrize(
@@ -292,7 +292,7 @@ async def test_healthy_node_and_blank_machine_that_is_off_are_skipped(work):
     work.site.state.return_value = node("n1", holds_system=False)
     assert "no installed system" in (await work.plan(OFF)).skipped
     assert not (await work.plan(SILENT)).skipped
-    assert "plasmatui provision n1" in (await work.run(SILENT)).message
+    assert "plasmatui provision n1" in (await work.run(SILENT)).remedy
 
 
 @pytest.mark.parametrize(

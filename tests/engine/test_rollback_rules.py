@@ -114,7 +114,7 @@ async def test_system_is_rejected_only_for_its_own_fault(work, monkeypatch, why,
         soak,
     )
     assert (error.id, error.evidence) == ((why.id, why.evidence) if why else ("uncertain", ()))
-    assert error.message.endswith("healthy again")
+    assert (work.footprint.rollback_problem, work.footprint.spares_new_system) == ("", not expected)
     assert not automatic_rollback.restart_for_rollback.called
 
 
@@ -152,7 +152,7 @@ async def test_update_is_innocent_only_with_evidence_from_before_it_or_of_hardwa
 ):
     answer(monkeypatch, automatic_rollback, load_known_generations=Mock(marks={"new": Mark.UNTRIED}), **on_old_system)
     error = await automatic_rollback.roll_back_automatically(work, CHANGE, why)
-    assert [words for words in (INNOCENT, MIGRATED) if words in error.message] == verdict
+    assert [words for words in (INNOCENT, MIGRATED) if words in error.remedy] == verdict
     assert marks()[-1] is (Mark.NONE if verdict == [INNOCENT] else Mark.REJECTED)
     assert work.record.after == "generation 5 again"
 
@@ -232,12 +232,8 @@ async def test_specialisation_is_activated_again_after_the_boot(work, monkeypatc
     old = SimpleNamespace(running="special", default="old", number=5)
     work.earlier("go-back", "reboot-back")
     answer(monkeypatch, automatic_rollback, read_nixos_facts=[ON_OLD, replace(ON_OLD, running="special")])
-    assert (
-        "healthy again"
-        in (
-            await automatic_rollback.roll_back_automatically(work, dataclasses.replace(CHANGE, old=old), SILENT)
-        ).message
-    )
+    await automatic_rollback.roll_back_automatically(work, dataclasses.replace(CHANGE, old=old), SILENT)
+    assert (work.record.after, work.footprint.rollback_problem) == ("generation 5 again", "")
 
 
 @pytest.mark.parametrize(

@@ -24,7 +24,8 @@ def test_way_back_is_the_system_of_comin_and_not_that_of_the_installation(contai
     assert boots_next.split()[:2] == ["comin", "1"]
     container.lab.next_system(appHealthy="")
     assert container.update() == 1
-    assert "healthy again" in container.output
+    assert "Rolled back to generation" in container.output
+    assert "not healthy there either" not in container.output
     assert container.running() == ran
     container.lab.next_system()
     assert container.update() == 0
@@ -44,7 +45,7 @@ def test_way_back_is_the_system_inside_the_wrapper_of_deploy_rs(container: Node)
     container.wait_until_healthy()
     container.lab.next_system(appHealthy="")
     assert container.update() == 1
-    assert "Rolled back to generation 2; healthy again" in container.output
+    assert "Rolled back to generation 2." in container.output
     assert container.running() == ran
 
 

@@ -19,7 +19,8 @@ def assert_undone(node: Node, broken: str, cause: str, *options: str, settle: in
     """`cause`: what the node's result must name, so that it was not undone for another reason."""
     assert node.update(*options, settle=settle) == 1
     operation = node.json("ops", "list")["operations"][0]
-    assert re.search(cause, operation["nodes"]["node01"]["error"]["message"])
+    row = operation["nodes"]["node01"]
+    assert re.search(cause, f"{row['error']['message']} {row['position']}")
     assert_was_tried(node, broken)
 
 
@@ -89,5 +90,7 @@ def test_unit_that_runs_between_its_crashes_is_undone(shared_container: Node) ->
     """It is down for 100 ms at a time, so mostly only the journal shows that its runs end badly. One reading in thirty
     falls into that gap, and then the result names the crash that it has seen."""
     broken = shared_container.lab.next_system(extraService='Restart=always\nExecStart=/bin/sh -c "sleep 3; exit 1"')
-    cause = "extra.service (restarts in a loop|crashed, and systemd is restarting it).*healthy again"
+    cause = (
+        "extra.service (restarts in a loop|crashed, and systemd is restarting it).*Rolled back to generation [0-9]+[.]"
+    )
     assert_undone(shared_container, broken, cause, "--soak", "8", settle=8)

@@ -90,7 +90,8 @@ def test_harmless_habits_fail_no_update_and_a_dead_disk_rejects_no_system(contai
 
 
 def last_error(container):
-    return container.json("ops", "list")["operations"][0]["nodes"]["node01"]["error"]["message"]
+    row = container.json("ops", "list")["operations"][0]["nodes"]["node01"]
+    return f"{row['error']['message']} {row['position']} {row['remedy']}"
 
 
 def next_plan_warns(container):
@@ -100,7 +101,7 @@ def next_plan_warns(container):
 def test_steady_service_that_dies_with_status_0_is_rolled_back(container):
     container.lab.next_system(extraService='Restart=always\nExecStart=/bin/sh -c "(sleep 2; exit 1) | cat"')
     assert container.update("--soak", "8", settle=8) == 1
-    assert re.search("extra.service ran steadily before.*healthy again", last_error(container))
+    assert re.search("extra.service ran steadily before.*Rolled back to generation [0-9]+[.]", last_error(container))
     container.assert_runs(FIRST)
     assert next_plan_warns(container)
 

@@ -33,4 +33,4 @@ def test_order_fails_at_once_and_names_the_profile_that_an_arm_machine_needs() -
 
         assert "\nkernel " in lab.site.do(script("i386"))
         assert "\nkernel " not in lab.site.do(script("arm64"))
-        assert "a profile with `arch: arm64`" in node_of(lab.operator.ended(number), "node01").message
+        assert "a profile with `arch: arm64`" in node_of(lab.operator.ended(number), "node01").remedy

@@ -12,7 +12,7 @@ from plasmatui.remote.fence import with_fencing_token
 from plasmatui.sim import toyflake
 from plasmatui.sim.host.commands import erase
 from plasmatui.sim.host.disk import Partition
-from tests.support.operator import Operator, node_of, told
+from tests.support.operator import Operator, node_of, three_facts, told
 from tests.support.quicksite import quick_site
 
 pytestmark = pytest.mark.usefixtures("services_without_tls")
@@ -49,10 +49,12 @@ def test_nothing_is_wiped_and_the_next_plan_leaves_the_node_out(make_awkward, fi
         site.consoles_open(1)
         operator = Operator(site)
         record = operator.ended(operator.start(ProvisionOrder(), "node01"))
-        assert node_of(record, "node01").error == finding, told(record)
+        row = node_of(record, "node01")
+        assert (row.error, bool(row.remedy)) == (finding, True), told(record)
+        assert "Nothing was wiped." in three_facts(row)
         assert sum(disk.wipes for disk in site.rack.rack.nodes["node01"].machine.disks) == 0
         (plan,) = operator.plan(InstallOrder(), "node01").nodes
-        assert (plan.error, "Nothing was wiped" in plan.skipped) == (finding, True)
+        assert (plan.error, plan.skipped.endswith(row.remedy)) == (finding, True)
 
 
 def test_disk_that_is_swapped_after_its_check_is_not_wiped(monkeypatch):

@@ -22,6 +22,7 @@ from plasmatui.model.operation import (
     UndrainOrder,
     UpdateOrder,
 )
+from plasmatui.model.position import Rollback
 from plasmatui.model.words import Lifecycle, OperationState, PowerAction, RebootRule
 from plasmatui.nix import trial_commands
 from plasmatui.nix.trial_commands import ARM_DELAY
@@ -124,7 +125,7 @@ def test_broken_system_does_not_pass_the_gate(rack, node, flaw, options, says):
     assert "extra.service: ERROR: unknown column price_cents" in record.nodes[0].evidence
     assert "Failed with result" not in " ".join(record.nodes[0].evidence)
     assert says not in " ".join(record.nodes[0].evidence)
-    assert "healthy again" in record.nodes[0].message
+    assert record.nodes[0].position.footprint.rollback is Rollback.DONE
     assert system.current is system.generations[system.chosen].build is was
 
 

@@ -192,7 +192,7 @@ def test_system_of_somebody_else_is_left_alone(action, step):
     with new_node() as node:
         (row,) = node.run(kernel_update, step, lambda _: node.is_switched(action)).nodes
         assert (row.state, row.error) == (OperationState.FAILED, "generation-drift")
-        assert "left alone" in row.message
+        assert "someone else has deployed" in row.message
         assert (node.system.current == node.third) is (action != "boot")
         assert node.default == (node.old if action == "test" else node.third)
         assert [path for path, mark in node.marks.items() if mark != "untried"] == [node.old.path]

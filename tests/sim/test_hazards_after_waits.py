@@ -5,6 +5,7 @@ import json
 
 import pytest
 
+from plasmatui.model.position import WhichSystem
 from plasmatui.operations.drain import cordon_workloads, rolling_steps
 from plasmatui.operations.runner import hazard_check
 from plasmatui.sim.host.commands import table
@@ -187,7 +188,7 @@ def test_activated_system_is_neither_rebooted_nor_rolled_back_after_a_new_hazard
         assert "The plan did not mention this" in outcome(scene, number)
         row = answer_stop(scene, number)
         assert (row.error, scene.boots, system.current != old, system.default) == ("refused", 0, True, default)
-        assert "until its next boot" in row.message
+        assert (row.position.runs, row.position.boots) == (WhichSystem.NEW, WhichSystem.OLD)
 
 
 # Nodes that have lost storage

@@ -3,6 +3,7 @@
 import pytest
 
 from plasmatui.model.operation import RebootOrder, ReprovisionOrder, UpdateOrder
+from plasmatui.model.position import Rollback
 from plasmatui.model.words import OperationState, RebootRule
 from tests.sim import test_unattended
 from tests.sim.test_unattended import wait
@@ -75,7 +76,7 @@ def test_the_gate_rejects_a_system_that_has_lost_a_file_system(site, messages):
     assert (row.error, "/srv/data" in row.message) == ("storage-missing", True), row.message
     assert system_of(site, "node02").current == before
     assert faults(site) == []
-    assert "healthy again" in row.message
+    assert row.position.footprint.rollback is Rollback.DONE
 
 
 @pytest.mark.many

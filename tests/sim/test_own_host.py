@@ -11,7 +11,7 @@ from plasmatui.operations.rollback import automatic_rollback
 from plasmatui.operations.update import trial_activation
 from plasmatui.paths.lock import boot_id
 from tests.support.mistakes import carry_out, power_orders
-from tests.support.operator import Operator
+from tests.support.operator import Operator, three_facts
 from tests.support.quicksite import quick_site
 from tests.support.updates import has_begun, release, system_of
 
@@ -77,7 +77,7 @@ def test_it_is_updated_last_and_only_without_a_reboot(rack):
     # With -y nothing is built for the plan, so the reboot is found at the node's turn.
     plan = operator.ask(wire.PlanOrder(UpdateOrder(**QUICK), (OWN, "node05"), unattended=True)).plan
     own, other = operator.ended(operator.begin(plan), LONG).nodes
-    assert "`plasmatui update node04 --reboot never`" in own.message
+    assert "`plasmatui update node04 --reboot never`" in own.remedy
     assert (own.disturbed, system_of(rack, OWN).current, other.state) == (False, old, OperationState.DONE)
 
     assert operator.run(UpdateOrder(reboot=RebootRule.NEVER, **QUICK), OWN).state is OperationState.DONE
@@ -95,7 +95,7 @@ def test_way_back_does_not_cut_its_power(rack, monkeypatch):
     rack.rack.fault(OWN, "ssh-refused")
     (row,) = operator.ended(number, LONG).nodes
     rack.rack.clear(OWN)
-    assert (row.state, REFUSAL in row.message) == (OperationState.FAILED, True), row.message
+    assert (row.state, REFUSAL in three_facts(row)) == (OperationState.FAILED, True), row.message
 
 
 def test_new_engine_remembers_it_while_its_sshd_is_silent(rack):

@@ -13,10 +13,11 @@ from plasmatui.model import wire
 from plasmatui.model.bmc import Device
 from plasmatui.model.operation import DrainOrder, InstallOrder, ProvisionOrder, RebootOrder, RecoverOrder, UpdateOrder
 from plasmatui.model.words import OperationState, PowerAction
+from plasmatui.report.operation import remedy_in_operation
 from plasmatui.sim import toyflake
 from plasmatui.sim.bmc.boot_flags import BootFlags
 from plasmatui.sim.host.disk import Partition
-from tests.support.operator import Operator, node_of, step_of, told
+from tests.support.operator import Operator, node_of, step_of, three_facts, told
 from tests.support.quicksite import quick_site
 from tests.support.rented import GATEWAY, evaluate, rent
 
@@ -117,7 +118,8 @@ def test_network_that_fails_its_trial_leaves_the_disks_intact_also_if_the_engine
     operator.ask(wire.ReleaseOperation(number, "node03", "stop"))
     row = node_of(operator.ended(number), "node03")
     assert (row.error, machine(site, "node03").disks[0].wipes) == ("install-unreachable", 0), row.message
-    assert "To start the old system, run `reboot`" in row.message
+    assert three_facts(row).endswith("Nothing was wiped.")
+    assert "a reboot or a reset starts the old system" in remedy_in_operation(number, row)
 
     evaluate(site, "node03")
     record = Operator(site).run(KEXEC, "node03")
@@ -206,7 +208,7 @@ def test_recover_goes_on_from_the_hosters_rescue_system_only_after_a_person_has_
             patch.setattr("plasmatui.nix.running_network.Link.permanent_mac", "52:54:00:00:00:99")
             assert (node_of(recover("trust"), "node01").error, system.oneshot) == ("identity-mismatch", None)
         site.rack.fault("node01", "disko-device-busy")
-        assert ("unmount it there first" in node_of(recover("trust"), "node01").message, system.oneshot) == (True, None)
+        assert ("nmount it there first" in node_of(recover("trust"), "node01").remedy, system.oneshot) == (True, None)
         site.rack.clear("node01")
         site.rack.fault("node01", "generation-unbootable")
         record = recover("trust")

@@ -14,7 +14,7 @@ from plasmatui.model.operation import ReplaceOrder
 from plasmatui.operations.kind_registry import ORDERS
 from tests.sim.test_unattended import receive, wait
 from tests.support.new_site import NewSite
-from tests.support.operator import Operator
+from tests.support.operator import Operator, three_facts
 from tests.support.quicksite import quick_site
 
 LOGIN = "--user admin --password env:BMC_PASSWORD"
@@ -146,4 +146,4 @@ def test_replace_cuts_no_power_if_the_groups_cannot_remove_the_node():
             site.rack.fault(voter, "service-silent")
         (node,) = Operator(site).run(ReplaceOrder(), "node04", override="sim").nodes
         assert (node.error, site.rack.rack.machines["node04"].powered) == ("quorum-lost", True)
-        assert "was not switched off" in node.message
+        assert "Nothing was changed on it." in three_facts(node)

@@ -73,7 +73,7 @@ def update_roll_back_and_break(site):
     (site.flake / LOCAL_MODULE).write_text(manual.files(PAGE, BREAK)[0])
     result = confirm(site, *commands(BREAK), code=FAILED)
     assert "extra.service" in result
-    assert "Rolled back to generation 1; healthy again" in result
+    assert "Rolled back to generation 1." in result
     assert system.current == first
 
 

@@ -16,8 +16,9 @@ from plasmatui.model.operation import (
     UndrainOrder,
     UpdateOrder,
 )
+from plasmatui.model.position import Rollback
 from plasmatui.model.words import Lifecycle, OperationState, RebootRule
-from tests.support.operator import Operator, node_of, step_of, told
+from tests.support.operator import Operator, node_of, step_of, three_facts, told
 from tests.support.site import Site
 from tests.support.updates import VOTERS, has_begun, quorum_kept, release, site_of_twelve, system_of, workers
 
@@ -96,7 +97,7 @@ def test_a_bad_build_goes_back_by_itself_and_the_rest_is_not_begun(rack: Site, o
     assert record.state is FAILED, told(record)
     bad = node_of(record, first)
     assert (bad.state, bad.error) == (FAILED, "service-silent"), told(record)
-    assert f"Rolled back to generation {before}; healthy again" in bad.message
+    assert f"Rolled back to generation {before}." in three_facts(bad)
     assert "chainfire" in " ".join(bad.evidence)
     rest = [node for node in record.nodes if node.node != first]
     assert all(node.state is CANCELLED and f"not started, because {first} failed" in node.message for node in rest), (
@@ -119,7 +120,7 @@ def test_a_node_whose_network_dies_comes_back_by_itself(rack: Site, operator: Op
     part = record.nodes[0]
     assert (part.state, part.error) == (FAILED, "ssh-lost"), told(record)
     assert "its timer ended the trial" in part.message
-    assert "healthy again" in part.message
+    assert part.position.footprint.rollback is Rollback.DONE
     assert (machine.counters.orders, machine.counters.boots) == (orders, boots), "nobody had to touch it"
     system = system_of(rack, "node05")
     assert system.current is system.generations[system.profile].build

@@ -14,7 +14,7 @@ from plasmatui.model.operation import (
 )
 from plasmatui.model.words import OperationState, RebootRule, StepResult
 from plasmatui.sim import toyflake
-from tests.support.operator import Operator, node_of, step_of, told
+from tests.support.operator import Operator, node_of, step_of, three_facts, told
 from tests.support.site import Site
 from tests.support.updates import quorum_kept, release, site_of_twelve, system_of, workers
 
@@ -46,7 +46,7 @@ def test_a_kernel_that_panics_is_left_by_the_bmc_for_the_old_generation(
     rack.rack.clear(name)
     part = record.nodes[0]
     assert (part.state, part.error) == (FAILED, "kernel-panic"), told(record)
-    assert f"Rolled back to generation {before}; healthy again" in part.message, told(record)
+    assert f"Rolled back to generation {before}." in three_facts(part), told(record)
     assert step_of(part, "power-cycle") is not None
     system = system_of(rack, name)
     assert system.booted is system.current is system.generations[before].build

@@ -11,7 +11,7 @@ from plasmatui.model import wire
 from plasmatui.model.operation import RebootOrder, UpdateOrder
 from plasmatui.model.words import OperationState
 from plasmatui.sim import toyflake
-from tests.support.operator import Operator, step_of, told
+from tests.support.operator import Operator, step_of, three_facts, told
 from tests.support.quicksite import quick_site
 from tests.support.site import Site
 
@@ -56,7 +56,7 @@ def test_old_generations_go_and_a_failing_check_takes_the_node_back(rack: Site) 
     part = record.nodes[0]
     assert (record.state, part.error) == (OperationState.FAILED, "activation-failed"), told(record)
     assert "the check `grep -q ^25.05" in part.message
-    assert "Rolled back to generation 5; healthy again" in part.message
+    assert "Rolled back to generation 5." in three_facts(part)
 
 
 def test_a_node_waits_for_a_maintenance_window(rack: Site) -> None:

@@ -13,7 +13,7 @@ from plasmatui.model import wire
 from plasmatui.model.operation import BackupOrder, DrainOrder, NodeRecord, Pace, UndrainOrder, UpdateOrder
 from plasmatui.model.words import OperationState
 from plasmatui.sim import toyflake
-from tests.support.operator import Operator, node_of, step_of, told
+from tests.support.operator import Operator, node_of, step_of, three_facts, told
 from tests.support.quicksite import quick_site
 from tests.support.site import Site, wait_for
 
@@ -122,7 +122,7 @@ def test_a_service_is_started_again_when_its_group_misses_it(rack: Site, operato
     record = operator.run(DrainOrder(), "node02")
     part = record.nodes[0]
     assert part.state is OperationState.FAILED, told(record)
-    assert "plasmatui undrain node02" in part.message
+    assert "no new work until an `undrain`" in three_facts(part)
     assert all(runs(rack, "node02", each) for each in (*RAFT, "plasmavmc"))
     assert len(lost_for(rack)) > before
     assert max(lost_for(rack)[before:]) < 60 * rack.rack.rack.clock.speed
@@ -136,7 +136,7 @@ def test_a_dead_engines_successor_starts_it_again(rack: Site, operator: Operator
     rack.stop_engine(signal.SIGKILL)
     rack.engine()
     record = operator.ended(number)
-    assert "plasmatui undrain node02" in record.nodes[0].message, told(record)
+    assert "until an `undrain`" in three_facts(record.nodes[0]), told(record)
     assert all(runs(rack, "node02", each) for each in (*RAFT, "plasmavmc"))
     well_again(rack, operator)
 
@@ -162,7 +162,7 @@ def test_a_backup_gives_up_when_the_group_misses_the_service(rack: Site, operato
     part = record.nodes[0]
     assert (part.state, part.error) == (OperationState.FAILED, "quorum-lost"), told(record)
     assert "chainfire has no majority without node02" in part.message
-    assert "chainfire is running again" in part.message
+    assert part.position.stopped_services == ()
     assert runs(rack, "node02", "chainfire")
     assert len(lost_for(rack)) == before + 1
     units(rack, "node03", "start", "chainfire")

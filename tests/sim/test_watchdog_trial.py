@@ -5,6 +5,7 @@ import re
 
 import pytest
 
+from plasmatui.model.position import Rollback
 from plasmatui.sim.host import node_files
 from plasmatui.sim.machine.machine import Phase
 from tests.sim.test_disturbed_trial import NODE, new_node, update_by_reboot
@@ -49,7 +50,7 @@ def test_update_reports_the_reset_and_rejects_the_new_system(monkeypatch, step, 
         (row,) = node.run(update_by_reboot, step, begin).nodes
         assert message in row.message
         assert any(line.startswith("console: ") for line in row.evidence) is has_bmc
-        assert row.message.endswith("healthy again")
+        assert row.position.footprint.rollback is Rollback.DONE
         assert node.system.booted == node.system.current == node.default == node.old
         assert [mark for path, mark in node.marks.items() if path != node.old.path] == ["rejected"]
         assert node.machine.counters.orders == 0

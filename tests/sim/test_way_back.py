@@ -112,7 +112,7 @@ def test_without_a_way_back_a_reboot_needs_consent(rack):
     (part,) = run(rack, unread_plan(rack, UpdateOrder(**QUICK), node)).nodes
     assert (part.error, system.current, boots(rack, node)) == ("no-way-back", *was)
     assert "RAID" in part.message
-    assert "--without-way-back" in part.message
+    assert "--without-way-back" in part.remedy
     assert step_of(part, "see-before") is None, "it was not even drained"
 
     plan = Operator(rack).plan(UpdateOrder(**QUICK, without_way_back=True), node)

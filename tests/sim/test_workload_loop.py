@@ -15,7 +15,7 @@ from plasmatui.model.starting import start_request
 from plasmatui.model.words import OperationState, PowerAction
 from plasmatui.workloads.programs import Programs
 from tests.support.mistakes import power_orders
-from tests.support.operator import Operator, node_of, told
+from tests.support.operator import Operator, node_of, three_facts, told
 from tests.support.quicksite import quick_site
 
 pytestmark = pytest.mark.usefixtures("services_without_tls")
@@ -156,10 +156,10 @@ def test_a_node_that_somebody_resumed_is_drained_again(operator, slurm):
 
 
 def test_a_drain_that_could_not_cordon_says_that_work_may_come(operator, slurm, monkeypatch):
-    assert "and the node gets no new work" in operator.run(DrainOrder(), BUSY).nodes[0].message
+    assert "so it takes no new work" in three_facts(operator.run(DrainOrder(), BUSY).nodes[0])
     answer, refusal = slurm.answer, Completed(1, err=b"slurm_update error: Invalid user id")
     monkeypatch.setattr(slurm, "answer", lambda *words: refusal if "update" in words else answer(*words))
-    assert "and the node may still get new work from slurm" in operator.run(DrainOrder(), IDLE).nodes[0].message
+    assert "but may still get work from slurm" in three_facts(operator.run(DrainOrder(), IDLE).nodes[0])
 
 
 def test_override_of_a_silent_cluster_leaves_the_quorum_guard(rack, slurm, operator):

@@ -12,6 +12,7 @@ from plasmatui.model.boot import BootTimeline
 from plasmatui.model.node import NodeState
 from plasmatui.model.operation import NodeRecord, OperationRecord, Order, Pace, Plan
 from plasmatui.model.words import Health
+from plasmatui.report.operation import position_at_failure
 from plasmatui.sim.host.units import UnitState
 from tests.support.site import Site, wait_for
 
@@ -120,6 +121,11 @@ def node_of(record: OperationRecord, name: str) -> NodeRecord:
 def step_of(node: NodeRecord, name: str):  # type: ignore[no-untyped-def]
     """The last record of a step; None when it was not begun."""
     return next((step for step in reversed(node.steps) if step.id == name), None)
+
+
+def three_facts(row: NodeRecord) -> str:
+    """Why a node has failed, where it stood then, and the remedy that its error gave."""
+    return " ".join(filter(None, (f"{row.message.rstrip('.')}.", position_at_failure(row), row.remedy)))
 
 
 def told(record: OperationRecord) -> str:

@@ -9,6 +9,7 @@ from unittest.mock import AsyncMock, MagicMock, Mock
 from msgspec.structs import replace
 
 from plasmatui.model.operation import NodeRecord
+from plasmatui.model.position import Footprint
 from plasmatui.model.step import StepRecord
 from plasmatui.model.words import OperationState, StepResult
 from plasmatui.operations.runner.errors import NodeFailedError, NotNeededError
@@ -79,6 +80,7 @@ class StepWork:
         self.recheck_plan, self.wait_until_restart_allowed = AsyncMock(), AsyncMock()
         self.log = self.lines.append
         self.one_at_a_time = OneAtATime()
+        self.machine_faults, self.footprint = {}, Footprint()
 
     def earlier(self, *ids, result=StepResult.DONE):
         """Let an earlier engine have run these steps."""
@@ -90,6 +92,12 @@ class StepWork:
 
     def update_record(self, **fields):
         self.record = replace(self.record, **fields)
+
+    def note_in_footprint(self, **fields):
+        self.footprint = replace(self.footprint, **fields)
+
+    def note_rollback_problem(self, error):
+        self.note_in_footprint(rollback_problem=error.message)
 
     def _note(self, id_, result):
         assert self.is_planned(id_), id_

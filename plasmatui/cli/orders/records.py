@@ -14,7 +14,6 @@ from plasmatui.cli.show.next_steps import print_next_steps, with_next_steps
 from plasmatui.inventory.ranges import fold
 from plasmatui.model.hazards import is_skip_for_lost_storage
 from plasmatui.model.messages import group_messages
-from plasmatui.model.next_step import ByHand
 from plasmatui.model.node import NodeState
 from plasmatui.model.operation import NodeRecord, OperationRecord, Plan, StepRecord
 from plasmatui.model.order import traits_of
@@ -23,7 +22,8 @@ from plasmatui.model.system import flake_of
 from plasmatui.model.words import OperationState, without_node
 from plasmatui.report import operation as report
 from plasmatui.report import phase_table
-from plasmatui.report.failure_cause import diagnosis_replaces_remedy
+from plasmatui.report.failure_cause import remedy_beside_step
+from plasmatui.report.finding import short_evidence
 from plasmatui.report.glyphs import PLAIN_GLYPHS
 from plasmatui.report.lines import TextLine, text_line
 from plasmatui.report.next_steps import NextStepAdvisor
@@ -37,6 +37,9 @@ REFUSALS = ("refused", "identity-mismatch")
 
 PIPELINE_ROWS, PIPELINE_WIDTH = 20, 120
 """Rows from which on equal nodes share one, and the columns that the pipeline may take."""
+
+MAX_EVIDENCE_LINES = 10
+"""Lines of evidence below a command's result. `ops show` has all."""
 
 NodeJson = Callable[[NodeRecord, "NodeState | None"], dict[str, Any]]
 """Returns what a command adds to a node's JSON output, from its record and current state."""
@@ -81,11 +84,8 @@ def print_outcome(
         if any(node.phases[1:] for node in record.nodes):
             note(coloured(phase_lines(record)))
         result(collated({name: describe(node) for name, node in records.items()}))
-        for node in records.values():
-            is_shown_by_machine = node.machine_fault or node.error == "unordered-reset"
-            if is_shown_by_machine and node.evidence:
-                note("\n".join(f"{node.node}: {clean(line)}" for line in node.evidence))
         if failed:
+            _print_evidence(records.values())
             _print_remedies(record, situation)
             many = f"{_missed(records.values(), without_storage)}; details" if len(records) > 1 else "details"
             note(f"{many}: plasmatui ops show {record.number}")
@@ -97,30 +97,30 @@ def print_outcome(
     return code_of_results(failed, len(records))
 
 
-def _print_remedies(record: OperationRecord, situation: NextStepAdvisor) -> None:
-    def is_advised(node: NodeRecord) -> bool:
-        state, step = situation.state_by_node.get(node.node), situation.next_step(node.node)
-        if isinstance(step, ByHand) and step.basis.has_own_fix and not node.machine_fault:
-            return True  # the step is printed with its remedy
-        return state is not None and diagnosis_replaces_remedy(state, node, record.end)
+def _print_evidence(nodes: Collection[NodeRecord]) -> None:
+    failed = (node for node in nodes if node.state is OperationState.FAILED)
+    lines = ((node.node, line) for node in failed for line in short_evidence(report.further_evidence(node)))
+    for group in group_messages(lines, addresses=True)[:MAX_EVIDENCE_LINES]:
+        note(f"{fold(group.nodes)}: {clean(group.text)}")
 
-    failed = (node for node in record.nodes if node.state is OperationState.FAILED and node.remedy)
-    for group in group_messages(
-        (node.node, report.node_remedy(record, node)) for node in failed if not is_advised(node)
-    ):
+
+def _print_remedies(record: OperationRecord, situation: NextStepAdvisor) -> None:
+    """Print the remedies that no next step will have."""
+
+    def remedy_of(node: NodeRecord) -> str:
+        state = situation.state_by_node.get(node.node) or NodeState(node.node)
+        return remedy_beside_step(state, node, record.number, record.end, situation.next_step(node.node))
+
+    remedies = {node.node: remedy_of(node) for node in record.nodes if node.state is OperationState.FAILED}
+    for group in group_messages((name, remedy) for name, remedy in remedies.items() if remedy):
         note(f"to fix {fold(group.nodes)}: {clean(group.text)}")
 
 
 def _print_steps(number: int, nodes: Collection[NodeRecord], situation: NextStepAdvisor) -> None:
-    """Below a single failure, its step does not repeat the machine's fault or the rollback."""
+    """The steps do not repeat why the nodes have failed, or where they stand."""
     missed = [node.node for node in nodes if node.state is not OperationState.DONE]
-    failed = [node for node in nodes if node.state is OperationState.FAILED]
-    if len(failed) != 1:
-        print_next_steps(situation, missed)
-        return
-    has_rolled_back = any(each.number == number and each.went_back for each in situation.failed_operations)
-    is_explained = has_rolled_back or failed[0].machine_fault
-    print_next_steps(situation, missed, (failed[0].machine_fault,), (number,) if is_explained else ())
+    shown = {id_ for node in nodes if node.state is OperationState.FAILED for id_ in (node.error, node.machine_fault)}
+    print_next_steps(situation, missed, shown, (number,))
 
 
 def _who(record: OperationRecord) -> str:
@@ -153,6 +153,7 @@ def part_json(record: NodeRecord) -> dict[str, Any]:
         "before": record.before,
         "after": record.after,
         "message": record.message,
+        "position": report.position_at_failure(record) or None,
         "evidence": list(record.evidence),
         "remedy": record.remedy or None,
         "question": record.whole_question or None,

@@ -5,14 +5,12 @@ from __future__ import annotations
 from collections.abc import Collection, Iterable
 from typing import Any, Final
 
-from msgspec.structs import replace
-
 from plasmatui.cli.hints import pasteable
 from plasmatui.cli.output import clean, note
 from plasmatui.cli.sets import fold
 from plasmatui.model.next_step import ByHand, NextStep, Run, Wait
 from plasmatui.model.node import Finding
-from plasmatui.report.failure_cause import describe_failures_from_finding
+from plasmatui.report.failure_cause import describe_failures_from_finding, describe_present_position, without_told_facts
 from plasmatui.report.fault_text import build_fault_text, fact_with_evidence, without_shown_facts
 from plasmatui.report.faults import faults_to_show
 from plasmatui.report.lost_majority import QUORUM_LOST, list_site_problems
@@ -28,9 +26,14 @@ def print_next_steps(
 ) -> None:
     """They go to standard error, so that a script which reads the result gets no new lines. They do not repeat the
     `findings` and `operations` that the command has already explained."""
-    _print(
-        [describe_next_step(without_shown_facts(step, findings, operations)) for step in situation.next_steps(nodes)]
-    )
+    steps = situation.next_steps(nodes)
+    lines = []
+    for step in steps:
+        rest = without_shown_facts(step, findings, operations)
+        needs_subject = rest is not step and len(steps) > 1
+        subject = f"{fold(step.nodes)}: " if needs_subject and not isinstance(step, Wait) else ""
+        lines.append(subject + describe_next_step(rest))
+    _print(lines)
 
 
 def print_problems(situation: NextStepAdvisor, nodes: Iterable[str], quoted: Collection[str] = ()) -> None:
@@ -65,14 +68,28 @@ def _line(
             evidence = build_fault_text(state, faults, situation.now).details
         if len(nodes) == 1:
             stopped = describe_failures_from_finding(state, situation.failed_operations, problem.finding.id)
-    rest = without_shown_facts(step, (problem.finding.id,), (problem.operation,))
-    if isinstance(step, ByHand) and isinstance(rest, ByHand) and problem.operation:
-        rest = replace(rest, what=step.what)  # no other line has the operation's remedy
-    if isinstance(step, ByHand) and rest is not step and (problem.operation or not evidence):
+    # Only the line of a single node says what has become of its operations.
+    failed = situation.failed_operations if len(nodes) == 1 else ()
+    rest = without_told_facts(step, situation.state_by_node[nodes[0]], failed, (problem.finding.id,), problem.operation)
+    if problem.operation and not isinstance(step, Wait):
+        concerned = tuple(name for name in nodes if name in step.nodes) or tuple(nodes)
+        stopped = _positions(situation, problem.operation, concerned)
+        if problem.source is ProblemSource.FAILED_OPERATION and isinstance(step, ByHand):
+            subject = fold(concerned)  # its other nodes may have failed for another cause
+    is_quoted_by_step = isinstance(step, ByHand) and step.basis.operation == problem.operation
+    if isinstance(step, ByHand) and is_quoted_by_step and rest is not step and (problem.operation or not evidence):
         evidence = step.basis.evidence or evidence
     if problem.source is ProblemSource.NODE and problem.finding.id in quoted:
         evidence = ()
     return " ".join((fact_with_evidence(f"{subject}: {problem.fact}.", evidence), *stopped, describe_next_step(rest)))
+
+
+def _positions(situation: NextStepAdvisor, number: int, nodes: Collection[str]) -> list[str]:
+    """Return where a failed operation has left `nodes`, if that is the same for all of them."""
+    rows = (row for each in situation.failed_operations if each.number == number for row in each.nodes)
+    own = (row for row in rows if row.node in nodes)
+    texts = {describe_present_position(row, situation.state_by_node[row.node]) for row in own}
+    return list(filter(None, texts)) if len(texts) == 1 else []
 
 
 def _print(lines: list[str]) -> None:

@@ -76,7 +76,7 @@ class Notifier:
             alerts = self._scheduler.pop_due_alerts(float(hook_since)) if hook_since else None
             if alerts is not None:
                 situation = make_next_step_advisor(self._store, self._inventory().cluster)
-                problems = problem_lines(alerts.faults, time.time(), situation)
+                problems = problem_lines(alerts.faults, time.time(), situation, alerts.sent_earlier)
                 self._queue_message((*problems, *ended_fault_lines(alerts.endings, alerts.restarts)))
 
     async def deliver_forever(self) -> None:

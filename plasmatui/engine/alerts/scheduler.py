@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import time
-from collections.abc import Iterator, Mapping
+from collections.abc import Collection, Iterator, Mapping
 from dataclasses import dataclass
 from typing import Final
 
@@ -36,8 +36,13 @@ from plasmatui.model.operation import OperationRecord
 from plasmatui.model.parts import Verdict
 from plasmatui.model.words import BmcStatus, Health, OperationState, Severity
 from plasmatui.report.alert_message import AlertSubject, FaultEnding
-from plasmatui.report.failure_cause import finding_that_outlasted_repair
-from plasmatui.report.problems import ProblemSource, finding_of_failed_node, list_problems
+from plasmatui.report.failure_cause import (
+    diagnosis_replaces_remedy,
+    finding_behind_row,
+    finding_that_outlasted_repair,
+    time_of_failure,
+)
+from plasmatui.report.problems import ProblemSource, failure_as_finding, list_problems
 
 NOTIFIED_KEY_PREFIX: Final = "notified:"
 """Prefix of the journal key that stores a node's sent alerts. The node's name follows."""
@@ -49,6 +54,9 @@ but for at most `MAX_BATCH_DELAY` seconds."""
 OUTAGE_GRACE_PERIOD: Final = 120.0
 """Seconds to wait before an alert in three cases: an unreachable node may only be restarting, the other nodes of an
 outage may still come back, or a new engine has yet to detect the known faults again."""
+MAX_WAIT_FOR_CAUSE: Final = 600.0
+"""Most seconds for which a failed operation waits for the alert about the fault that has caused it. Monitoring needs
+about seven minutes to call a silent machine down."""
 RESOLVE_DELAYS_BY_RELAPSES: Final = (0.0, 3600.0, 6 * 3600.0)
 RELAPSE_WINDOW: Final = 86400.0
 """`RESOLVE_DELAYS_BY_RELAPSES` holds the seconds for which a fault must be gone to count as resolved, indexed by how
@@ -91,12 +99,13 @@ _LAST_ALERTS_DECODER: Final = msgspec.msgpack.Decoder(dict[tuple[str, str, int],
 class DueAlerts:
     """The content of one message: faults that are new or worse, and those that have ended.
 
-    `restarts` maps an outage to the unclean restart that came with it.
+    `restarts` maps an outage to the unclean restart that came with it. `sent_earlier` has the alerts that are open.
     """
 
     faults: dict[AlertSubject, Fault]
     endings: dict[AlertSubject, FaultEnding]
     restarts: dict[AlertSubject, Fault]
+    sent_earlier: tuple[AlertSubject, ...] = ()
 
 
 def _as_fault(finding: Finding) -> Fault:
@@ -136,7 +145,7 @@ class AlertScheduler:
         for outage in restarts:
             del faults[AlertSubject(outage.node, RESTARTED)]
         of_endings = {outage: restart for outage, restart in restarts.items() if outage in endings}
-        alerts = DueAlerts(self._faults_ready_to_send(faults, open_alerts), endings, of_endings)
+        alerts = DueAlerts(self._faults_ready_to_send(faults, open_alerts), endings, of_endings, tuple(open_alerts))
         self._ready_to_send_since = _update_first_seen_times(
             self._ready_to_send_since, [*alerts.faults, *alerts.endings]
         )
@@ -184,7 +193,7 @@ class AlertScheduler:
         for operation in every:
             for row in operation.nodes:
                 if row.state is OperationState.FAILED and row.node in states:
-                    finding = finding_of_failed_node(operation, row, states)
+                    finding = failure_as_finding((row,), operation.number, time.time())
                     yield AlertSubject(row.node, "failed", operation=operation.number), _as_fault(finding)
 
     def _note_repairs_of_alerted_faults(
@@ -224,11 +233,30 @@ class AlertScheduler:
         worse = [each for each in worse if each not in of_same_disk]
         self._worse_since = _update_first_seen_times(self._worse_since, worse)
         now = time.monotonic()
+        ready = [each for each, since in self._worse_since.items() if now - since >= self._grace_period_of(each)]
+        told = {(each.node, each.id) for each in (*ready, *open_alerts)}
         return {
             each: faults[each]
-            for each, since in self._worse_since.items()
-            if now - since >= self._grace_period_of(each)
+            for each in ready
+            if now - self._worse_since[each] >= MAX_WAIT_FOR_CAUSE or not self._awaits_alert_of_cause(each, told)
         }
+
+    def _awaits_alert_of_cause(self, subject: AlertSubject, told: Collection[tuple[str, str]]) -> bool:
+        """Whether a fault of the node has made this operation fail, and will soon raise an alert. One message then has
+        both. `told` has the nodes and ids of the alerts that were sent, or are ready."""
+        if subject.id != "failed":
+            return False
+        ended = (each for each in self._store.failed_operations if each.number == subject.operation)
+        operation = next(ended, None) or self._store.operations[subject.operation]
+        row, state = (
+            next(each for each in operation.nodes if each.node == subject.node),
+            self._store.states[subject.node],
+        )
+        cause = finding_behind_row(state, row, operation)
+        if cause is None:
+            return state.expected.runs_system and diagnosis_replaces_remedy(state, row, time_of_failure(row, operation))
+        will_alert = cause.severity is Severity.ERROR or cause.id == UNIT_WARNING
+        return will_alert and (subject.node, cause.id) not in told
 
     def _grace_period_of(self, subject: AlertSubject) -> float:
         if subject.id in _UNREACHABLE_FINDINGS:

@@ -9,7 +9,7 @@ from typing import Final
 
 import msgspec
 
-from plasmatui.model import boot, operation, system
+from plasmatui.model import boot, operation, position, system
 from plasmatui.model.bmc import BootDevice
 from plasmatui.model.disk_health import DiskHealth
 from plasmatui.model.event import EventLine
@@ -25,12 +25,15 @@ _PUBLIC_FIELDS: Final[Mapping[type, str]] = {
     boot.StageSpan: "state",
     boot.Evidence: "file text",
     Finding: "id cause remedy evidence parts",
-    Part: "name label serial alias group source ending model detail",
+    Part: "name label serial alias group source ending model detail remedy",
     ArrayStatus: "name evidence",
     operation.OperationRecord: "by cli held program unknown engine overridden",
     operation.NodeRecord: (
         "node before after error message question answers evidence remedy meanings destroying machine_fault"
     ),
+    position.Switch: "old new",
+    position.Footprint: "rollback_problem stopped_services",
+    position.NodePosition: "open_clusters stopped_services",
     operation.StepRecord: "id text command message progress service",
     operation.Basis: "entry commands data bmc system use answers protocol running lock kept hazards",
     operation.Origin: "client login",

@@ -109,6 +109,7 @@ class _CheckResult:
     is_in_initrd: bool = False
     clock_offset: ClockOffset | None = None
     login_defect: Defect | None = None
+    login_remedy: str = ""
 
 
 class SystemMonitor:
@@ -419,9 +420,9 @@ class SystemMonitor:
                 self._unreachable_nodes.note_connection_died(node)  # its keepalives would have shown that in a moment
             hangs = error.id == "ssh-timeout" and not isinstance(error, ConnectError)
             defect = login_defect(error)
-            message = error.message if defect is None else error.fault  # the next step says how to repair a defect
-            problem = "it accepts a login, but its programs hang" if hangs else clean_line(message, 600)
             is_closed = isinstance(error, ConnectError) and error.why is ConnectFailure.REFUSED
+            message = error.fault if defect is not None or is_closed else error.message  # the next step has the remedy
+            problem = "it accepts a login, but its programs hang" if hangs else clean_line(message, 600)
             system = NodeSystem(node, time.time(), problem=problem)
             is_in_initrd = node in self._store.nodes and await initrd_asks_for_passphrase(
                 node, self._inventory(), self._hosts
@@ -432,6 +433,7 @@ class SystemMonitor:
                 is_port_closed=is_closed,
                 is_in_initrd=is_in_initrd,
                 login_defect=defect,
+                login_remedy=clean_line(error.remedy, 600) if defect is Defect.HOST_KEY_CHANGED else "",
             )
         except TimeoutError:
             return _CheckResult(
@@ -460,7 +462,9 @@ class SystemMonitor:
                 is_denied=result.is_login_refused,
                 is_in_initrd=result.is_in_initrd,
             )
-            self._note_failed_login(system, refused=result.is_login_refused, defect=result.login_defect)
+            self._note_failed_login(
+                system, refused=result.is_login_refused, defect=result.login_defect, remedy=result.login_remedy
+            )
         elif not self._store.states[node].runs_installer:
             recheck = self._inspector.update_faults(node, result.inspection)
             if recheck is not None:
@@ -500,7 +504,7 @@ class SystemMonitor:
         if is_urgent or may_be_switching or describe_unreachable_bmc_or_services(self._store.states[node]):
             self._periodic_checks.check_within(node, FAULTY_CHECK_INTERVAL)
 
-    def _note_failed_login(self, system: NodeSystem, *, refused: bool, defect: Defect | None) -> None:
+    def _note_failed_login(self, system: NodeSystem, *, refused: bool, defect: Defect | None, remedy: str) -> None:
         state = self._store.states[system.node]
         if self._machine_monitor.is_excused_from_answering(state) or not self._is_on_and_undisrupted(state.name):
             return
@@ -514,7 +518,9 @@ class SystemMonitor:
             for node in self._store.nodes:
                 if node != state.name and node not in self._unreachable_nodes:
                     self._periodic_checks.check_within(node, 0.0)
-        self._unreachable_nodes.note_failed_login(state.name, system.problem, refused=refused, defect=defect)
+        self._unreachable_nodes.note_failed_login(
+            state.name, system.problem, refused=refused, defect=defect, remedy=remedy
+        )
         self._unreachable_nodes.update_findings(state)
         if not refused:  # by default, fail2ban bans a host after five refusals in ten minutes
             self._periodic_checks.check_within(state.name, UNREACHABLE_CHECK_INTERVAL)

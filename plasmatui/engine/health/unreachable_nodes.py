@@ -36,6 +36,7 @@ class _LoginFailure:
     last_failed_at: float = 0.0
     is_refused: bool = False
     defect: Defect | None = None
+    remedy: str = ""
 
 
 def describe_unreachable_bmc_or_services(state: NodeState) -> str:
@@ -92,7 +93,9 @@ class UnreachableNodes:
         self._bmc_or_services_lost_since.setdefault(state.name, time.monotonic())
         return is_new
 
-    def note_failed_login(self, node: str, problem: str, *, refused: bool, defect: Defect | None = None) -> None:
+    def note_failed_login(
+        self, node: str, problem: str, *, refused: bool, defect: Defect | None = None, remedy: str = ""
+    ) -> None:
         failure = self._login_failures.get(node)
         if failure is None or failure.is_refused != refused:
             # In a large outage, a node waits for its turn. It has been unreachable for as long as its BMC.
@@ -102,7 +105,7 @@ class UnreachableNodes:
             since = min(since, self._connection_died_at.get(node, since))
             failure = self._login_failures[node] = _LoginFailure(since, is_refused=refused)
         failure.problem = problem
-        failure.defect = defect
+        failure.defect, failure.remedy = defect, remedy
         failure.last_failed_at = time.time()
 
     def update_findings(self, state: NodeState) -> None:
@@ -117,7 +120,15 @@ class UnreachableNodes:
         grace_period = VISIBLE_BOOT_GRACE_PERIOD if boots else 0.0 if failure.is_refused else REBOOT_GRACE_PERIOD
         if failing_for >= grace_period and self._machine_monitor.expects_login(state):
             level = LOGIN_REFUSED if is_alive else LOGIN_SILENT
-            login = Part("", PartKind.LOGIN, level, "login", read=failure.last_failed_at, defect=failure.defect)
+            login = Part(
+                "",
+                PartKind.LOGIN,
+                level,
+                "login",
+                read=failure.last_failed_at,
+                defect=failure.defect,
+                remedy=failure.remedy,
+            )
             self._machine_monitor.set_finding(state.name, LOGIN_LOST, (failure.problem,), login)
         if is_alive:
             self._machine_monitor.set_finding(state.name, NODE_DOWN, ())

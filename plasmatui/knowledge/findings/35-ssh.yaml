@@ -18,9 +18,8 @@ findings:
     severity: error
     cause: The SSH host key differs from the known one.
     remedy: >-
-      If the machine was reinstalled without plasmatui, remove the old key: `ssh-keygen -R ADDRESS -f FILE`. `plasmatui
-      info` shows the path of the known hosts file. If the machine was not reinstalled, another machine is using its
-      address.
+      Compare the fingerprint with the node's console. If the machine was reinstalled without plasmatui, `plasmatui ssh
+      NODE true` prints the command that removes the old key. Otherwise another machine may be using its address.
     seen: >-
       The node's host key differs from the one in the engine's known_hosts, or from the fingerprint that the installer
       showed on its console in this boot.
@@ -60,7 +59,7 @@ findings:
     title: command failed
     severity: error
     cause: A command on the node, or a custom command, failed.
-    remedy: Read the evidence (`plasmatui ops show NUMBER`) and the command's output (`plasmatui ops log NUMBER NODE`).
+    remedy: Read the command's output with `plasmatui ops log NUMBER NODE`.
     seen: A step's command exits with an unexpected status, and no other rule matches its output.
     example:
       - 'node07: systemctl start chainfire.service ended with status 1'

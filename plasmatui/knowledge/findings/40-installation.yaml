@@ -30,7 +30,7 @@ findings:
     cause: The system could not be built.
     remedy: >-
       Correct the error shown in the evidence; `nix build FLAKE#nixosConfigurations.NODE.config.system.build.toplevel`
-      shows the whole error. Nothing was changed on the node.
+      shows the whole error.
     seen: nix exits with an evaluation error or a build error.
     example:
       - 'error: builder for ''/nix/store/...-etc.drv'' failed with exit code 1'
@@ -101,7 +101,7 @@ findings:
       needed, erase it: `wipefs --all DISK`.
     seen: The file system or partitions of a disk with `destroy = false` differ from disko's layout.
     example:
-      - 'node07: /dev/disk/by-id/ata-WDC_A1 (WDC (A1) 960 GB) must not be changed, but it holds ext4, where the layout has xfs on the whole disk; nothing was wiped'
+      - 'node07: /dev/disk/by-id/ata-WDC_A1 (WDC (A1) 960 GB) must not be changed, but it holds ext4, where the layout has xfs on the whole disk'
 
   - id: disk-label-taken
     title: partition label in use
@@ -109,7 +109,7 @@ findings:
     fails_again: true
     cause: Another disk has partitions with the labels of the new layout, so disko or the new system could use that disk.
     remedy: >-
-      In the installer, rename those partitions with `sgdisk --change-name NUMBER:old-NAME DISK`, or run `wipefs --all
+      In the installer, rename those partitions with `sgdisk --change-name PARTITION:old-NAME DISK`, or run `wipefs --all
       DISK` if the data is not needed.
     seen: A disk that is not part of the layout has one of its partition labels, usually from an earlier installation.
     example:
@@ -215,7 +215,7 @@ findings:
         cause: 'The firmware has no room for another EFI boot entry: {line}'
         remedy: >-
           No disk is full. In the installer's shell, list the entries (`efibootmgr`) and delete old ones (`efibootmgr -b
-          NUMBER -B`). Also delete the files /sys/firmware/efi/efivars/dump-*, then install again.
+          ENTRY -B`). Also delete the files /sys/firmware/efi/efivars/dump-*, then install again.
         example:
           - 'Could not prepare Boot variable: No space left on device'
 
@@ -247,7 +247,7 @@ findings:
     fails_again: true
     cause: The installation failed.
     remedy: >-
-      Read the evidence and `plasmatui ops log NUMBER NODE`, and correct the cause.
+      Read `plasmatui ops log NUMBER NODE`, and correct the cause.
     seen: nixos-anywhere exits with an error that no other rule matches.
     example:
       - 'aborted: System activation failed'

@@ -19,7 +19,7 @@ findings:
       reports. Then run the command again.
     seen: systemd-run starts no unit, switch-to-configuration cannot take its lock, or a pre-switch check fails.
     example:
-      - 'node04: another activation is running on the node; nothing was changed on it'
+      - 'node04: another activation is running on the node'
 
   - id: unordered-reset
     title: unexpected restart
@@ -37,7 +37,7 @@ findings:
     severity: error
     cause: The new system needs a reboot, and the node could not roll back if the boot failed. It was not rebooted.
     remedy: >-
-      Correct the problem in the message, such as a `configurationLimit` of 1. Or make sure that you can reach the
+      Correct its boot loader's settings, such as a `configurationLimit` of 1. Or make sure that you can reach the
       node's console, and add `--without-way-back` to the command.
     seen: The boot loader cannot boot a system once, or its files do not name the old system as the default.
     example:
@@ -49,10 +49,10 @@ findings:
     fails_again: true
     cause: The `reboot --run` command has failed. The node was not rebooted, and stays out of service.
     remedy: >-
-      Read its output with `plasmatui ops log NUMBER NODE`, and remove the cause. A retry runs the command again.
+      Read its output with `plasmatui ops log NUMBER NODE`, and remove the cause.
     seen: The command exits with a non-zero status.
     example:
-      - 'node04: the command exited with status 100, so the node was not rebooted'
+      - 'node04: the command exited with status 100'
 
   - id: run-unfinished
     title: --run not finished
@@ -64,7 +64,7 @@ findings:
       firmware.
     seen: A person answers `stop` after the time limit, after a cancel, or when the command has left no exit status.
     example:
-      - 'node04: the command was not stopped, and may still be running, so the node was not rebooted'
+      - 'node04: the command was not stopped, and may still be running'
 
   - id: run-left-processes
     title: --run left processes
@@ -76,14 +76,14 @@ findings:
       the reboot waits for them.
     seen: A person or `--yes` answers `stop` while only the command's child processes are running.
     example:
-      - 'node04: the command succeeded, but left gpg-agent (PID 812) running, so the node was not rebooted'
+      - 'node04: the command succeeded, but left gpg-agent (PID 812) running'
 
   - id: reboot-need-unknown
     title: reboot need unknown
     severity: error
     fails_again: true
     cause: The node cannot tell whether it needs a reboot, so `reboot --if-needed` has not rebooted it.
-    remedy: The message says why. If it needs a reboot, omit `--if-needed`.
+    remedy: If it needs a reboot, omit `--if-needed`.
     seen: >-
       The node's package manager is unknown or fails, or a newer kernel has no initrd or was not chosen by the last boot.
       Or it asks for a reboot, but an earlier `reboot --run` may have left its work unfinished.
@@ -144,8 +144,7 @@ findings:
     severity: error
     cause: A virtual machine did not arrive on its new node.
     remedy: >-
-      The message says where the VM is now, and why. On both nodes, read the log of PlasmaVMC, the service that runs
-      VMs: `journalctl -u plasmavmc`. A retry skips VMs that have already moved.
+      Read `journalctl -u plasmavmc` on both nodes. A retry skips the VMs that have already moved.
     seen: PlasmaVMC reports that a migration failed, or the virtual machine does not reach its new node in time.
     example:
       - 'node04: vm-0017 stays on node04: connection reset by peer'
@@ -165,7 +164,7 @@ findings:
     severity: error
     cause: None of the repairs that preserve the node's data has helped.
     remedy: >-
-      The evidence says what is still wrong with the node. Its data is untouched.
+      Check what is still wrong from the node's console: `plasmatui console NODE`.
     seen: Every non-destructive repair was tried, and the node is still unhealthy.
     example:
       - 'node02 is still unhealthy after reboot'

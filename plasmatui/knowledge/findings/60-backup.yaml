@@ -18,14 +18,14 @@ findings:
     remedy: Free some space, or back up to another directory.
     seen: The file system has less free space than the data needs.
     example:
-      - 'node02: 48 GB do not fit on this host: /srv/backups has 21 GB free; nothing was stopped'
+      - 'node02: 48 GB do not fit on this host: /srv/backups has 21 GB free'
 
   - id: backup-failed
     title: backup failed
     severity: error
     fails_again: true
     cause: A backup could not be written. The node's part is marked as incomplete; its services are running.
-    remedy: Read the evidence and `plasmatui ops log NUMBER NODE`, and correct the cause.
+    remedy: Read `plasmatui ops log NUMBER NODE`, and correct the cause.
     seen: tar failed on the node, or the file could not be written on this host.
     example:
       - 'node02: tar of /var/lib/flaredb ended with status 2: tar: data: Read error at byte 0, while reading 512 bytes'
@@ -45,7 +45,7 @@ findings:
     severity: error
     fails_again: true
     cause: Data could not be restored. The old directory is still in place.
-    remedy: Read the evidence and `plasmatui ops log NUMBER NODE`, and correct the cause.
+    remedy: Read `plasmatui ops log NUMBER NODE`, and correct the cause.
     seen: Unpacking the archive failed, or the unpacked files differ from the archive's list.
     example:
-      - 'node02: tar ended with status 2: tar: Unexpected EOF in archive; its data was not changed'
+      - 'node02: tar ended with status 2: tar: Unexpected EOF in archive'

@@ -27,7 +27,7 @@ findings:
     severity: error
     step_error: true
     cause: A guard (a safety check) refused the step, or the node has changed since the plan.
-    remedy: Follow the advice in the message.
+    remedy: Run the command again when the reason for the refusal is gone.
     seen: The step is refused, in the plan or right before it begins.
     example:
       - 'chainfire: 2 of 3 voters healthy (node01 in transition). Taking node02 out leaves 1, and quorum needs 2'
@@ -51,11 +51,10 @@ findings:
     step_error: true
     cause: This operation needs all its nodes, and another one failed. The steps already done here are harmless.
     remedy: >-
-      Find out why the node in the message failed. If it cannot be repaired now, run the command again without that
-      node.
+      Repair the other node. If that cannot be done now, run the command again without it.
     seen: The nodes of an operation wait for each other in this step, and one of them dropped out.
     example:
-      - 'node03: node04 does not let the new key in, and would be lost; nothing was switched'
+      - 'node03: node04 does not let the new key in, and would be lost'
 
   - id: cancelled
     title: cancelled
@@ -103,7 +102,7 @@ findings:
     severity: error
     step_error: true
     cause: The BMC or the service refuses the request.
-    remedy: Read the reason in the message. The account that plasmatui uses may lack permission.
+    remedy: Check the permissions of the account that plasmatui uses.
     seen: The BMC or the service answers with an error code, which the message contains.
     example:
       - 'node04: BMC 10.0.10.54:623 refuses the serial console: code 0xd4'

@@ -13,7 +13,7 @@ rules:
     follow: '^\s*- '
     say_next: true
     cause: the configuration's assertions fail
-    remedy: Correct the configuration as the assertions explain. Nothing was changed on the node.
+    remedy: Correct the configuration as the assertions explain.
     example: 'Failed assertions:'
 
   - id: build-failed

@@ -8,7 +8,7 @@ rules:
     match: (?:${VARIABLES}).*No space left on device
     cause: the firmware has no room for another EFI boot entry; the boot partition is not full
     remedy: >-
-      Delete old entries on the node (`efibootmgr`, then `efibootmgr -b NUMBER -B`) and
+      Delete old entries on the node (`efibootmgr`, then `efibootmgr -b ENTRY -B`) and
       /sys/firmware/efi/efivars/dump-*. Or install without a new entry: `boot.loader.efi.canTouchEfiVariables = false;`.
     example: 'Failed to create EFI Boot variable entry: No space left on device'
 

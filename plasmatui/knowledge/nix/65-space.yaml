@@ -42,7 +42,7 @@ rules:
   - id: install-no-space
     match: No space left on device|database or disk is full
     places: [copy]
-    cause: 'the disk of the node is full during this step: {what}'
+    cause: 'the node''s disk is full during this step: {what}'
     remedy: >-
       On a running node, see `df -h /nix` and run `nix-collect-garbage --delete-older-than 14d`. In an installation, see
       `df -h /mnt` and enlarge the partition of / or /nix in the disko layout.

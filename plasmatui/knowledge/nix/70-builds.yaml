@@ -139,7 +139,7 @@ rules:
     vague: true
     cause: the build of {drv} ended with code {code}
     remedy: &read-its-whole >-
-      Read the whole build log: `nix log` with the path in the evidence. Nothing was changed on the node.
+      Read the whole build log: `nix log` with the path in the evidence.
     example: 'error: builder for ''/nix/store/0-a.drv'' failed with exit code 2;'
 
   - id: build-failed

@@ -102,7 +102,7 @@ async def _check_free_space(work: NodeWork, order: BackupOrder, needed: int) -> 
             f"{work.node}: the backup needs {units.size(needed)}, but {order.directory} on this host has only "
             f"{units.size(free)} free"
         )
-        raise NodeFailedError("no-space", f"{text}; nothing was stopped")
+        raise NodeFailedError("no-space", text)
 
 
 async def _wait_for_turn(work: NodeWork, order: BackupOrder) -> Path:
@@ -207,13 +207,13 @@ async def _back_up_snapshot(work: NodeWork, data: ServiceData, service: Service,
 async def _restart_service(
     work: NodeWork, service: Service, failure: NodeFailedError | NodeCancelledError | None
 ) -> None:
-    """Start the service again after its data was copied. Then raise the copy's `failure` or a pending cancellation, if
-    there is one."""
+    """Start the service again after its data was copied. Then raise a cancellation, if `failure` is one or one is
+    pending."""
     try:
         await temporary_service_stop.start_service(work, service)
     except NodeFailedError as error:
         before = f"{failure}; and " if failure is not None else ""
-        raise NodeFailedError(error.id, f"{before}{error.message}", error.evidence) from None
+        raise NodeFailedError(error.id, f"{before}{error.message}", error.evidence, error.remedy) from None
     if failure is None and work.cancel_reason_in_effect:
         raise NodeCancelledError(
             f"{work.cancel_reason_in_effect}; {service.name} is running again, but "
@@ -223,9 +223,6 @@ async def _restart_service(
         raise NodeCancelledError(
             f"{failure}; {service.name} is running again, but the backup of {work.node} is incomplete"
         )
-    if failure is not None:
-        text = f"{failure.message}; {service.name} is running again, but the backup of {work.node} is incomplete"
-        raise NodeFailedError(failure.id, text, failure.evidence)
 
 
 async def _read_raft_state(work: NodeWork, order: BackupOrder, service: str) -> RaftSeen | None:
@@ -372,7 +369,7 @@ async def _write_manifest(work: NodeWork, order: BackupOrder, found: NodeData, d
 
 def _write_error(work: NodeWork, directory: Path, error: OSError) -> NodeFailedError:
     full = error.errno in (errno.ENOSPC, errno.EDQUOT, errno.EFBIG)
-    why = "the disk of this host is full" if full else error.strerror or str(error)
+    why = "the disk is full" if full else error.strerror or str(error)
     return NodeFailedError(
         "no-space" if full else "backup-failed", f"{work.node}: {directory} cannot be written: {why}"
     )

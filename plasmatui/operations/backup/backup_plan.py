@@ -23,7 +23,7 @@ from plasmatui.operations.backup import consul_snapshots
 from plasmatui.operations.backup.node_data import NIXOS_CONFIG_DIR, NodeData, default_backup_directory, read_node_data
 from plasmatui.operations.drain.temporary_service_stop import HEALTHY_TIMEOUT, START_TIMEOUT, STOP_TIMEOUT
 from plasmatui.operations.etcd.snapshots import backup_steps, read_database_size
-from plasmatui.operations.runner.errors import NodeFailedError
+from plasmatui.operations.runner.errors import NodeFailedError, message_with_remedy
 from plasmatui.operations.runner.rollout import Waves
 from plasmatui.operations.runner.site_access import SiteAccess
 
@@ -203,7 +203,7 @@ async def _complete_plan(order: BackupOrder, plan: NodePlan, site: SiteAccess, l
     try:
         found = await read_data_to_back_up(site, node, services)
     except (CommandError, NodeFailedError) as error:
-        return NodePlan(node, skipped=error.message, cause=error.id)
+        return NodePlan(node, skipped=message_with_remedy(error), cause=error.id)
 
     notes = [f"{node}: {each.service} {units.size(each.bytes)} in {each.path}" for each in found.data]
     notes += [

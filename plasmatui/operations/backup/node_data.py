@@ -73,11 +73,8 @@ async def _read_service_data(host: Host, service: Service) -> ServiceData:
     if path is None and service.data == KINDS["consul"].data:
         path = await real_path(host, "/var/lib/consul")  # where NixOS keeps it
     if path is None:
-        text = (
-            f"{host.node}: {service.name} has no {service.data}. If its data is elsewhere, set "
-            f"services.{service.name}.data in the inventory"
-        )
-        raise NodeFailedError("data-missing", text)
+        remedy = f"If its data is elsewhere, set `services.{service.name}.data` in the inventory."
+        raise NodeFailedError("data-missing", f"{host.node}: {service.name} has no {service.data}", remedy=remedy)
     size = await directory_bytes(host, path)
     unit = await read_unit(host, service.unit_name, COMMAND_TIMEOUT)
     return ServiceData(service.name, path, size, unit.is_running)

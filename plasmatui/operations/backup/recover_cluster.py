@@ -62,7 +62,8 @@ async def recover_cluster(work: NodeWork, order: RecoverClusterOrder) -> None:
             await work.run_read_step("read-back", lambda: _verify_restored_data(work, items))
     except NodeFailedError as error:
         old = ", ".join(item.old_data_path for item in items)
-        raise NodeFailedError(error.id, f"{error.message}. The previous data is in {old}", error.evidence) from None
+        remedy = f"Read the logs of its services. If you need the previous data, it is in {old}."
+        raise NodeFailedError(error.id, error.message, error.evidence, error.remedy or remedy) from None
     for item in items:
         work.skip_step(f"put-back-{item.part.service}", "it is healthy")
     with work.defer_cancel():
@@ -130,7 +131,7 @@ async def _check_cluster_is_lost(work: NodeWork, order: RecoverClusterOrder, ite
     try:
         await asyncio.to_thread(choose_backup, order, work.all_nodes, work.site)
     except BackupError as error:
-        raise NodeFailedError("backup-damaged", f"{work.node}: {error}; nothing was touched") from None
+        raise NodeFailedError("backup-damaged", f"{work.node}: {error}") from None
     if work.is_guard_overridden or any(_was_step_begun(work, "stop", item) for item in items):
         return
     refused = why_cluster_is_alive(await read_groups(work.site.cluster()))
@@ -149,7 +150,7 @@ async def _wait_for_other_nodes(work: NodeWork) -> None:
 async def _roll_back(
     work: NodeWork, items: tuple[RestoreItem, ...], error: NodeFailedError | NodeCancelledError
 ) -> NodeFailedError | NodeCancelledError:
-    """Put the node's old data back. Return a copy of `error` whose message also says whether that worked."""
+    """Put the node's old data back, and return the error to report."""
     touched = [item for item in items if work.history.started_at(f"stop-{item.part.service}")]
     problems = []
     with work.defer_cancel():
@@ -158,17 +159,15 @@ async def _roll_back(
                 await roll_back_data(work, item, wait_for_health=False)
             except NodeFailedError as second:
                 problems.append(second.message)
+                work.note_rollback_problem(second)
     for item in items:
         if item not in touched:
             await remove_staging_directory(work, item)
-    result = (
-        f". The old data could not be put back either: {'; '.join(problems)}"
-        if problems
-        else "; nothing was replaced on it"
-    )
-    if isinstance(error, NodeCancelledError):
-        return NodeCancelledError(f"{error}{result}")
-    return NodeFailedError(error.id, f"{error.message}{result}", error.evidence)
+    if isinstance(error, NodeFailedError):
+        return error
+    if problems:
+        return NodeCancelledError(f"{error}. The old data could not be put back either: {'; '.join(problems)}")
+    return NodeCancelledError(f"{error}; nothing was replaced on it")
 
 
 async def _verify_restored_data(work: NodeWork, items: tuple[RestoreItem, ...]) -> None:

@@ -147,7 +147,7 @@ async def _verify_backup(
             await asyncio.wait((task,), timeout=0.5)
         return task.result()
     except BackupError as error:
-        raise NodeFailedError("backup-damaged", f"{work.node}: {error}; nothing was touched") from None
+        raise NodeFailedError("backup-damaged", f"{work.node}: {error}") from None
     finally:
         over = True
         await asyncio.gather(task, return_exceptions=True)
@@ -176,10 +176,9 @@ async def _check_targets(
                 "data-missing", f"{work.node}: {path} cannot be created, because {parent} does not exist"
             )
         if (await host.run(("findmnt", "--mountpoint", path), timeout=COMMAND_TIMEOUT)).status == 0:
-            text = f"{work.node}: {path} is a mount point, so its data cannot be moved aside; nothing was touched"
-            raise NodeFailedError(
-                "restore-failed", f"{text}. Stop {part.service} and unpack {part.file} there yourself"
-            )
+            text = f"{work.node}: {path} is a mount point, so its data cannot be moved aside"
+            remedy = f"Stop {part.service}, and unpack {part.file} there yourself."
+            raise NodeFailedError("restore-failed", text, remedy=remedy)
         needed = sum(each.bytes for each in contents.values())
         ran = await host.run(("df", "-B1", "--output=avail", "--", parent), timeout=COMMAND_TIMEOUT)
         word = ran.out.decode(errors="replace").split()[-1:]
@@ -190,7 +189,7 @@ async def _check_targets(
                 f"{work.node}: the data needs {units.size(needed)}, but {parent} has only {units.size(int(word[0]))} "
                 "free"
             )
-            raise NodeFailedError("no-space", f"{text}; nothing was touched")
+            raise NodeFailedError("no-space", text)
         unit = await read_unit(host, service.unit_name, COMMAND_TIMEOUT)
         targets.append(RestoreTarget(part.service, path, unit.is_running))
     return targets
@@ -307,7 +306,7 @@ class _ArchiveUpload:
             lines = last_lines(ended.err)
             reason = lines[-1] if lines else "no output"
             text = f"{work.node}: {argv[0]} exited with status {ended.status}: {reason}"
-            raise NodeFailedError("restore-failed", f"{text}; its data was not changed", lines)
+            raise NodeFailedError("restore-failed", text, lines)
         if item.part.codec == SNAPSHOT:
             await snapshots.restore_snapshot(
                 work, snapshot, item.staging_path, item.target.path, item.part.raft or RaftSeen()
@@ -326,7 +325,7 @@ async def _verify_unpacked_files(work: NodeWork, item: RestoreItem) -> None:
     host = system_host(work)
     if item.part.codec == SNAPSHOT:
         if not await _exists(host, f"{item.staging_path}/member"):
-            text = f"{work.node}: {item.staging_path} is empty, so the service's data was not changed"
+            text = f"{work.node}: {item.staging_path} is empty"
             raise NodeFailedError("restore-failed", text)
         return
     sums = check_list(item.contents, item.staging_path)
@@ -336,7 +335,7 @@ async def _verify_unpacked_files(work: NodeWork, item: RestoreItem) -> None:
         if ran.status != 0:
             lines = last_lines(ran.out + ran.err)
             text = f"{work.node}: the received files differ from the backup: {lines[0] if lines else 'sha256sum fails'}"
-            raise NodeFailedError("restore-failed", f"{text}; its data was not changed", lines)
+            raise NodeFailedError("restore-failed", text, lines)
     ran = await host.run(
         ("find", item.staging_path, "-printf", "%y %m %U %G %P\\0"), timeout=FILE_COMMAND_TIMEOUT, check=True
     )
@@ -348,7 +347,7 @@ async def _verify_unpacked_files(work: NodeWork, item: RestoreItem) -> None:
             f"{work.node}: a restored file has another owner, mode or name than in the backup: "
             f"{clean_line(wrong[0], 200)}"
         )
-        raise NodeFailedError("restore-failed", f"{text}; its data was not changed", tuple(wrong))
+        raise NodeFailedError("restore-failed", text, tuple(wrong))
 
 
 def _format_as_find_entry(member: object) -> str:
@@ -379,17 +378,14 @@ async def swap_in_restored_data(work: NodeWork, item: RestoreItem) -> None:
 
 
 async def roll_back_and_fail(work: NodeWork, item: RestoreItem, error: NodeFailedError) -> None:
-    """Put the old data back, restart the service if it was running, and then raise `error` with the outcome added.
-
-    Raises:
-        NodeFailedError: always: with the original failure, and whether the earlier state was restored.
-    """
+    """Put the old data back, restart the service if it was running, and then raise `error`."""
     try:
         await roll_back_data(work, item, wait_for_health=True)
     except NodeFailedError as second:
-        text = f"{error.message}. The old data could not be put back: {second.message}. It is in {item.old_data_path}"
-        raise NodeFailedError(error.id, text, (*error.evidence, *second.evidence)) from None
-    raise NodeFailedError(error.id, f"{error.message}; the old data is in place again", error.evidence)
+        work.note_rollback_problem(second)
+        remedy = f"If {item.old_data_path} still exists, move it back to {item.target.path}, and start the service."
+        raise NodeFailedError(error.id, error.message, (*error.evidence, *second.evidence), remedy) from None
+    raise error
 
 
 async def roll_back_data(work: NodeWork, item: RestoreItem, *, wait_for_health: bool) -> None:

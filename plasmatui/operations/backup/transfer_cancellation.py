@@ -42,16 +42,16 @@ class CancellableCopy:
 
     Args:
         copy: does the copying.
-        state_if_interrupted: a note on the node's state after such an interruption, "" for none.
+        state_if_cancelled: a note on the node's state after a cancel, "" for none.
     """
 
     def __init__(
-        self, work: NodeWork, service: str, copy: Callable[[], Awaitable[None]], state_if_interrupted: str = ""
+        self, work: NodeWork, service: str, copy: Callable[[], Awaitable[None]], state_if_cancelled: str = ""
     ) -> None:
         self._work = work
         self._service = service
         self._copy = copy
-        self._state_if_interrupted = state_if_interrupted
+        self._state_if_cancelled = state_if_cancelled
         self._task: asyncio.Task[None] | None = None
         self._is_cancelled = False
         self._abort_reason = ""
@@ -82,15 +82,12 @@ class CancellableCopy:
             self._task.cancel()
             await asyncio.gather(self._task, return_exceptions=True)
             if self._abort_reason:
-                text = (
-                    f"{self._work.node}: {self._abort_reason}, while {self._service} was "
-                    f"copied{self._state_if_interrupted}"
-                )
+                text = f"{self._work.node}: {self._abort_reason}, while {self._service} was copied"
                 raise NodeFailedError("quorum-lost", text) from None
             if not self._is_cancelled or self._work.suspended:
                 raise
             reason = self._work.cancel_reason_in_effect or "cancelled"
-            raise NodeCancelledError(f"{reason} while {self._service} was copied{self._state_if_interrupted}") from None
+            raise NodeCancelledError(f"{reason} while {self._service} was copied{self._state_if_cancelled}") from None
 
     async def _run_copy(self) -> None:
         await self._copy()

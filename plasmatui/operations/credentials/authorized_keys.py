@@ -58,9 +58,8 @@ async def read_authorized_keys(host: Host) -> tuple[str, str]:
     if not path.startswith("/"):
         raise NodeFailedError("ssh-refused", f"{host.node}: the user that logs in has no home directory")
     if (await host.run(("test", "-L", path), timeout=COMMAND_TIMEOUT, sudo=False)).status == 0:
-        raise NodeFailedError(
-            "ssh-refused", f"{host.node}: {path} is a link, so its keys are managed elsewhere. Change them there."
-        )
+        text = f"{host.node}: {path} is a link, so its keys are managed elsewhere"
+        raise NodeFailedError("ssh-refused", text, remedy="Change the keys with the tool that creates the link.")
     if (await host.run(("test", "-e", path), timeout=COMMAND_TIMEOUT, sudo=False)).status != 0:
         return path, ""
     return path, (await host.read_file(path, timeout=COMMAND_TIMEOUT, sudo=False)).decode(errors="surrogateescape")

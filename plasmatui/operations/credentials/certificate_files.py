@@ -81,8 +81,8 @@ async def read_ownership(host: Host, path: str) -> FileOwnership:
     if not words[3].startswith("regular"):
         raise NodeFailedError(
             "secrets",
-            f"{host.node}: {path} is a {words[3].strip()}. Rotate the certificate with the tool that creates it, "
-            "such as sops or agenix",
+            f"{host.node}: {path} is a {words[3].strip()}",
+            remedy="Rotate the certificate with the tool that creates it, such as sops or agenix.",
         )
     return FileOwnership(words[0], words[1], int(words[2], 8))
 

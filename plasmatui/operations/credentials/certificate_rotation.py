@@ -29,7 +29,7 @@ from plasmatui.operations.credentials.certificate_state import (
     read_certificate_state,
 )
 from plasmatui.operations.credentials.certificates_plan import services_to_rotate
-from plasmatui.operations.runner.errors import NodeCancelledError, NodeFailedError
+from plasmatui.operations.runner.errors import NodeCancelledError, NodeFailedError, message_with_remedy
 from plasmatui.operations.runner.node_work import NodeWork
 from plasmatui.operations.runner.site_access import SiteAccess
 from plasmatui.operations.runner.ssh import system_host
@@ -73,7 +73,7 @@ async def _complete_plan(plan: NodePlan, site: SiteAccess, pinned: list[str], le
     try:
         found = await read_certificate_state(plan.node, site, CertificatePaths(plan.node, ""))
     except (CommandError, NodeFailedError) as error:
-        return NodePlan(plan.node, skipped=error.message, cause=error.id)
+        return NodePlan(plan.node, skipped=message_with_remedy(error), cause=error.id)
     if found.why_rotation_useless:
         return NodePlan(plan.node, skipped=f"{plan.node}: {found.why_rotation_useless}")
     notes = [f"{plan.node}: its certificate {found.description}", *found.notes]
@@ -89,7 +89,7 @@ async def rotate(work: NodeWork, order: CertsRotateOrder) -> None:
         "check-node", lambda: read_certificate_state(work.node, work.site, files, strict=not _has_changed_node(work))
     )
     if found.why_rotation_useless and not _has_changed_node(work):
-        raise NodeFailedError("service-unhealthy", f"{work.node}: {found.why_rotation_useless}; nothing was changed")
+        raise NodeFailedError("service-unhealthy", f"{work.node}: {found.why_rotation_useless}")
     if not work.record.before:
         work.update_record(before=found.description)
     if work.history.was_started_earlier("put-back") and not work.history.was_done_earlier(
@@ -172,18 +172,14 @@ async def _run_load_certificate_step(work: NodeWork, service: str, shows: Expect
 async def _roll_back_and_fail(
     work: NodeWork, files: CertificatePaths, found: CertificateState, error: NodeFailedError
 ) -> None:
-    """Restore the old files, and restart every service with them.
-
-    Raises:
-        NodeFailedError: always: with the original failure, and whether the earlier state was restored.
-    """
+    """Restore the old files, restart every service with them, and then raise `error`."""
     work.commit()  # a cancel must not leave a service without a certificate that it accepts
     try:
         await work.run_change_step("put-back", lambda: _restore_old_certificate(work, files, found))
     except NodeFailedError as second:
-        text = f"{error.message}. The old certificate could not be put back completely: {second.message}"
-        raise NodeFailedError(error.id, text, (*error.evidence, *second.evidence)) from None
-    raise NodeFailedError(error.id, f"{error.message}; the old certificate was put back", error.evidence)
+        work.note_rollback_problem(second)
+        raise NodeFailedError(error.id, error.message, (*error.evidence, *second.evidence), error.remedy) from None
+    raise error
 
 
 async def _restore_old_certificate(work: NodeWork, files: CertificatePaths, found: CertificateState) -> None:
@@ -216,7 +212,7 @@ async def _verify_upload(work: NodeWork, files: CertificatePaths, found: Certifi
     wrong = list(await asyncio.to_thread(pairs.faults, work.site.inventory(), work.node, pair))
     wrong += await certificate_files.upload_problems(system_host(work), files, pair, found.key_ownership)
     if wrong:
-        raise NodeFailedError("secrets", f"{work.node}: {wrong[0]}; nothing was changed", tuple(wrong))
+        raise NodeFailedError("secrets", f"{work.node}: {wrong[0]}", tuple(wrong))
 
 
 async def _swap_in_and_verify(work: NodeWork, files: CertificatePaths, pair: Pair) -> None:

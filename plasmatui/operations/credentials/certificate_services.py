@@ -200,11 +200,9 @@ async def _wait_until_healthy(work: NodeWork, service: str, wanted: str) -> None
             raise await _start_failure_error(work, service)
         other = (other or now()) if found not in ("", wanted) else 0.0
         if other and now() - other > WRONG_CERTIFICATE_TIMEOUT:
-            text = (
-                f"{service} was restarted, but does not present the new certificate. Check which certificate file its "
-                "configuration names"
-            )
-            raise NodeFailedError("service-unhealthy", f"{work.node}: {text}", (text,))
+            text = f"{service} was restarted, but does not present the new certificate"
+            remedy = "Check which certificate file its configuration names."
+            raise NodeFailedError("service-unhealthy", f"{work.node}: {text}", (text,), remedy)
     raise NodeFailedError("service-unhealthy", f"{work.node}: {text}", (text,))
 
 

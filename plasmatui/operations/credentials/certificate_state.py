@@ -150,7 +150,7 @@ async def _check_services_healthy(node: str, site: SiteAccess, services: list[st
         if seen.status is not Health.OK and not seen.finding.startswith("certificate-"):
             raise NodeFailedError(
                 "service-unhealthy",
-                f"{node}: {seen.service} is already unhealthy: {seen.message}. Fix that first.",
+                f"{node}: {seen.service} is already unhealthy: {seen.message}",
                 (seen.message,),
             )
 

@@ -166,8 +166,10 @@ async def _find_earlier_password_file(work: NodeWork, order: SetBmcPasswordOrder
     # A new BMC may accept the login and then refuse everything but the change.
     if refusal is None or isinstance(refusal, PasswordChangeRequiredError) or refusal.id == "rejected":
         return ""
-    kept = f". The password in {file} does not work either. Keep that file" if file else ""
-    raise NodeFailedError(refusal.id, f"{refusal.message}{kept}")
+    if not file:
+        raise refusal
+    text = f"{refusal.message}. The password in {file} does not work either"
+    raise NodeFailedError(refusal.id, text, remedy=f"Keep {file} until you know which password the BMC has.")
 
 
 def _unverified_password_file(work: NodeWork, noted: bytes | None, order: SetBmcPasswordOrder) -> str:
@@ -219,7 +221,8 @@ async def _use_password_file_in_inventory(work: NodeWork, file: str) -> None:
     try:
         await run_inventory_edit(work, _password_file_edit(work.node, file, work.site))
     except NodeFailedError as error:
-        raise NodeFailedError(error.id, f"{error.message}. The BMC has the password in {file}") from error
+        remedy = f"The BMC has the password in {file}, so name that file in the inventory."
+        raise NodeFailedError(error.id, error.message, remedy=remedy) from error
     work.site.memory.put(UNPROVEN_LOGIN_KEY_PREFIX + work.node, b"")
     work.update_record(after=f"password in {file}")
 
@@ -242,9 +245,7 @@ def _write_password_file(work: NodeWork, directory: Path) -> str:
         finally:
             os.close(folder)
     except (OSError, UnsafeDirectoryError) as error:
-        raise NodeFailedError(
-            "refused", f"{work.node}: nothing was changed, since {path} cannot be written: {error}"
-        ) from error
+        raise NodeFailedError("refused", f"{work.node}: {path} cannot be written: {error}") from error
     return str(path)
 
 
@@ -267,7 +268,8 @@ async def _verify_new_password(
     """Check that the new password works. If not, raise a `NodeFailedError` that says which password does."""
     if await _which_password_works(work, session, new, answer) is WhichPassword.OLD:
         why = refusal or f"{work.node}: its BMC rejects a login with the new password"
-        raise NodeFailedError("rejected", f"{why}. The old password still works, and stays in the inventory")
+        remedy = "The old password still works. Check the BMC's password rules, and the account's permissions."
+        raise NodeFailedError("rejected", why, remedy=remedy)
 
 
 async def _which_password_works(
@@ -284,9 +286,10 @@ async def _which_password_works(
         return WhichPassword.OLD
     raise NodeFailedError(
         found.id,
-        f"{found.message}. The old password does not work either. The new one is in {new.file}. Keep that file",
+        f"{found.message}. The old password does not work either",
         remedy=(
-            "Keep the new password's file. A retry tries that password again, and changes the inventory if it works."
+            f"Keep {new.file}, which has the new password. A retry tries it again, and changes the inventory if it "
+            "works."
         ),
     )
 

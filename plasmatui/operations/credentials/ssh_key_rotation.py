@@ -32,7 +32,7 @@ from plasmatui.operations.credentials.authorized_keys import (
     write_authorized_keys,
 )
 from plasmatui.operations.credentials.provisioning_key_checks import advice_after_rotation, replace_key_in_flake
-from plasmatui.operations.runner.errors import NodeCancelledError, NodeFailedError
+from plasmatui.operations.runner.errors import NodeCancelledError, NodeFailedError, message_with_remedy
 from plasmatui.operations.runner.node_work import NodeWork
 from plasmatui.operations.runner.polling import PollLoop
 from plasmatui.operations.runner.site_access import SiteAccess
@@ -95,7 +95,7 @@ async def _complete_plan(order: SshKeysRotateOrder, plan: NodePlan, site: SiteAc
             ConnectFailure.SILENT,
             ConnectFailure.DROPPED,
         ):
-            return NodePlan(plan.node, skipped=error.message, cause=error.id)
+            return NodePlan(plan.node, skipped=message_with_remedy(error), cause=error.id)
         return NodePlan(
             plan.node, steps, notes=(*plan.notes, f"{error.message}. Until that is fixed, the key will not be changed")
         )
@@ -140,12 +140,13 @@ def _jump_and_log_hosts(site: SiteAccess) -> tuple[str, ...]:
 async def rotate(work: NodeWork, order: SshKeysRotateOrder) -> None:
     """Install the new key on the node, then remove the old one."""
     if not order.old or not order.new:
-        raise NodeFailedError("refused", f"{work.node}: the operation names no keys. Make a plan for it first")
+        raise NodeFailedError("refused", f"{work.node}: the operation names no keys", remedy="Make a plan first.")
     await work.run_change_step("make-key", lambda: _make_new_key(work, order))
     old, new = await asyncio.to_thread(_read_public_keys, order)
     if not work.record.before:
         work.update_record(before=read_key(order.old).fingerprint)
     await work.run_change_step("add-key", lambda: _authorize_new_key(work, order, old, new))
+    work.note_in_footprint(has_changed=True)
     await work.run_read_step("verify-new", lambda: _verify_login(work, order.new))
     await work.run_read_step("wait-others", lambda: _wait_for_other_nodes(work, order))
     await work.run_change_step(
@@ -241,8 +242,9 @@ async def _wait_for_other_nodes(work: NodeWork, order: SshKeysRotateOrder) -> No
             break
         work.show_progress(f"{first} switches the inventory")
     if stopped and not _inventory_uses_new_key(work, order):
-        text = f"the node accepts both keys. The old key stays in use as ssh.key: {stopped}"
-        raise NodeFailedError("peers", f"{work.node}: {text}")
+        raise NodeFailedError(
+            "peers", f"{work.node}: ssh.key was not switched, because another node has not got the new key"
+        )
 
 
 async def _switch_inventory_key(work: NodeWork, order: SshKeysRotateOrder) -> None:
@@ -288,7 +290,7 @@ async def _check_other_hosts_accept_key(work: NodeWork, order: SshKeysRotateOrde
             "longer be reached"
         )
         hint = f"Add {'them' if len(refused) > 1 else 'it'} to the set, or authorize {shlex.quote(order.new)}.pub there"
-        raise NodeFailedError("peers", f"{work.node}: {text}. The key was not switched. {hint}")
+        raise NodeFailedError("peers", f"{work.node}: ssh.key was not switched: {text}", remedy=f"{hint}.")
     if unreachable:
         work.log("\n".join(f"{name}: {found[name]}" for name in unreachable))
         names = fold(unreachable)
@@ -327,8 +329,7 @@ async def _remove_old_key(work: NodeWork, order: SshKeysRotateOrder, old: str) -
             await _verify_login(work, order.new)
         except CommandError as error:
             await write_authorized_keys(host, path, text)
-            why = (
-                f"the new key was refused after the old one was removed ({error.message}), so the old key was put back"
-            )
-            raise NodeFailedError("ssh-refused", f"{work.node}: {why}") from None
+            text = f"{work.node}: the new key was refused once the old one was removed: {error.fault}"
+            remedy = f"The old key was put back. Check {path}, and sshd's log."
+            raise NodeFailedError("ssh-refused", text, remedy=remedy) from None
         work.log(f"{path}: the old key was removed")

@@ -233,7 +233,7 @@ class _SystemWaiter:
         if self._has_answered:
             return
         if answer == ANSWER_STOP:
-            raise NodeFailedError(DISK_LOCKED_FINDING, f"{node} {seen}. It was left unchanged.{failures}")
+            raise NodeFailedError(DISK_LOCKED_FINDING, f"{node} {seen}.{failures}")
         if answer == NO_PROMPT_ANSWER and error_if_no_prompt:
             raise error_if_no_prompt
 

@@ -165,7 +165,7 @@ class _CordonStepRunner:
             waiting = f"{workload.name} does not report the node as ready yet: {facts.status}"
             self._work.show_progress(waiting)
             if self._clock() >= end:
-                raise NodeFailedError("service-unhealthy", f"{self._work.node}: {waiting}; it stays cordoned")
+                raise NodeFailedError("service-unhealthy", f"{self._work.node}: {waiting}")
             await self._sleep_unless_cancelled(2 * MIN_POLL_INTERVAL, waiting)
 
     async def _change_and_read_workload(

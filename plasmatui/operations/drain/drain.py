@@ -32,7 +32,7 @@ from plasmatui.operations.recover.unresponsive_node import (
     is_booting,
     wait_until_up_or_dead,
 )
-from plasmatui.operations.runner.errors import NodeCancelledError, NodeFailedError
+from plasmatui.operations.runner.errors import NEW_PLAN_ADVICE, NodeCancelledError, NodeFailedError
 from plasmatui.operations.runner.node_services import services_of
 from plasmatui.operations.runner.node_work import NodeWork
 from plasmatui.operations.runner.plans import find_powered_off
@@ -226,9 +226,8 @@ async def drain(work: NodeWork, order: DrainOrder) -> None:
 async def _drain_while_off(work: NodeWork) -> None:
     node = work.node
     if not await work.run_read_step("see-off", lambda: find_powered_off((node,), work.site)):
-        raise NodeFailedError(
-            "refused", f"{node} has been powered on since the plan was made. Run `plasmatui drain {node}` again."
-        )
+        text = f"{node} has been powered on since the plan was made"
+        raise NodeFailedError("refused", text, remedy=NEW_PLAN_ADVICE)
     await cordon_and_empty(work, work.all_nodes, off=True)
     work.record_event(LifecycleChanged(Lifecycle.DRAINED, (CORDONED_FLAG,)))
     work.update_record(after="drained", message="it is off, so nothing was moved or stopped")
@@ -295,7 +294,7 @@ async def _require_node_responds(work: NodeWork) -> None:
         work, 0.0, MAX_SELF_TEST_SECONDS if is_booting(node, work.site) else QUERY_TIMEOUT
     )
     if signs.liveness in (Liveness.UNRESPONSIVE, Liveness.DEAD):
-        text = f"{node} is not responding, so it stays out of service."
+        text = f"{node} is not responding"
         raise NodeFailedError("ssh-lost", text, (signs.text,))
 
 

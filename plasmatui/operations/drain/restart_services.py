@@ -9,6 +9,7 @@ from typing import Final
 
 from plasmatui.model.event import LifecycleChanged
 from plasmatui.model.operation import Step
+from plasmatui.model.standing import open_clusters_of
 from plasmatui.model.step import Effect
 from plasmatui.model.words import Lifecycle
 from plasmatui.operations.runner.errors import NodeCancelledError, NodeFailedError
@@ -41,7 +42,7 @@ def restart_services_step(node: str, units: Iterable[str]) -> Step:
 @contextlib.asynccontextmanager
 async def restart_services_on_failure(work: NodeWork) -> AsyncIterator[None]:
     """Wrap the steps that take a node out of service. If they fail or are cancelled, start the stopped services
-    again, and add the node's state to the error.
+    again.
 
     Raises:
         NodeFailedError, NodeCancelledError: the errors of the enclosed steps.
@@ -51,35 +52,38 @@ async def restart_services_on_failure(work: NodeWork) -> AsyncIterator[None]:
             text = f"{work.node}: the engine was restarted before the node was out of service"
             raise NodeFailedError("uncertain", text)
         yield
-    except NodeFailedError as error:
-        raise NodeFailedError(
-            error.id, f"{error.message}{await _restart_and_describe(work)}", error.evidence, error.remedy
-        ) from None
+    except NodeFailedError:
+        await _restart_stopped_services(work)
+        raise
     except NodeCancelledError as error:
-        raise NodeCancelledError(f"{error}{await _restart_and_describe(work)}") from None
+        problem = await _restart_stopped_services(work)
+        raise NodeCancelledError(f"{error}{_describe_cancelled_drain(work, problem)}") from None
 
 
-async def _restart_and_describe(work: NodeWork) -> str:
-    """Start the services that this operation stopped. Return text about the node's state to append to an error message,
-    or "" if the node was not changed."""
-    if not work.history.has_begun_drain() and not work.history.stopped_services():
+async def _restart_stopped_services(work: NodeWork) -> str:
+    """Start the services that this operation has stopped. Return why that has failed, or ""."""
+    if not (stopped := work.history.stopped_services()):
         return ""
-    if work.machine_faults and not work.history.stopped_services():  # nothing runs on it, and `undrain` cannot help yet
+    with work.defer_cancel():
+        try:
+            await work.run_change_step(RESTART_SERVICES_STEP, lambda: _start_services(work, stopped))
+        except NodeFailedError as error:
+            if not work.site.state(work.node).is_drained:  # monitoring would take them for failed services
+                work.record_event(LifecycleChanged(Lifecycle.DRAINING, ("cordoned",)))
+            return error.message
+    return ""
+
+
+def _describe_cancelled_drain(work: NodeWork, problem: str) -> str:
+    """Return the end of the message of a cancel, or "" if the node was not changed."""
+    stopped = ", ".join(work.history.stopped_services())
+    if not work.history.has_begun_drain() and not stopped:
         return ""
-    stopped = work.history.stopped_services()
-    text = "none of its services was stopped"
-    if stopped:
-        with work.defer_cancel():
-            try:
-                await work.run_change_step(RESTART_SERVICES_STEP, lambda: _start_services(work, stopped))
-                text = f"{', '.join(stopped)} were started again"
-            except NodeFailedError as error:
-                text = f"{', '.join(stopped)} may still be stopped ({error.message})"
-                if not work.site.state(work.node).is_drained:  # monitoring would take them for failed services
-                    work.record_event(LifecycleChanged(Lifecycle.DRAINING, ("cordoned",)))
-    facts = work.site.state(work.node).facts.workloads
-    open_ = [each.service for each in facts if each.kind in ("kubernetes", "slurm") and not each.cordoned]
-    gets = f"may still get new work from {' and '.join(open_)}" if open_ else "gets no new work"
+    text = f"{stopped} were started again" if stopped else "none of its services was stopped"
+    if problem:
+        text = f"{stopped} may still be stopped ({problem})"
+    clusters = open_clusters_of(work.site.state(work.node))
+    gets = f"may still get new work from {' and '.join(clusters)}" if clusters else "gets no new work"
     return f"; {text}, and the node {gets}. To put it back into service, run `plasmatui undrain {work.node}`."
 
 

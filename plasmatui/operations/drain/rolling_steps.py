@@ -329,7 +329,8 @@ async def take_out_for_maintenance(
         except NodeFailedError as error:
             if not isinstance(failure, NodeFailedError):
                 raise
-            text = f"{failure.message}; {error.message}"
+            second = without_node(error.message, work.node)
+            text = f"{failure.message.rstrip('.')}. Its return to service failed too: {second}"
             raise NodeFailedError(failure.id, text, failure.evidence, failure.remedy) from error
         raise
     await return_to_service(work)

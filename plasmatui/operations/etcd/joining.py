@@ -158,7 +158,9 @@ async def _promote(work: NodeWork, service: Service) -> None:
             except ServiceError as error:
                 text = error.message
         elif poll.elapsed > JOIN_TIMEOUT:
-            raise NodeFailedError("join-refused", f"{text}: see journalctl -u {service.unit_name}", (text,))
+            raise NodeFailedError(
+                "join-refused", text, (text,), f"Read `journalctl -u {service.unit_name}` on the node."
+            )
         work.show_progress(text)
 
 

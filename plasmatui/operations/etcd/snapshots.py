@@ -145,7 +145,7 @@ async def restore_snapshot(work: NodeWork, file: str, into: str, old: str, raft:
     try:
         argv = restore_argv(file, into, raft, work.node, tuple(work.all_nodes), work.unique_operation_mark)
     except ValueError as error:
-        raise NodeFailedError("restore-failed", f"{work.node}: {error}; its data was not changed") from None
+        raise NodeFailedError("restore-failed", f"{work.node}: {error}") from None
     # etcd 3.4 has no etcdutl, and etcdctl 3.6 cannot restore.
     newer = await host.run(("sh", "-c", "command -v etcdutl"), timeout=COMMAND_TIMEOUT)
     tool = ("etcdutl",) if newer.status == 0 else ("env", "ETCDCTL_API=3", "etcdctl")
@@ -160,7 +160,7 @@ async def restore_snapshot(work: NodeWork, file: str, into: str, old: str, raft:
     if ran.status != 0:
         lines = last_lines(ran.err or ran.out)
         reason = lines[-1] if lines else f"status {ran.status}"
-        text = f"{work.node}: etcdutl snapshot restore: {reason}; its data was not changed"
+        text = f"{work.node}: etcdutl snapshot restore: {reason}"
         raise NodeFailedError("restore-failed", text, lines)
     await host.run(("chown", "-R", await read_data_owner(host, old), "--", into), timeout=COMMAND_TIMEOUT, check=True)
     await host.run(("rm", "-f", "--", file), timeout=COMMAND_TIMEOUT, check=True)

@@ -291,7 +291,7 @@ async def wait_for_healthy_node(
                 found.append(_UNFINISHED_BOOT_PROBLEM)
                 deadline = min(loop.time() + settle, begin + BOOT_JOBS_TIMEOUT)
         except CommandError as error:
-            found = [HealthProblem(error.id, error.message)]
+            found = [HealthProblem(error.id, error.fault)]
         else:
             if passed >= MIN_PASSING_SAMPLES and not all(map(before.excuses_failure_of, sample.units.failed)):
                 deadline = 0.0  # it did not stay healthy, and systemd has given up
@@ -340,7 +340,7 @@ async def find_lost_storage(work: NodeWork, before: HealthBaseline, units: Units
         presence = await read_presence(system_host(work), units)
         without_device = await read_mounts_without_disk(system_host(work), before.storage.missing_mounts(presence))
     except CommandError as error:
-        return [HealthProblem(error.id, error.message)]
+        return [HealthProblem(error.id, error.fault)]
     gone = lost(before.storage, presence)
     silenced = work.site.inventory().ignore_sensors.get(work.node, ())
     missing = {name: clean_line(text, 300) for name, text in gone.items() if name not in silenced}
@@ -404,18 +404,19 @@ async def _gate_failure_error(
     texts = list(by_subject.values())
     summary = f"{work.node}: {'; '.join(texts[:3])}"
     journal: list[str] = []
+    remedy = ""
     if (culprit := next((each for each in found if each.subject), None)) is not None:
         subject = culprit.subject
         service = work.site.inventory().services.get(subject)
         unit = service.unit_name if service is not None else subject
         # Ignoring the unit would not bring its storage back.
         if service is None and offers_ignore and found[0].id != STORAGE_MISSING:
-            summary += f". {ignore_unit_advice(unit)}"
+            remedy = ignore_unit_advice(unit)
         with contextlib.suppress(CommandError):
             has_failed = culprit.id == "activation-failed" or _is_down(units.get(unit))
             lines = await read_unit_evidence(system_host(work), unit, has_failed=has_failed)
             journal = [private.quote(f"{subject}: ", line) for line in lines]
-    return NodeFailedError(found[0].id, summary, (*journal, *texts[3:])[:MAX_EVIDENCE_LINES])
+    return NodeFailedError(found[0].id, summary, (*journal, *texts[3:])[:MAX_EVIDENCE_LINES], remedy)
 
 
 def _describe_health(sample: HealthSample, stayed: int) -> str:

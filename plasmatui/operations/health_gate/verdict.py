@@ -159,7 +159,7 @@ def restarted_invocation_ids(units: UnitsSnapshot) -> dict[str, str]:
 
 def ignore_unit_advice(unit: str) -> str:
     """Return the advice for a unit that fails the health gate."""
-    return f"To accept that, add --ignore-unit {unit}, or list it in policy.ignore_units"
+    return f"If that unit does not matter, add `--ignore-unit {unit}`, or list it in `policy.ignore_units`."
 
 
 def find_regressions(sample: HealthSample, before: HealthBaseline) -> list[HealthProblem]:

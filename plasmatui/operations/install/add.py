@@ -18,6 +18,7 @@ from plasmatui.operations.members.membership_checks import (
     why_not_join,
 )
 from plasmatui.operations.power.preflight import check_network_boot
+from plasmatui.operations.runner.errors import message_with_remedy
 from plasmatui.operations.runner.node_services import raft_groups_that_may_list
 from plasmatui.operations.runner.node_work import NodeWork
 from plasmatui.operations.runner.site_access import SiteAccess
@@ -45,7 +46,7 @@ async def complete_plans(
     found = []
     for plan in plans:
         problem = None if plan.skipped else why_not_join(groups_for_node(groups, plan.node, site), plan.node)
-        found.append(plan if problem is None else NodePlan(plan.node, skipped=problem[1]))
+        found.append(plan if problem is None else NodePlan(plan.node, skipped=message_with_remedy(problem)))
     able = await provision.check_installable(found, site)
     return order, tuple(await asyncio.gather(*(_with_join_note(plan, site) for plan in able)))
 

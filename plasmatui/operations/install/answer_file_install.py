@@ -38,7 +38,7 @@ from plasmatui.operations.power.boot_goals import WRONG_BOOT_ERROR, NetworkBootG
 from plasmatui.operations.power.boot_service_control import open_installer_offers, tell_boot_service_installed
 from plasmatui.operations.power.boot_wait import POWER_CUT, wait_for_boot
 from plasmatui.operations.power.virtual_cd import eject_if_kernel_runs
-from plasmatui.operations.runner.errors import ANSWER_STOP, NodeCancelledError, NodeFailedError
+from plasmatui.operations.runner.errors import ANSWER_STOP, NodeCancelledError, NodeFailedError, message_with_remedy
 from plasmatui.operations.runner.node_work import NodeWork
 from plasmatui.operations.runner.site_access import SiteAccess
 from plasmatui.pxe.installers.answers import Answers, AnswersError, fill, missing_files
@@ -61,6 +61,7 @@ _PROGRESS_TEXT_BY_PHASE: Final = {
     Phase.BOOTED: "the installer is starting",
     Phase.FETCHED: "the installer has its answers",
 }
+_ADDRESS_ADVICE: Final = "Check that the DHCP server gives the node its `provisioning_ip`."
 _STATE_IF_CANCELLED: Final = (
     "its answer files are no longer served, but an installer that has fetched them continues. Look at its console, "
     "or run `plasmatui power off {}`"
@@ -126,7 +127,7 @@ async def with_answer_file_notes(plan: NodePlan, site: SiteAccess) -> NodePlan:
         answers = await _fill_and_check_answers(site.inventory(), plan.node, "TOKEN", trial=True)
         plan = await with_ignored_settings_notes(plan, site, boots=True)
     except NodeFailedError as error:
-        return NodePlan(plan.node, skipped=error.message, error=error.id)
+        return NodePlan(plan.node, skipped=message_with_remedy(error), error=error.id)
     note = (
         "its installer will wipe the disks in its answer file as soon as it starts. plasmatui cannot check the disks "
         "first"
@@ -229,8 +230,8 @@ def _find_own_boot_offer(work: NodeWork) -> Offer | None:
 
 def _require_boot_offer(work: NodeWork) -> Offer:
     if (offer := _find_own_boot_offer(work)) is None:
-        text = "the boot service's record of this installation is gone. Look at its console before you try again"
-        raise NodeFailedError("uncertain", f"{work.node}: {text}")
+        text = "the boot service's record of this installation is gone"
+        raise NodeFailedError("uncertain", f"{work.node}: {text}", remedy="Look at its console before you try again.")
     return offer
 
 
@@ -304,12 +305,11 @@ class _BootScriptRequested(NetworkBootGoal):
         if not self.obstacle:
             super().check_boot(work, boot)
         if boot.is_up_from_disk or boot.outcome == "installer-up":
-            why = self.obstacle or (
-                "Check the boot order in its firmware. Also check that the DHCP server points iPXE to `plasmatui serve`"
-            )
-            raise NodeFailedError(
-                WRONG_BOOT_ERROR, f"{work.node} came up without its installer, so nothing was wiped. {why}"
-            )
+            text = f"{work.node} came up without its installer"
+            if self.obstacle:
+                raise NodeFailedError(WRONG_BOOT_ERROR, f"{text}. {self.obstacle}", remedy=_ADDRESS_ADVICE)
+            remedy = "Check the boot order in its firmware, and that the DHCP server points iPXE to `plasmatui serve`."
+            raise NodeFailedError(WRONG_BOOT_ERROR, text, remedy=remedy)
 
 
 async def _wait_for_report(work: NodeWork) -> None:
@@ -329,12 +329,12 @@ async def _wait_for_report(work: NodeWork) -> None:
         if boot is None or not boot.is_up_from_disk:
             quiet_since = time.monotonic()
         elif time.monotonic() - quiet_since > REPORT_TIMEOUT:
-            why = (
-                _refused_request_note(offer)
-                or "Check that the command in the answer file which posts to {{ report }} works"
-            )
             got = "sent no report" if phase is Phase.FETCHED else "never fetched its answers"
-            raise NodeFailedError("installer-failed", f"{node} runs from its disk, but its installer {got}. {why}")
+            text = f"{node} runs from its disk, but its installer {got}"
+            if refusal := _refused_request_note(offer):
+                raise NodeFailedError("installer-failed", f"{text}. {refusal}", remedy=_ADDRESS_ADVICE)
+            remedy = "Check that the command in the answer file which posts to {{ report }} works."
+            raise NodeFailedError("installer-failed", text, remedy=remedy)
         doing = "; ".join(filter(None, (_PROGRESS_TEXT_BY_PHASE[phase], _refused_request_note(offer))))
         await follower.poll(
             boot, doing, installing=phase is Phase.FETCHED, is_done=lambda: _require_boot_offer(work).ended
@@ -367,9 +367,9 @@ async def _wait_for_new_system(work: NodeWork) -> None:
     if not hosts.knows_host_key(await hosts.resolve_target(work.node, Role.SYSTEM)):
         raise NodeFailedError(
             "ssh-refused",
-            f"{work.node} is installed, but its report had no SSH host key. Add the key to known_hosts. For"
-            f" the next installation, make the answer file post "
-            f"/etc/ssh/ssh_host_*.pub to {{{{ report }}}}",
+            f"{work.node}: its installer's report had no SSH host key",
+            remedy="Add the key to known_hosts. For the next installation, make the answer file post "
+            "/etc/ssh/ssh_host_*.pub to {{ report }}.",
         )
     answers = asyncio.create_task(
         wait_for_boot(work, SystemSshGoal(is_new=True), "wait-system"), name=f"boot of {work.node}"

@@ -55,8 +55,8 @@ async def secrets_adapted_for_join(work: NodeWork, source: NodeSecrets) -> dict[
             raise NodeFailedError(
                 "quorum-lost",
                 f"{work.node}: its {CLUSTER_CONFIG_FILE} would start a new cluster (bootstrap), but a cluster exists "
-                "and has no "
-                "leader. A second bootstrap would split the cluster. Bring its voters back first; `plasmatui health` "
+                "and has no leader",
+                remedy="A second bootstrap would split the cluster, so bring its voters back first. `plasmatui health` "
                 "shows them.",
             )
         work.show_progress("the cluster elects a leader")

@@ -65,7 +65,7 @@ def check_kept_disks(node: str, layout: Layout, present_disks: Sequence[Disk]) -
         for disk in found:
             problem = "the disk layout would wipe it under another name" if disk.path in wiped else ""
             if problem := problem or why_data_at_risk(device.name, layout.disk[device.name], disk):
-                text = f"{node}: {device.device} ({disk.title}) must not be changed, but {problem}. Nothing was wiped."
+                text = f"{node}: {device.device} ({disk.title}) must not be changed, but {problem}"
                 raise NodeFailedError("data-disk-differs", text)
             kept[device.device] = disk
     return kept

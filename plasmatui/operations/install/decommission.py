@@ -33,7 +33,7 @@ from plasmatui.operations.members.membership_checks import CHECK_TIMEOUT
 from plasmatui.operations.members.raft_removal import leave_groups, leave_steps
 from plasmatui.operations.power.confirmed_power_off import switch_off, switch_off_steps
 from plasmatui.operations.power.preflight import check_network_boot
-from plasmatui.operations.runner.errors import NodeFailedError
+from plasmatui.operations.runner.errors import NEW_PLAN_ADVICE, NodeFailedError
 from plasmatui.operations.runner.interfaces import RaftAbsence
 from plasmatui.operations.runner.node_work import NodeWork
 from plasmatui.operations.runner.site_access import InventoryEdit, SiteAccess
@@ -160,9 +160,7 @@ async def decommission(work: NodeWork, order: DecommissionOrder) -> None:
     if node in site.inventory().nodes:
         confirmed = next((each for each in order.disks if each.node == node), NodeDisks(node, ()))
         if order.erase and not confirmed.disks:
-            raise NodeFailedError(
-                "refused", f"{node}: its disks were not confirmed. Run the command again to get a new plan."
-            )
+            raise NodeFailedError("refused", f"{node}: its disks were not confirmed", remedy=NEW_PLAN_ADVICE)
         await _leave_cluster(work)
         if order.erase:
             # Even if the erase fails, it is no longer in service.

@@ -13,7 +13,7 @@ from plasmatui.nix.disks.disks import find_disk
 from plasmatui.nix.disks.layout import Layout
 from plasmatui.operations.install.data_disks import read_devices_to_format
 from plasmatui.operations.install.disk_checks import read_disks
-from plasmatui.operations.runner.errors import NodeFailedError
+from plasmatui.operations.runner.errors import error_from_command
 from plasmatui.operations.runner.node_work import NodeWork
 from plasmatui.operations.runner.ssh import running_installer_host
 
@@ -52,15 +52,14 @@ async def why_disks_differ(work: NodeWork, layout: Layout, checked: LayoutDisksS
     """Read the layout's disks again. Return a message that names those which have changed since the snapshot `checked`,
     or "" if none has. Raises `NodeFailedError`."""
     is_repeated = work.history.was_started_earlier("disko")
-    outcome = "the wipe was not repeated" if is_repeated else "nothing was wiped"
     try:
         now = await read_layout_disks(work, layout)
     except CommandError as error:
-        raise NodeFailedError(error.id, f"{error.message}. {outcome.capitalize()}.") from None
+        raise error_from_command(error) from None
     changed = {name for name, disks in now.disks_by_device.items() if disks != checked.disks_by_device[name]}
     if not is_repeated:  # an interrupted wipe may have continued after the check
         changed |= {name for name, uuids in now.uuids_by_device.items() if uuids != checked.uuids_by_device[name]}
         changed |= now.non_blank_devices - checked.non_blank_devices
     if not changed:
         return ""
-    return f"{outcome}, because these disks have changed since they were checked: {', '.join(sorted(changed))}"
+    return f"these disks have changed since they were checked: {', '.join(sorted(changed))}"

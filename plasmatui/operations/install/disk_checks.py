@@ -13,6 +13,7 @@ from msgspec.structs import replace
 from plasmatui import units
 from plasmatui.model.command import CommandError
 from plasmatui.model.disk_health import DiskHealth
+from plasmatui.model.findings import FINDINGS
 from plasmatui.model.system import Disk
 from plasmatui.nix.disks import disks as nix_disks
 from plasmatui.nix.disks import erasing
@@ -40,7 +41,13 @@ from plasmatui.operations.install.data_disks import (
     read_device_occupancy,
     read_devices_to_format,
 )
-from plasmatui.operations.runner.errors import ANSWER_STOP, STOP_CHOICE, NodeCancelledError, NodeFailedError
+from plasmatui.operations.runner.errors import (
+    ANSWER_STOP,
+    NEW_PLAN_ADVICE,
+    STOP_CHOICE,
+    NodeCancelledError,
+    NodeFailedError,
+)
 from plasmatui.operations.runner.node_work import NodeWork
 from plasmatui.operations.runner.site_access import SiteAccess
 from plasmatui.operations.runner.ssh import installer_host, running_installer_host
@@ -81,10 +88,10 @@ async def _check_installer(node: str, host: Host, site: SiteAccess) -> None:
         named = next((line for line in text.splitlines() if line.startswith("PRETTY_NAME")), "no os-release")
         raise NodeFailedError(
             "not-an-installer",
-            f"{node} is not running a NixOS installer (no VARIANT_ID=installer), so nothing is wiped. "
-            f"Boot the installer with `plasmatui boot {node}`. "
-            'An image of your own needs system.nixos.variant_id = "installer".',
+            f"{node} is not running a NixOS installer (no VARIANT_ID=installer)",
             (named,),
+            f"Boot the installer with `plasmatui boot {node}`. "
+            'An image of your own needs `system.nixos.variant_id = "installer"`.',
         )
     await record_installer_identity(node, host, site)
 
@@ -207,8 +214,8 @@ async def check_disks_to_wipe(
             was = f"{seen.model} ({seen.serial})" if seen is not None else "not among them"
             raise NodeFailedError(
                 "disk-order-differs",
-                f"{work.node}: {disk.name} is {disk.model} ({disk.serial}), which is not what was confirmed: {was}. "
-                "Nothing was wiped. Run the command again.",
+                f"{work.node}: {disk.name} is {disk.model} ({disk.serial}), which is not what was confirmed: {was}",
+                remedy=NEW_PLAN_ADVICE,
             )
         if (
             not wiped
@@ -237,13 +244,13 @@ def check_other_disks(node: str, layout: Layout, present_disks: tuple[nix_disks.
         member = group.member if name == disk.path else f"{name}{number and '-part'}{number}"
         raise NodeFailedError(
             "disk-group-shared",
-            f"{node}: The disk {name} ({disk.title}) is not to be wiped. But it belongs to {title}, {danger}. Nothing "
-            "was wiped. To keep that data, give its group a name and disks of its own. To give it up, run "
+            f"{node}: the disk {name} ({disk.title}) is not to be wiped, but it belongs to {title}, {danger}",
+            remedy="To keep that data, give its group a name and disks of its own. To give it up, run "
             f"`vgchange -an; mdadm --stop --scan; wipefs --all {shlex.quote(member)}` in the installer.",
         )
     for disk in unlisted_disks_in_arguments(layout, present_disks):
-        text = f"The layout writes to {disk.path} ({disk.title}), which is not one of its disks. Nothing was wiped"
-        raise NodeFailedError("disk-order-differs", f"{node}: {text}. Add it to `disko.devices.disk` and to `disks`.")
+        text = f"{node}: the layout writes to {disk.path} ({disk.title}), which is not one of its disks"
+        raise NodeFailedError("disk-order-differs", text, remedy="Add it to `disko.devices.disk` and to `disks`.")
     check_label_clashes(node, layout, present_disks)
 
 
@@ -253,10 +260,9 @@ def check_label_clashes(node: str, layout: Layout, present_disks: tuple[nix_disk
         name = nix_disks.stable_name(disk) or disk.path
         raise NodeFailedError(
             "disk-label-taken",
-            f"{node}: The disk {name} ({disk.title}) has partitions with labels of the new layout: "
-            f"{', '.join(labels)}. disko and the new system could use that disk by mistake. Nothing was wiped. In the "
-            "installer, rename these partitions with `sgdisk --change-name`, or run `wipefs --all` on that disk if its "
-            "data is not needed.",
+            f"{node}: disko and the new system could use the disk {name} ({disk.title}) by mistake, because it has "
+            f"partitions with labels of the new layout: {', '.join(labels)}",
+            remedy=FINDINGS["disk-label-taken"].remedy,  # a plan shows no standard remedy
         )
 
 
@@ -268,7 +274,7 @@ async def clear_disks(host: Host, layout: Layout, confirmed: Sequence[nix_disks.
     if ran.status != 0:
         reason = " ".join(last_lines(ran.out or ran.err))
         raise NodeFailedError(
-            "install-failed", f"{host.node}: A disk could not be wiped: {reason}", last_lines(ran.err)
+            "install-failed", f"{host.node}: a disk could not be wiped: {reason}", last_lines(ran.err)
         )
 
 
@@ -280,8 +286,8 @@ def check_layout_fits(node: str, layout: Layout, sizes: Mapping[str, int]) -> No
     """
     known = {device.name: sizes[device.device] for device in layout.devices if device.device in sizes}
     if problem := why_layout_does_not_fit(layout, known):
-        text = f"{node}: its disk layout does not fit: {problem}. Nothing was wiped"
-        raise NodeFailedError("install-no-space", f"{text}. Choose smaller sizes, or another layout.")
+        text = f"{node}: its disk layout does not fit: {problem}"
+        raise NodeFailedError("install-no-space", text, remedy="Choose smaller sizes, or another layout.")
 
 
 def unstable_names_question(names: Sequence[str]) -> str:
@@ -330,7 +336,7 @@ def _raise_if_problems(node: str, problems: tuple[DiskProblem, ...]) -> None:
         first = problems[0]
         raise NodeFailedError(
             first.finding,
-            f"{node}: {first.message}; nothing was wiped",
+            f"{node}: {first.message}",
             tuple(problem.message for problem in problems),
         )
 

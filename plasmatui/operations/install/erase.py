@@ -39,7 +39,7 @@ from plasmatui.operations.power.boot import (
     installer_wait_steps,
     power_up_steps,
 )
-from plasmatui.operations.runner.errors import ANSWER_STOP, NodeCancelledError, NodeFailedError
+from plasmatui.operations.runner.errors import ANSWER_STOP, NodeCancelledError, NodeFailedError, message_with_remedy
 from plasmatui.operations.runner.node_work import NodeWork
 from plasmatui.operations.runner.plans import find_powered_off
 from plasmatui.operations.runner.polling import PollLoop
@@ -146,7 +146,7 @@ async def with_disks_to_erase(plan: NodePlan, site: SiteAccess, seen: dict[str, 
     disks = tuple(_to_model_disk(name, nix_disks.find_disk(name, there)) for name in names)
     choice = select_disks(names, disks, there)
     if choice.problems:
-        return NodePlan(node, skipped=_refusal_message(node, choice.problems), error="refused")
+        return NodePlan(node, skipped=message_with_remedy(_disk_choice_error(node, choice.problems)), error="refused")
     notes = [
         f"you will be asked about {describe_disk(disk)}, which the inventory does not name" for disk in choice.others
     ]
@@ -170,8 +170,9 @@ def _to_model_disk(name: str, found: Sequence[nix_disks.Disk]) -> Disk:
     return Disk(name, disk.path, disk.model, disk.size, disk.serial, disk.contents, disk.shared)
 
 
-def _refusal_message(node: str, problems: Sequence[str]) -> str:
-    return f"{node}: no disk is erased, since {'; '.join(problems)}. Correct `disks` and `data_disks` in the inventory"
+def _disk_choice_error(node: str, problems: Sequence[str]) -> NodeFailedError:
+    text = f"{node}: no disk is erased, since {'; '.join(problems)}"
+    return NodeFailedError(ERASE_FAILED_FINDING, text, remedy="Correct `disks` and `data_disks` in the inventory.")
 
 
 async def erase(work: NodeWork, confirmed: NodeDisks) -> None:
@@ -216,7 +217,7 @@ async def _prepare_erase_tasks(work: NodeWork, confirmed: NodeDisks) -> tuple[tu
     choice = select_disks(names, confirmed.disks, await read_disks(node, host), confirmed.seen)
     problems = [*choice.problems, *(f"{describe_disk(disk)} is mounted" for disk in choice.named if disk.mounted)]
     if problems:
-        raise NodeFailedError(ERASE_FAILED_FINDING, _refusal_message(node, problems))
+        raise _disk_choice_error(node, problems)
     if choice.unsure:
         await _confirm_erase(work, "the inventory has disk names that may change at a reboot", choice.unsure)
     if choice.missing:
@@ -312,7 +313,7 @@ async def _wait_for_erase(work: NodeWork, cancelled: asyncio.Event, expected: in
                 raise _unknown_outcome_error(work, "the machine is off") from None
             if time.monotonic() - answered > UNREACHABLE_TIMEOUT:
                 raise CommandError(
-                    "ssh-lost", f"{error.message}; the erase may still be running, so leave the power on"
+                    "ssh-lost", error.fault, remedy="Leave the power on, because the erase may still be running"
                 ) from None
             work.show_progress(f"SSH: {error.message}")
             continue
@@ -341,7 +342,7 @@ async def _wait_for_erase(work: NodeWork, cancelled: asyncio.Event, expected: in
         raise NodeCancelledError(f"cancelled with {len(left)} of {len(jobs)} disks only partly erased")
     if left:
         evidence = tuple(f"{job.title}: {_describe_result(job)}" for job in left)
-        text = f"{work.node}: {len(left)} of {len(jobs)} disks could not be erased, so it stays in the inventory"
+        text = f"{work.node}: {len(left)} of {len(jobs)} disks could not be erased"
         raise NodeFailedError(ERASE_FAILED_FINDING, f"{text}: {evidence[0]}", evidence)
     return True
 
@@ -362,10 +363,9 @@ def _log_and_audit(work: NodeWork, disk: str, result: str) -> None:
 def _unknown_outcome_error(work: NodeWork, why: str) -> NodeFailedError:
     """Return the error for an erase whose outcome is unknown. The operator is not asked whether the step succeeded,
     since a yes would retire a machine whose disks nobody has checked."""
-    again = f"To erase them again, run `plasmatui decommission {work.node} --erase`"
-    return NodeFailedError(
-        ERASE_FAILED_FINDING, f"{work.node}: it is unknown whether its disks are erased, because {why}. {again}"
-    )
+    again = f"To erase them again, run `plasmatui decommission {work.node} --erase`."
+    text = f"{work.node}: it is unknown whether its disks are erased, because {why}"
+    return NodeFailedError(ERASE_FAILED_FINDING, text, remedy=again)
 
 
 async def runs_idle_installer(work: NodeWork) -> bool:
@@ -384,6 +384,6 @@ async def runs_idle_installer(work: NodeWork) -> bool:
         check_skipped(work.node, "whether a disk is still being erased", error.message)
         return False
     if running := [job.title for job in jobs if job.state == "running"]:
-        text = f"{work.node} is still erasing {'; '.join(running)}. Run the command again when that has finished"
-        raise NodeFailedError("refused", text)
+        text = f"{work.node} is still erasing {'; '.join(running)}"
+        raise NodeFailedError("refused", text, remedy="Run the command again when that has finished.")
     return True

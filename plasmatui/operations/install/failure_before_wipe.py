@@ -1,5 +1,4 @@
-"""Handles a reinstallation that fails before the wipe: restores the node's lifecycle state, and tells the user how to
-boot its old system."""
+"""Handles a reinstallation that fails before the wipe: restores the node's lifecycle state."""
 
 from __future__ import annotations
 
@@ -17,8 +16,8 @@ from plasmatui.operations.runner.node_work import NodeWork
 @contextlib.contextmanager
 def restore_state_unless_wiped(work: NodeWork) -> Iterator[None]:
     """Context manager for an operation that reinstalls a node. If the block fails or is cancelled before the wipe,
-    restore the node's lifecycle state. If the machine was already stopped, add to the error how to boot the old
-    system."""
+    restore the node's lifecycle state. If a cancel finds the machine already stopped, its message says how to boot the
+    old system."""
     found = work.site.state(work.node)
     try:
         yield
@@ -26,11 +25,8 @@ def restore_state_unless_wiped(work: NodeWork) -> Iterator[None]:
         if _has_begun(work, Effect.DESTROYS) or not found.holds_system:
             raise
         _restore_lifecycle(work, found)
-        if not _has_begun(work, Effect.STOPS_MACHINE):
-            raise
-        if isinstance(error, NodeCancelledError):
+        if isinstance(error, NodeCancelledError) and _has_begun(work, Effect.STOPS_MACHINE):
             raise NodeCancelledError(f"{error}. {_recovery_hint(work)}") from None
-        error.message = f"{error.message.removesuffix('.')}. {_recovery_hint(work)}"
         raise
 
 

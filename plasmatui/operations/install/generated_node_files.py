@@ -8,7 +8,7 @@ import contextlib
 from pathlib import Path
 
 from plasmatui.flake.deployed import layouts_in, text_of
-from plasmatui.flake.edits import State, conflict_text, state_of
+from plasmatui.flake.edits import CONFLICT_ADVICE, State, conflict_text, state_of
 from plasmatui.flake.generated import files_of, is_generated
 from plasmatui.inventory.inventory import Inventory
 from plasmatui.nix.hardware import GENERATED_FILE_MARKER
@@ -49,7 +49,7 @@ async def add_node_files_to_locked_flake(work: NodeWork, *, written: bool) -> bo
         await asyncio.to_thread(copy_flake, flake, source, copy, files)
         await turn_into_git_checkout(copy, flake, inventory)
     except OSError as error:
-        text = f"{work.node}: the locked flake cannot be copied to add {names}: {error}. Nothing was wiped."
+        text = f"{work.node}: the locked flake cannot be copied to add {names}: {error}"
         raise NodeFailedError("install-failed", text) from error
     work.log(f"builds from the locked flake, with {names} as it was written")
     work.site = site_with_flake(work.site, reference := flake_reference_to(copy, flake))
@@ -68,7 +68,9 @@ def _changed_node_files(node: str, inventory: Inventory, directory: Path, locked
             # The locked copy alone cannot show an edit: it also differs from its record after we have written to it.
             state = state_of(locked, configuration, wanted)
             if state is State.CONFLICT and state_of(directory, configuration, wanted) is State.CONFLICT:
-                raise NodeFailedError("install-failed", f"{node}: {conflict_text(configuration)}")
+                raise NodeFailedError(
+                    "install-failed", f"{node}: {conflict_text(configuration)}", remedy=CONFLICT_ADVICE
+                )
             if state not in (State.CURRENT, State.EDITED):
                 files[configuration] = wanted
     return {path: text for path, text in files.items() if text != text_of(locked / path)}

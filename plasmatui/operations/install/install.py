@@ -71,7 +71,7 @@ from plasmatui.operations.install.system_build import (
 from plasmatui.operations.kind import implements
 from plasmatui.operations.power.boot_service_control import skip_answer_file_nodes, tell_boot_service_installed
 from plasmatui.operations.power.preflight import check_running_installer
-from plasmatui.operations.runner.errors import NodeFailedError
+from plasmatui.operations.runner.errors import NEW_PLAN_ADVICE, NodeFailedError, message_with_remedy
 from plasmatui.operations.runner.firewall_notes import firewall_warnings
 from plasmatui.operations.runner.flake_regeneration import regenerate_flake
 from plasmatui.operations.runner.node_services import services_of
@@ -216,7 +216,7 @@ async def _complete_plan_from_installer(
         seen, there = await read_hardware(plan.node, host, site.inventory()), await read_disks(plan.node, host)
         missing = await missing_programs(host)
     except (CommandError, NodeFailedError) as error:
-        return NodePlan(plan.node, skipped=error.message, cause=error.id)
+        return NodePlan(plan.node, skipped=message_with_remedy(error), cause=error.id)
     hardware[plan.node] = seen, there, missing
     hint = hardware_note(seen, _kernel_names(disks), site.inventory().nodes[plan.node].macs)
     return NodePlan(plan.node, plan.steps, "", (*plan.notes, *better, hint), disks)
@@ -250,7 +250,7 @@ async def install(work: NodeWork, order: InstallOrder) -> None:
     """Install the node."""
     confirmed = next((each.disks for each in order.disks if each.node == work.node), None)
     if confirmed is None:
-        raise NodeFailedError("refused", f"{work.node}: its disks were not confirmed. Run `plasmatui install` again.")
+        raise NodeFailedError("refused", f"{work.node}: its disks were not confirmed", remedy=NEW_PLAN_ADVICE)
     prepared = await prepare(work, boots=False, kexec=order.kexec)
     if order.kexec:
         await start_installer(work, prepared.tools, prepared.built, prepared.configuration)

@@ -38,10 +38,8 @@ def check_programs(node: str, missing: frozenset[str], configuration: Configurat
         NodeFailedError: "install-failed": the installation would break off after the wipe.
     """
     if needed := [name for name in REQUIRED_PROGRAMS if name in missing]:
-        text = f"The installer lacks {', '.join(needed)}, so the installation could not finish. Nothing was wiped."
-        raise NodeFailedError(
-            "install-failed", f"{node}: {text} Use an image with nixpkgs' installation-device profile."
-        )
+        text = f"{node}: the installer lacks {', '.join(needed)}, so the installation could not finish"
+        raise NodeFailedError("install-failed", text, remedy="Use an image with nixpkgs' installation-device profile.")
     warnings = []
     if EFIBOOTMGR in missing and uefi is not False and not configuration.has_efibootmgr:
         warnings.append(_NO_BOOT_ORDER_WARNING.format("neither the installer nor the new system has"))

@@ -38,11 +38,8 @@ WAIT_ANSWER: Final = "wait"
 
 
 def switched_off_error(work: NodeWork) -> NodeFailedError:
-    text = (
-        f"{work.node} is off. Change its answer file so that the installer sends its report and then reboots, instead "
-        "of switching off"
-    )
-    return NodeFailedError("installer-failed", text)
+    remedy = "Change its answer file so that the installer sends its report and then reboots."
+    return NodeFailedError("installer-failed", f"{work.node} went off before its installer reported", remedy=remedy)
 
 
 class InstallerMonitor:

@@ -61,6 +61,6 @@ async def _apply_edit(work: NodeWork, change: InventoryEdit) -> None:
     try:
         diff = await work.site.edit_inventory(change)
     except EditError as error:
-        raise NodeFailedError("inventory", f"{work.node}: {error}. Edit the inventory by hand.") from error
+        raise NodeFailedError("inventory", f"{work.node}: {error}") from error
     for line in diff.splitlines() or ["the inventory is already up to date"]:
         work.log(line)

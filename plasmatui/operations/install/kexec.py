@@ -27,7 +27,7 @@ from plasmatui.operations.install.disk_checks import disks_from_running_system, 
 from plasmatui.operations.install.lockout_check import CurrentConnection, check_reachable, kexec_notes, read_connection
 from plasmatui.operations.install.nixos_anywhere import STALL_TIMEOUT
 from plasmatui.operations.install.system_build import InstallTools
-from plasmatui.operations.runner.errors import NodeFailedError, error_from_nix_failure
+from plasmatui.operations.runner.errors import NodeFailedError, error_from_nix_failure, message_with_remedy
 from plasmatui.operations.runner.local_jobs import StepJob
 from plasmatui.operations.runner.node_work import NodeWork
 from plasmatui.operations.runner.site_access import SiteAccess
@@ -88,7 +88,7 @@ async def with_running_system(plan: NodePlan, site: SiteAccess, seen: dict[str, 
         all_disks = await read_disks(plan.node, host) if site.inventory().is_ssh_only(plan.node) else ()
         seen[plan.node] = RunningSystem(connection, all_disks)
     except (CommandError, NodeFailedError) as error:
-        return NodePlan(plan.node, skipped=error.message, error=error.id)
+        return NodePlan(plan.node, skipped=message_with_remedy(error), error=error.id)
     disks = await disks_from_running_system(plan.node, site)
     missing = [disk.name for disk in disks if not disk.path]
     if missing or not disks:
@@ -110,10 +110,8 @@ async def _read_checked_host_key(host: Host) -> str:
     file = f"/etc/ssh/ssh_host_{kind}_key"
     ran = await host.run(("cat", f"{file}.pub"), timeout=COMMAND_TIMEOUT, sudo=False)
     if host.host_key not in ran.out.decode(errors="replace"):
-        text = (
-            f"its host key is not in {file} and {file}.pub, so the installer could not be verified. Copy the key there"
-        )
-        raise NodeFailedError("kexec-failed", f"{host.node}: {text}")
+        text = f"its host key is not in {file} and {file}.pub, so the installer could not be verified"
+        raise NodeFailedError("kexec-failed", f"{host.node}: {text}", remedy="Copy the key there.")
     return host.host_key
 
 

@@ -190,8 +190,8 @@ def _login_obstacles_or_refuse(
     if unsettled and connection.refuses_uncertain_obstacles:
         raise NodeFailedError(
             UNREACHABLE_FINDING,
-            f"{node}: The new system could be unreachable: {'; '.join(each.text for each in unsettled)}. Nothing was "
-            "wiped. Correct its `interfaces` or the flake. To move the node to another network, install it with the "
+            f"{node}: the new system could be unreachable: {'; '.join(each.text for each in unsettled)}",
+            remedy="Correct its `interfaces` or the flake. To move the node to another network, install it with the "
             "one that works now, and then run an update, which rolls back automatically.",
         )
     return obstacles

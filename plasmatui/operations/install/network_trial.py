@@ -88,7 +88,7 @@ class NoLoginError(NodeFailedError):
     """No SSH login succeeded during the network trial. The installer is reachable again through its own network."""
 
     def __init__(self, node: str, finding: str) -> None:
-        super().__init__(UNREACHABLE_FINDING, f"{node}: {finding} {_NOTHING_WIPED_TEXT}")
+        super().__init__(UNREACHABLE_FINDING, f"{node}: {finding}")
         self.finding = finding
 
 
@@ -133,9 +133,7 @@ class NetworkTrial:
             return TrialOutcome(untried="systemd-networkd did not start with its files", is_aborted=True)
         if state is TrialState.NONE:  # the old system has the installer's host key, so it may be what answers now
             text = "The trial of the new network did not start, or the machine restarted during it."
-            raise NodeFailedError(
-                "install-failed", f"{self.host.node}: {text} Nothing was wiped. Run the command again."
-            )
+            raise NodeFailedError("install-failed", f"{self.host.node}: {text}", remedy="Run the command again.")
         if not is_proven:
             difference = network_trial.describe_difference(await self._run_script(trial_argv("report")))
             text = f"No login got through the new system's network in {self.duration} s."
@@ -156,9 +154,9 @@ class NetworkTrial:
             if state is TrialState.TRYING:
                 with contextlib.suppress(CommandError):  # the timer ends it too
                     await self._run_script(trial_argv("stop"))
-        text = "The installer does not answer after the trial of the new network. Nothing was wiped."
+        text = "The installer does not answer after the trial of the new network."
         raise NodeFailedError(
-            UNREACHABLE_FINDING, f"{self.host.node}: {text} To start the old system, reset the server."
+            UNREACHABLE_FINDING, f"{self.host.node}: {text}", remedy="To start the old system, reset the server."
         )
 
     async def _wait_for_login(self) -> bool:
@@ -243,8 +241,11 @@ async def _ask_to_install_despite_trial(work: NodeWork, error: NoLoginError) -> 
     """Ask the operator whether to install despite the failed trial. Raise the trial's error if they decline, or if the
     operation is unattended."""
     if work.unattended:
-        way = "If you know that the trial is wrong, run the command without --confirm, and answer its question."
-        raise NodeFailedError(UNREACHABLE_FINDING, f"{error.message} {way}")
+        remedy = (
+            "Make the node's `interfaces` match `ip address` and `ip route` on the server. If you know that the trial "
+            "is wrong, run the command without --confirm, and answer its question."
+        )
+        raise NodeFailedError(UNREACHABLE_FINDING, error.message, remedy=remedy)
     try:
         await confirm_wipe(work, f"{error.finding} If the trial is right, the server will not answer after the wipe")
     except NodeCancelledError:

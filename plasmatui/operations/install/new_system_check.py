@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 from plasmatui.model.boot import OTHER_SYSTEM
-from plasmatui.model.command import CommandError
 from plasmatui.model.findings import FINDINGS
 from plasmatui.model.operation import Step
 from plasmatui.model.words import Stage
@@ -53,18 +52,15 @@ async def wait_for_new_system(work: NodeWork, toplevel: str) -> None:
         await work.run_read_step("check-system", lambda: _check_current_system(work, toplevel))
     except NodeFailedError as error:
         if problems := boot_order_outcome(work).problems:
-            error.message = f"{error.message.removesuffix('.')}. {problems}"
+            error.evidence = (*error.evidence, problems)
         raise
     work.site.boots.record_stage(work.node, Stage.DISK_BOOT, "done", "the new system answers on SSH")
 
 
 async def _check_current_system(work: NodeWork, toplevel: str) -> None:
-    try:
-        ran = await run_with_retries(
-            system_host(work), ("readlink", "-f", "/run/current-system"), timeout=COMMAND_TIMEOUT, check=True
-        )
-    except CommandError as error:
-        raise NodeFailedError(error.id, error.message) from error
+    ran = await run_with_retries(
+        system_host(work), ("readlink", "-f", "/run/current-system"), timeout=COMMAND_TIMEOUT, check=True
+    )
     found = ran.out.decode(errors="replace").strip()
     if found != toplevel:
         work.site.boots.record_stage(

@@ -27,7 +27,7 @@ from plasmatui.operations.install.data_disks import DeviceToFormat, explain_not_
 from plasmatui.operations.install.disk_checks import PLAN_READ_TIMEOUT, check_layout_fits, read_disks
 from plasmatui.operations.install.nix_calls import NixRunner, PlanProgress
 from plasmatui.operations.install.system_build import read_configuration
-from plasmatui.operations.runner.errors import NodeFailedError
+from plasmatui.operations.runner.errors import NodeFailedError, message_with_remedy
 from plasmatui.operations.runner.site_access import SiteAccess
 from plasmatui.operations.runner.ssh import installer_host
 
@@ -105,7 +105,7 @@ async def _check_node_prerequisites(
         )
         plan = msgspec.structs.replace(plan, notes=(*plan.notes, text))
     except (CommandError, NodeFailedError) as error:
-        return NodePlan(plan.node, skipped=error.message, error=error.id)
+        return NodePlan(plan.node, skipped=message_with_remedy(error), error=error.id)
     try:
         plan = await with_ignored_settings_notes(plan, site, boots=boots)
         await check_login(plan.node, site, configuration, boots=boots)
@@ -117,7 +117,7 @@ async def _check_node_prerequisites(
             notes = (*plan.notes, *extra_notes(plan, configuration), *ignored_network_warnings(configuration.options))
             plan = msgspec.structs.replace(plan, notes=notes)
     except NodeFailedError as error:
-        return NodePlan(plan.node, skipped=error.message, error=error.id)
+        return NodePlan(plan.node, skipped=message_with_remedy(error), error=error.id)
     if configuration is not None and configuration.disk_key_files():
         text = (
             "the first boot will ask for the disk's passphrase on the console, unless the system unlocks the disk by "
@@ -210,12 +210,12 @@ async def check_login(node: str, site: SiteAccess, configuration: Configuration 
     if configuration is not None and configuration.asks_for_passphrase:
         text = "the disk layout asks for a passphrase while disks are formatted, where nobody can type one"
         raise NodeFailedError(
-            "install-failed", f"{node}: {text}. Name a file that contains it (passwordFile, or keylocation)"
+            "install-failed", f"{node}: {text}", remedy="Name a file that contains it: passwordFile, or keylocation."
         )
     encrypted = configuration is None or configuration.encrypts_disks
     if not encrypted and site.inventory().profile_of(node).disk_layout == "luks":
         text = "its profile has `disk_layout: luks`, but its configuration encrypts no disk"
-        raise NodeFailedError("refused", f"{node}: {text}. Encrypt them in the flake, or remove that key.")
+        raise NodeFailedError("refused", f"{node}: {text}", remedy="Encrypt them in the flake, or remove that key.")
     if refused := await asyncio.to_thread(why_login_refused, node, site.inventory(), configuration, boots=boots):
         raise NodeFailedError("ssh-refused", refused)
 

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from plasmatui.model.findings import FINDINGS
 from plasmatui.model.node import Node
 from plasmatui.nix.hardware import Hardware, Nic
 from plasmatui.nix.install_configuration import Configuration
@@ -27,7 +28,7 @@ def check_login_nic(node: Node, configuration: Configuration, hardware: Hardware
         return
     raise NodeFailedError(
         "install-card-unused",
-        f"{node.name}: The new system would not set up the NIC {login.name} ({login.mac}), through which the "
-        "installer is reached. Nothing was wiped. For a generated flake, make that the node's first `mac`; in your own "
-        "flake, give that NIC a network. If the system is meant to use another NIC, give the node a `production_ip`.",
+        f"{node.name}: the new system would not set up the NIC {login.name} ({login.mac}), through which the "
+        "installer is reached",
+        remedy=FINDINGS["install-card-unused"].remedy,  # a plan shows no standard remedy
     )

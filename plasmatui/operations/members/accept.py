@@ -69,7 +69,7 @@ async def accept(work: NodeWork, order: AcceptOrder) -> None:
         await identities.accept_machine(work.node)
         if proven := [each for each in identities.contradictions(work.node) if each.proven]:
             raise NodeFailedError(
-                FINDING, f"{work.node}: not accepted, because {proven[0].text}. Correct the inventory"
+                FINDING, f"{work.node}: not accepted, because {proven[0].text}", remedy="Correct the inventory."
             )
 
     await work.run_change_step("accept", read_again)

@@ -18,6 +18,8 @@ CHECK_TIMEOUT = 60.0
 REPLACE_ANSWER, STOP_ANSWER = "replace", "stop"
 """Possible answers when a node that is to be replaced is still alive."""
 
+_CHECK_CLUSTER_ADVICE = "Check the cluster with `plasmatui health`."
+
 
 async def read_raft_groups(site: SiteAccess) -> tuple[RaftGroup, ...]:
     """Return the raft groups as their members report them now."""
@@ -32,21 +34,20 @@ def groups_for_node(groups: tuple[RaftGroup, ...], node: str, site: SiteAccess) 
     return tuple(group for group in groups if group.name in names)
 
 
-def why_not_join(groups: tuple[RaftGroup, ...], node: str) -> tuple[str, str] | None:
-    """Return why a node cannot join as a new member (error id and reason), or None. Pure."""
+def why_not_join(groups: tuple[RaftGroup, ...], node: str) -> NodeFailedError | None:
+    """Return why a node cannot join as a new member, or None. Pure."""
     for group in groups:
         member = group.member(node)
         if member is not None:
             text = f"{node}: {group.name} already has a member {member.id} ({member.condition})"
-            return "refused", f"{text}. To reinstall a member, use `plasmatui reprovision` or `plasmatui replace`."
+            remedy = "To reinstall a member, use `plasmatui reprovision` or `plasmatui replace`."
+            return NodeFailedError("refused", text, remedy=remedy)
     for group in groups:
         if not group.readable or not group.leader:
             causes = "; ".join(f"{asked}: {cause}" for asked, cause in list(group.unknown.items())[:3])
             text = f"{group.name} has no leader that its members agree on" + (f" ({causes})" if causes else "")
-            return "quorum-lost", (
-                f"{node}: {text}. Check the cluster with `plasmatui health`. For the first voters of a new cluster, "
-                "use `plasmatui provision`."
-            )
+            remedy = f"{_CHECK_CLUSTER_ADVICE} For the first voters of a new cluster, use `plasmatui provision`."
+            return NodeFailedError("quorum-lost", f"{node}: {text}", remedy=remedy)
     return None
 
 
@@ -60,7 +61,7 @@ async def check_join(work: NodeWork) -> str:
     groups = groups_for_node(await read_raft_groups(work.site), work.node, work.site)
     problem = why_not_join(groups, work.node)
     if problem is not None:
-        raise NodeFailedError(*problem)
+        raise problem
     seen = "; ".join(f"{group.name}: {group.leader} leads {len(group.members)} members" for group in groups)
     work.log(seen)
     return seen
@@ -76,10 +77,7 @@ def why_not_leave(groups: tuple[RaftGroup, ...], node: str) -> str:
     """Return why a node cannot be removed from these groups now, or "". Pure."""
     for group in groups:
         if not group.readable or (group.member(node) is not None and not group.leader):
-            return (
-                f"{node}: it cannot be removed from {group.name}, which has no leader that its members agree on. "
-                "Check the cluster with `plasmatui health`."
-            )
+            return f"{node}: it cannot be removed from {group.name}, which has no leader that its members agree on"
     return ""
 
 
@@ -99,7 +97,7 @@ async def check_node_is_lost(work: NodeWork) -> None:
         if not (why := why_not_leave(groups_for_node(groups, node, work.site), node)):
             break
         if poll.is_last:
-            raise NodeFailedError("quorum-lost", f"{why} The machine was not switched off.")
+            raise NodeFailedError("quorum-lost", why, remedy=_CHECK_CLUSTER_ADVICE)
         work.show_progress(why)
     for group in groups:
         member = group.member(node)

@@ -23,6 +23,6 @@ def check_architecture(work: NodeWork) -> None:
     remedy = f"Give it a profile with `arch: {found}`, and run `plasmatui images fetch`."
     raise NodeFailedError(
         "refused",
-        f"{work.node}: The machine is {found}, and its installer is for another architecture. "
-        + (remedy if found in ARCHITECTURES else f"Only {' and '.join(ARCHITECTURES)} can be installed."),
+        f"{work.node}: the machine is {found}, and its installer is for another architecture",
+        remedy=remedy if found in ARCHITECTURES else f"Only {' and '.join(ARCHITECTURES)} can be installed.",
     )

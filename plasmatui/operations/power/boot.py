@@ -40,6 +40,7 @@ from plasmatui.operations.power.bootdev import (
 )
 from plasmatui.operations.power.iso_check import prepare_iso
 from plasmatui.operations.power.power import (
+    EVENT_LOG_ADVICE,
     cycle_or_power_on,
     restart_from_device,
     wait_for_power_on,
@@ -258,8 +259,8 @@ async def power_up(work: NodeWork, boot_device: BootDevice) -> None:
     if not await wait_for_power_on(work, has_booted=lambda: _boot_after_power_up(work) is not None):
         raise NodeFailedError(
             "timeout",
-            f"{work.node}: the BMC accepted the command, but did not report on within {timeout:g} s. Check its event "
-            f"log with `plasmatui sel {work.node}`.",
+            f"{work.node}: the BMC accepted the command, but did not report on within {timeout:g} s",
+            remedy=EVENT_LOG_ADVICE.replace("NODE", work.node),
         )
 
 
@@ -468,10 +469,10 @@ def _wrong_address_error(work: NodeWork) -> NodeFailedError | None:
     own, expected = inventory.ssh_entries.get(work.node), inventory.nodes[work.node].provisioning_ip
     if seen in ("", expected) or (own is not None and own.address) or (expected and inventory.pxe.builtin):
         return None
-    cure = "give it a provisioning_ip in the inventory, and reserve that on the DHCP server"
+    remedy = "Give it a `provisioning_ip` in the inventory, and reserve that on the DHCP server."
     if expected:
-        cure = f"reserve {expected} for its MAC on the DHCP server, or write {seen} as its provisioning_ip"
+        remedy = f"Reserve {expected} for its MAC on the DHCP server, or write {seen} as its `provisioning_ip`."
     text = (
         f"{work.node}: its installer is up, but booted with the address {seen}{expected and f' instead of {expected}'}"
     )
-    return NodeFailedError("ssh-refused", f"{text}: {cure}")
+    return NodeFailedError("ssh-refused", text, remedy=remedy)

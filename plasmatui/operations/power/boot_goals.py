@@ -192,8 +192,7 @@ class InstallerGoal(NetworkBootGoal):
         if boot.is_up_from_disk:
             raise NodeFailedError(
                 WRONG_BOOT_ERROR,
-                f"{work.node} came up from its disk instead of the network. Check the boot order in its firmware. "
-                f"`plasmatui timeline {work.node}` shows whether the boot server answered.",
+                f"{work.node} came up from its disk instead of the network",
             )
 
     def has_stopped(self, work: NodeWork, boot: BootTimeline) -> bool:

@@ -134,7 +134,7 @@ def stopped_boot_error(work: NodeWork, boot: BootTimeline) -> NodeFailedError:
     if finding is not None:
         return error_from_finding(work.node, finding)
     reached = boot.reached or "the beginning"
-    return NodeFailedError(STALLED_ERROR, f"{work.node}: the boot stopped after {reached}. Look at its console.")
+    return NodeFailedError(STALLED_ERROR, f"{work.node}: the boot stopped after {reached}")
 
 
 def _stall_finding_of(boot: BootTimeline) -> Finding | None:
@@ -253,9 +253,11 @@ class _BootWait:
         if boot is None:
             text += "Neither a console nor a log has shown anything of its boot."
         else:
-            text += f'Its boot was last seen at "{_last_stage_text(boot)}".'
+            last_seen = f'Its boot was last seen at "{_last_stage_text(boot)}".'
             if finding := boot.error or _stall_finding_of(boot):
-                return _error_with_remedy(node, finding.id, f"{text} {finding.cause}", finding.evidence, finding.remedy)
+                text = f"{node}: {finding.cause} {last_seen}"
+                return _error_with_remedy(node, finding.id, text, finding.evidence, finding.remedy)
+            text += last_seen
         id_ = "timeout" if ssh_error is None else ssh_error.id
         return _error_with_remedy(node, id_, text, self._console_evidence(), _SEE_CONSOLE_ADVICE)
 

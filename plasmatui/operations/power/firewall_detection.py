@@ -119,8 +119,5 @@ class FirewallMonitor:
         )
 
     def _firewall_error(self, offer: BootOffer) -> NodeFailedError:
-        return NodeFailedError(
-            NO_REQUEST_AFTER_OFFER_FINDING,
-            f"{self._work.node}: {' '.join(self._cause_and_remedy(offer))}",
-            (offer.line,),
-        )
+        cause, remedy = self._cause_and_remedy(offer)
+        return NodeFailedError(NO_REQUEST_AFTER_OFFER_FINDING, f"{self._work.node}: {cause}", (offer.line,), remedy)

@@ -65,7 +65,7 @@ async def expected_init_path(work: NodeWork, name: str) -> str:
     try:
         return (await _find_image(work.site.inventory(), name)).netboot.init
     except StoreError as error:
-        raise NodeFailedError("other-image", f"{work.node}: {error}; {error.hint}") from None
+        raise NodeFailedError("other-image", f"{work.node}: {error}") from None
 
 
 async def check_running_image(work: NodeWork, name: str, init: str) -> None:
@@ -77,8 +77,7 @@ async def check_running_image(work: NodeWork, name: str, init: str) -> None:
     if f"init={init}".encode() not in done.out.split():
         raise NodeFailedError(
             "other-image",
-            f"{work.node} did not boot the image {name}. Restart `plasmatui serve`, and check that the DHCP server "
-            "points iPXE to it. Then boot the node again",
+            f"{work.node} did not boot the image {name}",
         )
 
 

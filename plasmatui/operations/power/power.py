@@ -36,6 +36,8 @@ state to last only one second (IPMI 2.0, section 28.3)."""
 FAST_POLL_INTERVAL = 0.1
 """Seconds between two power readings during fast polling."""
 
+EVENT_LOG_ADVICE = "Check its event log with `plasmatui sel NODE`."
+
 _WAIT_SHARE_OF_TIMEOUT = 0.95
 """Share of the step's timeout that the wait may use. It must end before the timeout, so that it can report what it
 saw."""
@@ -147,8 +149,8 @@ async def change_power(work: NodeWork, order: PowerOrder) -> None:
         if before is Power.OFF:
             raise NodeFailedError(
                 "refused",
-                f"{work.node} is off, so there is nothing to {action}. To power it on, run `plasmatui power on "
-                f"{work.node}`.",
+                f"{work.node} is off, so there is nothing to {action}",
+                remedy=f"To power it on, run `plasmatui power on {work.node}`.",
             )
     elif before is goal:
         work.skip_step(f"power-{action}", f"it is already {goal}")
@@ -253,10 +255,9 @@ async def _require_power_state(work: NodeWork, wanted: Power, action: PowerActio
         return
     if action is PowerAction.SOFT:
         text = f"{work.node} did not shut down within {timeout:g} s"
-        hint = f"look at its console, or cut the power with `plasmatui power off {work.node}`"
+        remedy = f"Look at its console, or cut the power with `plasmatui power off {work.node}`."
     else:
         text = f"{work.node}: the BMC accepted the command, but did not report {wanted} within {timeout:g} s"
-        hint = f"look at plasmatui sel {work.node}"
-    message = f"{text}; {hint}"
-    work.correct_last_step(StepResult.FAILED, message)
-    raise NodeFailedError("timeout", message)
+        remedy = EVENT_LOG_ADVICE.replace("NODE", work.node)
+    work.correct_last_step(StepResult.FAILED, text)
+    raise NodeFailedError("timeout", text, remedy=remedy)

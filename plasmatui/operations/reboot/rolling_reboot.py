@@ -52,7 +52,7 @@ from plasmatui.operations.power.boot_goals import SystemSshGoal
 from plasmatui.operations.power.boot_wait import wait_for_boot
 from plasmatui.operations.reboot.reboot_need import REBOOT_REQUIRED_FILE, RebootNeed, read_reboot_need
 from plasmatui.operations.reboot.run_command import START_COMMAND_STEP, command_steps, run_command
-from plasmatui.operations.runner.errors import NodeFailedError, NotNeededError
+from plasmatui.operations.runner.errors import NEW_PLAN_ADVICE, NodeFailedError, NotNeededError, error_from_command
 from plasmatui.operations.runner.node_work import NodeWork
 from plasmatui.operations.runner.site_access import SiteAccess
 from plasmatui.operations.runner.system_fact_queries import read_system_facts
@@ -180,8 +180,8 @@ async def reboot_in_turn(work: NodeWork, order: RebootOrder) -> None:
     if work.node in order.unneeded:
         work.update_record(wave=0)
         work.turns.mark_exempt(work.node)
-        text = f"{work.node} needs a reboot now, but the plan that you confirmed had none for it, so it is not rebooted"
-        raise NodeFailedError("refused", text)
+        text = f"{work.node} needs a reboot now, but the plan that you confirmed had none for it"
+        raise NodeFailedError("refused", text, remedy=NEW_PLAN_ADVICE)
     await run_wait_turn_step(work, order, "nothing was changed on it", had_turn=had_turn)
     if asks_first and not await _needs_reboot_else_finish(work, "check-reboot-again"):
         return
@@ -208,10 +208,6 @@ async def reboot_in_turn(work: NodeWork, order: RebootOrder) -> None:
                 )
     except NotNeededError:
         work.update_record(wave=0)
-    except NodeFailedError as error:
-        if work.committed:
-            raise
-        raise NodeFailedError(error.id, f"{error.message}; it was not rebooted", error.evidence, error.remedy) from None
     if need is not None and need.answer is not Reboot.YES:
         _end_without_reboot(work, need)
         return
@@ -257,7 +253,7 @@ async def _recheck_reboot_need(work: NodeWork) -> RebootNeed:
     try:
         return await read_reboot_need(work.node, work.site)
     except CommandError as error:
-        raise NodeFailedError(error.id, error.message) from None
+        raise error_from_command(error) from None
 
 
 def _end_without_reboot(work: NodeWork, need: RebootNeed) -> None:

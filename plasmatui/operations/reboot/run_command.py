@@ -156,10 +156,7 @@ class _CommandFollower:
                 if reading.state is CommandState.NOT_STARTED:
                     raise NodeFailedError(RUN_FAILED, f"{work.node}: the command could not be started, and has not run")
                 if reading.state is CommandState.ENDED and reading.exit_status != 0:
-                    text = (
-                        f"{work.node}: the command exited with status "
-                        f"{reading.exit_status}, so the node was not rebooted"
-                    )
+                    text = f"{work.node}: the command exited with status {reading.exit_status}"
                     raise NodeFailedError(RUN_FAILED, text, tuple(self._last_lines))
                 if work.is_cancelled and not self._has_asked_after_cancel:
                     await self._ask_whether_to_wait("The operation was cancelled, and a command is never interrupted.")
@@ -240,19 +237,16 @@ class _CommandFollower:
         question = f"{work.node}: the command has left no exit status, because it was killed or the node restarted"
         choices = {ANSWER_DONE: "treat it as successful, and continue", **_STOP_WITHOUT_REBOOT_CHOICE}
         if await work.ask_operator(question, choices) == ANSWER_STOP:
-            raise self._not_rebooted_error("it is unknown whether the command has finished")
+            raise self._command_error("it is unknown whether the command has finished")
         return "the operator answered that it has succeeded"
 
     def _still_running_error(self) -> NodeFailedError:
         if not self._children:
-            return self._not_rebooted_error("the command was not stopped, and may still be running")
+            return self._command_error("the command was not stopped, and may still be running")
         names = describe_children(self._children)
         if self._exit_status != 0:
-            return self._not_rebooted_error(
-                f"the command exited with status {self._exit_status}, and left {names} running"
-            )
-        return self._not_rebooted_error(f"the command succeeded, but left {names} running", RUN_LEFT_PROCESSES)
+            return self._command_error(f"the command exited with status {self._exit_status}, and left {names} running")
+        return self._command_error(f"the command succeeded, but left {names} running", RUN_LEFT_PROCESSES)
 
-    def _not_rebooted_error(self, why: str, error: str = RUN_UNFINISHED) -> NodeFailedError:
-        text = f"{self._work.node}: {why}, so the node was not rebooted"
-        return NodeFailedError(error, text, tuple(self._last_lines))
+    def _command_error(self, why: str, error: str = RUN_UNFINISHED) -> NodeFailedError:
+        return NodeFailedError(error, f"{self._work.node}: {why}", tuple(self._last_lines))

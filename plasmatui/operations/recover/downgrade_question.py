@@ -50,4 +50,4 @@ async def confirm_downgrade(work: NodeWork, now: NodeCondition) -> None:
     text = f"{work.node} does not boot: {now.boot_problem.removesuffix('.') or now.ssh_problem}. {DOWNGRADE_RISK_TEXT}"
     if await work.ask_operator(text, {ANSWER_DOWNGRADE: "boot an older generation", **STOP_CHOICE}) == ANSWER_STOP:
         advice = f"Check its disks. To downgrade it on purpose, run `plasmatui recover {work.node}` again."
-        raise NodeFailedError(NOT_RECOVERED, f"{text}. {advice}", now.lines())
+        raise NodeFailedError(NOT_RECOVERED, text, now.lines(), advice)

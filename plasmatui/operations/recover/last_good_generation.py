@@ -53,6 +53,7 @@ from plasmatui.operations.runner.errors import (
     NodeCancelledError,
     NodeFailedError,
     NotNeededError,
+    as_sentence,
 )
 from plasmatui.operations.runner.node_work import NodeWork
 from plasmatui.operations.runner.site_access import SiteAccess
@@ -311,7 +312,7 @@ async def boot_last_good(work: NodeWork) -> None:
     if work.history.was_started_earlier(CHECK_NETBOOT_STEP):  # the steps of earlier attempts have the same ids
         work.history.forget_before(work.history.started_at(CHECK_NETBOOT_STEP))
         attempt = work.saved_step_value(CHECK_NETBOOT_STEP, BootAttempt) or attempt
-    with _adding_node_state_to_errors(work):
+    with _explaining_errors(work):
         while (following := await _boot_next_candidate(work, attempt)) is not None:
             attempt = following
             work.history.forget_before(time.time())
@@ -336,7 +337,7 @@ async def keep_running_generation(work: NodeWork) -> None:
         return GenerationChoice(entry.number, "", facts.booted, broken, entry.profile)
 
     work.update_record(before="its default does not boot")
-    with _adding_node_state_to_errors(work):
+    with _explaining_errors(work):
         await _check_health_and_keep(
             work, await work.run_cached_read_step("choose-good", read_running_generation, GenerationChoice)
         )
@@ -376,9 +377,8 @@ async def _check_health_and_keep(work: NodeWork, choice: GenerationChoice) -> No
 
 
 @contextlib.contextmanager
-def _adding_node_state_to_errors(work: NodeWork) -> Iterator[None]:
-    """Add the node's current state to any error of the enclosed steps, and record the chosen generation as tried if it
-    has failed."""
+def _explaining_errors(work: NodeWork) -> Iterator[None]:
+    """Add to any error of the enclosed steps which generation was tried, and record that as tried if it has failed."""
     try:
         yield
     except NotNeededError:
@@ -387,11 +387,14 @@ def _adding_node_state_to_errors(work: NodeWork) -> Iterator[None]:
         may_boot = error.id in _UNRELATED_BOOT_ERRORS or work.history.last_record("wait-good") is None
         if not may_boot:
             _note_failed_generation(work)
-        text = f"{error.message.removesuffix('.')}. {_describe_node_state(work, may_boot=may_boot)}"
+        may_boot |= not why_boot_stopped(work.node, work.site)  # as when the machine has gone off
+        text = " ".join(filter(None, (as_sentence(error.message), _describe_attempts(work, may_boot=may_boot))))
         id_ = error.id if error.id in ("refused", "identity-mismatch", DISK_LOCKED_FINDING) else NOT_RECOVERED
-        raise NodeFailedError(id_, text, error.evidence, error.remedy) from None
+        remedy = _advice_after_attempts(work, may_boot=may_boot) or error.remedy or _manual_recovery_advice(work)
+        raise NodeFailedError(id_, text, error.evidence, remedy) from None
     except NodeCancelledError as error:
-        raise NodeCancelledError(f"{error}. {_describe_node_state(work, may_boot=True)}") from None
+        tried = _describe_attempts(work, may_boot=True) or "No other generation was tried."
+        raise NodeCancelledError(f"{error}. {tried} {_manual_recovery_advice(work)}".rstrip()) from None
 
 
 def _note_failed_generation(work: NodeWork) -> None:
@@ -422,42 +425,38 @@ def describe_outcome(work: NodeWork) -> str:
     return " ".join(filter(None, sentences))
 
 
-def _describe_node_state(work: NodeWork, *, may_boot: bool) -> str:
-    """Describe the state in which the node is left, for an error message. `may_boot` means that the chosen generation
-    was not seen to fail."""
+def _generations_that_failed(work: NodeWork, *, may_boot: bool) -> tuple[GenerationChoice, ...]:
+    """Return the generations whose boot has failed in this operation. `may_boot` means that the chosen one was not seen
+    to fail."""
+    earlier = (work.saved_step_value(CHECK_NETBOOT_STEP, BootAttempt) or BootAttempt()).failed
     choice = work.saved_step_value("choose-good", GenerationChoice)
-
-    def has_reached(step: str) -> bool:
-        return work.history.last_record(step) is not None
-
-    if has_reached("judge-good"):
-        return f"It has booted {choice} just this once. Its default still does not boot."
-    if has_reached("check-good"):
-        return "Its default is unchanged, and still does not boot."
-    if has_reached("boot-good") and may_boot:
-        return f"For one boot from its disk, {choice} was selected. Its default is unchanged."
-    attempt = work.saved_step_value(CHECK_NETBOOT_STEP, BootAttempt) or BootAttempt()
-    if choice is not None and has_reached("wait-good"):
-        return _describe_failed_boots((*attempt.failed, choice))
-    if _is_rented(work):
-        return "No other generation was tried, and its data is untouched."
-    if has_reached("check-installer"):
-        return f"Its data is untouched, and it stays in the installer. {MANUAL_RECOVERY_ADVICE}"
-    tried = "No further" if attempt.failed else "No other"
-    return f"{tried} generation was tried, and its data is untouched. {MANUAL_RECOVERY_ADVICE}"
+    has_come_up = work.history.last_record("check-good") is not None
+    return earlier if may_boot or has_come_up or choice is None else (*earlier, choice)
 
 
-def _describe_failed_boots(failed: tuple[GenerationChoice, ...]) -> str:
-    sentences = [f"So {failed[-1]} does not boot either."]
-    if earlier := failed[:-1]:
-        sentences.append(f"Before it, {' and '.join(map(str, earlier))} failed.")
-    if proven := [choice for choice in failed if choice.has_booted]:
-        sentences.append(f"The node has booted {proven[0]} before, so suspect its disks and file systems.")
-    if failed[-1].others:
-        sentences.append(f"Generations that are left for another `recover`: {failed[-1].others}.")
-    else:
-        sentences.append("No generation can help, so its system needs a rescue.")
-    return " ".join(sentences)
+def _describe_attempts(work: NodeWork, *, may_boot: bool) -> str:
+    """Say which other generations were tried, or return "" for none."""
+    choice = work.saved_step_value("choose-good", GenerationChoice)
+    if work.history.last_record("check-good") is not None or (work.history.last_record("boot-good") and may_boot):
+        return f"For this one boot, {choice} was selected. Its default is unchanged."
+    failed = _generations_that_failed(work, may_boot=may_boot)
+    if not failed:
+        return ""
+    left = f"Generations that are left for another `recover`: {failed[-1].others}." if failed[-1].others else ""
+    return f"It does not boot {' or '.join(map(str, failed))} either. {left or 'No generation can help.'}"
+
+
+def _advice_after_attempts(work: NodeWork, *, may_boot: bool) -> str:
+    failed = _generations_that_failed(work, may_boot=may_boot)
+    if may_boot or not failed or work.history.last_record("check-good") is not None:
+        return ""
+    proven = next((choice for choice in failed if choice.has_booted), None)
+    suspicion = f"The node has booted {proven} before, so suspect its disks and file systems." if proven else ""
+    return suspicion if failed[-1].others else f"{suspicion} Its system needs a rescue.".lstrip()
+
+
+def _manual_recovery_advice(work: NodeWork) -> str:
+    return "" if _is_rented(work) or work.history.last_record("boot-good") else MANUAL_RECOVERY_ADVICE
 
 
 async def _select_from_installer(work: NodeWork, attempt: BootAttempt) -> GenerationChoice:
@@ -521,8 +520,8 @@ def _choose_generation(work: NodeWork, loader: BootLoader, attempt: BootAttempt)
         forget_recovery_attempts(node, memory)
         untried = entries
     if not untried or loader.default_entry is None:
-        text = f"{node}: its boot menu has no earlier generation that has not failed already. No generation can help"
-        raise NodeFailedError(NOT_RECOVERED, text)
+        text = f"{node}: its boot menu has no earlier generation that has not failed already"
+        raise NodeFailedError(NOT_RECOVERED, text, remedy="No generation can help, so its system needs a rescue.")
     entry, broken = untried[0], system_of_entry(loader.default_entry)
     note_broken_default(node, memory, broken)
     chosen = system_of_entry(entry)
@@ -541,7 +540,7 @@ async def _require_netboot_allowed(work: NodeWork, *, is_allowed: bool) -> bool:
         return is_allowed
     text = f"{work.node} does not boot, and another generation can only be selected from the installer. {doubt}"
     if work.unattended:
-        raise NodeFailedError(NOT_RECOVERED, f"{text}. To decide that yourself, run `recover` without --yes")
+        raise NodeFailedError(NOT_RECOVERED, text, remedy="To decide that yourself, run `recover` without --yes.")
     answers = {ANSWER_BOOT: "boot it from the network, which I know to be harmless", **STOP_CHOICE}
     if await work.ask_operator(text, answers, destroying=(ANSWER_BOOT,), undisturbed=True) == ANSWER_STOP:
         raise NodeCancelledError("stopped before the network boot")

@@ -18,11 +18,11 @@ from plasmatui.model.expected import Expected
 from plasmatui.model.health import IN_INSTALLER, UNIT_FAILED, GroupState, ServiceState
 from plasmatui.model.judgement import Fault, judge
 from plasmatui.model.node import NodeState
-from plasmatui.model.parts import Verdict
+from plasmatui.model.parts import Defect, Verdict
 from plasmatui.model.repairs import TREATMENTS
 from plasmatui.model.repairs import Repair as Repair  # released under this module
 from plasmatui.model.units_down import UnitsDown
-from plasmatui.model.words import Health, Power
+from plasmatui.model.words import Health, Power, without_node
 from plasmatui.nix import boot_loader
 from plasmatui.nix.fallback_boot_entries import system_of_entry
 from plasmatui.operations.install.cluster_join_wait import voting_groups_of
@@ -60,7 +60,7 @@ class NodeCondition:
     Attributes:
         power: power state reported by the BMC; `bmc_problem` says why it is unknown, or "".
         boot_problem: why its last boot stopped, or "".
-        ssh_problem: why its system does not answer, or "".
+        ssh_problem: why its system does not answer, or "". login_defect: the same as a value, if sshd has answered.
         down_units: failed units, and services of its profile that do not run.
         unhealthy_services: unhealthy services, each with what it reports.
         raft_problems: raft groups in which it is not a healthy member, each with what they report.
@@ -77,6 +77,7 @@ class NodeCondition:
     bmc_problem: str = ""
     boot_problem: str = ""
     ssh_problem: str = ""
+    login_defect: Defect | None = None
     down_units: tuple[str, ...] = ()
     unhealthy_services: tuple[str, ...] = ()
     raft_problems: tuple[str, ...] = ()
@@ -153,9 +154,12 @@ async def read_condition(
         with_storage: if services or units are down, first let monitoring check that their storage is present.
         stopped_boot: why a boot that was just waited for has stopped. After a panic, the next one may have begun.
     """
-    (power, bmc), (ssh, units), _ = await asyncio.gather(
+    from plasmatui.remote.connection_errors import login_defect
+
+    (power, bmc), (login_error, units), _ = await asyncio.gather(
         _read_power(node, site), _read_down_units(node, site), site.monitoring.read_services(node)
     )
+    ssh = "" if login_error is None else clean_line(without_node(login_error.fault, node))
     services = _checkable_services(node, site)
     failed = frozenset(each.service for each in services if each.has_failed)
     missed = _raft_problems(site.raft_groups(), node, voting_groups_of(node, site))
@@ -195,6 +199,7 @@ async def read_condition(
         bmc_problem=bmc,
         boot_problem=boot,
         ssh_problem=ssh and _SSH_PROBLEM_BY_INSTALLER.get(evidence.installer, ssh),
+        login_defect=None if login_error is None else login_defect(login_error),
         down_units=tuple(sorted((*units.of_services, *units.others))),
         unhealthy_services=tuple(f"{each.service} {each.status}: {each.message}" for each in unwell),
         raft_problems=missed,
@@ -298,14 +303,14 @@ def why_boot_stopped(node: str, site: SiteAccess) -> str:
     return f"stopped after {boot.reached or 'the beginning'}: {cause}"
 
 
-async def _read_down_units(node: str, site: SiteAccess) -> tuple[str, UnitsDown]:
-    """Return the SSH error, or "" if the node answers, and the units that should be running but are not."""
+async def _read_down_units(node: str, site: SiteAccess) -> tuple[CommandError | None, UnitsDown]:
+    """Return the SSH error, or None if the node answers, and the units that should be running but are not."""
     try:
         host = site.hosts().system(node)
         units = await read_units(host, service_unit_names(site.inventory(), node), NODE_QUERY_TIMEOUT)
-        return "", find_down_units(await without_portless_gettys(host, units), site.inventory(), node)
+        return None, find_down_units(await without_portless_gettys(host, units), site.inventory(), node)
     except CommandError as error:
-        return clean_line(error.message), UnitsDown()
+        return error, UnitsDown()
 
 
 def _raft_problems(groups: Sequence[GroupState], node: str, votes: Collection[str]) -> tuple[str, ...]:

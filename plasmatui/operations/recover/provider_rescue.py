@@ -114,14 +114,13 @@ async def _ask_to_trust_host_key(work: NodeWork) -> str:
         raise NodeFailedError(
             "refused", f"{work.node} shows its own host key again, so it is not running a rescue system"
         )
-    text = (
-        f"{work.node} shows the host key {fingerprint}, which is not that of its system. Compare it with the key of "
-        "the rescue system in the provider's panel, and set the next boot to the disk there"
-    )
+    text = f"{work.node} shows the host key {fingerprint}, which is not that of its system"
+    advice = "Compare it with the rescue system's key in the provider's panel, and set the next boot to the disk there"
     if work.unattended:
-        raise NodeFailedError("refused", f"{text}. Then run `plasmatui recover {work.node}` without --yes")
+        remedy = f"{advice}. Then run `plasmatui recover {work.node}` without --yes."
+        raise NodeFailedError("refused", text, remedy=remedy)
     answers = {ANSWER_TRUST: "log in to that rescue system, for this operation", **STOP_CHOICE}
-    if await work.ask_operator(text, answers, undisturbed=True) == ANSWER_STOP:
+    if await work.ask_operator(f"{text}. {advice}", answers, undisturbed=True) == ANSWER_STOP:
         raise NodeCancelledError("stopped, because the operator rejected its host key")
     return fingerprint
 
@@ -135,8 +134,9 @@ async def _check_machine_and_disks(work: NodeWork) -> None:
     except ConnectError as error:
         if error.why is not ConnectFailure.DENIED:
             raise
-        way = f"To add it there, run `plasmatui setup --machines root@{node.outside_address}`"
-        raise NodeFailedError("refused", f"{node.name}: its rescue system does not accept our key. {way}") from None
+        text = f"{node.name}: its rescue system does not accept our key"
+        remedy = f"To add it there, run `plasmatui setup --machines root@{node.outside_address}`."
+        raise NodeFailedError("refused", text, remedy=remedy) from None
     try:
         macs = {link.permanent_mac for link in parse_network(output).links}
     except ValueError as error:
@@ -147,5 +147,5 @@ async def _check_machine_and_disks(work: NodeWork) -> None:
     disks = await read_disks(node.name, host)
     for disk in (disk for name in node.disks for disk in find_disk(name, disks)):
         if disk.mounted:
-            text = f"{disk.path} is in use at {disk.mounted[0]}. If that is a rescue system, unmount it there first"
-            raise NodeFailedError("refused", f"{node.name}: {text}")
+            text = f"{node.name}: {disk.path} is in use at {disk.mounted[0]}"
+            raise NodeFailedError("refused", text, remedy="If that is a rescue system, unmount it there first.")

@@ -18,7 +18,7 @@ from plasmatui.model.command import CommandError
 from plasmatui.model.diagnosis import Cause, Installer
 from plasmatui.model.failed import NOT_RECOVERED
 from plasmatui.model.operation import NodePlan, Order, RecoverOrder, Step
-from plasmatui.model.repairs import TREATMENTS, Repair
+from plasmatui.model.repairs import FOR_LOGIN, TREATMENTS, Repair
 from plasmatui.model.step import Effect, Phase
 from plasmatui.model.words import Lifecycle, Power, PowerAction, RebootRule, StepResult, without_node
 from plasmatui.operations.disk_unlock.unattended_unlock import can_unlock
@@ -333,15 +333,23 @@ def _describe_repair(repair: Repair, now: NodeCondition) -> str:
     }[repair]
 
 
-def _manual_advice(node: str, now: NodeCondition) -> str:
-    """Describe the fault that automatic repair cannot fix, and how to fix it by hand."""
+def _describe_cause(node: str, now: NodeCondition) -> str:
     if now.cause is None:
         return "; ".join(now.raft_problems)  # as during an election
-    treatment = TREATMENTS[now.cause]
-    fact = treatment.fact
     if now.cause is Cause.UNIT and now.down_units:
-        fact = f"Units that are not running: {', '.join(now.down_units)}."
-    return f"{fact} {treatment.by_hand}".replace("NODE", node).rstrip(". ")
+        return f"Units that are not running: {', '.join(now.down_units)}."
+    return TREATMENTS[now.cause].fact.replace("NODE", node)
+
+
+def _work_by_hand(node: str, now: NodeCondition) -> str:
+    if now.cause is Cause.LOGIN and now.login_defect is not None:
+        return FOR_LOGIN[now.login_defect]
+    return "" if now.cause is None else TREATMENTS[now.cause].by_hand.replace("NODE", node)
+
+
+def _manual_advice(node: str, now: NodeCondition) -> str:
+    """Describe the fault that automatic repair cannot fix, and how to fix it by hand."""
+    return f"{_describe_cause(node, now)} {_work_by_hand(node, now)}".rstrip(". ")
 
 
 @implements(
@@ -351,7 +359,7 @@ async def recover(work: NodeWork, order: RecoverOrder) -> None:
     """Repair the node.
 
     Raises:
-        NodeFailedError: "not-recovered", with what is wrong and what to do next.
+        NodeFailedError: "not-recovered".
     """
     was_down = bool(work.saved_step_value("diagnose", bool))  # as an earlier engine has found it
     is_resumed = work.history.was_done_earlier("diagnose")
@@ -362,6 +370,7 @@ async def recover(work: NodeWork, order: RecoverOrder) -> None:
     _log_condition(work, now)
     was_serving = now.is_serving
     tried: set[Repair] = set()
+    words: dict[Repair, str] = {}  # what a repair does depends on the condition before it
     for repair in (each for each in Repair if work.is_planned(f"see-{each}")):
         if work.history.was_done_earlier(f"see-{repair}") and not work.history.was_started_earlier(f"see-{repair}"):
             _skip_repair(work, repair, "it would not help")
@@ -369,6 +378,7 @@ async def recover(work: NodeWork, order: RecoverOrder) -> None:
             tried.add(repair)
             work.record_as_done_earlier(f"see-{repair}")
         elif _next_repair(now, tried, was_down=was_down) is repair or _was_repair_interrupted(work, repair):
+            words[repair] = _describe_repair(repair, now)
             now = await _try_repair(work, order, repair, now, tried, may_downgrade=may_downgrade)
         else:
             _skip_repair(work, repair, "it is healthy" if now.is_fully_working else "it would not help")
@@ -378,12 +388,13 @@ async def recover(work: NodeWork, order: RecoverOrder) -> None:
     if now.is_serving and (now.cause is None or is_back):
         _record_success(work, now, done)
         return
-    reason = _why_not_recovered(work, order, now, _next_repair(now, tried, was_down=was_down))
+    repairs = " and ".join(words.get(each, each) for each in Repair if each in tried)
     if was_down and now.accepts_login and not now.is_serving:
-        text = f"{work.node} is up again after {done or 'the check'}, and will not be restarted again. {reason}"
+        outcome = f"{work.node} is up again after {repairs or 'the check'}, but not healthy."
     else:
-        text = f"{work.node} is still unhealthy after {done or 'the check'}. {reason}"
-    raise NodeFailedError(NOT_RECOVERED, text, now.lines())
+        outcome = f"{work.node} is still unhealthy after {repairs}." if repairs else ""
+    reason, remedy = _why_not_recovered(work, order, now, _next_repair(now, tried, was_down=was_down))
+    raise NodeFailedError(NOT_RECOVERED, f"{outcome} {reason}".lstrip(), now.lines(), remedy)
 
 
 async def _read_condition_after_panic(work: NodeWork, *, needs_stopped_boot: bool = False) -> NodeCondition:
@@ -402,23 +413,25 @@ def _next_repair(now: NodeCondition, tried: set[Repair], *, was_down: bool) -> R
     return now.next_untried_repair(tried | _REPAIRS_OF_RUNNING_SYSTEM if was_down and now.accepts_login else tried)
 
 
-def _why_not_recovered(work: NodeWork, order: RecoverOrder, now: NodeCondition, untried: Repair | None) -> str:
-    text = _manual_advice(work.node, now)
+def _why_not_recovered(
+    work: NodeWork, order: RecoverOrder, now: NodeCondition, untried: Repair | None
+) -> tuple[str, str]:
+    """Return why the node is still unhealthy, and what a person can do about it."""
+    node = work.node
     if untried is Repair.LAST_GOOD and order.reboots and not work.is_planned("see-last-good"):
-        why = last_good_generation.why_last_good_impossible(work.node, work.site) or "its boot device cannot be set"
-        return (
-            f"It does not boot, and no other generation can be tried, because {why}. "
-            f"{last_good_generation.MANUAL_RECOVERY_ADVICE}"
-        )
+        why = last_good_generation.why_last_good_impossible(node, work.site) or "its boot device cannot be set"
+        text = f"It does not boot, and no other generation can be tried, because {why}."
+        return text, last_good_generation.MANUAL_RECOVERY_ADVICE
+    reason, advice = _describe_cause(node, now), [_work_by_hand(node, now)]
     if untried is not None and order.reboots:  # its step came before the one that led to it, or has no means
-        text = f"This operation has not tried {_describe_repair(untried, now)}"
+        reason, advice = f"This operation has not tried {_describe_repair(untried, now)}.", []
     elif now.has_worked_on_system and work.history.started_at("read-boot"):
-        text += ". It has worked on this generation, so an older one was not activated on its data"
-    if way := _new_nic_advice(work.node, work.site, now):
-        text += f". {way}"
-    if not work.site.state(work.node).holds_system:
-        text = f"{text.removesuffix('.')}. No installed system is known on it. {_blank_disk_advice(work.node)}"
-    return f"{now.why_off} {text}".lstrip()
+        reason += " It has worked on this generation, so an older one was not activated on its data."
+    advice.append(_new_nic_advice(node, work.site, now))
+    if not work.site.state(node).holds_system:
+        reason += " No installed system is known on it."
+        advice.append(_blank_disk_advice(node))
+    return f"{now.why_off} {reason}".lstrip(), " ".join(filter(None, advice))
 
 
 def _record_success(work: NodeWork, now: NodeCondition, done: str) -> None:
@@ -452,7 +465,7 @@ async def _try_repair(
         is_same = latest.next_untried_repair(tried) is repair and latest.accepts_login == now.accepts_login
         if is_same and (repair is not Repair.REBOOT or latest.accepts_login or await _may_restart(work)):
             return ""
-        return "it is healthy again" if latest.cause is None else _manual_advice(work.node, latest)
+        return "it is healthy again" if latest.cause is None else _describe_cause(work.node, latest).rstrip(".")
 
     try:
         with contextlib.nullcontext() if _was_repair_interrupted(work, repair) else work.require_precondition(why_not):
@@ -559,7 +572,7 @@ async def _one_node_at_a_time(work: NodeWork, *, is_resumed: bool) -> AsyncItera
         await work.run_read_step("wait-others", lambda: turn.enter_async_context(shared.lock))
         if shared.stopped_by and not is_resumed:
             text = f"{work.node} was not rebooted, because that has not helped {shared.stopped_by}"
-            raise NodeFailedError(NOT_RECOVERED, f"{text}. Look for a common cause.")
+            raise NodeFailedError(NOT_RECOVERED, text, remedy="Look for a common cause.")
         yield
 
 
@@ -592,11 +605,8 @@ async def _wait_out_self_test(work: NodeWork) -> LivenessReading:
             work.correct_last_step(StepResult.SKIPPED, "it showed a sign of life, so the wait starts over")
             continue
         if await find_powered_off((work.node,), work.site):
-            text = (
-                f"{work.node} was powered off by another operation, so it stays off. To power it on, run `plasmatui "
-                f"power on {work.node}`."
-            )
-            raise NodeFailedError(NOT_RECOVERED, text)
+            remedy = f"To power it on, run `plasmatui power on {work.node}`."
+            raise NodeFailedError(NOT_RECOVERED, f"{work.node} was powered off by another operation", remedy=remedy)
         waits = 0
 
 

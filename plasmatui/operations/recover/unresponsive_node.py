@@ -212,10 +212,7 @@ async def restart_by_bmc(work: NodeWork, signs: LivenessReading) -> None:
             await work.site.bmcs.wait_for_power(work.node, Power.OFF, SHUTDOWN_TIMEOUT)
         signs, power = await read_liveness(work.node, work.site), await controller.power()
         if signs.liveness not in (Liveness.UNRESPONSIVE, Liveness.DEAD) and power is not Power.OFF:
-            text = (
-                "it is still running and did not shut down, so its power was not cut. Look at `plasmatui console "
-                f"{work.node}`."
-            )
-            raise NodeFailedError("ssh-lost", text, (signs.text,))
+            text = "it is still running and did not shut down, so its power was not cut"
+            raise NodeFailedError("ssh-lost", text, (signs.text,), f"Look at `plasmatui console {work.node}`.")
     work.log(f"{work.node} is being restarted through its BMC: {signs.text}")
     await cycle_or_power_on(work, power)

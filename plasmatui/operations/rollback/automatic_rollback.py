@@ -18,9 +18,11 @@ from plasmatui.model.facts import SystemFacts
 from plasmatui.model.failed import NOT_RECOVERED, may_have_lost_machine
 from plasmatui.model.health import POWER_LOST
 from plasmatui.model.operation import Step
+from plasmatui.model.position import Rollback
+from plasmatui.model.repairs import FOR_POWER_LOSS, FOR_REJECTED_GENERATION, FOR_REJECTED_UPDATE
 from plasmatui.model.step import Case, Effect
 from plasmatui.model.system import Mark
-from plasmatui.model.words import Power, PowerAction, StepResult, without_node
+from plasmatui.model.words import Power, PowerAction, StepResult
 from plasmatui.nix import trial_commands
 from plasmatui.nix.generations import SYSTEM_PROFILE, delete_generations_argv
 from plasmatui.operations.drain.rolling_steps import LeftOutOfServiceError, was_drained_by_user
@@ -79,7 +81,6 @@ from plasmatui.operations.update.generation_queries import (
 from plasmatui.operations.update.known_generations import load_known_generations
 from plasmatui.operations.update.system_change_types import (
     ChangeMethod,
-    ChangePurpose,
     SystemChange,
     TargetSystem,
 )
@@ -96,10 +97,10 @@ BOOTLOADER_FAILED_ERROR = "bootloader-failed"
 
 ROLLBACK_PRECONDITION = "the new system is unhealthy"
 
-_SAME_FAULT_TEXT = "The old system has the same fault, so the update was not the cause. The new system is not rejected"
-_MAY_HAVE_MIGRATED_TEXT = (
+_SAME_FAULT_ADVICE = "The old system has the same fault, so the update was not the cause. Repair it, and try again."
+_MAY_HAVE_MIGRATED_ADVICE = (
     "The old system did not have this fault before, so the update may have migrated or changed data. "
-    "The new system stays rejected. Do not update other nodes until you know the cause"
+    "Do not update other nodes until you know the cause."
 )
 
 _ERRORS_THAT_DO_NOT_REJECT = (
@@ -232,7 +233,7 @@ def _restart_by_bmc_steps(node: str, site: SiteAccess, boot_id: str) -> tuple[St
 
 async def roll_back_automatically(work: NodeWork, change: SystemChange, why: NodeFailedError | None) -> NodeFailedError:
     """Return the node to its old system after a failed change, which runs `automatic_rollback_steps`. Return the error
-    that describes its final state: a `LeftOutOfServiceError` unless it is as healthy as before.
+    to report: a `LeftOutOfServiceError` unless it is as healthy as before.
 
     Args:
         why: the reason; None after a restart of the engine, which reads it from the journal.
@@ -265,23 +266,29 @@ async def roll_back_automatically(work: NodeWork, change: SystemChange, why: Nod
     except NodeFailedError as error:
         if work.record.steps[-1].result is StepResult.DONE:  # else a refusal between two steps looks like a success
             work.correct_last_step(StepResult.FAILED, error.message)
-        left_out = await _failed_rollback_error(work, change, reason, error)
-        faults = error.faults if isinstance(error, UnhealthyError) else GateFaults()
-        text = left_out.message.rstrip(".")
-        if await _unmark_rejected_if_not_at_fault(work, change, reason, faults.hardware_only):
-            return LeftOutOfServiceError(left_out.id, f"{text}. {_SAME_FAULT_TEXT}", left_out.evidence)
-        if faults != faults.hardware_only and _should_reject(change, reason.id) and not reason.untried:
-            return LeftOutOfServiceError(
-                left_out.id, f"{text}. {_MAY_HAVE_MIGRATED_TEXT}", left_out.evidence, left_out.remedy
-            )
-        return left_out
-    old = f"generation {change.old.number}"
-    work.update_record(after=f"{old} again")
-    state = "healthy again" if change.method.purpose is ChangePurpose.ROUTINE else "as it was before"
-    text = f"{reason.message.rstrip('.')}. Rolled back to {old}"
-    if await _unmark_rejected_if_not_at_fault(work, change, reason, await _preexisting_faults(work, change, reason)):
-        return NodeFailedError(reason.id, f"{text}. {_SAME_FAULT_TEXT}", work.record.evidence)
-    return NodeFailedError(reason.id, f"{text}; {state}", work.record.evidence, work.record.remedy)
+        return await _failed_rollback_error(work, change, reason, error)
+    work.update_record(after=f"generation {change.old.number} again")
+    innocent = await _preexisting_faults(work, change, reason)
+    has_same_fault = await _unmark_rejected_if_not_at_fault(work, change, reason, innocent)
+    is_rejected = _is_rejected(change, reason) and not has_same_fault
+    work.note_in_footprint(spares_new_system=not is_rejected)
+    remedy = _SAME_FAULT_ADVICE if has_same_fault else _advice_after_rollback(work, change, reason)
+    return NodeFailedError(reason.id, reason.message, work.record.evidence, remedy)
+
+
+def _is_rejected(change: SystemChange, reason: RollbackReason) -> bool:
+    return _should_reject(change, reason.id) and not reason.untried
+
+
+def _advice_after_rollback(work: NodeWork, change: SystemChange, reason: RollbackReason) -> str:
+    """Return what to do about a node that runs its old system again. Most remedies are for a node that still has the
+    fault, and no longer apply."""
+    if reason.id == POWER_CUT or work.machine_faults.get(reason.id) == POWER_LOST:
+        return FOR_POWER_LOSS
+    if not _is_rejected(change, reason):
+        return work.record.remedy
+    advice = FOR_REJECTED_GENERATION.replace("NODE", work.node) if change.new.generation else FOR_REJECTED_UPDATE
+    return f"{advice} {work.record.remedy}".rstrip() if reason.id == "activation-failed" else advice
 
 
 async def _preexisting_faults(work: NodeWork, change: SystemChange, reason: RollbackReason) -> GateFaults:
@@ -316,7 +323,8 @@ async def _unmark_rejected_if_not_at_fault(
     return True
 
 
-async def _read_facts_if_connected(work: NodeWork) -> SystemFacts | None:
+async def read_facts_if_connected(work: NodeWork) -> SystemFacts | None:
+    """Read and record which system the node runs. Return None rather than wait for a node that is out of reach."""
     try:
         return await read_nixos_facts(work.node, work.site) if system_host(work).is_connected else None
     except (CommandError, NodeFailedError):
@@ -329,9 +337,10 @@ async def _refine_reason(work: NodeWork, change: SystemChange, reason: RollbackR
     if reason.untried:
         return reason
     if work.history.started_at("power-cycle"):
-        lines = await console_lines_before_boot(work, quoted=work.record.evidence)
+        has_lost_power = work.machine_faults.get(reason.id) == POWER_LOST  # its console then shows nothing of that
+        lines = () if has_lost_power else await console_lines_before_boot(work, quoted=work.record.evidence)
         work.update_record(evidence=tuple(dict.fromkeys((*work.record.evidence, *lines))))
-    elif (facts := await _read_facts_if_connected(work)) is not None and system_on_trial(work, change).was_reset(facts):
+    elif (facts := await read_facts_if_connected(work)) is not None and system_on_trial(work, change).was_reset(facts):
         reset = await unexpected_reset_error(work)
         earlier = () if reason.id == reset.id else (reason.message,)
         reason = RollbackReason(reset.id, reset.message)
@@ -344,21 +353,30 @@ async def _failed_rollback_error(
     work: NodeWork, change: SystemChange, reason: RollbackReason, error: NodeFailedError
 ) -> LeftOutOfServiceError:
     """Return the error for a node whose rollback has failed with `error`, and record which system the node runs."""
-    facts, old = await _read_facts_if_connected(work), f"generation {change.old.number}"
+    facts = await read_facts_if_connected(work)
     if facts is not None and change.was_changed_by_others(facts):
         work.update_record(after="somebody else's system")
+        work.note_in_footprint(rollback_problem="it would undo that deployment")
         error = foreign_change_error(work, facts)
         return LeftOutOfServiceError(error.id, error.message, (*error.evidence, reason.message), error.remedy)
-    if facts is not None and facts.running == change.old.running and work.history.started_at("see-back"):
-        work.update_record(after=f"{old} again")
-        text = f"{reason.message.rstrip('.')}. It is running {old} again, but {without_node(error.message, work.node)}"
+    is_back = facts is not None and facts.running == change.old.running and work.history.started_at("see-back")
+    work.update_record(after=f"generation {change.old.number} again" if is_back else "not known")
+    work.note_rollback_problem(error)
+    if is_back:
+        work.note_in_footprint(rollback=Rollback.UNHEALTHY)
     else:
-        work.update_record(after="not known")
-        is_still_off = work.site.state(work.node).power.value is Power.OFF
-        is_left_off = is_still_off and error.id == "refused" and work.machine_faults.get(reason.id) == POWER_LOST
-        why = "the machine was left off" if is_left_off else error.message  # the refusal would repeat the cause
-        text = f"{reason.message.rstrip('.')}; the rollback to {old} failed: {why}"
-    return LeftOutOfServiceError(reason.id, text, work.record.evidence, work.record.remedy)
+        note_unsure_boot_default(work)
+    is_still_off = work.site.state(work.node).power.value is Power.OFF
+    if is_still_off and error.id == "refused" and work.machine_faults.get(reason.id) == POWER_LOST:
+        work.note_in_footprint(rollback_problem="it is not safe to power it on")  # the refusal would repeat the cause
+    faults = error.faults if isinstance(error, UnhealthyError) else GateFaults()
+    remedy = work.record.remedy
+    if await _unmark_rejected_if_not_at_fault(work, change, reason, faults.hardware_only):
+        work.note_in_footprint(spares_new_system=True)
+        remedy = _SAME_FAULT_ADVICE
+    elif faults != faults.hardware_only and _is_rejected(change, reason):
+        remedy = _MAY_HAVE_MIGRATED_ADVICE
+    return LeftOutOfServiceError(reason.id, reason.message, work.record.evidence, remedy)
 
 
 async def _rollback_reason(work: NodeWork, change: SystemChange, why: NodeFailedError | None) -> RollbackReason:
@@ -390,12 +408,12 @@ async def _attribute_to_power_cut(work: NodeWork, reason: RollbackReason, *, was
     if not victims:
         return reason
     named = units.first_few(victims)
-    text = f"{work.node} went down together with {named}, as in a power cut. The new system is untried, not rejected"
+    text = f"{work.node} went down together with {named}, as in a power cut"
     # Scripts know a restart by that id, whatever caused it.
     id_ = UNEXPECTED_RESET_ERROR if reason.id == UNEXPECTED_RESET_ERROR else POWER_CUT
     cut = RollbackReason(id_, text, untried=True)
     work.save_step_value("check-why", cut, message=cut.message)
-    work.update_record(evidence=(reason.message,), remedy="")
+    work.update_record(evidence=(reason.message,), remedy=FOR_POWER_LOSS)
     return cut
 
 
@@ -480,17 +498,22 @@ def _should_reject(change: SystemChange, cause: str) -> bool:
     return cause not in ("", NOT_RECOVERED, *_ERRORS_THAT_DO_NOT_REJECT) and change.new.system != change.old.default
 
 
+def _has_touched_boot_default(work: NodeWork) -> bool:
+    return bool(work.history.started_at("boot-once") or work.history.started_at("switch"))
+
+
+def note_unsure_boot_default(work: NodeWork) -> None:
+    """Note that the boot default was not restored, if this change has touched it."""
+    work.note_in_footprint(is_boot_default_unsure=_has_touched_boot_default(work))
+
+
 async def restore_boot_default(work: NodeWork, change: SystemChange, cause: str = "") -> None:
     """Point the system profile and the boot loader's default back to the old system, if this change has touched them or
     they point to a rejected system. A default that somebody else has set is kept. `cause` is the id of the change's
     error."""
     facts = await read_nixos_facts(work.node, work.site)
     boots_new = facts.next == change.new.system
-    if not (
-        work.history.started_at("boot-once")
-        or work.history.started_at("switch")
-        or (boots_new and _should_reject(change, cause))
-    ):
+    if not (_has_touched_boot_default(work) or (boots_new and _should_reject(change, cause))):
         return
     if change.was_changed_by_others(facts) and not boots_new:  # only our choice for one boot must go
         theirs = TargetSystem(facts.next, facts.generation)

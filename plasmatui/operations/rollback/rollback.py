@@ -27,7 +27,7 @@ from plasmatui.operations.health_gate.gate import read_health_sample, soak_secon
 from plasmatui.operations.health_gate.verdict import why_not_working
 from plasmatui.operations.kind import implements
 from plasmatui.operations.rollback.declared_ssh_keys import ssh_key_warnings
-from plasmatui.operations.runner.errors import NodeFailedError
+from plasmatui.operations.runner.errors import NEW_PLAN_ADVICE, NodeFailedError, message_with_remedy
 from plasmatui.operations.runner.node_work import NodeWork
 from plasmatui.operations.runner.plan_assumptions import PlanAssumptions
 from plasmatui.operations.runner.rollout import Waves
@@ -147,7 +147,7 @@ async def _complete_node_plan(
         state = await read_boot_state(node, site, entry.system)
         keys = await ssh_key_warnings(node, site, facts.running, entry.system)
     except (CommandError, NodeFailedError) as error:
-        return NodePlan(node, skipped=error.message, cause=error.id), stored, False
+        return NodePlan(node, skipped=message_with_remedy(error), cause=error.id), stored, False
     if stored is not None and facts.base == facts.next == entry.system:
         text = f"{node}: it has returned to generation {facts.generation} meanwhile"
         return NodePlan(node, skipped=text, error="refused"), stored, False
@@ -180,8 +180,8 @@ async def _choose_generation(
     known = await read_marked_generations(site.hosts().system(node))
     if stored is not None:
         if (entry := system_history.generation_of(known, stored.system, stored.generation)) is None:
-            text = f"{node} no longer has the system that the plan named: {stored.system}. Run the command again."
-            raise NodeFailedError("generation-missing", text)
+            text = f"{node} no longer has the system that the plan named: {stored.system}"
+            raise NodeFailedError("generation-missing", text, remedy=NEW_PLAN_ADVICE)
         return facts, entry
     own = {each.number: each for each in reversed(known) if not each.profile}
     if (entry := own.get(number) if number else system_history.previous_system(known, facts)) is not None:
@@ -191,9 +191,11 @@ async def _choose_generation(
     ]
     there = ", ".join(listed[:10]) or "none"
     wanted = f"generation {number}" if number else f"generation before {facts.generation}"
+    remedy = ""
     if not number and any(each < facts.generation for each in own):
-        wanted += " that has a different system and was not rejected (--to N chooses any generation)"
-    raise NodeFailedError("generation-missing", f"{node} has no {wanted}; it has {there}")
+        wanted += " that has a different system and was not rejected"
+        remedy = "`--to N` chooses any generation."
+    raise NodeFailedError("generation-missing", f"{node} has no {wanted}; it has {there}", remedy=remedy)
 
 
 async def choose_target_once(

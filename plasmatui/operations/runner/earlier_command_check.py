@@ -20,7 +20,7 @@ async def require_no_running_command(work: NodeWork) -> None:
     if any(each.kind is BlockerKind.COMMAND for each in blockers):
         text = f"{work.node}: the command of an earlier `reboot --run` is still running"
         look = f"plasmatui ssh {work.node} -- systemctl status '{COMMAND_UNITS_GLOB}'"
-        raise NodeFailedError("refused", f"{text}. It is never interrupted. Wait, or kill it yourself: see `{look}`.")
+        raise NodeFailedError("refused", text, remedy=f"Wait for it, or kill it yourself: see `{look}`.")
 
 
 async def require_earlier_command_ended(work: NodeWork) -> None:

@@ -5,7 +5,10 @@ from __future__ import annotations
 import asyncio
 from typing import TYPE_CHECKING
 
+from plasmatui.model.answers import Problem
+from plasmatui.model.command import CommandError
 from plasmatui.model.words import Stage
+from plasmatui.text import clean_line
 
 if TYPE_CHECKING:
     from plasmatui.nix.failures import Failure
@@ -22,12 +25,17 @@ ANSWER_REPEAT, ANSWER_DONE, ANSWER_STOP = "again", "done", "stop"
 
 STOP_CHOICE = {ANSWER_STOP: "leave the node as it is"}
 
+NEW_PLAN_ADVICE = "Make a new plan, and check what has changed."
+
 
 class NodeFailedError(Exception):
-    """The operation has failed on this node. `id` is for programs, `message` is for people, and the `evidence` lines
-    show the cause.
+    """The operation has failed on this node.
 
-    `remedy` is specific advice, for cases where more is known than the standard advice for `id`.
+    Attributes:
+        id: for programs.
+        message: one sentence about the cause. It gives no advice, and `model/standing.py` says where the node stands.
+        evidence: the lines that show the cause.
+        remedy: specific advice, if more is known than the standard advice for `id`.
     """
 
     def __init__(
@@ -55,8 +63,31 @@ class LastingHazardError(NodeFailedError):
     """A step was refused because of a lasting hazard on the node, such as a service that somebody stopped. No rollback
     may follow, since it would undo that state."""
 
-    def __init__(self, message: str) -> None:
-        super().__init__("refused", message)
+    def __init__(self, message: str, remedy: str = "") -> None:
+        super().__init__("refused", message, remedy=remedy)
+
+
+def error_from_command(error: CommandError) -> NodeFailedError:
+    """Return the error of a node for a command that has failed, or could not be sent."""
+    remedy = as_sentence(clean_line(error.remedy, own=True))
+    return NodeFailedError(error.id, clean_line(error.fault, own=True), remedy=remedy)
+
+
+def error_from_problem(problem: Problem) -> NodeFailedError:
+    """Return the error of a node for a problem that would also keep a plan from taking it."""
+    cause = problem.message.removesuffix(problem.remedy).rstrip(". ")
+    return NodeFailedError(problem.id, cause, remedy=as_sentence(problem.remedy))
+
+
+def message_with_remedy(error: CommandError | NodeFailedError) -> str:
+    """Return the cause and the remedy in one text, for a plan that skips a node. No next step follows a plan."""
+    if isinstance(error, CommandError) or not error.remedy:
+        return error.message
+    return f"{as_sentence(error.message)} {error.remedy}"
+
+
+def as_sentence(text: str) -> str:
+    return f"{text.rstrip('. ')}." if text else ""
 
 
 def error_from_nix_failure(node: str, failure: Failure) -> NodeFailedError:

@@ -215,7 +215,7 @@ class HazardCheck:
         else:
             return
         context.turns.mark_exempt(node)
-        raise NodeFailedError(error, f"{why} It was skipped. To include it anyway, run the command for {node} alone")
+        raise NodeFailedError(error, f"{why} It is skipped unless you run the command for {node} alone")
 
     def _hazards_named_in_plan(self) -> tuple[str, ...] | None:
         """Return the kinds of hazards that the confirmed plan named, or None if the plan did not record them."""
@@ -391,11 +391,11 @@ class HazardCheck:
             self._accepted_hazards.update(each.kind for each in hazards)
 
     def _refusal_error(self, hazards: Sequence[Hazard]) -> NodeFailedError:
-        text = f"{_describe_hazards(hazards)} The node was left alone"
-        if any(each.kind is HazardKind.BUSY for each in hazards):
-            text += f". To restart it anyway, add `--override {HazardKind.BUSY}`"
+        text = _describe_hazards(hazards)
+        is_busy = any(each.kind is HazardKind.BUSY for each in hazards)
+        remedy = f"If it is still busy, wait, or add `--override {HazardKind.BUSY}`." if is_busy else ""
         is_lasting = any(each.is_lasting for each in hazards)
-        return LastingHazardError(text) if is_lasting else NodeFailedError("refused", text)
+        return LastingHazardError(text, remedy) if is_lasting else NodeFailedError("refused", text, remedy=remedy)
 
 
 def _describe_hazards(hazards: Sequence[Hazard]) -> str:

@@ -146,9 +146,7 @@ class StepJob:
                 ):
                     job.terminate()
                     await waiting
-                    text = (
-                        f"{self._work.node}: no progress for {self._stall_timeout:g} s; {self._state_after_cancel_text}"
-                    )
+                    text = f"{self._work.node}: no progress for {self._stall_timeout:g} s"
                     raise NodeFailedError("stalled", *await asyncio.to_thread(explain_hanging_step, text, job.tail()))
             return waiting.result()
         finally:

@@ -22,11 +22,13 @@ from plasmatui.bmc.controller import BmcError, Controller
 from plasmatui.model.command import CommandError
 from plasmatui.model.event import Payload
 from plasmatui.model.failed import may_have_lost_machine
-from plasmatui.model.operation import Basis, NodeRecord, Step, StepRecord
+from plasmatui.model.operation import Basis, NodeRecord, RebootOrder, Step, StepRecord
 from plasmatui.model.phases import Phases
+from plasmatui.model.position import Footprint
+from plasmatui.model.standing import position_of
 from plasmatui.model.step import Effect, Phase, record_of
 from plasmatui.model.system import flake_of
-from plasmatui.model.words import OperationState, StepResult
+from plasmatui.model.words import OperationState, StepResult, without_node
 from plasmatui.operations.runner.bmc_identity_check import IdentityCheckingBmc
 from plasmatui.operations.runner.confirmed_down import is_confirmed_down
 from plasmatui.operations.runner.context import OperationContext
@@ -39,8 +41,11 @@ from plasmatui.operations.runner.errors import (
     NodeCancelledError,
     NodeFailedError,
     NotNeededError,
+    error_from_command,
+    error_from_problem,
     explain_hanging_step,
 )
+from plasmatui.operations.runner.footprint import footprint_of
 from plasmatui.operations.runner.hazard_check import HazardCheck
 from plasmatui.operations.runner.machine_fault_detection import find_machine_fault
 from plasmatui.operations.runner.plan_recheck import PlanRecheck
@@ -163,6 +168,7 @@ class NodeWork:
         self.previous_boot: int | None = None
         self.has_begun_wipe = False
         self.machine_faults: dict[str, str] = {}  # the finding behind each error that the machine has caused
+        self._noted_footprint = Footprint()
         self._reached_steps: set[str] = set()
         self._retries_by_step: Counter[str] = Counter()
         self._sent_commands = _SentCommands()
@@ -377,6 +383,14 @@ class NodeWork:
         for another host."""
         self._plan_recheck.target_system = system
 
+    def note_in_footprint(self, **fields: object) -> None:
+        """Set those `fields` of the node's `Footprint` that its steps do not show, in case it fails."""
+        self._noted_footprint = msgspec.structs.replace(self._noted_footprint, **fields)
+
+    def note_rollback_problem(self, error: NodeFailedError) -> None:
+        """Note why a failed change could not be undone."""
+        self.note_in_footprint(rollback_problem=clean_text(without_node(error.message, self.node), own=True))
+
     def check_identity(self) -> None:
         """Check from the facts known so far that the node is the machine that the inventory means. Contacts nothing.
 
@@ -385,13 +399,13 @@ class NodeWork:
         """
         problem = self._context.contract.identity_problem(self.node, self._plan_recheck.target_system)
         if problem is not None:
-            raise NodeFailedError(problem.id, problem.message)
+            raise error_from_problem(problem)
 
     def refuse_if_own_host(self, id_: str) -> None:
         """Raise `NodeFailedError` if the step `id_` would reboot, power off or wipe the engine's own host. This holds
         even in a rollback or with an override."""
         if (problem := self._context.contract.own_host_problem(self.node, (self._steps[id_].effect,))) is not None:
-            raise NodeFailedError(problem.id, f"{self.node}: {problem.message}")
+            raise error_from_problem(msgspec.structs.replace(problem, message=f"{self.node}: {problem.message}"))
 
     async def recheck_plan(self) -> None:
         """Check that the node still matches the confirmed plan, unless it is already disrupted. Wait first if the
@@ -516,8 +530,7 @@ class NodeWork:
                 await run_node(self)
         except NodeFailedError as error:
             evidence = tuple(clean_line(line, 300) for line in error.evidence)
-            self.update_record(
-                state=OperationState.FAILED,
+            self._end_as_failed(
                 error=error.id,
                 message=f"{error.message.removesuffix('.')}. {scope.warning}" if scope.warning else error.message,
                 evidence=evidence,
@@ -528,18 +541,16 @@ class NodeWork:
             self.update_record(state=OperationState.CANCELLED, error="cancelled", message=str(error))
         except asyncio.CancelledError:
             if not self._suspended:
-                text = (
-                    f"the engine was stopped during {self._describe_last_step()}, so "
-                    "the state of the machine is unknown"
+                self._end_as_failed(
+                    error="uncertain", message=f"the engine was stopped during {self._describe_last_step()}"
                 )
-                self.update_record(state=OperationState.FAILED, error="uncertain", message=text)
             raise
         except Exception as error:
-            text = (
-                f"{self.node}: the engine failed ({type(error).__name__}). To report this, attach the files from "
-                f"`plasmatui bundle {self.operation_number} -o report`."
+            self._end_as_failed(
+                error="internal",
+                message=f"{self.node}: the engine failed ({type(error).__name__})",
+                remedy=f"To report this, attach the files from `plasmatui bundle {self.operation_number} -o report`.",
             )
-            self.update_record(state=OperationState.FAILED, error="internal", message=text)
             raise
         else:
             self.update_record(state=OperationState.DONE)
@@ -549,6 +560,16 @@ class NodeWork:
                 shutil.rmtree(self.gc_roots_dir, ignore_errors=True)
 
     # --- inside ---------------------------------------------------------------------------------------------------
+
+    def _end_as_failed(self, *, message: str, **fields: object) -> None:
+        is_reboot = isinstance(self._context.contract.order, RebootOrder)
+        footprint = footprint_of(
+            self.full_record.steps, self._steps.values(), self._noted_footprint, is_reboot=is_reboot
+        )
+        if footprint.rollback_problem in message:
+            footprint = msgspec.structs.replace(footprint, rollback_problem="")
+        position = position_of(footprint, self.site.state(self.node))
+        self.update_record(state=OperationState.FAILED, message=message, position=position, **fields)
 
     async def _wait_and_recheck_plan(self) -> None:
         """Wait while the operation is held. Then compare the node with the plan, unless it is disrupted already."""
@@ -612,10 +633,7 @@ class NodeWork:
         self._is_changing_node = changes_node
         try:
             if not await self._context.flush_journal() and step.destroys:
-                text = (
-                    f"{self.node}: {step.text} was not started, because the journal is not kept. See `plasmatui "
-                    "engine status`."
-                )
+                text = f"{self.node}: {step.text} was not started, because the journal is not kept"
                 raise NodeFailedError("journal", text)
             async with (
                 self._attributing_errors_to_machine(step),
@@ -625,11 +643,12 @@ class NodeWork:
                 cause = Cause(operation=self.operation_number, node=self.node, step=step.id)
                 with sent.listening(self._sent_commands.add if changes_node else None), caused_by(cause):
                     return await action()
-        except (BmcError, CommandError) as error:
+        except BmcError as error:
             raise self._record_failure(started, error.id, clean_line(error.message, own=True), changes_node) from None
-        except NodeFailedError as error:
+        except (CommandError, NodeFailedError) as caught:
+            failure = error_from_command(caught) if isinstance(caught, CommandError) else caught
             raise self._record_failure(
-                started, error.id, error.message, changes_node, error.evidence, error.remedy
+                started, failure.id, failure.message, changes_node, failure.evidence, failure.remedy
             ) from None
         except NodeCancelledError as error:
             self._end_step(started, StepResult.UNCERTAIN, str(error))

@@ -136,7 +136,8 @@ class PlanAssumptions:
         )
         if accept and isinstance(self.order, RecoverOrder):
             accept += f". After a new board, also replace its `mac`, and run `plasmatui update {node}`"
-        return Problem(FINDING, f"{first.text}. Correct the inventory{accept}")
+        remedy = f"Correct the inventory{accept}"
+        return Problem(FINDING, f"{first.text}. {remedy}", remedy)
 
     def own_host_problem(self, node: str, effects: Collection[Effect]) -> Problem | None:
         """Return a problem if the node is the engine's own host and `effects` would stop or wipe it, since the
@@ -150,7 +151,8 @@ class PlanAssumptions:
             way = f"Run `plasmatui update {node} --reboot never`. {way}"
         elif isinstance(self.order, RollbackOrder):
             way = f"Roll it back without --reboot. {way}"
-        return Problem("refused", f"it is the engine's own host, so it is never rebooted, switched off or wiped. {way}")
+        why = "it is the engine's own host, so it is never rebooted, switched off or wiped"
+        return Problem("refused", f"{why}. {way}", way)
 
     async def check_bmc_identity(self, node: str, since: float) -> Problem | None:
         """Read the machine's identity from the node's BMC. Return a problem if it is a different machine from the one
@@ -200,7 +202,7 @@ class PlanAssumptions:
             ways = f"To wipe it on purpose, run `plasmatui install --kexec {node}` while it answers on SSH."
         elif self._site.inventory().is_ssh_only(node):
             ways = f"To wipe it on purpose, run `plasmatui drain {node}`, and then `plasmatui install --kexec {node}`."
-        return Problem("refused", f"it is in use ({reason}), so nothing will be installed over it. {ways}")
+        return Problem("refused", f"it is in use ({reason}), so nothing will be installed over it. {ways}", ways)
 
     def with_basis_and_summary(self, plan: NodePlan) -> NodePlan:
         """Return a node's plan with its basis, and with a summary if it disrupts the node."""
@@ -326,7 +328,7 @@ class PlanAssumptions:
 
 
 def _prefix_with_node(node: str, problem: Problem | None) -> Problem | None:
-    return problem and Problem(problem.id, f"{node}: {problem.message}")
+    return problem and msgspec.structs.replace(problem, message=f"{node}: {problem.message}")
 
 
 def running_system_digest(state: NodeState) -> str:

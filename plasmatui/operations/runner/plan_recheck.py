@@ -10,7 +10,13 @@ from msgspec.structs import replace
 
 from plasmatui.model.operation import Basis
 from plasmatui.operations.runner.context import OperationContext
-from plasmatui.operations.runner.errors import ANSWER_STOP, STOP_CHOICE, NodeFailedError
+from plasmatui.operations.runner.errors import (
+    ANSWER_STOP,
+    NEW_PLAN_ADVICE,
+    STOP_CHOICE,
+    NodeFailedError,
+    error_from_problem,
+)
 from plasmatui.operations.runner.node_in_use import lost_cluster_refusal
 from plasmatui.operations.runner.plan_assumptions import MAX_READING_AGE
 from plasmatui.operations.runner.site_access import SiteAccess
@@ -54,7 +60,7 @@ class PlanRecheck:
         """
         since = max(self._started_at, time.monotonic() - MAX_READING_AGE)
         if (problem := await self._plan_assumptions.check_bmc_identity(self._node, since)) is not None:
-            raise NodeFailedError(problem.id, problem.message)
+            raise error_from_problem(problem)
 
     async def check_before_disruption(self, basis: Basis, accept: Callable[[Basis], None]) -> None:
         """Check that the node still matches `basis`. If it differs, ask the operator, and pass the new basis to
@@ -69,13 +75,13 @@ class PlanRecheck:
             await self._site.refresh_inventory()
             await self._plan_assumptions.read_identity_and_usage((node,))
             if (problem := self._plan_assumptions.why_refused(node, self.target_system)) is not None:
-                raise NodeFailedError(problem.id, problem.message)
+                raise error_from_problem(problem)
             if not self._is_guard_overridden and (
                 refusal := lost_cluster_refusal(self._plan_assumptions.order, (node,), self._site)
             ):
                 raise NodeFailedError("refused", f"{node}: {refusal}")
             if basis.lock and not self._break_lock and (locked := self._site.describe_locks((node,), self._origin)):
-                raise NodeFailedError("locked", f"{locked}; it was not disrupted")
+                raise NodeFailedError("locked", locked)
             differences = self._plan_assumptions.describe_differences(node, basis, self.target_system)
             if not differences:
                 return
@@ -85,7 +91,5 @@ class PlanRecheck:
             text = f"{node} is no longer as the plan described it: {'; '.join(differences)}"
             choices = {ANSWER_CONTINUE: "continue as planned", **STOP_CHOICE}
             if self._unattended or await self._ask_operator(text, choices) == ANSWER_STOP:
-                raise NodeFailedError(
-                    "refused", f"{text}. The node was not disrupted. Run the command again to get a new plan."
-                )
+                raise NodeFailedError("refused", text, remedy=NEW_PLAN_ADVICE)
             accept(basis)

@@ -15,7 +15,7 @@ def last_record_by_step(steps: Iterable[StepRecord]) -> dict[str, StepRecord]:
     return {step.id: step for step in steps}
 
 
-def _was_started(step: StepRecord) -> bool:
+def was_started(step: StepRecord) -> bool:
     """Whether a step was started. A skipped step counts as started if it has a value, which marks it as done by an
     earlier engine."""
     return step.result is not StepResult.SKIPPED or bool(step.value)
@@ -58,16 +58,16 @@ class StepHistory:
         """Return when a step was last started, in this run or an earlier one, in Unix seconds. 0 if never, or if it
         was not needed."""
         last = self.last_record(id_)
-        return last.begin if last is not None and _was_started(last) else 0.0
+        return last.begin if last is not None and was_started(last) else 0.0
 
     def was_started_earlier(self, id_: str) -> bool:
         """Whether an earlier run started the step. A step that was not needed does not count."""
         prior = self._earlier_records.get(id_)
-        return prior is not None and _was_started(prior)
+        return prior is not None and was_started(prior)
 
     def has_begun_drain(self) -> bool:
         """Whether this run or an earlier one began to take work off the node."""
-        return any(map(_was_started, self.steps_with_effect(Effect.MOVES_WORK)))
+        return any(map(was_started, self.steps_with_effect(Effect.MOVES_WORK)))
 
     def steps_with_effect(self, *effects: Effect) -> tuple[StepRecord, ...]:
         """Return the last record of each step with one of these effects, from this run or an earlier one."""

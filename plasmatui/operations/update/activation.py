@@ -211,8 +211,8 @@ async def wait_for_activation(
             if error.lasting:
                 raise
             if await _is_node_lost(work, poll.elapsed - last_answer_at, unreachable_timeout):
-                text = f"{work.node}: it stopped answering after the activation had started: {error.message}"
-                raise NodeFailedError("ssh-lost", text, (error.message,)) from error
+                text = f"{work.node}: it stopped answering after the activation had started: {error.fault}"
+                raise NodeFailedError("ssh-lost", text) from error
             work.show_progress(
                 f"{error.message}; the activation continues on the node"
             )  # it may restart sshd or the network
@@ -276,6 +276,7 @@ async def require_success(work: NodeWork, done: ActivationResult, excused: Colle
     text = f"{work.node}: {outcome.message}"
     if not any(unit in failure.message for unit in outcome.units):  # an earlier cause, such as a missing secret
         text += f"; before that {failure.message}"
+    remedy = failure.remedy
     if not outcome.other_causes and (left := [name for name in outcome.units if name not in excused]):
-        text += f". {ignore_unit_advice(left[0])}"
-    raise NodeFailedError("activation-failed", text, failure.evidence, failure.remedy)
+        remedy = f"{remedy} {ignore_unit_advice(left[0])}".lstrip()
+    raise NodeFailedError("activation-failed", text, failure.evidence, remedy)

@@ -11,7 +11,7 @@ from plasmatui.operations.runner.errors import NodeFailedError
 from plasmatui.operations.runner.node_work import NodeWork
 from plasmatui.operations.runner.ssh import system_host
 from plasmatui.operations.update.activation import Argvs, activate_with_commands, activation_unit_name
-from plasmatui.operations.update.boot_state import NO_ROLLBACK_ERROR, BootState, describe_no_rollback
+from plasmatui.operations.update.boot_state import BootState, no_rollback_error
 from plasmatui.operations.update.generation_queries import QUERY_TIMEOUT
 from plasmatui.operations.update.system_change_types import SystemChange, TargetSystem
 from plasmatui.operations.update.trial_health_check import check_deferred_units
@@ -79,7 +79,7 @@ async def prepare_one_time_boot(work: NodeWork, change: SystemChange, state: Boo
         if not (why := await _select_for_one_boot(work, change, written)):
             return
     if not change.method.allows_no_rollback:
-        raise NodeFailedError(NO_ROLLBACK_ERROR, f"{work.node} was not rebooted: {describe_no_rollback(why)}")
+        raise no_rollback_error(work.node, why)
     await check_deferred_units(work, change)
     written = await _write_boot_loader(
         work, new.system, (*marks, point_profile_argv(new), *clear_efi_choices_argvs(work))
@@ -232,8 +232,8 @@ async def _verify_grub_default(work: NodeWork, found: BootLoader, target: Target
     if any(found.next_entries):
         found = await read_boot_loader(work, target.system, (found.boot_once_argv(""),))
     if left := max(found.next_entries, default=""):
-        text = f"{work.node}: GRUB would boot {clean_line(left, 120)}. Clear next_entry in each /boot*/grub/grubenv."
-        raise NodeFailedError("bootloader-failed", text)
+        text = f"{work.node}: GRUB would boot {clean_line(left, 120)}"
+        raise NodeFailedError("bootloader-failed", text, remedy="Clear next_entry in each /boot*/grub/grubenv.")
     if found.entry_for(target.system) is None:
         raise _missing_entry_error(work, found, target)
 
@@ -265,6 +265,6 @@ def _missing_entry_error(work: NodeWork, found: BootLoader, target: TargetSystem
     name = f"generation {target.generation}" if target.generation else "the new generation"
     return NodeFailedError(
         "bootloader-failed",
-        f"{work.node}: the boot loader has no entry for {name}. Check whether /boot is full.",
+        f"{work.node}: the boot loader has no entry for {name}",
         tuple(f"generation {each.number}: {each.id}" for each in found.entries[:6]),
     )

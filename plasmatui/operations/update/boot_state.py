@@ -13,6 +13,7 @@ from plasmatui.model.facts import SystemFacts
 from plasmatui.model.system import Mark
 from plasmatui.nix import boot_loader, kernel_changes, system_history
 from plasmatui.nix.kernel_changes import BootParts
+from plasmatui.operations.runner.errors import NodeFailedError
 from plasmatui.operations.runner.site_access import SiteAccess
 from plasmatui.operations.update.generation_queries import (
     QUERY_TIMEOUT,
@@ -58,9 +59,10 @@ class BootState:
         return boot_loader.why_no_rollback(self.loader, old.as_boot_trial(), self.generations, configuration_limit)
 
 
-def describe_no_rollback(why: str) -> str:
-    """Return the message for a reboot that is refused, because it could not be rolled back."""
-    return f"there is no rollback if its reboot fails: {why}. To reboot it anyway, add --without-way-back"
+def no_rollback_error(node: str, why: str) -> NodeFailedError:
+    """Return the error for a reboot that is refused, because it could not be rolled back."""
+    text = f"{node}: there is no rollback if its reboot fails: {why}"
+    return NodeFailedError(NO_ROLLBACK_ERROR, text, remedy="To reboot it anyway, add `--without-way-back`.")
 
 
 def boot_changes_argvs(toplevel: str) -> tuple[Sequence[str], ...]:

@@ -9,7 +9,7 @@ gate, and is marked as good or rejected. Until then a reboot returns to the old 
 from __future__ import annotations
 
 import contextlib
-from collections.abc import AsyncIterator
+from collections.abc import AsyncIterator, Iterator
 
 import msgspec
 
@@ -18,6 +18,7 @@ from plasmatui.model.command import CommandError, shown
 from plasmatui.model.consequences import Reboot
 from plasmatui.model.facts import SystemFacts
 from plasmatui.model.operation import Step
+from plasmatui.model.position import Switch
 from plasmatui.model.step import Effect, Phase
 from plasmatui.model.system import Mark
 from plasmatui.model.words import RebootRule
@@ -40,6 +41,8 @@ from plasmatui.operations.health_gate.gate import (
 from plasmatui.operations.health_gate.verdict import HealthBaseline, why_not_working
 from plasmatui.operations.rollback.automatic_rollback import (
     automatic_rollback_steps,
+    note_unsure_boot_default,
+    read_facts_if_connected,
     restore_boot_default,
     roll_back_automatically,
 )
@@ -52,7 +55,7 @@ from plasmatui.operations.update.boot_entries import (
     make_boot_default,
     point_profile_argv,
 )
-from plasmatui.operations.update.boot_state import NO_ROLLBACK_ERROR, BootState, describe_no_rollback, read_boot_state
+from plasmatui.operations.update.boot_state import BootState, no_rollback_error, read_boot_state
 from plasmatui.operations.update.foreign_change_check import require_no_foreign_change, require_still_on_trial
 from plasmatui.operations.update.generation_queries import QUERY_TIMEOUT, mark_systems, read_marked_generations
 from plasmatui.operations.update.system_change_types import (
@@ -78,7 +81,7 @@ _NODE_CHANGING_STEPS = ("arm", "boot-once", "switch")
 _ACTIVATING_STEPS = ("test", "boot-once", "switch")
 """The steps that run `switch-to-configuration` of the new system."""
 
-_STILL_ON_TRIAL_TEXT = "it will run the new system until its next boot. Run the command again to make it permanent"
+_STILL_ON_TRIAL_ADVICE = "Only a retry makes the new system permanent."
 
 
 class StartingState(msgspec.Struct, frozen=True):
@@ -238,12 +241,22 @@ async def change_system(
         state: the node's boot state, if it was read just now. entry_limit: see `boot_loader.why_no_rollback`.
 
     Raises:
-        NodeFailedError: with the reason, and what the node runs now.
+        NodeFailedError: the new system has failed, or could not be tried.
         NodeCancelledError: the operation was cancelled before the node was disrupted.
     """
     if any(map(work.history.was_started_earlier, _NODE_CHANGING_STEPS)):
         work.commit()
     start = await _read_starting_state(work, method, target, state, entry_limit)
+    old = (start.old.default, start.old.running)
+    work.note_in_footprint(switch=Switch(old, (target.system, start.runs), start.old.number))
+    try:
+        await _switch_system(work, method, target, start)
+    except NodeFailedError:
+        await read_facts_if_connected(work)  # shows where the failure has left the node
+        raise
+
+
+async def _switch_system(work: NodeWork, method: ChangeMethod, target: TargetSystem, start: StartingState) -> None:
     await send_initrd_key(work)
     if method.is_for_next_boot:
         change = SystemChange(method, start.old, target, start.runs, HealthBaseline(), facts_at_start=start.found)
@@ -252,7 +265,7 @@ async def change_system(
         except NodeFailedError as error:
             if error.id == ACTIVATION_REFUSED_ERROR:
                 raise await _undo_preparations(work, change, error) from None
-            with contextlib.suppress(CommandError, NodeFailedError):  # the first error says more
+            with _tolerating_failed_cleanup(work):
                 await restore_boot_default(work, change, error.id)
             raise
         return
@@ -272,8 +285,17 @@ async def change_system(
         except NodeFailedError as error:
             raise await _handle_failed_change(work, change, error) if work.committed else error from None
         if unhealthy:
-            text = f"{work.node} is running {work.record.after}, and is still unhealthy: {unhealthy}"
-            raise NodeFailedError("service-unhealthy", text)
+            raise NodeFailedError("service-unhealthy", f"{work.node} is still unhealthy: {unhealthy}")
+
+
+@contextlib.contextmanager
+def _tolerating_failed_cleanup(work: NodeWork) -> Iterator[None]:
+    """Only log a failure to restore the boot default, because the error that has led to it says more."""
+    try:
+        yield
+    except (CommandError, NodeFailedError) as error:
+        work.log(error.message)
+        note_unsure_boot_default(work)
 
 
 async def _read_starting_state(
@@ -303,7 +325,7 @@ async def _read_starting_state(
             work.refuse_if_own_host("reboot")
         why = state.why_no_rollback(old, entry_limit) if reboots else ""
         if why and not method.allows_no_rollback:
-            raise NodeFailedError(NO_ROLLBACK_ERROR, f"{work.node} was not changed: {describe_no_rollback(why)}")
+            raise no_rollback_error(work.node, why)
         return StartingState(
             old, state.system_to_run, state.boot_changes, state.facts, boots_on_trial=reboots and not why
         )
@@ -362,17 +384,16 @@ async def _handle_failed_change(work: NodeWork, change: SystemChange, error: Nod
     """
     if error.id == DISK_LOCKED_FINDING:
         work.update_record(after="not known")
-        text = f"{error.message} Once unlocked, it will run the new system until its next boot"
-        return LeftOutOfServiceError(error.id, text, remedy=error.remedy)
+        return LeftOutOfServiceError(error.id, error.message, remedy=error.remedy)
     has_tried_activation = any(map(work.history.started_at, _ACTIVATING_STEPS))
     if error.id == ACTIVATION_REFUSED_ERROR or (error.id != "refused" and not has_tried_activation):
         return await _undo_preparations(work, change, error)
     if error.id != "refused":
         return await roll_back_automatically(work, change, error)
     if work.history.started_at("see-health") and isinstance(error, LastingHazardError):
-        with contextlib.suppress(CommandError, NodeFailedError):
+        with _tolerating_failed_cleanup(work):
             await restore_boot_default(work, change)
-        return NodeFailedError("refused", f"{error.message}; {_STILL_ON_TRIAL_TEXT}")
+        return NodeFailedError("refused", error.message, remedy=_STILL_ON_TRIAL_ADVICE)
     if work.history.started_at("see-health"):
         try:
             # It has left units and the soak to the reboot.
@@ -383,15 +404,11 @@ async def _handle_failed_change(work: NodeWork, change: SystemChange, error: Nod
             return await roll_back_automatically(
                 work, change, NodeFailedError(failure.id, text, failure.evidence, failure.remedy)
             )
-        text = (
-            f"{error.message}. The node is running the new system, but still needs a reboot. Run `plasmatui reboot "
-            f"{work.node}`."
-        )
-        return NodeFailedError("refused", text)
-    with contextlib.suppress(CommandError, NodeFailedError):  # a rollback would only activate the running system
+        return NodeFailedError("refused", error.message, remedy=error.remedy)
+    with _tolerating_failed_cleanup(work):  # a rollback would only activate the running system
         await disarm_rollback_timer(work)
         await restore_boot_default(work, change)
-    return NodeFailedError("refused", f"{error.message}; it is running its old system", error.evidence)
+    return error
 
 
 async def _undo_preparations(work: NodeWork, change: SystemChange, error: NodeFailedError) -> NodeFailedError:
@@ -402,18 +419,13 @@ async def _undo_preparations(work: NodeWork, change: SystemChange, error: NodeFa
     profile, found = TargetSystem(change.old.default, change.old.number), change.facts_at_start
     if found is not None and found.generation and not work.history.started_at("reboot"):
         profile = TargetSystem(found.profile, found.generation)  # a staged system is still the boot loader's default
-    try:
+    with _tolerating_failed_cleanup(work):
         if work.history.started_at("arm"):
             await disarm_rollback_timer(work)
         if work.history.started_at("boot-once") or work.history.started_at("switch"):
             await require_no_foreign_change(work, change)
             await run_with_retries(system_host(work), point_profile_argv(profile), timeout=QUERY_TIMEOUT, check=True)
-    except (CommandError, NodeFailedError) as failure:
-        work.log(failure.message)
-    state = "nothing was changed on it"
-    if work.history.started_at("see-health") or work.history.started_at("reboot"):
-        state = _STILL_ON_TRIAL_TEXT
-    return NodeFailedError(error.id, f"{error.message}; {state}", error.evidence, error.remedy)
+    return error
 
 
 async def _make_permanent(work: NodeWork, change: SystemChange, *, live: bool) -> None:

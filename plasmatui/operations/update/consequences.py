@@ -17,9 +17,10 @@ from plasmatui.model.step import Effect
 from plasmatui.model.words import RebootRule
 from plasmatui.nix import shadowed_networks, unit_changes
 from plasmatui.nix.boot_loader import LoaderKind, would_drop_boot_entry
+from plasmatui.operations.runner.errors import message_with_remedy
 from plasmatui.operations.runner.plan_assumptions import PlanAssumptions
 from plasmatui.operations.runner.site_access import SiteAccess
-from plasmatui.operations.update.boot_state import NO_ROLLBACK_ERROR, BootState, describe_no_rollback
+from plasmatui.operations.update.boot_state import NO_ROLLBACK_ERROR, BootState, no_rollback_error
 from plasmatui.operations.update.generation_queries import QUERY_TIMEOUT
 from plasmatui.operations.update.system_change_types import ChangeMethod
 from plasmatui.remote.batch import run_batch_with_retries
@@ -77,7 +78,9 @@ def with_reboot_and_rollback(
         else ""
     )
     if why and not method.allows_no_rollback:
-        return NodePlan(plan.node, skipped=f"{plan.node}: {describe_no_rollback(why)}", error=NO_ROLLBACK_ERROR)
+        return NodePlan(
+            plan.node, skipped=message_with_remedy(no_rollback_error(plan.node, why)), error=NO_ROLLBACK_ERROR
+        )
     if method.is_for_next_boot:
         way_back = WayBack.NOT_NEEDED
     elif reboots is Reboot.NO:

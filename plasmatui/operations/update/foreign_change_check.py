@@ -45,7 +45,7 @@ async def require_still_on_trial(work: NodeWork, change: SystemChange, facts: Sy
 def foreign_change_error(work: NodeWork, facts: SystemFacts) -> NodeFailedError:
     return NodeFailedError(
         "generation-drift",
-        f"{work.node}: someone else has deployed a different system in the meantime, so it was left alone",
+        f"{work.node}: someone else has deployed a different system in the meantime",
         (f"it is running {facts.running}, and boots {facts.next} next",),
         f"See `plasmatui generations {work.node}`. If that system is to stay, run `plasmatui undrain {work.node}`.",
     )

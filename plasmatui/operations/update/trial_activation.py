@@ -273,8 +273,8 @@ async def _check_new_ssh_connection(work: NodeWork, change: SystemChange) -> Non
             )
             state = await _wait_until_settled(work)
     except CommandError as error:
-        text = f"{work.node} has not answered on SSH since the new system was activated: {error.message}"
-        raise NodeFailedError("ssh-lost", text, (error.message,)) from error
+        text = f"{work.node} has not answered on SSH since the new system was activated: {error.fault}"
+        raise NodeFailedError("ssh-lost", text) from error
     if state.running == change.old.running != change.system_to_run and not system_on_trial(work, change).was_reset(
         state
     ):

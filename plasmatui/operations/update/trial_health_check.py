@@ -114,7 +114,7 @@ async def _require_units_started(work: NodeWork, change: SystemChange) -> None:
         # A job that has run in this boot may have succeeded, and systemd unloads a unit that nothing wants.
         if stopped and not (booted and (unit is None or unit.invocation_id)):
             raise NodeFailedError(
-                "activation-failed", f"{work.node}: unit {name} did not start. {ignore_unit_advice(name)}"
+                "activation-failed", f"{work.node}: unit {name} did not start", remedy=ignore_unit_advice(name)
             )
 
 

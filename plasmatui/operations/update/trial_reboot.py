@@ -263,8 +263,8 @@ async def _check_booted_system(work: NodeWork, change: SystemChange) -> SystemAn
         evidence = (f"{facts.booted} instead of {change.new.system}",)
         left = (await read_boot_loader(work, change.old.default)).next_entries
         if left and all(left):  # on a mirror, only the GRUB that was started has cleared its own
-            text = f"{work.node}: GRUB has not tried the new system. The machine may be booting from a copy of /boot"
-            raise NodeFailedError("bootloader-failed", text, evidence)
+            text = f"{work.node}: GRUB has not tried the new system"
+            raise NodeFailedError("bootloader-failed", text, evidence, "Check whether it boots from a copy of /boot.")
         if await was_reset_by_watchdog(work):
             text = f"{work.node} stopped in the trial boot of the new system, and its watchdog reset it"
         else:

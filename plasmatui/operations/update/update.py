@@ -22,7 +22,7 @@ from plasmatui.operations.drain.rolling_steps import (
 from plasmatui.operations.health_gate.gate import soak_seconds_of
 from plasmatui.operations.install.closures import build_closure, builds_on_node, closure_steps, copy_closure
 from plasmatui.operations.kind import implements
-from plasmatui.operations.runner.errors import NodeCancelledError, NodeFailedError
+from plasmatui.operations.runner.errors import NodeCancelledError, NodeFailedError, message_with_remedy
 from plasmatui.operations.runner.node_work import NodeWork
 from plasmatui.operations.runner.rollout import Waves
 from plasmatui.operations.runner.site_access import SiteAccess
@@ -106,7 +106,7 @@ async def _with_running_system(plan: NodePlan, site: SiteAccess) -> NodePlan:
         await site.hosts().system(plan.node).check_sudo()
         facts = await read_nixos_facts(plan.node, site)
     except (CommandError, NodeFailedError) as error:
-        return NodePlan(plan.node, skipped=error.message, cause=error.id)
+        return NodePlan(plan.node, skipped=message_with_remedy(error), cause=error.id)
     runs = f"generation {facts.generation}" if facts.base == facts.profile else "a system outside its profile"
     kept = f", specialisation {facts.specialisation}, which is kept" if facts.specialisation else ""
     note = f"{plan.node}: running {runs} ({facts.version or facts.base.partition('-')[2]}{kept})"

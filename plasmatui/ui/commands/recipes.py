@@ -38,7 +38,7 @@ def place_of(context: Context, recipe: Recipe, node: str, step: ByHand | None = 
             fact = f"{part.short_name}, serial number {part.serial}"
         facts.append(text_line((f"{node}: {fact}", "bold")))
         facts += (text_line((f"   {line}", "role-warning"), hang=5) for line in text.details)
-        if text.remedy and (text.cause or not is_in_manual):
+        if text.remedy and step is None and (text.cause or not is_in_manual):
             facts.append(text_line((f"   {text.remedy.replace('NODE', node)}", ""), hang=3))
     facts = list(dict.fromkeys(facts))  # the partitions of a disk share its headline
     if step is not None:

@@ -6,22 +6,25 @@ from __future__ import annotations
 from collections.abc import Sequence
 from dataclasses import dataclass
 
-from msgspec.structs import replace
 from textual import events
 from textual.widget import Widget
 
 from plasmatui.inventory.ranges import fold
 from plasmatui.model import wire
 from plasmatui.model.next_step import NextStep
-from plasmatui.report.fault_text import remedy_unless_replaced, without_shown_facts
+from plasmatui.model.node import NodeState
+from plasmatui.report.failure_cause import without_told_facts
+from plasmatui.report.fault_text import gives_advice, remedy_unless_replaced
 from plasmatui.report.faults import faults_to_show, standalone_finding_lines
 from plasmatui.report.health import raft_group_lines
 from plasmatui.report.lines import TextLine, text_line
 from plasmatui.report.lost_majority import QUORUM_LOST, voter_lines
 from plasmatui.report.problems import ListedProblem, ProblemSource
 from plasmatui.ui.commands.actions import BY_ID
+from plasmatui.ui.context import Context
 from plasmatui.ui.dialogs.lists import ListDialog
 from plasmatui.ui.lines import LinesPane
+from plasmatui.ui.nodes.failure_lines import failed_rows, failure_lines
 from plasmatui.ui.nodes.fault_lines import aftermath_lines, detail_lines
 from plasmatui.ui.nodes.problem_rows import list_rows
 from plasmatui.ui.nodes.remedies import step_lines, step_of_problem
@@ -113,41 +116,47 @@ class ProblemsDialog(ListDialog[Jump]):
             return [text_line((unread, "role-muted"))]
         return lines or [text_line((f"{glyph['ok']} No problems", "role-ok"))]
 
-    def _fact_and_evidence(self, problem: ListedProblem) -> list[TextLine]:
-        """The evidence of several nodes is that of the first one."""
-        glyph, now = self.context.glyphs, self.context.clock()
-        sign, style = problem.sign_and_style(glyph)
-        if problem.source is ProblemSource.NODE and problem.key != QUORUM_LOST:
-            state = self.context.store.state(problem.nodes[0])
-            if faults := [each for each in faults_to_show(state) if each.finding.id == problem.finding.id]:
-                headline = text_line((f" {sign} {state.name} {problem.fact}", f"bold {style}"))
-                stopped = aftermath_lines(self.context, state.name, problem.finding.id)
-                return [headline, *detail_lines(state, faults, now), *stopped]
-        return standalone_finding_lines(
-            glyph,
-            replace(problem.finding, remedy=remedy_unless_replaced(problem.finding)),
-            now,
-            appearance=(sign, style),
-        )
-
     def _explain(self) -> None:
         """Show the selected problem in full."""
-        problem, glyph = self._selected(), self.context.glyphs
+        problem = self._selected()
         self.about.display = problem is not None
-        if problem is None:
-            return
-        step = step_of_problem(self.context, problem)
-        lines = self._fact_and_evidence(problem)
-        lines += step_lines(step and without_shown_facts(step, (problem.finding.id,), (problem.operation,)), RETRY)
-        if problem.source is ProblemSource.NOTICE:
-            lines = [text_line((f" {problem.finding.cause}", ""), hang=1)]
-        elif problem.source is ProblemSource.RAFT_GROUP:
-            groups = [group for group in self.context.store.groups if group.name == problem.subject]
-            lines += raft_group_lines(glyph, groups, {}, members=False)[:2]
-        if problem.key == QUORUM_LOST:
-            lines[1:1] = voter_lines(problem, self.context.store.states)
-        elif problem.nodes[1:]:
-            lines.append(text_line((f"   {len(problem.nodes)} nodes: {fold(problem.nodes)}", "role-muted")))
-        if problem.source is ProblemSource.FAILED_OPERATION:
-            lines.insert(1, text_line((f"   {DISMISS}", "bold role-write"), (" dismiss", "")))
-        self.about.set_lines(lines)
+        if problem is not None:
+            self.about.set_lines(problem_lines(self.context, problem))
+
+
+def problem_lines(context: Context, problem: ListedProblem) -> list[TextLine]:
+    """Return a problem in full, with its next step."""
+    step = step_of_problem(context, problem)
+    lines = _fact_and_evidence(context, problem, step)
+    if step is not None:
+        state = context.store.state(problem.nodes[0]) if problem.nodes else NodeState("")
+        rest = without_told_facts(step, state, context.store.failed, (problem.finding.id,), problem.operation)
+        lines += step_lines(rest, RETRY)
+    if problem.source is ProblemSource.NOTICE:
+        lines = [text_line((f" {problem.finding.cause}", ""), hang=1)]
+    elif problem.source is ProblemSource.RAFT_GROUP:
+        groups = [group for group in context.store.groups if group.name == problem.subject]
+        lines += raft_group_lines(context.glyphs, groups, {}, members=False)[:2]
+    if problem.key == QUORUM_LOST:
+        lines[1:1] = voter_lines(problem, context.store.states)
+    elif problem.nodes[1:]:
+        lines.append(text_line((f"   {len(problem.nodes)} nodes: {fold(problem.nodes)}", "role-muted")))
+    if problem.source is ProblemSource.FAILED_OPERATION:
+        lines.append(text_line((f"   {DISMISS}", "bold role-write"), (" dismiss", "")))
+    return lines
+
+
+def _fact_and_evidence(context: Context, problem: ListedProblem, step: NextStep | None) -> list[TextLine]:
+    """The evidence of several nodes is that of the first one."""
+    glyph, now = context.glyphs, context.clock()
+    sign, style = problem.sign_and_style(glyph)
+    if problem.source is ProblemSource.NODE and problem.key != QUORUM_LOST:
+        state = context.store.state(problem.nodes[0])
+        if faults := [each for each in faults_to_show(state) if each.finding.id == problem.finding.id]:
+            headline = text_line((f" {sign} {state.name} {problem.fact}", f"bold {style}"))
+            stopped = aftermath_lines(context, state.name, problem.finding.id)
+            return [headline, *detail_lines(state, faults, now, step), *stopped]
+    if rows := failed_rows(context, problem):
+        return failure_lines(context, problem, rows, step)
+    with_remedy = not gives_advice(step) and bool(remedy_unless_replaced(problem.finding))
+    return standalone_finding_lines(glyph, problem.finding, now, appearance=(sign, style), with_remedy=with_remedy)

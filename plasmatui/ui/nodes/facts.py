@@ -9,7 +9,7 @@ from plasmatui.model.words import BmcStatus, ConsoleStatus, Health, Power
 from plasmatui.report import glyphs
 from plasmatui.report.conditions import sign_of, style_of
 from plasmatui.report.disk_health import disk_line_parts
-from plasmatui.report.faults import finding_title
+from plasmatui.report.faults import faults_to_show, finding_title
 from plasmatui.report.finding import explain_command_line, finding_lines, with_nodes_in_remedy
 from plasmatui.report.lines import TextLine, TextPart, text_line
 from plasmatui.report.node import describe_boot_override, lifecycle_with_flags
@@ -112,7 +112,7 @@ def overview(context: Context, name: str) -> list[TextLine]:
         *(row for row in healthlines.fact_rows(context, name) if row[0] not in left_out),
         *_known_row("machine", node.profile, place, model, state.facts.serial),
         *_known_row("address", address_of(context, name), _unusual_ssh_port(context, name), *node.macs[:1]),
-        *_bmc(context, name),
+        *_bmc(context, name, below_faults=True),
         *(("note", [(f"{note.by}: ", "role-muted"), (note.text, "")]) for note in state.notes),
     ]
     return [text_line((f" {title:<11} ", "role-muted"), *parts, hang=13) for title, parts in rows]
@@ -224,7 +224,7 @@ def details(context: Context, name: str) -> list[TextLine]:
     return lines
 
 
-def _bmc(context: Context, name: str) -> list[tuple[str, list[TextPart]]]:
+def _bmc(context: Context, name: str, *, below_faults: bool = False) -> list[tuple[str, list[TextPart]]]:
     node, bmc, now = context.store.nodes[name], context.store.state(name).bmc, context.clock()
     if not node.bmc_driver and not node.bmc_address:
         return []
@@ -235,7 +235,8 @@ def _bmc(context: Context, name: str) -> list[tuple[str, list[TextPart]]]:
     if bmc.latency_ms:
         parts.append((f"  {bmc.latency_ms:.0f} ms", "role-muted"))
     rows = [("BMC", [(" ".join(filter(None, (node.bmc_driver, node.bmc_address))) + "  ", ""), *parts])]
-    if bmc.message:
+    shown = faults_to_show(context.store.state(name)) if below_faults else ()
+    if bmc.message and all(each.finding.id != bmc.finding for each in shown):
         rows.append(("", [(bmc.message, "")]))
     if bmc.failures:
         tries = f"{bmc.failures} attempts failed in a row"

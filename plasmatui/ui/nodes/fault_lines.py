@@ -14,7 +14,7 @@ from plasmatui.model.parts import PartKind, Verdict
 from plasmatui.model.why_off import OffReason
 from plasmatui.model.words import Health, Power
 from plasmatui.report.failure_cause import describe_failures_from_finding
-from plasmatui.report.fault_text import build_fault_text, without_shown_facts
+from plasmatui.report.fault_text import build_fault_text, gives_advice, without_shown_facts
 from plasmatui.report.faults import (
     explanation_lines,
     fault_headlines,
@@ -22,8 +22,9 @@ from plasmatui.report.faults import (
     group_by_finding,
     non_fault_findings,
     standalone_finding_lines,
+    to_fix_line,
 )
-from plasmatui.report.finding import REMEDY_LABEL, with_nodes_in_remedy
+from plasmatui.report.finding import with_nodes_in_remedy
 from plasmatui.report.lines import TextLine, text_line
 from plasmatui.report.lost_majority import QUORUM_LOSS_SYMPTOMS, QUORUM_LOST, voter_lines
 from plasmatui.ui.context import Context
@@ -90,16 +91,16 @@ def fault_lines(
     blocks: list[tuple[list[TextLine], list[TextLine]]] = []
     for faults in groups:
         finding = with_nodes_in_remedy(faults[0].finding, name)
-        body = explanation_lines(glyph, finding, now, whole=True) if whole else detail_lines(state, faults, now)
+        step = context.situation.next_step(name, finding.id) if own_step is not None else None
+        body = explanation_lines(glyph, finding, now, whole=True) if whole else detail_lines(state, faults, now, step)
         if faults is of_journal:
             body += journal
         body += aftermath_lines(context, name, finding.id)
         if not blocks and (duty := duty_of(context, name)):
             body.append(text_line((f"   {_SENTENCES[duty]}", "")))
-        if majority is None and own_step is not None:
-            step = context.situation.next_step(name, finding.id)
-            if finding.id not in OF_QUORUM or not _is_only_for(name, step):  # or the voter's own fault has the step
-                body += step_once(step)
+        is_step_of_voters_fault = finding.id in OF_QUORUM and _is_only_for(name, step)
+        if majority is None and not is_step_of_voters_fault:
+            body += step_once(step)
         blocks.append((fault_headlines(glyph, state, faults, now), body))
     if majority is not None and not whole:
         head = text_line((f" {glyph['error']} {majority.state}  ", "bold role-error"), (majority.subject, ""))
@@ -133,19 +134,21 @@ def in_pane(context: Context, name: str, step: NextStep) -> NextStep:
         return without_shown_facts(step, (step.basis.finding,))
     if isinstance(step, ByHand) and name not in step.nodes:
         return step
-    findings = [finding.id for finding in context.store.state(name).findings]
-    return without_shown_facts(step, findings, [each.number for each in context.store.failed if each.row_of(name)])
+    rows = {each.number: row for each in context.store.failed if (row := each.row_of(name)) is not None}
+    findings = (
+        *(each.id for each in context.store.state(name).findings),
+        *(row.machine_fault for row in rows.values()),
+    )
+    return without_shown_facts(step, findings, rows)
 
 
-def detail_lines(state: NodeState, faults: Sequence[Fault], now: float) -> list[TextLine]:
-    """Return what stands between the headline of a finding and its step."""
+def detail_lines(state: NodeState, faults: Sequence[Fault], now: float, step: NextStep | None) -> list[TextLine]:
+    """Return what stands between the headline of a finding and its `step`."""
     text = build_fault_text(state, faults, now)
     lines = [text_line((f"   {text.cause}", ""), hang=3)] if text.cause else []
     lines += evidence_lines(text.evidence, cut=faults[0].part is None)
-    if text.remedy:
-        lines.append(
-            text_line((f"   {REMEDY_LABEL}: ", "role-busy"), (text.remedy.replace("NODE", state.name), ""), hang=3)
-        )
+    if text.remedy and not gives_advice(step):
+        lines.append(to_fix_line(text.remedy.replace("NODE", state.name)))
     return lines
 
 
@@ -171,9 +174,11 @@ def dialog_lines(context: Context, step: ByHand | Run) -> tuple[TextLine, ...]:
             evidence = evidence if evidence and len(step.nodes) > 1 else text.details
     lines = [text_line((fact, "bold role-error"), hang=2)] if fact else []
     lines += evidence_lines(evidence)
+    if step.basis.position:
+        lines.append(text_line((f"   {step.basis.position}", ""), hang=3))
     if len(step.nodes) == 1 and not (command is not None and command.retry_of):
         lines += aftermath_lines(context, step.nodes[0], step.basis.finding)
-    if isinstance(step, ByHand) and (advice := " ".join((*step.notes, step.what)).strip()):
+    if advice := " ".join((*step.notes, step.what)).strip() if isinstance(step, ByHand) else step.remedy:
         lines.append(text_line((advice, "bold role-warning"), hang=2))
     return tuple(lines)
 

@@ -136,14 +136,14 @@ def step_lines(step: NextStep | None, key: str) -> list[TextLine]:
 def advice_lines(step: NextStep) -> list[TextLine]:
     """Return what a step says, apart from its command."""
     if isinstance(step, Run):
-        return [*_paragraph((step.why,), ""), *evidence_lines(step.basis.evidence)]
+        return [*_paragraph((step.why,), ""), *evidence_lines(step.basis.evidence), *_paragraph((step.remedy,), "bold")]
     if isinstance(step, Wait):
         until = f" Wait until {units.clock(step.until, zone=False)} at the latest." if step.until else ""
         return _paragraph((step.why + until,), "bold")
     return [
         *_paragraph((step.fact,), ""),
         *evidence_lines(step.basis.evidence),
-        *_paragraph(step.notes, ""),
+        *_paragraph((step.basis.position, *step.notes), ""),
         *_paragraph((step.what, *step.hazards), "bold"),
     ]
 

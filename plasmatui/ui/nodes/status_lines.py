@@ -10,7 +10,7 @@ from plasmatui import units
 from plasmatui.model.boot import BootTimeline, StageSpan
 from plasmatui.model.event import OF_FINDINGS
 from plasmatui.model.judgement import judge
-from plasmatui.model.node import Finding
+from plasmatui.model.next_step import NextStep
 from plasmatui.model.operation import BootOrder, NodeRecord, OperationRecord, StepRecord
 from plasmatui.model.words import OperationState, Severity, Stage, StepResult
 from plasmatui.report import boot as boot_report
@@ -18,7 +18,7 @@ from plasmatui.report import glyphs, phase_table
 from plasmatui.report import operation as report
 from plasmatui.report.conditions import URGENT_CONDITIONS, condition_of
 from plasmatui.report.failure_cause import finding_behind_failed_operation
-from plasmatui.report.fault_text import remedy_unless_replaced
+from plasmatui.report.fault_text import gives_advice
 from plasmatui.report.faults import standalone_finding_lines
 from plasmatui.report.finding import with_nodes_in_remedy
 from plasmatui.report.glyphs import Glyphs
@@ -29,6 +29,7 @@ from plasmatui.report.slow_steps import describe_if_slow
 from plasmatui.ui.context import Context
 from plasmatui.ui.lines import whole_where_room, wrapped
 from plasmatui.ui.nodes import facts
+from plasmatui.ui.nodes.failure_lines import failed_rows, failure_lines
 from plasmatui.ui.nodes.fault_lines import aftermath_lines, fault_lines, in_pane, shows_step
 from plasmatui.ui.nodes.remedies import advice_lines, fix_key, label_of, step_for, step_lines
 from plasmatui.ui.operations.progress import last_work, parts_of
@@ -54,20 +55,22 @@ def status_lines(
     short = height < ROOMY and not evidence
     step, key = step_for(context, (name,)), fix_key(context, name)
     way = label_of(step, (name,)) if key else ""
-    step = step and in_pane(context, name, step)
-    advice = advice_lines(step) if step is not None and state.holds_system else []
+    whole_step, step = step, step and in_pane(context, name, step)
+    advice = advice_lines(step) if step is not None else []
     of_boot = {finding.id for finding in boots[0].findings} if boots else set()
     advice[:0] = (line for id_ in sorted(of_boot) for line in aftermath_lines(context, name, id_))
-    boot = boot_lines(context, boots, way, width, evidence, short=short, advice=advice) if boots else []
+    boot = boot_lines(context, boots, way, width, evidence, short=short, advice=advice, step=step) if boots else []
     found = fault_lines(context, name, without=of_boot, whole=evidence, is_low=height < LOW, journal=journal)
     last = last_work(context.store, name)
-    of_operations = [each for each in context.problems if each.operation and name in each.nodes]
-    failures = [line for each in of_operations for line in _operation_lines(context, each, name)]
+    explained = {
+        each.number for each in context.store.failed if finding_behind_failed_operation(state, each) is not None
+    }
+    of_operations = [each for each in context.problems if each.operation not in (0, *explained) and name in each.nodes]
+    failures = [line for each in of_operations for line in _operation_lines(context, each, name, whole_step)]
     if not of_boot and not shows_step(context, name, of_boot):
         failures += step_lines(step, key) if failures or not state.operation else []
     found += failures
-    listed = {each.operation for each in of_operations}
-    listed |= {each.number for each in context.store.failed if finding_behind_failed_operation(state, each) is not None}
+    listed = explained | {each.operation for each in of_operations}
     told = last is not None and (last[1].error in of_boot or last[0].number in listed)
     work = part_lines(context, name, short=short, cause=not told) if last is not None else []
     if short and last is not None and isinstance(last[0].order, BootOrder) and boot and not last[1].question:
@@ -94,21 +97,16 @@ def _rows(lines: list[TextLine], width: int) -> int:
     return sum(len(wrapped(line, width)) for line in lines)
 
 
-def _operation_lines(context: Context, problem: ListedProblem, name: str) -> list[TextLine]:
+def _operation_lines(context: Context, problem: ListedProblem, name: str, step: NextStep | None) -> list[TextLine]:
     """Return why an operation has failed on this node, or what it waits for. A question stands with its operation."""
     if problem.source is ProblemSource.HELD_OPERATION:
         return []
-    if problem.source is not ProblemSource.FAILED_OPERATION:
+    rows = [row for row in failed_rows(context, problem) if row.node == name]
+    if not rows:
         return standalone_finding_lines(context.glyphs, problem.finding, context.clock())
-    failure = next(each for each in context.store.failed if each.number == problem.operation)
-    own = failure_as_finding(
-        [row for row in failure.nodes if row.node == name], failure.number, failure.end, context.store.states
-    )
-    has_rolled_back = name in failure.went_back  # the remedy was written before that
-    own = replace(own, remedy="" if has_rolled_back else remedy_unless_replaced(own))
     where = f"at {problem.subject}; {problem.scope}" if problem.scope else f"on {problem.subject}"
     head = text_line((f" {problem.state} ", "bold role-error"), (where, ""), cut=True)
-    return [head, *standalone_finding_lines(context.glyphs, own, context.clock())]
+    return [head, *failure_lines(context, problem, rows, step)]
 
 
 def _last_events(context: Context, name: str, room: int) -> list[TextLine]:
@@ -152,11 +150,12 @@ def boot_lines(
     *,
     short: bool = False,
     advice: Sequence[TextLine] = (),
+    step: NextStep | None = None,
 ) -> list[TextLine]:
     """Return why the newest boot stopped, its stages on a time axis, then older boots.
 
     `way`: what the retry key does about a finding. `whole`: show the log lines that prove it all.
-    `short`: all stages in one line. `advice`: the next step for its findings."""
+    `short`: all stages in one line. `advice`: the lines of `step`, the next step for its findings."""
     if not boots:
         return [text_line((" No boot seen yet.", "role-muted"))]
     (newest, *older), glyph, first = boots, context.glyphs, context.keymap.first
@@ -166,11 +165,12 @@ def boot_lines(
     head = boot_report.boot_headline(newest, why=not newest.findings, words=True)
     lines = [text_line(*((head[0], head[2]) if short else head[:3]), *keys)]  # the stages say how far it came
     named = (with_nodes_in_remedy(finding, newest.node) for finding in newest.findings)
-    found = [
-        line for finding in named for line in standalone_finding_lines(glyph, finding, context.clock(), whole=whole)
-    ]
+    found = []
+    for finding in named:
+        has_step = finding.severity is Severity.ERROR and gives_advice(step)
+        found += standalone_finding_lines(glyph, finding, context.clock(), whole=whole, with_remedy=not has_step)
     if found:
-        found += advice
+        found = [*(found if whole else dict.fromkeys(found)), *advice]  # findings may share a line of evidence
     if short:
         return [*lines, *found[:2], stage_strip(glyph, context.clock(), newest), *found[2:]]
     lines += found
@@ -254,9 +254,11 @@ def part_lines(context: Context, name: str, *, short: bool = False, cause: bool 
         key = context.keymap.first("global.answer")
         lines.append(text_line((f"   {key}", "bold role-busy"), (f" answer: {', '.join(node.answers)}", "bold")))
     if node.state is OperationState.FAILED and node.error:
-        remedy = report.node_remedy(record, node)
-        failure = Finding(node.error, Severity.ERROR, report.failure_reason(node), remedy, record.end, node.evidence)
-        lines += standalone_finding_lines(context.glyphs, failure, context.clock()) if cause else []
+        if cause:
+            failure = failure_as_finding((node,), record.number, record.end)
+            lines += standalone_finding_lines(context.glyphs, failure, context.clock())
+            position = report.position_at_failure(node)
+            lines += [text_line((f"   {position}", ""), hang=3)] if position else []
     elif told := report.outcome_parts(context.glyphs, node):
         lines.append(text_line(("   ", ""), *told))
     once = tuple(replace(step, message="") if _repeats_failure(step, node) else step for step in node.steps)

@@ -14,13 +14,14 @@ from plasmatui.model.step import Phase
 from plasmatui.model.words import OperationState, Severity
 from plasmatui.report import glyphs, phase_table
 from plasmatui.report import operation as report
+from plasmatui.report.failure_cause import describe_present_position, remedy_beside_step
 from plasmatui.report.fault_text import without_shown_facts
-from plasmatui.report.faults import standalone_finding_lines
+from plasmatui.report.faults import standalone_finding_lines, to_fix_line
 from plasmatui.report.lines import TextLine, TextPart, text_line
 from plasmatui.report.operation import count_nodes_by_state, is_held, operation_title
 from plasmatui.report.phase_table import PhaseTableRow
 from plasmatui.ui.context import Context
-from plasmatui.ui.nodes.remedies import RETRY, step_for, step_lines
+from plasmatui.ui.nodes.remedies import RETRY, advice_lines, step_for, step_lines
 from plasmatui.ui.operations.jobs import bar_parts
 from plasmatui.ui.widgets.drawing import fit
 
@@ -173,12 +174,7 @@ def _head(context: Context, record: OperationRecord, what: Sequence[TextPart], i
 def about_lines(context: Context, record: OperationRecord, node: NodeRecord) -> list[TextLine]:
     """Explain a node that needs the user: why it failed, what to do and the lines that show it, or what it asks."""
     if node.state is OperationState.FAILED:
-        remedy = report.node_remedy(record, node)
-        evidence = tuple(line for line in node.evidence if line not in node.message)
-        found = Finding(node.error or "failed", Severity.ERROR, report.failure_reason(node), remedy, record.begin)
-        log = [text_line((f"   {context.glyphs['sep']} ", "role-muted"), (line, ""), cut=True) for line in evidence]
-        cause, *advice = standalone_finding_lines(context.glyphs, found, context.clock())
-        return [cause, *_next_step(context, record, node), *log[-LOG_LINES:], *advice]
+        return _failure_lines(context, record, node)
     if node.question:
         key = context.keymap.first("operations.answer")
         return [
@@ -189,11 +185,20 @@ def about_lines(context: Context, record: OperationRecord, node: NodeRecord) -> 
     return [text_line((" ", ""), *outcome, hang=3)] if outcome else []
 
 
-def _next_step(context: Context, record: OperationRecord, node: NodeRecord) -> list[TextLine]:
-    """Return what follows a failure that is still open. The key line already offers its retry."""
-    if all(failure.number != record.number for failure in context.store.failed):
-        return []
-    step = step_for(context, (node.node,))
-    if step is None or (isinstance(step, Run) and step.name == RETRY):
-        return []
-    return step_lines(without_shown_facts(step, (node.error,), (record.number,)), key="")
+def _failure_lines(context: Context, record: OperationRecord, node: NodeRecord) -> list[TextLine]:
+    """An open failure has its next step, unless that is the retry which the key line offers."""
+    state = context.store.state(node.node)
+    is_open = any(each.number == record.number and each.row_of(node.node) for each in context.store.failed)
+    step = step_for(context, (node.node,)) if is_open else None
+    found = Finding(node.error or "failed", Severity.ERROR, report.failure_reason(node), "", record.begin)
+    lines = standalone_finding_lines(context.glyphs, found, context.clock())
+    if position := describe_present_position(node, state) if is_open else report.position_at_failure(node):
+        lines.append(text_line((f"   {position}", ""), hang=3))
+    if remedy := remedy_beside_step(state, node, record.number, record.end, step):
+        lines.append(to_fix_line(remedy))
+    if step is not None:
+        rest = without_shown_facts(step, (node.error,), (record.number,))
+        lines += advice_lines(rest) if isinstance(step, Run) and step.name == RETRY else step_lines(rest, key="")
+    separator = f"   {context.glyphs['sep']} "
+    evidence = report.further_evidence(node)[-LOG_LINES:]
+    return lines + [text_line((separator, "role-muted"), (line, ""), cut=True) for line in evidence]

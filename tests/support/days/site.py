@@ -53,6 +53,8 @@ class Shape:
         cluster: "kubernetes" or "ceph" if the nodes are its members.
         without_bmc: the nodes that have neither a BMC nor a console.
         is_installed_by_us: the last node is blank at first. All others are found running.
+        blank: the number of last nodes that are blank and off, and stay so.
+        has_tls: its services speak TLS, which costs time.
         has_window: the maintenance window opens in three days.
         is_rented: the nodes without a BMC are rented servers, which are reached by SSH alone.
         has_vms: the workers have virtual machines, which a drain migrates.
@@ -68,6 +70,8 @@ class Shape:
     cluster: str = ""
     has_vms: bool = False
     is_monitored: bool = True
+    blank: int = 0
+    has_tls: bool = False
 
     @property
     def nodes(self):
@@ -101,11 +105,16 @@ class Ran:
 @contextlib.contextmanager
 def open_site(shape, seed):
     with pytest.MonkeyPatch.context() as patch:
-        drop_tls(patch)
+        if not shape.has_tls:
+            drop_tls(patch)
         for module, name in HOUSEKEEPING:
             patch.setattr(module, name, 2.0)
         count = len(shape.nodes)
-        rack = {"nodes": count, "on": count - shape.is_installed_by_us, "voters": 3 if shape.has_voters else 1}
+        rack = {
+            "nodes": count,
+            "on": count - shape.is_installed_by_us - shape.blank,
+            "voters": 3 if shape.has_voters else 1,
+        }
         with quick_site(**rack, seed=seed, speed=1.0, protocols=True) as quick:
             quick.inventory.write_text(_inventory(quick.inventory.read_text(), shape))
             if shape.is_rented:

@@ -42,8 +42,8 @@ async def test_cycle_outlasts_a_bmc_that_is_away_while_the_power_changes(error):
 @pytest.mark.parametrize(
     ("answers", "id_", "message"),
     [
-        ({"orders": [None, DENIED]}, "left-off", "was left off"),
-        ({"orders": [None, *[LOST] * 1000]}, "bmc-unreachable", "may still be off"),
+        ({"orders": [None, DENIED]}, "left-off", "had been switched off"),
+        ({"orders": [None, *[LOST] * 1000]}, "bmc-unreachable", "had been switched off"),
         ({"readings": [None, DENIED]}, "bmc-auth", "was not switched on again"),
     ],
 )

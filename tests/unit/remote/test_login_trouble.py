@@ -248,7 +248,7 @@ async def test_silent_port_is_no_unfinished_login(inprocess, time_out):
 
 
 def type_printed_command(error):
-    subprocess.run(["sh", "-ec", error.message.partition("run: ")[2]], check=True, capture_output=True)
+    subprocess.run(["sh", "-ec", error.remedy.split("`")[1]], check=True, capture_output=True)
 
 
 @pytest.mark.needs("ssh-keygen")

@@ -21,12 +21,12 @@ from plasmatui.model.parts import Part, PartFault, PartKind, Reading
 from plasmatui.model.repairs import DOWN
 from plasmatui.model.words import Health
 from plasmatui.nix.raid_status import DiskNames, parse_btrfs, parse_md_faults
+from plasmatui.report.failure_cause import remedy_beside_step
 from plasmatui.report.fault_text import build_fault_text, without_shown_facts
 from plasmatui.report.glyphs import PLAIN_GLYPHS
 from plasmatui.report.merged_steps import merge_steps
 from plasmatui.report.operation_next_steps import failure_evidence_of
 from plasmatui.report.plan_summary import plan_summary_lines
-from plasmatui.report.problems import list_problems
 from plasmatui.report.repair_next_steps import step_for_cause
 from plasmatui.storage.disk_contents import DiskContents
 from plasmatui.storage.zfs import parse_zfs_faults
@@ -130,10 +130,10 @@ def test_every_step_by_hand_says_what_to_do():
     assert {step.what[-1:] for step in steps if isinstance(step, ByHand)} == {"."}
 
 
-def test_general_step_is_omitted_below_a_specific_fix():
+def test_remedy_is_the_text_of_the_step_also_below_its_finding():
     step = site(node("n1", replace(finding("clock-skew"), remedy="Set the clock of NODE."))).next_step("n1")
     assert step.what == "Set the clock of n1."
-    assert without_shown_facts(step, ("clock-skew",)).what == ""
+    assert without_shown_facts(step, ("clock-skew",)).what == step.what
 
 
 def with_finding(state, **fields):
@@ -161,17 +161,17 @@ def test_step_does_not_repeat_a_refused_login():
 def test_step_quotes_the_output_of_a_command_but_no_journal(error, is_quoted):
     failed = failure("reboot", error, runs_command=True)
     failed = replace(failed, nodes=(replace(failed.nodes[0], evidence=("last words",)),))
-    assert ("last words" in failure_evidence_of("n1", failed).evidence) is is_quoted
+    assert ("last words" in failure_evidence_of(node("n1"), failed).evidence) is is_quoted
 
 
 @pytest.mark.parametrize(
-    ("went_back", "own_remedy", "has_remedy"), [((), "", True), (("n1",), "", False), (("n1",), "Free /boot.", True)]
+    ("fields", "advice"), [({"not_back": ("n1",)}, "Inspect"), ({"went_back": ("n1",)}, "Correct")]
 )
-def test_general_remedy_is_omitted_after_a_rollback(went_back, own_remedy, has_remedy):
-    failed = failure("update", "activation-failed", went_back=went_back)
-    failed = replace(failed, nodes=(replace(failed.nodes[0], remedy=own_remedy),))
-    (problem,) = list_problems({"n1": node("n1")}, (), (), (failed,), (), 200.0)
-    assert bool(problem.finding.remedy) is has_remedy
+def test_remedy_for_a_failed_unit_is_not_given_after_its_rollback(fields, advice):
+    failed = failure("update", "activation-failed", **fields)
+    step = site(node("n1"), failed=(failed,)).next_step("n1")
+    assert step.what.startswith(advice)
+    assert not remedy_beside_step(node("n1"), failed.nodes[0], failed.number, failed.end, step)
 
 
 def test_recovery_does_not_promise_a_reboot():

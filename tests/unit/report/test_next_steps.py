@@ -27,6 +27,7 @@ from plasmatui.model.node import (
 )
 from plasmatui.model.operation import NodeRecord, OperationRecord, Pace, ProvisionOrder, UpdateOrder
 from plasmatui.model.parts import Part, PartKind
+from plasmatui.model.position import Footprint, NodePosition
 from plasmatui.model.step import Phase, PhaseRecord, PhaseState
 from plasmatui.model.units_down import UnitsDown
 from plasmatui.model.why_off import OffReason, WhyOff
@@ -290,7 +291,7 @@ def test_rented_server_that_a_failed_installation_has_left_in_the_installer_is_r
     state = node("n1", "in-installer", stage=StageState(Stage.INSTALLER_UP, 1.0, outcome="installer-up"))
     entries = {"n1": Node("n1", outside_address="203.0.113.7")}
     step = NextStepAdvisor({"n1": state}, (), {}, (failure("install"),), NOW, entries).next_step("n1")
-    assert (step.notes[-1].endswith("reset it in the provider's control panel."), step.then) == (True, None)
+    assert (step.what.endswith("reset it in the provider's control panel."), step.then) == (True, None)
 
 
 def test_installer_that_a_failed_installation_has_left_is_not_taken_for_a_persons():
@@ -320,10 +321,10 @@ def test_cause_that_a_retry_would_meet_again_is_removed_by_hand_first():
         (node("n1"), failure("backup", "of-a-later-version"), "Fix the cause."),
     ],
 )
-def test_step_is_the_remedy_of_a_failure_unless_none_is_known_or_a_view_has_shown_it(state, failed, what):
+def test_step_is_the_remedy_of_a_failure_unless_none_is_known(state, failed, what):
     step = site(state, failed=(failed,)).next_step("n1")
     assert step.what == what.replace("NODE", "n1").replace("NUMBER", "7")
-    assert without_shown_facts(step, operations=(7,)).what == ("Fix the cause." if what == "Fix the cause." else "")
+    assert without_shown_facts(step, operations=(7,)).what == step.what
 
 
 @pytest.mark.parametrize(
@@ -480,9 +481,11 @@ def test_retry_is_a_command_only_if_it_finishes_work_whose_cause_was_seen_to_be_
     ],
 )
 def test_undrain_is_a_command_only_if_the_cause_is_gone_or_undrain_checks_it(failed, known, is_proposed):
+    position = NodePosition(Footprint(has_changed=True))
+    failed = [replace(each, nodes=(replace(each.nodes[0], position=position),)) for each in failed]
     step = site(node("n1", flags=("cordoned",), **known), failed=failed).next_step("n1")
     assert gist(step) == ("undrain n1" if is_proposed else "by hand, undrain n1")
-    assert ("n1 is out of service." in describe_next_step(step)) is not is_proposed
+    assert ("It is cordoned" in describe_next_step(step)) is not is_proposed
     assert ("a.service" in describe_next_step(step)) is ("units_down" in known)
 
 

@@ -103,7 +103,7 @@ async def test_cycle_that_cannot_switch_on_says_that_the_machine_is_off(server, 
     server.quirk = lambda asked: NOT_NOW if asked.path == RESET and server.orders else None
     async with watch() as node:
         began = time.time()
-        with pytest.raises(BmcError, match=r"tried \d+ times .* was left off") as caught:
+        with pytest.raises(BmcError, match=r"tried \d+ times .* had been switched off") as caught:
             await node.bmc.request_power_action(PowerAction.CYCLE)
         assert retries.RETRY_TIMEOUT - 5 < time.time() - began < retries.RETRY_TIMEOUT + 5
     assert caught.value.id == "left-off"

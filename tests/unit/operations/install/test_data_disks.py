@@ -111,7 +111,7 @@ async def test_wipe_is_repeated_only_on_the_same_disks_whatever_it_has_written(m
     assert await disk_change_detection.why_disks_differ(work, machine.layout, checked) == ""
     machine.sda |= {"serial": "swapped"}
     assert (await disk_change_detection.why_disks_differ(work, machine.layout, checked)).startswith(
-        "the wipe was not repeated"
+        "these disks have changed"
     )
 
 

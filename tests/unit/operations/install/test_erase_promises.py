@@ -221,7 +221,7 @@ def jobs(*states):
         ([jobs("erased")], "", NodeFailedError, "no record of the erase"),
         ([CommandError("ssh-hostkey-changed", "")], "", NodeFailedError, "another system answers"),
         ([LOST], "off", NodeFailedError, "the machine is off"),
-        ([LOST], "", CommandError, "leave the power on"),
+        ([LOST], "", CommandError, "Leave the power on"),
         ([LOST], "cancel", NodeCancelledError, "may still be running"),
         ([jobs("erased", "running"), jobs("erased", "stopped")], "cancel", NodeCancelledError, "only partly erased"),
         ([jobs("failed", "stopped")], "cancel", NodeFailedError, "2 of 2 disks could not be erased"),

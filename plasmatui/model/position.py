@@ -1,0 +1,125 @@
+"""Where a failed operation has left a node: what its steps have done, and what is seen of the node since."""
+
+from enum import StrEnum
+
+import msgspec
+
+
+class Rollback(StrEnum):
+    """What became of the attempt to undo a failed change."""
+
+    NONE = "none"
+    """The operation has not begun to undo anything."""
+
+    NOT_TRIED = "not-tried"
+    """A rollback was due, but it was refused, or the node was out of reach."""
+
+    DONE = "done"
+
+    UNHEALTHY = "unhealthy"
+    """The node runs its old system again, and fails its health gate there too."""
+
+    FAILED = "failed"
+
+    UNKNOWN = "unknown"
+    """One of its commands got no answer."""
+
+
+class Wipe(StrEnum):
+    NOT_PLANNED = "not-planned"
+    NOT_BEGUN = "not-begun"
+    BEGUN = "begun"
+    DONE = "done"
+
+    REINSTALLED = "reinstalled"
+    """The new system is on the wiped disks."""
+
+
+class Machine(StrEnum):
+    UNKNOWN = "unknown"
+    OFF = "off"
+    UNREACHABLE = "unreachable"
+    NOT_BOOTED = "not-booted"
+    IN_INSTALLER = "in-installer"
+    UP = "up"
+
+
+class WhichSystem(StrEnum):
+    """One of the systems between which an operation has switched. `OTHER` is neither of the two."""
+
+    UNKNOWN = "unknown"
+    OLD = "old"
+    NEW = "new"
+    OTHER = "other"
+
+
+class Duty(StrEnum):
+    UNKNOWN = "unknown"
+    IN_SERVICE = "in-service"
+
+    CORDONED = "cordoned"
+    """It takes no new work until `undrain`."""
+
+    DRAINED = "drained"
+
+
+class Switch(msgspec.Struct, frozen=True):
+    """A change from one NixOS system to another.
+
+    Attributes:
+        old, new: the store paths by which each of the two systems may run or boot.
+        old_generation: the number of the old one.
+    """
+
+    old: tuple[str, ...]
+    new: tuple[str, ...]
+    old_generation: int
+
+
+class Footprint(msgspec.Struct, frozen=True, omit_defaults=True):
+    """What the steps of a failed operation have done to a node. It never changes afterwards.
+
+    Attributes:
+        has_changed: a step has begun to change more than the node's Nix store.
+        last_change: Unix seconds at which its last step ended that has changed the machine, or has failed. An earlier
+            reading says nothing about the result.
+        switch: None unless it was about to change the node's system.
+        is_boot_default_unsure: a failed step may have left the boot loader at odds with the system profile.
+        rollback_problem: why the rollback was not tried, or has not succeeded. Empty if for the same cause.
+        spares_new_system: the new system was rolled back, but not marked as rejected.
+        stopped_services: those that it has stopped, and has not seen to start again.
+        has_left_groups: the node was removed from a raft group.
+        lacks_reboot: the operation was to reboot the node, and has not come that far.
+    """
+
+    has_changed: bool = False
+    last_change: float = 0.0
+    switch: Switch | None = None
+    is_boot_default_unsure: bool = False
+    rollback: Rollback = Rollback.NONE
+    rollback_problem: str = ""
+    spares_new_system: bool = False
+    wipe: Wipe = Wipe.NOT_PLANNED
+    stopped_services: tuple[str, ...] = ()
+    has_left_groups: bool = False
+    lacks_reboot: bool = False
+
+
+class NodePosition(msgspec.Struct, frozen=True, omit_defaults=True):
+    """Where a node stands after a failed operation. `standing.position_of` derives it.
+
+    Attributes:
+        runs, boots: the system that is running, and the one that boots next. Unknown without a `Footprint.switch`.
+        needs_reboot: the running system has another kernel than the one that was booted.
+        open_clusters: the clusters that may still give work to a cordoned node.
+        stopped_services: those of the footprint, unless a boot has started them since.
+    """
+
+    footprint: Footprint
+    machine: Machine = Machine.UNKNOWN
+    runs: WhichSystem = WhichSystem.UNKNOWN
+    boots: WhichSystem = WhichSystem.UNKNOWN
+    needs_reboot: bool = False
+    duty: Duty = Duty.UNKNOWN
+    open_clusters: tuple[str, ...] = ()
+    stopped_services: tuple[str, ...] = ()

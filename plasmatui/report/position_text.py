@@ -1,0 +1,107 @@
+"""Says in a few sentences where a failed operation has left a node."""
+
+from __future__ import annotations
+
+from typing import Final
+
+from plasmatui.model.position import Duty, Footprint, Machine, NodePosition, Rollback, WhichSystem, Wipe
+
+NOTHING_CHANGED: Final = "Nothing was changed on it."
+
+_WORDS_BY_MACHINE: Final = {
+    Machine.OFF: "off",
+    Machine.UNREACHABLE: "not responding",
+    Machine.NOT_BOOTED: "not up",
+    Machine.IN_INSTALLER: "in the installer",
+}
+_WORDS_BY_DUTY: Final = {Duty.IN_SERVICE: "in service", Duty.CORDONED: "cordoned", Duty.DRAINED: "drained"}
+_SENTENCE_BY_WIPE: Final = {
+    Wipe.NOT_PLANNED: "",
+    Wipe.NOT_BEGUN: "Nothing was wiped.",
+    Wipe.BEGUN: "Its disks may be partly wiped.",
+    Wipe.DONE: "Its disks were wiped.",
+    Wipe.REINSTALLED: "Its disks have the new system.",
+}
+
+
+def describe_position(position: NodePosition | None, *, is_fault_shown: bool = False) -> str:
+    """Return the sentences for a `position`, or "" for none.
+
+    Args:
+        is_fault_shown: the view has the machine's own fault, which says that it is down, and why.
+    """
+    if position is None:
+        return ""
+    footprint = position.footprint
+    if not footprint.has_changed:
+        return NOTHING_CHANGED
+    sentences = (
+        _rollback_sentence(footprint, is_fault_shown=is_fault_shown),
+        "The new system is not marked as rejected." if footprint.spares_new_system else "",
+        "It was not rebooted." if footprint.lacks_reboot else "",
+        _system_sentence(position),
+        _machine_and_duty_sentence(position, is_fault_shown=is_fault_shown),
+        _services_sentence(position),
+        "It has left its raft groups." if footprint.has_left_groups and footprint.wipe is not Wipe.REINSTALLED else "",
+        _SENTENCE_BY_WIPE[footprint.wipe],
+    )
+    return " ".join(filter(None, sentences))
+
+
+def _rollback_sentence(footprint: Footprint, *, is_fault_shown: bool) -> str:
+    if footprint.rollback is Rollback.NONE:
+        return ""
+    target = f" to {_system_name(WhichSystem.OLD, footprint)}" if footprint.switch else ""
+    if footprint.rollback is Rollback.DONE:
+        return f"Rolled back{target}." if target else "Its change was rolled back."
+    text = {
+        Rollback.NOT_TRIED: f"A rollback{target} could not be tried",
+        Rollback.UNHEALTHY: f"Rolled back{target}, but it is not healthy there either",
+        Rollback.FAILED: f"Its rollback{target} failed too",
+        Rollback.UNKNOWN: f"It is not known whether its rollback{target} has worked",
+    }[footprint.rollback]
+    problem = "" if is_fault_shown else footprint.rollback_problem.rstrip(". ")
+    return f"{text}: {problem}." if problem else f"{text}."
+
+
+def _system_sentence(position: NodePosition) -> str:
+    footprint, runs, boots = position.footprint, position.runs, position.boots
+    if footprint.switch is None:
+        return ""
+    is_back = footprint.rollback in (Rollback.DONE, Rollback.UNHEALTHY)
+    if runs is WhichSystem.UNKNOWN:
+        if footprint.is_boot_default_unsure:
+            return "It is not known which system it boots next."
+        return "" if is_back or position.machine in _WORDS_BY_MACHINE else "It is not known which system it runs."
+    if is_back and runs is boots is WhichSystem.OLD:
+        return ""
+    text = f"It runs {_system_name(runs, footprint)}"
+    if boots is WhichSystem.UNKNOWN:
+        return f"{text}, but it is not known which system it boots next."
+    if boots is not runs:
+        return f"{text}, and boots {_system_name(boots, footprint)} next."
+    return f"{text}, and still needs a reboot." if position.needs_reboot else f"{text}."
+
+
+def _system_name(which: WhichSystem, footprint: Footprint) -> str:
+    if which is not WhichSystem.OLD:
+        return "the new system" if which is WhichSystem.NEW else "a different system"
+    number = footprint.switch.old_generation if footprint.switch else 0
+    return f"generation {number}" if number else "its old system"
+
+
+def _machine_and_duty_sentence(position: NodePosition, *, is_fault_shown: bool) -> str:
+    machine = None if is_fault_shown else _WORDS_BY_MACHINE.get(position.machine)
+    words = ", and ".join(filter(None, (machine, _WORDS_BY_DUTY.get(position.duty))))
+    if position.open_clusters:
+        words += f", but may still get work from {' and '.join(position.open_clusters)}"
+    elif position.duty is Duty.CORDONED and position.machine not in _WORDS_BY_MACHINE:
+        words += ", so it takes no new work until an `undrain`"
+    return f"It is {words}." if words else ""
+
+
+def _services_sentence(position: NodePosition) -> str:
+    names = position.stopped_services
+    if not names or position.duty is Duty.DRAINED or position.machine is Machine.OFF:
+        return ""
+    return f"It has not been seen to start {', '.join(names)} again."

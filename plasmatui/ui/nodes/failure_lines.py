@@ -1,0 +1,46 @@
+"""A node's failure in an operation: why it has failed, and where it stands. Its next step follows below."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+
+from plasmatui.inventory.ranges import fold
+from plasmatui.model.messages import group_messages
+from plasmatui.model.next_step import NextStep
+from plasmatui.model.operation import NodeRecord
+from plasmatui.model.words import OperationState
+from plasmatui.report.failure_cause import describe_present_position, remedy_beside_step
+from plasmatui.report.faults import standalone_finding_lines, to_fix_line
+from plasmatui.report.lines import TextLine, text_line
+from plasmatui.report.problems import ListedProblem, failure_as_finding
+from plasmatui.ui.context import Context
+
+MAX_POSITIONS = 3
+"""Different positions that are shown for the nodes of one problem. The pane of each node has its own."""
+
+
+def failed_rows(context: Context, problem: ListedProblem) -> list[NodeRecord]:
+    """Return the rows of a problem's nodes that have failed in its operation, which may still be running."""
+    store = context.store
+    ended = next((each for each in store.failed if each.number == problem.operation), None)
+    operation = ended or store.operations.get(problem.operation)
+    nodes = frozenset(problem.nodes)
+    rows = () if operation is None else operation.nodes
+    return [row for row in rows if row.node in nodes and row.state is OperationState.FAILED]
+
+
+def failure_lines(
+    context: Context, problem: ListedProblem, rows: Sequence[NodeRecord], step: NextStep | None
+) -> list[TextLine]:
+    """Return the cause of `rows` with its evidence, and their position. The remedy follows only if `step` lacks it."""
+    number, end = problem.operation, problem.finding.since
+    finding = failure_as_finding(rows, number, end)
+    lines = standalone_finding_lines(context.glyphs, finding, context.clock(), with_remedy=False)
+    positions = ((row.node, describe_present_position(row, context.store.state(row.node))) for row in rows)
+    groups = group_messages((node, text) for node, text in positions if text)
+    for group in groups[:MAX_POSITIONS]:
+        subject = f"{fold(group.nodes)}: " if rows[1:] else ""
+        lines.append(text_line((f"   {subject}{group.text}", ""), hang=3))
+    if remedy := remedy_beside_step(context.store.state(rows[0].node), rows[0], number, end, step):
+        lines.append(to_fix_line(remedy))
+    return lines
