@@ -16,7 +16,7 @@ from cryptography import x509
 
 from plasmatui.model.operation import CertsRotateOrder, OperationRecord
 from plasmatui.model.words import OperationState, StepResult
-from tests.support.operator import Operator, node_of, step_of, told
+from tests.support.operator import Operator, node_of, step_of, three_facts, told
 from tests.support.quicksite import quick_site
 from tests.support.site import Site
 
@@ -151,6 +151,21 @@ def test_voters_get_new_certificates_one_after_the_other(rack: Site, operator: O
     assert any("Reloaded fiberlb" in str(entry.message) for entry in units.journal.entries)
 
 
+def test_vm_service_that_refuses_the_certificate_is_started_with_the_old_one() -> None:
+    """A service that is down cannot say that it has no VMs."""
+    with quick_site(nodes=5, on=5) as site:
+        site.engine()
+        operator = Operator(site)
+        operator.healthy(5)
+        before = on_the_wire(site, "node05", "plasmavmc")
+        for command in ("drain", "undrain"):  # which moves its VMs away
+            assert site.cli(command, "node05", "-y").code == 0
+        site.rack.fault("node05", "certificate-refused")
+        (part,) = operator.run(CertsRotateOrder(), "node05").nodes
+        assert "plasmavmc.service failed to start" in part.message
+        assert on_the_wire(site, "node05", "plasmavmc") == before
+
+
 def test_a_certificate_that_a_service_does_not_take_is_put_back(rack: Site, operator: Operator) -> None:
     before = on_the_wire(rack, "node02", "chainfire")
     kept = in_the_secrets(rack, "node02")
@@ -159,8 +174,8 @@ def test_a_certificate_that_a_service_does_not_take_is_put_back(rack: Site, oper
     rack.rack.clear("node02")
     part = node_of(record, "node02")
     assert (part.state, part.error) == (FAILED, "service-unhealthy"), told(record)
-    assert "chainfire failed to start" in part.message
-    assert "the old certificate was put back" in part.message
+    assert "chainfire.service failed to start" in part.message
+    assert "Its change was rolled back" in three_facts(part)
     assert any("KEY_VALUES_MISMATCH" in line for line in part.evidence)
     assert step_of(part, "put-back").result is StepResult.DONE
     assert step_of(part, "take-flaredb") is None, "nothing goes on behind the failure"
@@ -201,7 +216,8 @@ def test_a_service_that_keeps_an_ended_certificate_is_not_called_done(rack: Site
     rack.rack.clear("node02")
     part = node_of(record, "node02")
     assert (part.state, part.error) == (FAILED, "service-unhealthy"), told(record)
-    assert "does not present the new certificate. Check which certificate file its configuration names" in part.message
+    assert "does not present the new certificate" in part.message
+    assert "Check which certificate file its configuration names" in part.remedy
     assert in_the_secrets(rack, "node02") == before
     assert rack.rack.rack.cluster.nodes["node02"].runs("chainfire")
 

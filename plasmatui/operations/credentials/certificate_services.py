@@ -10,14 +10,13 @@ from plasmatui.base.tls import fingerprint, unverified
 from plasmatui.certs.shown import shown_certificate
 from plasmatui.model.words import Health
 from plasmatui.operations.credentials.certificates_plan import RESTART_TIMEOUT, services_of, services_to_rotate
+from plasmatui.operations.drain.temporary_service_stop import start_failure_error
 from plasmatui.operations.runner.errors import NodeCancelledError, NodeFailedError
 from plasmatui.operations.runner.node_work import NodeWork
 from plasmatui.operations.runner.polling import PollLoop
 from plasmatui.operations.runner.site_access import SiteAccess
 from plasmatui.operations.runner.ssh import system_host
 from plasmatui.remote.units import read_unit
-from plasmatui.text import clean_line
-from plasmatui.trace import private
 
 SYSTEMCTL_TIMEOUT: Final = 180.0
 RELOAD_TIMEOUT: Final = 15.0
@@ -170,17 +169,8 @@ async def _restart(work: NodeWork, service: str) -> None:
     )  # otherwise systemd may refuse another start
     ran = await host.run(("systemctl", "restart", unit), timeout=SYSTEMCTL_TIMEOUT)
     if ran.status != 0:
-        raise await _start_failure_error(work, service)
+        raise await start_failure_error(work, work.site.inventory().services[service].unit_name)
     work.log(f"{service} was restarted")
-
-
-async def _start_failure_error(work: NodeWork, service: str) -> NodeFailedError:
-    """Return the error for a unit that does not start, with its journal lines."""
-    unit = work.site.inventory().services[service].unit_name
-    argv = ("journalctl", "--output=cat", "--lines=6", "--no-pager", f"--unit={unit}")
-    output = (await system_host(work).run(argv, timeout=SYSTEMCTL_TIMEOUT)).out.decode(errors="replace").splitlines()
-    lines = tuple(private.quote("", clean_line(line, 300)) for line in output if line.strip())
-    return NodeFailedError("service-unhealthy", f"{work.node}: {service} failed to start", lines)
 
 
 async def _wait_until_healthy(work: NodeWork, service: str, wanted: str) -> None:
@@ -197,7 +187,7 @@ async def _wait_until_healthy(work: NodeWork, service: str, wanted: str) -> None
         text = missing or f"{service} shows {'another certificate' if found else 'no certificate yet'}"
         work.show_progress(text)
         if (await read_unit(host, work.site.inventory().services[service].unit_name, SYSTEMCTL_TIMEOUT)).has_failed:
-            raise await _start_failure_error(work, service)
+            raise await start_failure_error(work, work.site.inventory().services[service].unit_name)
         other = (other or now()) if found not in ("", wanted) else 0.0
         if other and now() - other > WRONG_CERTIFICATE_TIMEOUT:
             text = f"{service} was restarted, but does not present the new certificate"
@@ -229,6 +219,11 @@ async def _why_vms_block_restart(work: NodeWork) -> str:
 
     listed = await list_vms(work.site.cluster(), (work.node,))
     if work.node in listed.unknown:
+        unit = await read_unit(
+            system_host(work), work.site.inventory().services[VM_SERVICE].unit_name, SYSTEMCTL_TIMEOUT
+        )
+        if unit.has_failed or unit.is_restarting_after_crash:  # a start ends nothing
+            return ""
         return f"its VMs are unknown ({listed.unknown[work.node]})"
     count = len(listed.on(work.node))
     return f"{count} VM{'s' if count > 1 else ''} of the cluster run{'' if count > 1 else 's'} there" if count else ""

@@ -12,8 +12,8 @@ from plasmatui.operations.runner.errors import NodeFailedError
 from plasmatui.operations.runner.node_work import NodeWork
 from plasmatui.operations.runner.polling import PollLoop
 from plasmatui.operations.runner.ssh import system_host
+from plasmatui.remote.failed_unit_logs import read_unit_evidence
 from plasmatui.remote.units import read_unit
-from plasmatui.text import clean_line
 from plasmatui.trace import private
 
 QUERY_TIMEOUT: Final = 60.0
@@ -94,7 +94,7 @@ async def start_service(work: NodeWork, service: Service, between: Callable[[], 
         await host.run(("systemctl", "reset-failed", "--", unit), timeout=START_TIMEOUT)
         ran = await host.run(("systemctl", "start", "--", unit), timeout=START_TIMEOUT)
         if ran.status != 0:
-            raise await _start_failure_error(work, unit)
+            raise await start_failure_error(work, unit)
 
     async def is_started() -> bool:
         return (await read_unit(system_host(work), unit, QUERY_TIMEOUT)).is_running
@@ -124,12 +124,12 @@ async def wait_for_healthy_service(work: NodeWork, service: Service) -> None:
             return
         work.show_progress(shown.message)
         if (await read_unit(system_host(work), service.unit_name, QUERY_TIMEOUT)).has_failed:
-            raise await _start_failure_error(work, service.unit_name)
+            raise await start_failure_error(work, service.unit_name)
     raise NodeFailedError("service-unhealthy", f"{work.node}: {shown.message}", (shown.message,))
 
 
-async def _start_failure_error(work: NodeWork, unit: str) -> NodeFailedError:
-    argv = ("journalctl", "--output=cat", "--lines=6", "--no-pager", f"--unit={unit}")
-    output = (await system_host(work).run(argv, timeout=START_TIMEOUT)).out.decode(errors="replace").splitlines()
-    lines = tuple(private.quote("", clean_line(line, 300)) for line in output if line.strip())
-    return NodeFailedError("service-unhealthy", f"{work.node}: {unit} failed to start", lines)
+async def start_failure_error(work: NodeWork, unit: str) -> NodeFailedError:
+    """Return the error for a unit that does not start, with the lines of its failed run."""
+    lines = await read_unit_evidence(system_host(work), unit, has_failed=True)
+    evidence = tuple(private.quote("", line) for line in lines)
+    return NodeFailedError("service-unhealthy", f"{work.node}: {unit} failed to start", evidence)
