@@ -19,6 +19,8 @@ OF_LOGIN: Final = ("ssh-refused", "ssh-lost", "ssh-timeout")
 
 POWER_CUT: Final = "power-cut"
 
+UNEXPECTED_RESET_ERROR: Final = "unordered-reset"
+
 JOIN_REFUSED: Final = "join-refused"
 
 NOT_RECOVERED: Final = "not-recovered"

@@ -83,17 +83,20 @@ class Footprint(msgspec.Struct, frozen=True, omit_defaults=True):
         has_changed: a step has begun to change more than the node's Nix store.
         last_change: Unix seconds at which its last step ended that has changed the machine, or has failed. An earlier
             reading says nothing about the result.
+        last_start: Unix seconds at which its last step began that starts or restarts the machine.
         switch: None unless it was about to change the node's system.
         is_boot_default_unsure: a failed step may have left the boot loader at odds with the system profile.
         rollback_problem: why the rollback was not tried, or has not succeeded. Empty if for the same cause.
         spares_new_system: the new system was rolled back, but not marked as rejected.
         stopped_services: those that it has stopped, and has not seen to start again.
+        unhealthy_units: those that made its last health gate fail.
         has_left_groups: the node was removed from a raft group.
         lacks_reboot: the operation was to reboot the node, and has not come that far.
     """
 
     has_changed: bool = False
     last_change: float = 0.0
+    last_start: float = 0.0
     switch: Switch | None = None
     is_boot_default_unsure: bool = False
     rollback: Rollback = Rollback.NONE
@@ -101,8 +104,14 @@ class Footprint(msgspec.Struct, frozen=True, omit_defaults=True):
     spares_new_system: bool = False
     wipe: Wipe = Wipe.NOT_PLANNED
     stopped_services: tuple[str, ...] = ()
+    unhealthy_units: tuple[str, ...] = ()
     has_left_groups: bool = False
     lacks_reboot: bool = False
+
+    @property
+    def has_stranded_old_system(self) -> bool:
+        """Whether the node still has its old system, which can no longer join its cluster."""
+        return self.has_left_groups and self.wipe is Wipe.NOT_BEGUN
 
 
 class NodePosition(msgspec.Struct, frozen=True, omit_defaults=True):

@@ -1,8 +1,8 @@
 """Answers where a failed operation has left a node. No error message or next step says that itself."""
 
-from plasmatui.model.evidence import accepts_login, is_cordoned
+from plasmatui.model.evidence import OF_SERVICES, accepts_login, is_cordoned
 from plasmatui.model.facts import SystemFacts
-from plasmatui.model.health import NODE_DOWN
+from plasmatui.model.health import NODE_DOWN, POWER_LOST
 from plasmatui.model.judgement import boot_fault
 from plasmatui.model.node import NodeState
 from plasmatui.model.operation import NodeRecord
@@ -13,7 +13,7 @@ from plasmatui.model.words import Lifecycle, Power
 def position_of(footprint: Footprint, state: NodeState) -> NodePosition:
     """Return where a node stands, from what a failed operation has done to it and from its present `state`."""
     system = _reading_since(footprint.last_change, state)
-    machine = _machine_of(state, has_answered=system is not None)
+    machine = _machine_of(state, footprint, has_answered=system is not None)
     runs = boots = WhichSystem.UNKNOWN
     if system is not None and machine is Machine.UP and footprint.switch is not None:
         runs = _which_system(system.running, footprint.switch)
@@ -44,11 +44,15 @@ def _reading_since(moment: float, state: NodeState) -> SystemFacts | None:
     return system if system is not None and system.at >= max(moment, boot_began) else None
 
 
-def _machine_of(state: NodeState, *, has_answered: bool) -> Machine:
+def _machine_of(state: NodeState, footprint: Footprint, *, has_answered: bool) -> Machine:
+    last_start = footprint.last_start
     if state.power.value is Power.OFF:
-        return Machine.OFF
+        # A machine needs a moment to come on, and monitoring another to see that.
+        return Machine.OFF if state.power.since >= last_start or state.finding(POWER_LOST) else Machine.UNKNOWN
     if state.runs_installer:
-        return Machine.IN_INSTALLER
+        has_left = footprint.wipe is Wipe.REINSTALLED and state.stage is not None and state.stage.begin < last_start
+        is_unwatched = state.bmc.finding == "bmc-unreachable"
+        return Machine.UNKNOWN if has_left or is_unwatched else Machine.IN_INSTALLER
     if boot_fault(state) is not None:
         return Machine.NOT_BOOTED
     is_silent = state.signs.is_silent and not (state.signs.answers or state.signs.refuses_connections)
@@ -74,7 +78,8 @@ def _duty_of(footprint: Footprint, state: NodeState, machine: Machine) -> Duty:
         return Duty.CORDONED
     was_reinstalled = footprint.wipe not in (Wipe.NOT_PLANNED, Wipe.NOT_BEGUN)  # it may not have joined its cluster
     is_serving = state.lifecycle is Lifecycle.ACTIVE and machine is Machine.UP and not was_reinstalled
-    return Duty.IN_SERVICE if is_serving else Duty.UNKNOWN
+    has_failing_service = any(map(state.finding, OF_SERVICES))
+    return Duty.IN_SERVICE if is_serving and not has_failing_service else Duty.UNKNOWN
 
 
 def open_clusters_of(state: NodeState) -> tuple[str, ...]:

@@ -297,14 +297,14 @@ def _failure_from_rule(end: OutputTail, at: int, rule: Rule, found: re.Match[str
     after = dict.fromkeys((*dumped, *range(at + 1, min(len(end.lines), at + _MAX_FOLLOWING_LINES))))
     more = [each for each in after if rule.follow and compiled(rule.follow).search(end.lines[each])]
     if rule.say_next and more:
-        message += f": {without_stamp(end.lines[more[0]]).removeprefix('- ')}"
+        message += f": {without_stamp(end.lines[more[0]]).removeprefix('- ').removeprefix('Reason: ')}"
     if rule.vague or rule.log:
         why = _find_reason_line(end, at) if rule.vague else _find_error_in_log(end, at)
         reason = end.lines[at][found.end() :].partition(": ")[2] or (
             "" if why is None else _text_without_prefix(end, why)
         )
-        if reason and not message.endswith(reason):
-            message += f": {reason}"
+        if reason and not message.endswith(reason.removeprefix("Reason: ")):
+            message = f"{message.removesuffix('.')}: {reason}"
     places = _select_evidence(end, at, more)
     failure = Failure(rule.id, message, tuple(end.lines[each] for each in places), remedy, places)
     return _with_guessed_cause(end, failure) if rule.vague or rule.log else failure

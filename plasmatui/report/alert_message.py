@@ -21,10 +21,10 @@ from plasmatui.model.next_step import ByHand, NextStep
 from plasmatui.model.node import NodeState
 from plasmatui.model.operation import NodeRecord, OperationRecord
 from plasmatui.report.failure_cause import (
+    adds_to_finding,
     describe_operation_ending,
     describe_present_position,
     finding_behind_row,
-    only_follows_from_failure,
     remedy_beside_step,
 )
 from plasmatui.report.fault_text import build_fault_text, gives_advice, remedy_unless_replaced, without_shown_facts
@@ -208,7 +208,7 @@ def _see_cause_lines(
     where = "in an earlier message" if not_here == needed else "here and earlier" if not_here else "in this message"
     see = f"see {', '.join(sorted({id_ for _, id_ in needed}))} {where}."
     positions = _position_lines(subjects, situation, is_fault_shown=True)
-    if any(only_follows_from_failure(cause, row) for row, cause in causes):
+    if any(adds_to_finding(row, cause) for row, cause in causes):
         return [*_cause_and_evidence_lines(own), *positions, f"  For the next step, {see}"]
     if isinstance(failure, FailedOperation):
         ending = describe_operation_ending(failure, [row.node for row in rows])

@@ -7,18 +7,35 @@ from collections.abc import Collection, Iterable
 from typing import Final
 
 from plasmatui.inventory.ranges import fold
-from plasmatui.model.evidence import OF_SERVICES
-from plasmatui.model.failed import JOIN_REFUSED, NOT_RECOVERED, OF_LOGIN, FailedOperation, may_have_lost_machine
-from plasmatui.model.health import DISK_FULL, IN_INSTALLER, LOGIN_LOST, NODE_DOWN, POWER_LOST, UNIT_FAILED, UNIT_WARNING
-from plasmatui.model.judgement import boot_fault, judge
+from plasmatui.model.evidence import OF_SERVICES, end_of_boot
+from plasmatui.model.failed import (
+    JOIN_REFUSED,
+    NOT_RECOVERED,
+    OF_LOGIN,
+    UNEXPECTED_RESET_ERROR,
+    FailedOperation,
+    may_have_lost_machine,
+)
+from plasmatui.model.health import (
+    DISK_FULL,
+    IN_INSTALLER,
+    KEEPS_RESTARTING,
+    LOGIN_LOST,
+    NODE_DOWN,
+    POWER_LOST,
+    UNIT_FAILED,
+    UNIT_WARNING,
+)
+from plasmatui.model.judgement import Fault, boot_fault, is_up, judge
 from plasmatui.model.next_step import Basis, ByHand, NextStep, Run
 from plasmatui.model.node import Finding, NodeState
 from plasmatui.model.operation import NodeRecord, OperationRecord
-from plasmatui.model.position import Wipe
+from plasmatui.model.position import Footprint, Wipe
 from plasmatui.model.retry_evidence import has_logged_in_since, was_skipped_for_storage
 from plasmatui.model.standing import present_position
-from plasmatui.model.words import Power, Severity
+from plasmatui.model.words import Health, Power, Severity
 from plasmatui.report.fault_text import fact_with_evidence, without_shown_facts
+from plasmatui.report.faults import faults_to_show
 from plasmatui.report.operation import failure_reason, further_evidence, operation_name, remedy_in_operation
 from plasmatui.report.position_text import describe_position
 
@@ -28,6 +45,7 @@ MAX_DETECTION_DELAY: Final = 45.0
 MAX_FINDING_DELAY: Final = 300.0
 """The same for a finding that begins only after a grace period."""
 
+_TIMEOUT: Final = "timeout"
 _OF_UNITS: Final = (UNIT_FAILED, UNIT_WARNING)
 _FINDINGS_BY_ERROR: Final = {
     JOIN_REFUSED: _OF_UNITS,
@@ -53,16 +71,54 @@ def finding_behind_node_failure(
         return finding_that_outlasted_repair(state, end)
     if (full := _full_file_system_behind(state, row, end)) is not None:
         return full
+    if row.error == UNEXPECTED_RESET_ERROR and (crashes := state.finding(KEEPS_RESTARTING)) is not None:
+        return crashes if crashes.since <= end + MAX_FINDING_DELAY else None
     same = state.finding(row.error)
     if has_rolled_back:  # it has passed its checks since
         return same if same is not None and same.since <= end else None
     if _may_be_down_since_failure(state, row, end) and (outage := _outage_finding_at(state, row, end)) is not None:
         return outage
-    ids = _FINDINGS_BY_ERROR.get(row.error, ())
-    if row.position is not None and row.position.footprint.wipe is Wipe.NOT_BEGUN:
-        ids = (*ids, IN_INSTALLER)
-    found = (each for each in map(state.finding, ids) if each is not None and each.since <= end + MAX_FINDING_DELAY)
-    return same or next(found, None)
+    shown = (fault for fault in faults_to_show(state) if fault.since <= end + MAX_FINDING_DELAY)
+    return same or next((fault.finding for fault in shown if _is_seen_as(fault, state, row)), None)
+
+
+def _is_seen_as(fault: Fault, state: NodeState, row: NodeRecord) -> bool:
+    """Whether `fault` is monitoring's view of what has made a step fail, or of what that step has left behind."""
+    finding = fault.finding
+    footprint = footprint_of_row(row)
+    if finding.id in _FINDINGS_BY_ERROR.get(row.error, ()):
+        return True
+    if footprint.has_stranded_old_system and finding.id in (*_OF_UNITS, *OF_SERVICES):
+        return True
+    if finding.id == IN_INSTALLER:
+        return footprint.wipe is Wipe.NOT_BEGUN
+    if finding.id in _OF_UNITS:
+        return fault.part is not None and fault.part.name in footprint.unhealthy_units
+    if finding.severity is not Severity.ERROR:
+        return False
+    if finding.id in OF_SERVICES or finding.is_polled:
+        is_stopped = fault.part is not None and fault.part.name in footprint.stopped_services
+        return is_stopped or bool(footprint.unhealthy_units) or row.error in (*OF_SERVICES, _TIMEOUT)
+    is_unanswered = row.error == _TIMEOUT or (row.error in OF_LOGIN and finding.id == "bmc-unreachable")
+    return finding.id == state.bmc.finding and is_unanswered
+
+
+def footprint_of_row(row: NodeRecord | None) -> Footprint:
+    """Return what a failed operation has done to a node. It is empty for a row of 0.13.0."""
+    return row.position.footprint if row is not None and row.position is not None else Footprint()
+
+
+def may_show_as_fault_soon(state: NodeState, row: NodeRecord, end: float, now: float) -> bool:
+    """Whether monitoring is likely to find a fault that is one with this failure, but has not yet done so. It does not
+    judge a node while an operation disrupts it."""
+    if state.expected.runs_system and diagnosis_replaces_remedy(state, row, end):
+        return True
+    footprint = footprint_of_row(row)
+    is_of_services = row.error in (*OF_SERVICES, _TIMEOUT) and state.expected.runs_system
+    has_unwell_service = is_of_services and state.health is not Health.OK
+    runs_stranded_system = footprint.has_stranded_old_system and is_up(state)
+    may_reach_installer = footprint.wipe is Wipe.NOT_BEGUN and state.holds_system and bool(end_of_boot(state, now))
+    return now - end < MAX_FINDING_DELAY and (has_unwell_service or runs_stranded_system or may_reach_installer)
 
 
 def _full_file_system_behind(state: NodeState, row: NodeRecord, end: float) -> Finding | None:
@@ -74,9 +130,16 @@ def _full_file_system_behind(state: NodeState, row: NodeRecord, end: float) -> F
     return full if any(part.name in mounts for part in full.subjects) else None
 
 
-def only_follows_from_failure(finding: Finding, row: NodeRecord) -> bool:
-    """Whether the `finding` behind a failure is what that has left, so that only the `row` says why."""
-    return finding.id in (IN_INSTALLER, *_OF_UNITS) and row.error not in (finding.id, NOT_RECOVERED)
+def adds_to_finding(row: NodeRecord, finding: Finding) -> bool:
+    """Whether the error of a failed `row` says more than the `finding` with which it is one fault. That may be only
+    what the failure has left behind."""
+    if row.error in (finding.id, NOT_RECOVERED) or row.machine_fault:
+        return False
+    if finding.id in OF_SERVICES or finding.is_polled:
+        return row.error not in OF_SERVICES
+    if finding.id in _OF_UNITS:
+        return not footprint_of_row(row).unhealthy_units
+    return finding.id in (IN_INSTALLER, "bmc-unreachable") or (row.error == _TIMEOUT and finding.id == POWER_LOST)
 
 
 def finding_behind_failed_operation(state: NodeState, failure: FailedOperation) -> Finding | None:
@@ -106,7 +169,7 @@ def diagnosis_replaces_remedy(state: NodeState, row: NodeRecord, end: float) -> 
     step from the node's diagnosis instead of the operation's remedy, even if monitoring has not raised a finding
     yet."""
     is_silent = state.signs.is_silent and not state.signs.answers
-    is_down = is_silent or state.power.value is Power.OFF
+    is_down = is_silent or row.error in OF_LOGIN or state.power.value is Power.OFF
     return state.holds_system and is_down and _may_be_down_since_failure(state, row, end)
 
 
@@ -185,7 +248,7 @@ def describe_failures_from_finding(state: NodeState, failed: Iterable[FailedOper
     row = explained[-1].row_of(state.name) if explained else None
     if row is None or was_skipped_for_storage(explained[-1], row):
         return texts
-    if (cause := state.finding(finding)) is not None and only_follows_from_failure(cause, row):
+    if (cause := state.finding(finding)) is not None and adds_to_finding(row, cause):
         texts[-1] = f"{texts[-1].removesuffix('.')}: {fact_with_evidence(failure_reason(row), further_evidence(row))}"
     position = describe_present_position(row, state, is_fault_shown=True)
     return [*texts[:-1], f"{texts[-1].rstrip('. ')}. {position}".rstrip()]

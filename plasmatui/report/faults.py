@@ -113,6 +113,8 @@ def _symptom_finding_ids(state: NodeState, *, is_down: bool, has_stopped: bool) 
         effects |= {LOGIN_LOST, RESTARTED, *_WORD_BY_SERVICE_FINDING}
     if has_stopped:
         effects.add(NODE_DOWN)
+    if state.finding(KEEPS_RESTARTING) and state.stage is not None and state.stage.resets_itself:
+        effects.add("kernel-panic")  # of its latest restart
     if state.finding(NODE_DOWN) and state.bmc.finding == "bmc-unreachable":
         effects |= {state.bmc.finding, state.console.finding}
     return effects

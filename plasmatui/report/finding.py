@@ -20,6 +20,10 @@ REMEDY_LABEL = "to fix"
 MIN_LABEL_WIDTH, MAX_LABEL_WIDTH = 10, 18
 """Minimum and maximum width of the label column before a finding's remedy and evidence."""
 
+MIN_REPEATED_LENGTH = 12
+"""Characters below which a line of evidence may be part of a cause by chance."""
+
+_LABELS_PATTERN = r"^\W*(?:console \S+: +)?(?:\w+: +)*"
 _LOCATION_PATTERN = r"(?:(console) )?(standard input|(?:/[^:]*/)?[^\s:/]+)(?::\d+)?: (?=\S)"
 _LOG_LEVEL_PATTERN = r"(?:\[\w+\] \d+#\d+: (?:\*\d+ )?|(?:FATAL|ERROR|WARN|INFO|DEBUG)\s+\[[^\]]*\] )"
 """Level and process before the message: nginx, Kea."""
@@ -51,6 +55,13 @@ def log_name_and_message(evidence: str) -> tuple[str, str]:
 
 def _format_request(request: str, status: str, client: str) -> str:
     return f"{request} {status}, asked by {client}"
+
+
+def repeats_cause(line: str, cause: str) -> bool:
+    """Whether a `line` of evidence says only what the `cause` says, apart from labels such as `error:`."""
+    core, cause = re.sub(_LABELS_PATTERN, "", line).rstrip("."), cause.rstrip(".")
+    is_same = core in cause or (bool(cause) and core.endswith(cause))
+    return line.rstrip(".") in cause or (len(core) >= MIN_REPEATED_LENGTH and is_same)
 
 
 def short_evidence(evidence: Sequence[str]) -> tuple[str, ...]:

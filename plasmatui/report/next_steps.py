@@ -72,6 +72,7 @@ from plasmatui.report.repair_next_steps import (
     manual_step_for_finding,
     step_for_cause,
     step_for_faults,
+    step_for_stranded_node,
 )
 from plasmatui.report.switch_ports import describe_last_known_ports
 
@@ -208,6 +209,8 @@ class NextStepAdvisor:
     def _step_for_diagnosis(self, state: NodeState) -> NextStep | None:
         if not state.holds_system:
             return self._step_for_uninstalled_machine(state)
+        if (stranded := step_for_stranded_node(state, self._last_failure_by_node.get(state.name))) is not None:
+            return stranded
         cause = self._diagnose(state)
         if cause is None or (state.expected is Expected.DRAINED and not self._needs_help_while_drained(state, cause)):
             return None

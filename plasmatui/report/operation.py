@@ -20,6 +20,7 @@ from plasmatui.model.repairs import ACTIONS
 from plasmatui.model.step import Effect, Phase
 from plasmatui.model.words import OperationState, StepResult, without_node
 from plasmatui.report import glyphs
+from plasmatui.report.finding import repeats_cause
 from plasmatui.report.glyphs import Glyphs
 from plasmatui.report.lines import TextLine, TextPart, text_line
 from plasmatui.report.position_text import describe_position
@@ -253,7 +254,8 @@ def remedy_and_evidence_lines(glyph: Glyphs, record: OperationRecord, node: Node
 def further_evidence(node: NodeRecord) -> tuple[str, ...]:
     """Return the lines of a node's evidence that its message does not contain."""
     lines = dict.fromkeys(without_node(line, node.node) for line in node.evidence)
-    return tuple(line for line in lines if line not in node.message)
+    reason = failure_reason(node)
+    return tuple(line for line in lines if not repeats_cause(line, reason))
 
 
 def node_remedy(record: OperationRecord, node: NodeRecord) -> str:

@@ -127,6 +127,8 @@ def step_after_failed_operation(
 ) -> NextStep:
     """Return the next step after a failed operation: a retry if it stopped halfway and its cause is gone, else a manual
     step. `states` is ignored, and kept for programs of version 0.10.0."""
+    if (instead := _step_instead_of_retry(state, failure, recipe)) is not None:
+        return instead
     if not has_stopped_halfway(state, failure):
         return _step_when_retry_would_redo_work(state, failure, recipe)
     remedy = remedy_of_failure(state.name, failure)
@@ -140,6 +142,15 @@ def step_after_failed_operation(
     if unread_changes(state, failure):
         return _manual_step_then_retry(state, failure, recipe, remedy or f"Check that {state.name} is healthy again.")
     return replace(retry_command(failure), remedy=remedy)
+
+
+def _step_instead_of_retry(state: NodeState, failure: FailedOperation, recipe: Recipe) -> ByHand | None:
+    """Return the step for a node if a retry would also bring back what another node has rolled back, or None."""
+    others = (*failure.went_back, *failure.not_back)
+    if not failure.changes_system or not others or state.name in others:
+        return None
+    what = f"Then repeat the command for {state.name} alone: a retry would undo the rollback of {fold(others)}."
+    return with_remedy(_manual_step(state, failure, what, recipe), remedy_of_failure(state.name, failure))
 
 
 def with_remedy(step: ByHand, remedy: str) -> ByHand:

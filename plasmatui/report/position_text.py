@@ -34,7 +34,8 @@ def describe_position(position: NodePosition | None, *, is_fault_shown: bool = F
         return ""
     footprint = position.footprint
     if not footprint.has_changed:
-        return NOTHING_CHANGED
+        is_out = position.duty in (Duty.DRAINED, Duty.CORDONED)
+        return f"{NOTHING_CHANGED} It is still {_WORDS_BY_DUTY[position.duty]}." if is_out else NOTHING_CHANGED
     sentences = (
         _rollback_sentence(footprint, is_fault_shown=is_fault_shown),
         "The new system is not marked as rejected." if footprint.spares_new_system else "",

@@ -314,26 +314,27 @@ def failure_as_finding(rows: Sequence[NodeRecord], number: int, since: float) ->
 
 
 def _problems_of_failed_operation(failure: FailedOperation, states: Mapping[str, NodeState]) -> Iterator[ListedProblem]:
-    """Yield a problem for a failed operation, with only the nodes whose own faults do not explain the failure. Yield
-    nothing if there are no such nodes."""
-    known = (row for row in failure.nodes if row.node in states)
-    rows = [row for row in known if finding_behind_failed_operation(states[row.node], failure) is None]
-    if not rows:
-        return
-    names = tuple(row.node for row in rows)
+    """Yield a problem for each error of a failed operation, so that each has its own next step. Nodes whose own faults
+    explain the failure are left out."""
+    rows_by_error: dict[str, list[NodeRecord]] = {}
+    for row in failure.nodes:
+        if row.node in states and finding_behind_failed_operation(states[row.node], failure) is None:
+            rows_by_error.setdefault(row.error, []).append(row)
     left = f"{len(failure.not_begun)} not started" if failure.not_begun else ""
-    finding = failure_as_finding(rows, failure.number, failure.end)
-    yield ListedProblem(
-        f"operation {failure.number}",
-        ProblemSource.FAILED_OPERATION,
-        fold(names),
-        f"{operation_name(failure.words, failure.number)} {'stopped' if left else 'failed'}",
-        finding,
-        names,
-        failure.number,
-        left,
-        detail=finding.cause,
-    )
+    for index, (error, rows) in enumerate(rows_by_error.items()):
+        names = tuple(row.node for row in rows)
+        finding = failure_as_finding(rows, failure.number, failure.end)
+        yield ListedProblem(
+            f"operation {failure.number} {error}" if index else f"operation {failure.number}",
+            ProblemSource.FAILED_OPERATION,
+            fold(names),
+            f"{operation_name(failure.words, failure.number)} {'stopped' if left else 'failed'}",
+            finding,
+            names,
+            failure.number,
+            left,
+            detail=finding.cause,
+        )
 
 
 def _problems_of_running_operation(

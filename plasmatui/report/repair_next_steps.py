@@ -15,7 +15,7 @@ from plasmatui.model.evidence import OF_SERVICES, failed_workloads
 from plasmatui.model.failed import JOIN_REFUSED, FailedOperation
 from plasmatui.model.findingkind import Recipe
 from plasmatui.model.health import GENERATION_DRIFT, LOGIN_LOST, POWER_LOST, STORAGE_MISSING, kind_of
-from plasmatui.model.judgement import Fault, boot_fault, judge
+from plasmatui.model.judgement import Fault, boot_fault, is_up, judge
 from plasmatui.model.next_step import Basis, ByHand, NextStep, Run, Wait
 from plasmatui.model.node import NodeState
 from plasmatui.model.operation import Order
@@ -30,6 +30,7 @@ from plasmatui.model.repairs import (
     FOR_LOGIN,
     MISSING_STORAGE,
     POWER_CYCLE,
+    POWER_ON,
     PROVEN_SYSTEM_FAILS,
     REMEDIES,
     SSH_REFUSED,
@@ -39,7 +40,7 @@ from plasmatui.model.repairs import (
 from plasmatui.model.retry_evidence import allows_undrain
 from plasmatui.model.why_off import bmc_lines
 from plasmatui.model.words import BmcStatus
-from plasmatui.report.failure_cause import finding_behind_failed_operation
+from plasmatui.report.failure_cause import finding_behind_failed_operation, footprint_of_row
 from plasmatui.report.fault_text import build_fault_text, remedy_unless_replaced
 from plasmatui.report.faults import are_monitoring_crashes
 from plasmatui.report.operation_next_steps import (
@@ -88,6 +89,19 @@ def step_for_cause(state: NodeState, cause: Cause, failure: FailedOperation | No
     return step
 
 
+def step_for_stranded_node(state: NodeState, failure: FailedOperation | None) -> ByHand | None:
+    """Return the step for a running machine whose operation has failed between leaving the cluster and the wipe, or
+    None. It has no command: repairing the old system would not help, and no recommended command wipes a system."""
+    if failure is None or state.operation or not (state.runs_installer or is_up(state)):
+        return None
+    if not footprint_of_row(failure.row_of(state.name)).has_stranded_old_system:
+        return None
+    what = "Its old system cannot rejoin its cluster. A retry wipes it."
+    basis = failure_evidence_of(state, failure)
+    step = ByHand(what, recipe_after_failure(failure), (state.name,), fact=failure_sentence(failure), basis=basis)
+    return with_remedy(step, remedy_of_failure(state.name, failure))
+
+
 def _login_advice(state: NodeState) -> str:
     """Return what to do about a login that fails for a known reason, or ""."""
     lost = state.finding(LOGIN_LOST)
@@ -111,8 +125,7 @@ def _has_network_boot_stopped(state: NodeState, failure: FailedOperation | None)
     """Whether the boot that has stopped was to start the installer, so that it says nothing about any generation."""
     if failure is None or not (failure.wipes or failure.kind == "boot"):
         return False
-    row = failure.row_of(state.name)
-    has_new_system = row is not None and row.position is not None and row.position.footprint.wipe is Wipe.REINSTALLED
+    has_new_system = footprint_of_row(failure.row_of(state.name)).wipe is Wipe.REINSTALLED
     return not has_new_system and finding_behind_failed_operation(state, failure) is not None
 
 
@@ -141,7 +154,8 @@ def _treatment_for(state: NodeState, cause: Cause) -> Treatment:
         return dataclasses.replace(TREATMENTS[cause], by_hand=repair, recipe=SSH_REFUSED, same_fact_as=(LOGIN_LOST,))
     if cause is Cause.LOGIN and state.signs.console_moves and not state.signs.answers:
         fact = "The console of NODE is still active, so only its network may have failed."
-        return dataclasses.replace(TREATMENTS[cause], fact=fact, command=POWER_CYCLE, needs_bmc=True)
+        advice = f"{TREATMENTS[cause].by_hand} Cut its power only if you cannot log in there: that ends all its work."
+        return dataclasses.replace(TREATMENTS[cause], fact=fact, by_hand=advice, command=POWER_CYCLE, needs_bmc=True)
     treatment = TREATMENTS[cause]
     if cause is Cause.LOGIN and judge(state).verdict is not Verdict.DOWN:  # or it is news that the node lives
         return dataclasses.replace(treatment, same_fact_as=(LOGIN_LOST,))
@@ -195,13 +209,18 @@ def _step_refined_by_failure(
 ) -> ByHand | None:
     """Return the manual step `by_hand`, adapted to the failed operation that led to `cause`, or None if that adds
     nothing."""
-    remedy = remedy_of_failure(state.name, failure)
+    remedy, footprint = remedy_of_failure(state.name, failure), footprint_of_row(failure.row_of(state.name))
     step = replace(by_hand, fact=failure_sentence(failure), basis=failure_evidence_of(state, failure))
+    if cause is Cause.POSSIBLE_RESCUE and failure.wipes and footprint.wipe is Wipe.NOT_BEGUN:
+        what = "Retry only if you still want to overwrite its data. To give up instead, boot its old system."
+        return with_remedy(replace(step, what=what, recipe=recipe_after_failure(failure)), remedy)
     if cause is Cause.INSTALLER and failure.wipes:
         step = replace(step, what="", recipe=recipe_after_failure(failure))
         if is_rented:  # `recover` leaves an installer through the BMC
             step = replace(step, what="To boot its old system, reset it in the provider's control panel.", then=None)
         return with_remedy(step, remedy)
+    if cause in (Cause.POWER, Cause.SHUT_DOWN) and failure.words == POWER_ON.brief() and remedy:
+        return with_remedy(replace(by_hand, what=""), remedy)  # whoever has ordered that has made the usual checks
     if cause is Cause.UNFINISHED_DRAIN:
         return with_remedy(replace(step, what="To give up instead, put the node back into service."), remedy)
     if cause is Cause.OUT_OF_REACH and not failure.wipes:
@@ -216,7 +235,9 @@ def _step_before_undrain(state: NodeState, failure: FailedOperation, by_hand: By
     step = replace(by_hand, fact=failure_sentence(failure), basis=failure_evidence_of(state, failure))
     if error_id_on_node(node, failure) == STORAGE_MISSING:  # while monitoring misses any, that is the cause instead
         return replace(step, what="Check that all its file systems, arrays and pools are back.", recipe=MISSING_STORAGE)
-    notes = (f"Failed units: {first_few(state.units_down.others)}.",) if state.units_down.others else ()
+    cause = finding_behind_failed_operation(state, failure)
+    unnamed = [unit for unit in state.units_down.others if cause is None or unit not in cause.parts]
+    notes = (f"Failed units: {first_few(unnamed)}.",) if unnamed else ()
     return with_remedy(replace(step, what="", notes=notes), remedy_of_failure(node, failure))
 
 

@@ -9,11 +9,12 @@ import pytest
 from msgspec.structs import replace
 
 from plasmatui.model.facts import SystemFacts, SystemKind
+from plasmatui.model.failed import UNEXPECTED_RESET_ERROR
 from plasmatui.model.system import Mark
 from plasmatui.model.words import RebootRule, StepResult
 from plasmatui.operations.drain.rolling_steps import LeftOutOfServiceError
 from plasmatui.operations.health_gate.gate import DEFAULT_SOAK_SECONDS, UnhealthyError
-from plasmatui.operations.health_gate.same_boot_check import UNEXPECTED_RESET_ERROR, SystemAndBootId
+from plasmatui.operations.health_gate.same_boot_check import SystemAndBootId
 from plasmatui.operations.health_gate.verdict import GateFaults, HealthBaseline, HealthProblem
 from plasmatui.operations.recover.unresponsive_node import MAX_SELF_TEST_SECONDS, Liveness, LivenessReading
 from plasmatui.operations.rollback import automatic_rollback

@@ -83,7 +83,7 @@ def test_harmless_habits_fail_no_update_and_a_dead_disk_rejects_no_system(contai
     lab.next_system()
     assert container.update("--reboot", "instead") == 1
     error = container.json("ops", "list")["operations"][0]["nodes"]["node01"]["error"]
-    assert (error["id"], "the update was not the cause" in error["message"]) == ("storage-missing", True)
+    assert (error["id"], "the update was not the cause" in last_error(container)) == ("storage-missing", True)
     generations = container.json("generations", "node01")["nodes"]["node01"]["generations"]
     assert [each["mark"] for each in generations] == ["", "good", "good"]
     assert ("storage-missing", "/srv/data") in faults()

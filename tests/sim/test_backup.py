@@ -23,7 +23,7 @@ from plasmatui.model import wire
 from plasmatui.model.operation import BackupOrder, OperationRecord, Pace, RecoverClusterOrder, RestoreOrder
 from plasmatui.model.words import OperationState, StepResult
 from plasmatui.operations.backup import restore
-from tests.support.operator import Operator, node_of, step_of, told
+from tests.support.operator import Operator, node_of, step_of, three_facts, told
 from tests.support.quicksite import quick_site
 from tests.support.site import Site
 from tests.support.tls import trusting
@@ -196,7 +196,7 @@ def test_backup_without_room_is_refused_before_its_service_stops(rack, operator,
     monkeypatch.setattr("plasmatui.backups.writer.free_bytes", lambda _: 1000)
     part = node_of(operator.run(BackupOrder(str(tmp_path)), "node03"), "node03")
     assert (part.error, step_of(part, "stop-chainfire")) == ("no-space", None)
-    assert part.message.endswith("kB free; nothing was stopped")
+    assert "kB free. Nothing was changed on it." in three_facts(part)
 
 
 @pytest.mark.parametrize(("damage", "error"), [("content", "differ from the backup"), ("mode", "another owner, mode")])
@@ -267,7 +267,7 @@ def test_data_with_which_a_service_does_not_start_are_taken_back(
     record = operator.run(RestoreOrder(str(copy)), "node03")
     part = node_of(record, "node03")
     assert (part.state, part.error) == (FAILED, "service-unhealthy"), told(record)
-    assert "the old data is in place again" in part.message
+    assert "Its change was rolled back" in three_facts(part)
     assert any("corrupt" in line for line in part.evidence)
     assert step_of(part, "copy-flaredb") is None, "nothing goes on behind the failure"
     assert names(rack, "node03") == before
@@ -354,7 +354,7 @@ def one_fails_and_all_go_back(rack: Site, operator: Operator, backup: Path) -> N
     for node in ("node01", "node02"):
         part = node_of(record, node)
         assert (part.state, part.error) == (FAILED, "restore-failed"), told(record)
-        assert "nothing was replaced on it" in part.message
+        assert "Its change was rolled back" in three_facts(part) or "Nothing was changed" in three_facts(part)
         assert not [name for name in names(rack, node) if "restoring" in name or "failed" in name]
         system = rack.rack.rack.nodes[node].machine.system
         assert system is not None

@@ -155,7 +155,9 @@ def test_a_failure_stops_the_rest_and_the_next_order_finds_the_password(rack):
 
     assert [node for node, account in rack.accounts.items() if account.sent] == ["node01"]
     assert {node.message for node in rest} == {"not started, because node01 failed; nothing was changed on it"}
-    assert Path(re.search(r"is in (\S+)\. Keep", failed.message)[1]).read_text().strip() == rack.first.password
+    assert (
+        Path(re.search(r"Keep (\S+), which has the new", failed.remedy)[1]).read_text().strip() == rack.first.password
+    )
 
     rack.site.stop_engine()
     rack.site.do(asyncio.sleep(900))

@@ -142,4 +142,4 @@ def test_a_wrong_boot_names_the_order_that_could_not_be_set(rack, monkeypatch):
     with_firmware(monkeypatch, "refuses")
     rack.rack.fault(NODE, "rebooted-to-network=1000")
     (row,) = Operator(rack).run(ProvisionOrder(), NODE).nodes
-    assert (row.error, "No space left on device" in row.message) == ("rebooted-to-network", True), row.message
+    assert (row.error, "No space left on device" in row.evidence[-1]) == ("rebooted-to-network", True), row.message

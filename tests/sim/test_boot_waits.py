@@ -17,6 +17,7 @@ from plasmatui.model.operation import (
     UndrainOrder,
     UpdateOrder,
 )
+from plasmatui.model.position import Rollback
 from plasmatui.model.wire import StartOrder
 from plasmatui.model.words import OperationState, PowerAction, RebootRule, StepResult
 from plasmatui.operations.power import boot_wait
@@ -103,7 +104,8 @@ def assert_ends_as_its_timeline(rig, row, step, seconds, error=""):
     assert (row.state, wait.result) == (FAILED, StepResult.FAILED), row
     assert row.error == (error or finding.id)
     assert finding.cause.rstrip(".") in row.message
-    assert row.remedy == finding.remedy.replace("NODE", NODE)
+    if row.position.footprint.rollback is not Rollback.DONE:  # which ends the fault that the remedy is for
+        assert row.remedy == finding.remedy.replace("NODE", NODE)
     assert set(row.evidence) & set(finding.evidence)
     assert wait.end - wait.begin < seconds
 

@@ -31,7 +31,7 @@ from plasmatui.operations.rollback import automatic_rollback
 from plasmatui.operations.update import trial_activation
 from plasmatui.sim.host.system import Generation, make_toplevel
 from plasmatui.workloads.plasmavmc import PlasmaVmc
-from tests.support.operator import Operator, node_of, step_of, told
+from tests.support.operator import Operator, node_of, step_of, three_facts, told
 from tests.support.quicksite import quick_site
 from tests.support.updates import has_begun, release, system_of, workers
 
@@ -257,7 +257,7 @@ def test_node_that_refuses_the_login_keeps_its_power(rack, operator, node, monke
     operator.wait(number, "the trial", partial(has_begun, "test"))
     rack.rack.fault(node, "ssh-denied")
     record = operator.ended(number, LONG)
-    assert "its power was not cut" in record.nodes[0].message
+    assert "its power was not cut" in three_facts(record.nodes[0])
     assert counters(rack, node).orders == orders
     rack.rack.clear(node)
     assert "left it out of service" in operator.plan(RecoverOrder(), node).nodes[0].skipped
@@ -295,7 +295,8 @@ def test_recover_names_a_failed_unit_outside_the_profile_and_disturbs_nothing(ra
     in_rack(rack, break_smartd)
     record = operator.run(RecoverOrder(), node)
     in_rack(rack, lambda: units.remove("smartd"))
-    assert "smartd.service. Its services work, so it is not rebooted" in record.nodes[0].message
+    assert "smartd.service." in record.nodes[0].message
+    assert "Its services work, so it is not rebooted" in record.nodes[0].remedy
     assert (system.current, counters(rack, node).boots) == before
 
 

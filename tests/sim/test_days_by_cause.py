@@ -122,7 +122,7 @@ def test_recover_has_the_time_to_find_that_a_rented_server_is_silent():
     with new_day(1, RENTED) as day:
         happen(day, ["thermal-trip", 420, f"recover {NODE} -y"])
         (row,) = day.site.quick._engines.record(1).nodes
-        assert (row.error, "reset it in the provider's" in row.message) == ("not-recovered", True), row.message
+        assert (row.error, "reset it in the provider's" in row.remedy) == ("not-recovered", True), row.message
 
 
 @pytest.mark.parametrize(

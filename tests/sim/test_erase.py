@@ -11,7 +11,7 @@ from plasmatui.model.operation import AddOrder, DecommissionOrder
 from plasmatui.model.retries import plan_of_retry
 from plasmatui.model.starting import retry_request
 from plasmatui.model.words import OperationState, PowerAction
-from tests.support.operator import Operator, step_of, told
+from tests.support.operator import Operator, step_of, three_facts, told
 from tests.support.quicksite import quick_site
 
 pytestmark = pytest.mark.usefixtures("services_without_tls")
@@ -142,7 +142,7 @@ def test_an_erase_that_lost_its_power_is_not_repeated_and_does_not_count_as_done
 
     rack.site.rack.run(cut())
     rack.site.engine()
-    assert "it is unknown whether its disks are erased" in rack.ended(number, OperationState.FAILED).message
+    assert "Its disks may be partly wiped" in three_facts(rack.ended(number, OperationState.FAILED))
     assert (rack.wipes(), rack.is_listed(), rack.machine.powered) == ((1, 0), True, False)
 
 

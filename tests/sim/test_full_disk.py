@@ -63,8 +63,8 @@ def test_a_full_disk_ends_the_copy_and_not_the_service(rack: Site, operator: Ope
     system.files.remove("/var/lib/chainfire/large")
     part = node_of(record, "node02")
     assert (part.state, part.error) == (OperationState.FAILED, "no-space"), told(record)
-    assert "the disk of this host is full" in part.message
-    assert "chainfire is running again" in part.message
+    assert "the disk is full" in part.message
+    assert part.position.stopped_services == ()
     assert step_of(part, "see-chainfire").result is StepResult.DONE
     assert system.units.is_active("chainfire")
     assert not list(tmp_path.rglob("*.part"))

@@ -19,6 +19,7 @@ from plasmatui.model.operation import (
 from plasmatui.model.words import Health, Lifecycle, OperationState, PowerAction
 from plasmatui.operations.runner.errors import NodeFailedError
 from plasmatui.operations.runner.node_work import NodeWork
+from tests.support.operator import three_facts
 from tests.support.rackengine import printing
 from tests.support.rackworld import rack_world
 
@@ -110,7 +111,8 @@ async def test_order_that_ends_right_before_its_wipe_gives_nothing_up(world, mon
     mishap = Mishap(world, monkeypatch, "fail")
     for order, node in ((ReplaceOrder(), BARE), (ReprovisionOrder(), FOUND)):
         row = await end_order_early(world, mishap, order, node, at=1000)
-        assert f"`plasmatui boot {node} --disk` starts it" in row.message
+        said = "Nothing was wiped" if row.position else f"`plasmatui boot {node} --disk` starts it"  # after a cancel
+        assert said in three_facts(row)
 
 
 @pytest.mark.many
@@ -192,7 +194,7 @@ async def test_voter_that_a_failed_order_has_removed_from_raft_stays_protected(p
     async with rack_world(private_directories / "rack", monkeypatch, nodes=3, speed=100.0) as world:
         await asyncio.sleep(10)
         Mishap(world, monkeypatch, "fail").at = 1000
-        assert "left its raft groups" in (await run(world, ReprovisionOrder(), "node03")).message
+        assert "left its raft groups" in three_facts(await run(world, ReprovisionOrder(), "node03"))
         viewer = await world.connect(start=False)  # without one, the raft groups are not read
         await asyncio.sleep(60)
         await viewer.close()

@@ -77,7 +77,7 @@ def test_a_node_that_cannot_be_reached_keeps_everything_as_it_is(rack: Site, ope
     for node in ("node01", "node02", "node04"):
         part = node_of(record, node)
         assert part.error == "peers", told(record)
-        assert "The old key stays" in part.message
+        assert "ssh.key was not switched" in part.message
         assert "node03 failed" in part.message
     order = record.order
     assert isinstance(order, SshKeysRotateOrder)

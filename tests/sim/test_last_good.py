@@ -15,7 +15,7 @@ from plasmatui.nix.system_history import SYSTEM_MARKS_DIR
 from plasmatui.operations.update.known_generations import load_known_generations
 from plasmatui.sim.host.system import InstalledSystem, make_toplevel
 from plasmatui.sim.servers import boot_files
-from tests.support.operator import Operator, told
+from tests.support.operator import Operator, three_facts, told
 from tests.support.quicksite import quick_site
 from tests.support.updates import has_begun, release
 
@@ -177,7 +177,7 @@ def test_attempts_are_limited_and_a_second_recover_goes_on_after_them(site):
     node.reset()
     record = node.recover()
     assert attempts(record) == 3
-    assert "has booted generation 3 before, so suspect its disks" in record.nodes[0].message
+    assert "has booted generation 3 before, so suspect its disks" in record.nodes[0].remedy
     assert "left for another `recover`: 1." in record.nodes[0].message
     record = node.recover()
     assert (record.state, attempts(record)) == (DONE, 1), told(record)
@@ -279,14 +279,14 @@ def test_generation_that_boots_but_is_bad_is_not_kept(site, fault):
     node.stop_booting()
     (row,) = node.recover().nodes
     assert (row.error, node.system.default) == ("not-recovered", 3)
-    assert "still does not boot" in row.message
+    assert "Its default is unchanged" in row.message
 
 
 @pytest.mark.many
 @pytest.mark.parametrize(
     ("fault", "reason"),
     [
-        ("kernel-missing", "No other generation was tried"),
+        ("kernel-missing", "the kernel cannot be fetched"),
         ("disko-device-missing", "its disk is missing"),
         ("", "no earlier"),
     ],
@@ -306,7 +306,7 @@ def test_where_it_cannot_work_the_result_leads_to_the_menu_and_the_rescue(site, 
     (row,) = node.recover().nodes
     assert row.error == "not-recovered"
     for words in (reason, "boot menu", "rescue"):
-        assert words in row.message
+        assert words in three_facts(row)
     assert "plasmatui replace" not in f"{row.message} {row.remedy}"
     assert other_disk.system.oneshot is None
 
@@ -343,7 +343,7 @@ def test_cancel_says_that_the_default_is_still_broken_and_blames_no_generation(s
     number = node.operator.start(RecoverOrder(), node.name)
     node.operator.wait(number, "the gate", lambda record: has_begun("judge-good", record), LONG)
     node.operator.ask(wire.CancelOperation(number))
-    assert "generation 2 just this once" in node.operator.ended(number).nodes[0].message
+    assert "For this one boot, generation 2 was selected" in node.operator.ended(number).nodes[0].message
     node.reset()
     assert node.recover().state is DONE
     node.assert_keeps(2)
@@ -379,5 +379,5 @@ def test_person_decides_about_a_boot_server_that_shows_no_script(site, monkeypat
     if answer == "boot":
         node.assert_keeps(2)
     else:
-        assert "its data is untouched" in row.message
+        assert "No other generation was tried" in row.message
         assert "set-boot" not in [step.id for step in row.steps]

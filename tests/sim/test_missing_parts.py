@@ -91,7 +91,7 @@ def test_a_new_fault_of_both_systems_acquits_only_if_it_is_of_hardware(site, mes
     machine = site.rack.rack.machines["node02"]
     machine.on_system(lambda system: system is None and machine.faults.set(fault))
     (row,) = update(site, 1, reboot=RebootRule.INSTEAD).nodes
-    assert words in row.message
+    assert words in row.remedy
     assert newest_mark(site) == mark
 
 

@@ -70,5 +70,5 @@ def test_a_node_whose_own_drain_fails_stays_in_service(rack: Site) -> None:
     refused = rack.cli("reboot", "node03", "--yes", limit=120)
     assert refused.code != 0
     assert "a pod is in the way" in refused.out
-    assert "it was not rebooted" in refused.out
+    assert "It was not rebooted" in refused.out
     assert log(rack)[-2:] == ["drain node03", "undrain node03"]

@@ -378,7 +378,7 @@ def test_a_reported_failure_is_shown_without_secrets() -> None:
     ("late", "fault", "error", "words", "wipes"),
     [
         ("echo {{ report }}", "", "installer-failed", "runs from its disk, but its installer sent no report", 1),
-        ("wget --post-data 'done' {{ report }}", "", "ssh-refused", "its report had no SSH host key", 1),
+        ("wget --post-data 'done' {{ report }}", "", "ssh-refused", "report had no SSH host key", 1),
         (REPORT, "out-of-memory", "out-of-memory", "memory", 0),
         (REPORT, "tftp-file-missing", "tftp-file-missing", "", 0),
     ],

@@ -85,7 +85,7 @@ def test_repair_of_power_or_boot_ends_when_the_system_runs(mishap, restarts_engi
         assert row.state.ended, scene.type(f"ops show {number}").out
         scene.follow_proposals(lambda: scene.boots > 1, 120)
         assert (scene.boots, len(seen)) == (1, 1), scene.told
-        assert "will not be restarted again" in row.message
+        assert "is up again after" in row.message
 
 
 def test_start_of_units_needs_no_quorum_and_repeats_no_other_job():

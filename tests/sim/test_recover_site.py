@@ -8,7 +8,7 @@ import pytest
 from plasmatui.model.operation import BootOrder, RecoverOrder, UndrainOrder
 from plasmatui.model.words import OperationState, PowerAction
 from tests.sim.test_last_good import LONG
-from tests.support.operator import Operator, told
+from tests.support.operator import Operator, three_facts, told
 from tests.support.quicksite import quick_site
 from tests.support.updates import VOTERS
 
@@ -121,7 +121,7 @@ def test_frozen_node_without_services_is_not_called_active(plain):
     freeze(plain, "node01")
     operator = Operator(plain)
     (row,) = operator.ended(operator.start(UndrainOrder(), "node01"), LONG).nodes
-    assert "stays out of service" in row.message
+    assert "drained" in three_facts(row)
     assert operator.states()["node01"].is_drained
     assert recover(plain, "node01").state is DONE
     assert operator.run(UndrainOrder(), "node01").state is DONE

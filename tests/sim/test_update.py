@@ -187,7 +187,7 @@ def test_a_voter_keeps_its_new_system_when_the_guard_refuses_the_reboot(rack: Si
     assert operator.run(UndrainOrder(), "node02").state is DONE
     part = record.nodes[0]
     assert (part.state, part.error) == (FAILED, "refused"), told(record)
-    assert "still needs a reboot" in part.message
+    assert "still needs a reboot" in three_facts(part)
     system = system_of(rack, "node01")
     assert system.current is not None
     assert system.current.version == system.generations[system.default].build.version == version

@@ -18,7 +18,7 @@ from plasmatui.sim import toyflake
 from plasmatui.sim.host import ssh_session
 from plasmatui.sim.host.commands import nixos
 from plasmatui.sim.tools import nix
-from tests.support.operator import Operator, step_of, told
+from tests.support.operator import Operator, step_of, three_facts, told
 from tests.support.quicksite import quick_site
 from tests.support.updates import release, system_of, workers
 
@@ -184,8 +184,8 @@ def test_failed_unit_is_waited_for_and_can_be_ignored(rack, node, monkeypatch):
         return number
 
     (part,) = operator.ended(start()).nodes
-    assert f"--ignore-unit {unit}" in part.message
-    assert "policy.ignore_units" in part.message
+    assert f"--ignore-unit {unit}" in part.remedy
+    assert "policy.ignore_units" in part.remedy
     system.units.reset_failed(unit)
     assert operator.ended(start(ignore_units=("acme-*",))).state is DONE
     system.units.reset_failed(unit)
@@ -274,7 +274,8 @@ def test_node_that_is_back_with_a_failed_unit_is_known_to_be_back(rack, node):
     rack.rack.fault(node, "switch-fails=4")
     (part,) = update(rack, node).nodes
     assert (part.state, part.after) == (FAILED, f"{part.before} again")
-    assert "failed" in part.message.partition("again, but")[2]
+    assert "has failed. Rolled back to generation" in three_facts(part)
+    assert "not healthy there either" in three_facts(part)
     rack.rack.clear(node)
     assert Operator(rack).run(UndrainOrder(), node).state is DONE
 

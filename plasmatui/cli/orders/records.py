@@ -12,6 +12,7 @@ from plasmatui.cli.failure import REFUSED, code_of_results
 from plasmatui.cli.output import clean, collated, coloured, json_error, note, print_json, result
 from plasmatui.cli.show.next_steps import print_next_steps, with_next_steps
 from plasmatui.inventory.ranges import fold
+from plasmatui.model.failed import UNEXPECTED_RESET_ERROR
 from plasmatui.model.hazards import is_skip_for_lost_storage
 from plasmatui.model.messages import group_messages
 from plasmatui.model.node import NodeState
@@ -99,9 +100,15 @@ def print_outcome(
 
 def _print_evidence(nodes: Collection[NodeRecord]) -> None:
     failed = (node for node in nodes if node.state is OperationState.FAILED)
-    lines = ((node.node, line) for node in failed for line in short_evidence(report.further_evidence(node)))
+    lines = ((node.node, line) for node in failed for line in _evidence_to_print(node))
     for group in group_messages(lines, addresses=True)[:MAX_EVIDENCE_LINES]:
         note(f"{fold(group.nodes)}: {clean(group.text)}")
+
+
+def _evidence_to_print(node: NodeRecord) -> tuple[str, ...]:
+    """A machine's last words may stand anywhere in what its console has shown."""
+    evidence = report.further_evidence(node)
+    return evidence if node.machine_fault or node.error == UNEXPECTED_RESET_ERROR else short_evidence(evidence)
 
 
 def _print_remedies(record: OperationRecord, situation: NextStepAdvisor) -> None:

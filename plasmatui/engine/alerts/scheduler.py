@@ -37,9 +37,9 @@ from plasmatui.model.parts import Verdict
 from plasmatui.model.words import BmcStatus, Health, OperationState, Severity
 from plasmatui.report.alert_message import AlertSubject, FaultEnding
 from plasmatui.report.failure_cause import (
-    diagnosis_replaces_remedy,
     finding_behind_row,
     finding_that_outlasted_repair,
+    may_show_as_fault_soon,
     time_of_failure,
 )
 from plasmatui.report.problems import ProblemSource, failure_as_finding, list_problems
@@ -248,13 +248,11 @@ class AlertScheduler:
             return False
         ended = (each for each in self._store.failed_operations if each.number == subject.operation)
         operation = next(ended, None) or self._store.operations[subject.operation]
-        row, state = (
-            next(each for each in operation.nodes if each.node == subject.node),
-            self._store.states[subject.node],
-        )
+        row = next(each for each in operation.nodes if each.node == subject.node)
+        state = self._store.states[subject.node]
         cause = finding_behind_row(state, row, operation)
         if cause is None:
-            return state.expected.runs_system and diagnosis_replaces_remedy(state, row, time_of_failure(row, operation))
+            return may_show_as_fault_soon(state, row, time_of_failure(row, operation), time.time())
         will_alert = cause.severity is Severity.ERROR or cause.id == UNIT_WARNING
         return will_alert and (subject.node, cause.id) not in told
 

@@ -32,7 +32,7 @@ _PUBLIC_FIELDS: Final[Mapping[type, str]] = {
         "node before after error message question answers evidence remedy meanings destroying machine_fault"
     ),
     position.Switch: "old new",
-    position.Footprint: "rollback_problem stopped_services",
+    position.Footprint: "rollback_problem stopped_services unhealthy_units",
     position.NodePosition: "open_clusters stopped_services",
     operation.StepRecord: "id text command message progress service",
     operation.Basis: "entry commands data bmc system use answers protocol running lock kept hazards",

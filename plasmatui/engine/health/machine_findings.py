@@ -340,7 +340,7 @@ class MachineMonitor:
             self.set_finding(node, POWER_LOST, ())
         elif power is Power.OFF and time.monotonic() >= self._power_cycling_until.get(node, 0.0):
             reason = () if state.why_off is None else (state.why_off.sentence(),)
-            self.set_finding(node, POWER_LOST, ("it is off, and no operation of this engine switched it off", *reason))
+            self.set_finding(node, POWER_LOST, ("it is off, although it should be running", *reason))
         if should_run and state.in_rescue and not self.any_service_answers(state):
             self.set_finding(node, IN_INSTALLER, ("its last boot ended in an installer",))
         else:

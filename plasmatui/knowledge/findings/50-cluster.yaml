@@ -50,7 +50,7 @@ findings:
       operation that changes it. The BMC is asked for the reason. Few BMCs record power commands from other tools or
       other hosts' engines.
     example:
-      - it is off, and no operation of this engine switched it off
+      - it is off, although it should be running
       - Its BMC reports that it lost its mains power.
 
   - id: login-lost

@@ -135,7 +135,7 @@ rules:
 
   - id: build-failed
     match: builder for ${DERIVATION} failed with exit code (?P<code>\d+)
-    follow: ^\s+>|last \d+ log lines|nix log
+    follow: ^\s+>|nix log
     vague: true
     cause: the build of {drv} ended with code {code}
     remedy: &read-its-whole >-
@@ -144,7 +144,7 @@ rules:
 
   - id: build-failed
     match: Cannot build ${DERIVATION}
-    follow: Reason:|^\s+>|log lines
+    follow: Reason:|^\s+>
     say_next: true
     vague: true
     cause: '{drv} cannot be built'

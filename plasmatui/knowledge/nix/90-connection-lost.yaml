@@ -30,7 +30,7 @@ rules:
       - Connection reset by peer
       - Broken pipe
     places: [load, copy, files]
-    cause: the connection to the node was lost; it may have rebooted, panicked or lost power
+    cause: the connection to the node was lost
     remedy: &check-its-console Check on the console that the node is up, has its address, and is running sshd.
     example: 'client_loop: send disconnect: Broken pipe'
 
@@ -40,6 +40,6 @@ rules:
       - 'client_loop: send disconnect'
       - Timeout, server .* not responding
     places: [login, kexec, node-build, root-build, load, disks, copy, files, install]
-    cause: 'the connection to the node was lost during this step: {what}; it may have rebooted, panicked or lost power'
+    cause: 'the connection to the node was lost during this step: {what}'
     remedy: *check-its-console
     example: Connection to 127.0.0.1 closed by remote host.

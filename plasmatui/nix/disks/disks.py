@@ -406,7 +406,7 @@ def _layout_differences(
     for device in layout:
         candidates = find_disk(device.device, disks)
         if not candidates:
-            message = f"disko's disk {device.name} is {_describe_missing(device.device, disks)}"
+            message = f"disko's disk {device.name}: {_describe_missing(device.device, disks)}"
             yield DiskProblem("disko-device-missing", "missing", device.device, message)
             continue
         wiped.update(disk.path for disk in candidates)

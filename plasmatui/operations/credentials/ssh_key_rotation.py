@@ -242,9 +242,7 @@ async def _wait_for_other_nodes(work: NodeWork, order: SshKeysRotateOrder) -> No
             break
         work.show_progress(f"{first} switches the inventory")
     if stopped and not _inventory_uses_new_key(work, order):
-        raise NodeFailedError(
-            "peers", f"{work.node}: ssh.key was not switched, because another node has not got the new key"
-        )
+        raise NodeFailedError("peers", f"{work.node}: ssh.key was not switched ({stopped})")
 
 
 async def _switch_inventory_key(work: NodeWork, order: SshKeysRotateOrder) -> None:

@@ -398,16 +398,20 @@ async def _gate_failure_error(
     They are read now, because a rollback removes or restarts that unit. The evidence does not repeat the message, so
     that views have room for those lines.
     """
-    by_subject: dict[str, str] = {}
-    for each in found:
-        by_subject.setdefault(each.subject or each.text, each.text)
-    texts = list(by_subject.values())
+    services = work.site.inventory().services
+    unit_by_service = {name: each.unit_name for name, each in services.items() if each.unit_name != NO_UNIT}
+    unit_names = [unit_by_service.get(each.subject, each.subject) for each in found]
+    work.note_in_footprint(unhealthy_units=tuple(dict.fromkeys(filter(None, unit_names))))
+    by_unit: dict[str, str] = {}
+    for name, each in zip(unit_names, found, strict=True):
+        by_unit.setdefault(name or each.text, each.text)
+    texts = list(by_unit.values())
     summary = f"{work.node}: {'; '.join(texts[:3])}"
     journal: list[str] = []
     remedy = ""
     if (culprit := next((each for each in found if each.subject), None)) is not None:
         subject = culprit.subject
-        service = work.site.inventory().services.get(subject)
+        service = services.get(subject)
         unit = service.unit_name if service is not None else subject
         # Ignoring the unit would not bring its storage back.
         if service is None and offers_ignore and found[0].id != STORAGE_MISSING:

@@ -10,6 +10,7 @@ import msgspec
 
 from plasmatui.model.command import CommandError
 from plasmatui.model.facts import SystemFacts
+from plasmatui.model.failed import UNEXPECTED_RESET_ERROR
 from plasmatui.operations.runner.errors import MAX_EVIDENCE_LINES, NodeFailedError
 from plasmatui.operations.runner.node_work import NodeWork
 from plasmatui.operations.runner.ssh import system_host
@@ -17,7 +18,6 @@ from plasmatui.operations.runner.system_fact_queries import read_system_facts
 from plasmatui.remote.crash_traces import read_watchdog_reset
 from plasmatui.text import last_lines
 
-UNEXPECTED_RESET_ERROR: Final = "unordered-reset"
 MAX_CONSOLE_BYTES: Final = 64 * 1024
 # An error also needs room for a panic, and for what was noticed first.
 MAX_CONSOLE_LINES: Final = MAX_EVIDENCE_LINES - 2

@@ -390,7 +390,8 @@ def _explaining_errors(work: NodeWork) -> Iterator[None]:
         may_boot |= not why_boot_stopped(work.node, work.site)  # as when the machine has gone off
         text = " ".join(filter(None, (as_sentence(error.message), _describe_attempts(work, may_boot=may_boot))))
         id_ = error.id if error.id in ("refused", "identity-mismatch", DISK_LOCKED_FINDING) else NOT_RECOVERED
-        remedy = _advice_after_attempts(work, may_boot=may_boot) or error.remedy or _manual_recovery_advice(work)
+        advice = f"{error.remedy} {_manual_recovery_advice(work)}".strip()
+        remedy = _advice_after_attempts(work, may_boot=may_boot) or advice
         raise NodeFailedError(id_, text, error.evidence, remedy) from None
     except NodeCancelledError as error:
         tried = _describe_attempts(work, may_boot=True) or "No other generation was tried."

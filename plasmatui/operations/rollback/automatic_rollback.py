@@ -15,7 +15,7 @@ from plasmatui.model.boot import OTHER_SYSTEM
 from plasmatui.model.command import CommandError
 from plasmatui.model.evidence import restarts_after_crash
 from plasmatui.model.facts import SystemFacts
-from plasmatui.model.failed import NOT_RECOVERED, may_have_lost_machine
+from plasmatui.model.failed import NOT_RECOVERED, UNEXPECTED_RESET_ERROR, may_have_lost_machine
 from plasmatui.model.health import POWER_LOST
 from plasmatui.model.operation import Step
 from plasmatui.model.position import Rollback
@@ -35,7 +35,6 @@ from plasmatui.operations.health_gate.gate import (
     wait_for_healthy_node,
 )
 from plasmatui.operations.health_gate.same_boot_check import (
-    UNEXPECTED_RESET_ERROR,
     SystemAndBootId,
     console_lines_before_boot,
     unexpected_reset_error,
@@ -97,10 +96,10 @@ BOOTLOADER_FAILED_ERROR = "bootloader-failed"
 
 ROLLBACK_PRECONDITION = "the new system is unhealthy"
 
-_SAME_FAULT_ADVICE = "The old system has the same fault, so the update was not the cause. Repair it, and try again."
+_SAME_FAULT_ADVICE = "The old system has the same fault, so {change} was not the cause. Repair it, and try again."
 _MAY_HAVE_MIGRATED_ADVICE = (
-    "The old system did not have this fault before, so the update may have migrated or changed data. "
-    "Do not update other nodes until you know the cause."
+    "The old system did not have this fault before, so {change} may have migrated or changed data. "
+    "Change no other node until you know the cause, and have repaired this one."
 )
 
 _ERRORS_THAT_DO_NOT_REJECT = (
@@ -272,12 +271,17 @@ async def roll_back_automatically(work: NodeWork, change: SystemChange, why: Nod
     has_same_fault = await _unmark_rejected_if_not_at_fault(work, change, reason, innocent)
     is_rejected = _is_rejected(change, reason) and not has_same_fault
     work.note_in_footprint(spares_new_system=not is_rejected)
-    remedy = _SAME_FAULT_ADVICE if has_same_fault else _advice_after_rollback(work, change, reason)
+    same_fault_advice = _SAME_FAULT_ADVICE.format(change=_name_of_change(change))
+    remedy = same_fault_advice if has_same_fault else _advice_after_rollback(work, change, reason)
     return NodeFailedError(reason.id, reason.message, work.record.evidence, remedy)
 
 
 def _is_rejected(change: SystemChange, reason: RollbackReason) -> bool:
     return _should_reject(change, reason.id) and not reason.untried
+
+
+def _name_of_change(change: SystemChange) -> str:
+    return "the other generation" if change.new.generation else "the update"
 
 
 def _advice_after_rollback(work: NodeWork, change: SystemChange, reason: RollbackReason) -> str:
@@ -373,9 +377,10 @@ async def _failed_rollback_error(
     remedy = work.record.remedy
     if await _unmark_rejected_if_not_at_fault(work, change, reason, faults.hardware_only):
         work.note_in_footprint(spares_new_system=True)
-        remedy = _SAME_FAULT_ADVICE
+        remedy = _SAME_FAULT_ADVICE.format(change=_name_of_change(change))
     elif faults != faults.hardware_only and _is_rejected(change, reason):
-        remedy = _MAY_HAVE_MIGRATED_ADVICE
+        of_unit = remedy if reason.id == "activation-failed" else ""
+        remedy = f"{_MAY_HAVE_MIGRATED_ADVICE.format(change=_name_of_change(change))} {of_unit}".rstrip()
     return LeftOutOfServiceError(reason.id, reason.message, work.record.evidence, remedy)
 
 

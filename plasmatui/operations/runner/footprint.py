@@ -13,6 +13,7 @@ from plasmatui.operations.runner.step_history import was_started
 
 _PHASES_THAT_ONLY_FILL_THE_STORE = (Phase.BUILD, Phase.COPY)
 _PHASES_OF_MOVING_WORK = (Phase.DRAIN, Phase.UNDRAIN)
+_RESTARTING = (Effect.POWERS_ON, Effect.STOPS_MACHINE)
 _UNSUCCESSFUL = (StepResult.FAILED, StepResult.UNCERTAIN, None)
 
 
@@ -24,11 +25,13 @@ def footprint_of(
     changes = [step for step in started if step.effect.changes and step.phase not in _PHASES_THAT_ONLY_FILL_THE_STORE]
     on_machine = [step for step in changes if step.phase not in _PHASES_OF_MOVING_WORK or step.service]
     failed = [step for step in started if step.result in _UNSUCCESSFUL]
+    starts = (step for step in changes if step.effect in _RESTARTING and step.result is not StepResult.FAILED)
     effects = {step.effect for step in changes}
     return replace(
         noted,
         has_changed=noted.has_changed or bool(changes),
         last_change=max((step.end or step.begin for step in (*on_machine, *failed)), default=0.0),
+        last_start=max((step.begin for step in starts), default=0.0),
         rollback=_rollback_of([step for step in started if step.phase is Phase.GO_BACK], noted),
         wipe=_wipe_of(changes, planned),
         stopped_services=_services_left_stopped(changes),

@@ -6,12 +6,13 @@ from __future__ import annotations
 from collections.abc import Sequence
 from dataclasses import dataclass
 
+from msgspec.structs import replace
 from textual import events
 from textual.widget import Widget
 
 from plasmatui.inventory.ranges import fold
 from plasmatui.model import wire
-from plasmatui.model.next_step import NextStep
+from plasmatui.model.next_step import Basis, ByHand, NextStep, Run
 from plasmatui.model.node import NodeState
 from plasmatui.report.failure_cause import without_told_facts
 from plasmatui.report.fault_text import gives_advice, remedy_unless_replaced
@@ -131,7 +132,8 @@ def problem_lines(context: Context, problem: ListedProblem) -> list[TextLine]:
     if step is not None:
         state = context.store.state(problem.nodes[0]) if problem.nodes else NodeState("")
         rest = without_told_facts(step, state, context.store.failed, (problem.finding.id,), problem.operation)
-        lines += step_lines(rest, RETRY)
+        is_for_other_entry = problem.operation and isinstance(rest, ByHand | Run) and rest.basis.finding
+        lines += step_lines(_only_fact_and_command(rest) if is_for_other_entry else rest, RETRY)
     if problem.source is ProblemSource.NOTICE:
         lines = [text_line((f" {problem.finding.cause}", ""), hang=1)]
     elif problem.source is ProblemSource.RAFT_GROUP:
@@ -144,6 +146,12 @@ def problem_lines(context: Context, problem: ListedProblem) -> list[TextLine]:
     if problem.source is ProblemSource.FAILED_OPERATION:
         lines.append(text_line((f"   {DISMISS}", "bold role-write"), (" dismiss", "")))
     return lines
+
+
+def _only_fact_and_command(step: NextStep) -> NextStep:
+    if isinstance(step, ByHand):
+        return replace(step, what="", notes=(), basis=Basis())
+    return replace(step, remedy="", basis=Basis()) if isinstance(step, Run) else step
 
 
 def _fact_and_evidence(context: Context, problem: ListedProblem, step: NextStep | None) -> list[TextLine]:

@@ -12,6 +12,7 @@ from plasmatui.model.starting import retry_request
 from plasmatui.model.words import OperationState
 from plasmatui.report.lines import TextLine, text_line
 from plasmatui.report.operation import (
+    further_evidence,
     group_by_failure_reason,
     operation_title,
     order_words,
@@ -137,7 +138,7 @@ class RetryDialog(OrderDialog):
             for why, names in group_by_failure_reason(failed)[:REASONS]
         ]
         if len(failed) == 1:
-            lines += evidence_lines(failed[0].evidence[-MAX_QUOTED_OUTPUT_LINES:], cut=True)
+            lines += evidence_lines(further_evidence(failed[0])[-MAX_QUOTED_OUTPUT_LINES:], cut=True)
         if not_begun(self._record):
             names, key = fold(node.node for node in failed), self.context.keymap.first("operations.retry")
             way = f"To skip {names}, press {key} in Operations on a node that has not started."

@@ -61,6 +61,8 @@ def status_lines(
     advice[:0] = (line for id_ in sorted(of_boot) for line in aftermath_lines(context, name, id_))
     boot = boot_lines(context, boots, way, width, evidence, short=short, advice=advice, step=step) if boots else []
     found = fault_lines(context, name, without=of_boot, whole=evidence, is_low=height < LOW, journal=journal)
+    boot_causes = {finding.cause for finding in boots[0].findings} if boots else set()
+    found = [line for line in found if line.plain.strip() not in boot_causes]  # a crash is also the cause of a restart
     last = last_work(context.store, name)
     explained = {
         each.number for each in context.store.failed if finding_behind_failed_operation(state, each) is not None

@@ -194,11 +194,11 @@ def _failure_lines(context: Context, record: OperationRecord, node: NodeRecord) 
     lines = standalone_finding_lines(context.glyphs, found, context.clock())
     if position := describe_present_position(node, state) if is_open else report.position_at_failure(node):
         lines.append(text_line((f"   {position}", ""), hang=3))
-    if remedy := remedy_beside_step(state, node, record.number, record.end, step):
-        lines.append(to_fix_line(remedy))
     if step is not None:
         rest = without_shown_facts(step, (node.error,), (record.number,))
         lines += advice_lines(rest) if isinstance(step, Run) and step.name == RETRY else step_lines(rest, key="")
     separator = f"   {context.glyphs['sep']} "
     evidence = report.further_evidence(node)[-LOG_LINES:]
-    return lines + [text_line((separator, "role-muted"), (line, ""), cut=True) for line in evidence]
+    lines += (text_line((separator, "role-muted"), (line, ""), cut=True) for line in evidence)
+    remedy = remedy_beside_step(state, node, record.number, record.end, step)
+    return [*lines, to_fix_line(remedy)] if remedy else lines

@@ -60,11 +60,14 @@ def test_warning_of_openssh_10_is_neither_cause_nor_evidence(error: str) -> None
     assert error in " ".join(warned.evidence)
 
 
-@pytest.mark.parametrize(("log", "end"), [("", ""), ("\n       > gcc: error: boom", ": gcc: error: boom")])
+@pytest.mark.parametrize(
+    ("log", "end"), [("", "."), ("\n       Last 1 log lines:\n       > gcc: error: boom", ": gcc: error: boom")]
+)
 def test_reason_of_a_failed_build_is_given_once(log: str, end: str) -> None:
     reason = "Reason: builder failed with exit code 1."
     failure = explain_failure(1, f"error: Cannot build '/nix/store/abc-x.drv'.\n       {reason}{log}")
-    assert failure.message == f"abc-x.drv cannot be built: {reason}{end}"
+    assert failure.message == f"abc-x.drv cannot be built: builder failed with exit code 1{end}"
+    assert not any("log lines" in line for line in failure.evidence)
 
 
 @pytest.mark.parametrize(
@@ -139,7 +142,7 @@ def test_the_json_of_nix_gives_the_same_answer_as_its_text(version: str) -> None
          "build-failed", "daemon"),
         ("error: The option `x.y' does not exist. Definition values:", "", "build-failed", "x.y"),
         ("error: Cannot build '/nix/store/abc-x.drv'.\n       Reason: builder failed with exit code 3.", "",
-         "build-failed", "Reason: builder failed with exit code 3."),
+         "build-failed", "built: builder failed with exit code 3."),
         ("       … while calling\nerror: node05: disko device not set", "", "build-failed", "node05: disko device"),
         ("warning: the following units failed: foo.service, bar.service", "reboot", "activation-failed", "foo.service"),
     ],

@@ -78,8 +78,9 @@ def test_an_unknown_card_raises_the_finding_until_a_request_arrives(monkeypatch)
 def test_the_order_fails_if_its_own_ipxe_does_not_reach_http(monkeypatch):
     boot = Boot(monkeypatch, (MAC,))
     boot.log(*PROXY, LOADER, *TO_IPXE, "sent /usr/lib/ipxe/snponly.efi to 192.168.122.51")
-    with pytest.raises(NodeFailedError, match="Open TCP 8081 on virbr0"):
+    with pytest.raises(NodeFailedError) as raised:
         boot.wait(firewall_detection.OWN_NIC_TIMEOUT)
+    assert "Open TCP 8081 on virbr0" in raised.value.remedy
 
 
 @pytest.mark.parametrize(
