@@ -1,0 +1,101 @@
+"""Each operation fails with each fault of the simulator and at each step, alone and beside a node that fails otherwise.
+
+Whatever the views, the alerts and the command then say is judged by the simulated machines:
+
+- the node's stated position is true, and its evidence is its own;
+- it has one entry in Problems, one alert, and at most one proposed command, which the planner accepts;
+- no view says a sentence twice.
+
+`PLASMATUI_FAILURE_TEXTS=FILE` collects all distinct texts, for a person to read.
+"""
+
+import pytest
+
+from plasmatui.sim.machine.faults import CATALOGUE
+from tests.support.failures.case import play
+from tests.support.failures.causes import FAMILIES, Fault, PowerLoss, StepFails
+from tests.support.failures.operations import OPERATIONS
+
+WITH_STEPS = [name for name, operation in OPERATIONS.items() if operation.line]
+WITH_NEIGHBOURS = [name for name, operation in OPERATIONS.items() if "NODES" in operation.line]
+
+
+def faults_of(name, *causes):
+    case = play(name, *causes)
+    return [f"{case.title}: {fault}" for fault in case.faults]
+
+
+def test_each_fault_of_the_simulator_meets_an_operation():
+    met = {fault.partition("=")[0] for operation in OPERATIONS.values() for fault in operation.faults}
+    assert met == {fault.partition("=")[0] for family in FAMILIES for fault in family} == set(CATALOGUE)
+
+
+@pytest.mark.parametrize(
+    ("name", "causes", "words"),
+    [
+        ("update", (Fault("boot-full"), Fault("update-crash-loop")), "Rolled back to generation"),
+        ("update", (PowerLoss("see-health"),), "lost its mains power"),
+        ("decommission", (Fault("migration-fails"),), "It is cordoned"),
+        ("reprovision", (Fault("kernel-missing"),), "Nothing was wiped"),
+        ("power cycle", (Fault("bmc-dead"),), "BMC"),
+    ],
+    ids=["two causes", "power loss", "failed drain", "before a wipe", "dead BMC"],
+)
+def test_failure_is_told_once_and_truly(name, causes, words):
+    case = play(name, *causes)
+    assert case.faults == []
+    assert words in case.texts["command"]
+
+
+@pytest.mark.parametrize(
+    ("name", "causes", "view", "said", "unsaid"),
+    [
+        ("update", (Fault("switch-fails"),), "problems of node02", "not healthy there either", "Failed units"),
+        ("rollback", (Fault("switch-fails"),), "pane of node02", "the other generation may have", "the update"),
+        ("undrain", (Fault("certificate-expired"),), "problems of node05", "Undrain #2 failed here", "to fix:"),
+        ("reboot", (Fault("service-silent"),), "problems of node05", "failed here: plasmavmc: timed out", "to fix:"),
+        ("certs rotate", (Fault("ssh-refused"),), "alerts of node03", "see login-lost", "Check that sshd runs"),
+        ("power on", (Fault("power-stuck"),), "pane of node02", "did not report on within", "rule out fencing"),
+        ("rollback", (Fault("kernel-crashes=20"),), "problems of node02", "keeps restarting", "another generation"),
+        ("reprovision", (Fault("disko-device-missing"),), "pane of node02", "is not on the node", "disko's disk"),
+        ("reprovision a voter", (Fault("disko-device-missing"),), "pane of node03", "cannot rejoin", "--disk"),
+        ("reprovision a voter", (Fault("no-dhcp-answer"),), "problems of node03", "cannot rejoin", "start the unit"),
+        ("update", (Fault("update-unhealthy"), Fault("switch-locked")), "pane of node07", "node07 alone", "F retry"),
+        ("certs rotate", (Fault("certificate-refused"),), "pane of node03", "KEY_VALUES_MISMATCH", "Listening"),
+        ("undrain", (Fault("machine-down"),), "problems of node05", "Undrain #2 failed here: ssh", "dismiss"),
+        ("restart-bmc", (Fault("bmc-dead"), StepFails("restart-bmc")), "problems of node02", "ops log", "node01"),
+        ("boot", (StepFails("wait-on"),), "command", "exited with status 1", "It is off"),
+    ],
+)
+def test_node_has_one_fault_with_its_own_step(name, causes, view, said, unsaid):
+    case = play(name, *causes)
+    assert case.faults == []
+    assert said in case.texts[view]
+    assert unsaid not in case.texts[view]
+
+
+@pytest.mark.parametrize(
+    ("name", "fault"), [(name, fault) for name, operation in OPERATIONS.items() for fault in operation.faults]
+)
+def test_each_fault(name, fault):
+    assert faults_of(name, Fault(fault)) == []
+
+
+@pytest.mark.timeout(3600)
+@pytest.mark.parametrize("mishap", [StepFails, PowerLoss])
+@pytest.mark.parametrize("name", WITH_STEPS)
+def test_each_step(name, mishap):
+    steps = play(name).steps
+    assert steps
+    assert [fault for step in steps for fault in faults_of(name, mishap(step))] == []
+
+
+@pytest.mark.timeout(3600)
+@pytest.mark.parametrize("name", WITH_NEIGHBOURS)
+def test_each_cause_beside_another(name):
+    """Each cause is in one pair. The halves of the list have different kinds of causes, or distant steps."""
+    steps = play(name).steps
+    causes = [*map(Fault, OPERATIONS[name].faults), *map(StepFails, steps), *map(PowerLoss, steps)]
+    half = len(causes) // 2
+    pairs = zip(causes[: len(causes) - half], causes[half:], strict=True)
+    assert [fault for pair in pairs for fault in faults_of(name, *pair)] == []

@@ -1,0 +1,51 @@
+"""Reads what each view says about a node."""
+
+from __future__ import annotations
+
+import time
+
+from plasmatui.model import wire
+from plasmatui.model.next_step import ByHand, Run
+from plasmatui.report.glyphs import Glyphs
+from plasmatui.ui.commands.keymap import load_keymap
+from plasmatui.ui.context import Context
+from plasmatui.ui.dialogs.problems import problem_lines
+from plasmatui.ui.nodes.fault_lines import dialog_lines
+from plasmatui.ui.nodes.remedies import step_for
+from plasmatui.ui.nodes.status_lines import status_lines
+from plasmatui.ui.state.store import Store
+from tests.support.operator import Operator
+
+PANE_SIZE = (200, 12)
+"""So wide that no line is cut, and so low that the pane has no list of steps or events."""
+
+
+def _text(lines):
+    return "\n".join(line.plain.rstrip() for line in lines)
+
+
+class Screen:
+    """What a TUI would show that is opened now."""
+
+    def __init__(self, site):
+        self._operator = Operator(site.quick)
+        store = Store(time.time)
+        store.load(self._operator.ask(wire.Watch()))
+        self.context = Context(None, store, None, None, load_keymap()[0], Glyphs(False), store.now)
+
+    def entries(self, node):
+        return [each for each in self.context.problems if node in each.nodes]
+
+    def problems(self, node):
+        return "\n\n".join(_text(problem_lines(self.context, each)) for each in self.entries(node))
+
+    def pane(self, node):
+        self.context.current = node
+        return _text(status_lines(self.context, node, self._operator.boots(node), PANE_SIZE, False))
+
+    def dialog(self, node):
+        """Return the top of the dialog that `F` opens."""
+        self.context.current = node
+        step = step_for(self.context, (node,))
+        has_command = isinstance(step, Run) or (isinstance(step, ByHand) and step.then is not None)
+        return _text(dialog_lines(self.context, step)) if has_command else ""
