@@ -49,7 +49,10 @@ _TIMEOUT: Final = "timeout"
 _OF_UNITS: Final = (UNIT_FAILED, UNIT_WARNING)
 _FINDINGS_BY_ERROR: Final = {
     JOIN_REFUSED: _OF_UNITS,
+    "shutdown-hangs": ("stalled",),
     "ssh-hostkey-changed": (LOGIN_LOST,),
+    "command-failed": (LOGIN_LOST,),  # a login that runs no command
+    **dict.fromkeys(OF_LOGIN, (IN_INSTALLER,)),
 }
 """The findings under which monitoring reports what a step has seen as this error."""
 
@@ -114,11 +117,14 @@ def may_show_as_fault_soon(state: NodeState, row: NodeRecord, end: float, now: f
     if state.expected.runs_system and diagnosis_replaces_remedy(state, row, end):
         return True
     footprint = footprint_of_row(row)
+    is_of_login = row.error in OF_LOGIN or LOGIN_LOST in _FINDINGS_BY_ERROR.get(row.error, ())
+    lacks_login = is_of_login and state.expected.runs_system and not has_logged_in_since(state, end)
     is_of_services = row.error in (*OF_SERVICES, _TIMEOUT) and state.expected.runs_system
     has_unwell_service = is_of_services and state.health is not Health.OK
     runs_stranded_system = footprint.has_stranded_old_system and is_up(state)
     may_reach_installer = footprint.wipe is Wipe.NOT_BEGUN and state.holds_system and bool(end_of_boot(state, now))
-    return now - end < MAX_FINDING_DELAY and (has_unwell_service or runs_stranded_system or may_reach_installer)
+    is_likely = lacks_login or has_unwell_service or runs_stranded_system or may_reach_installer
+    return is_likely and now - end < MAX_FINDING_DELAY
 
 
 def _full_file_system_behind(state: NodeState, row: NodeRecord, end: float) -> Finding | None:
@@ -137,6 +143,8 @@ def adds_to_finding(row: NodeRecord, finding: Finding) -> bool:
         return False
     if finding.id in OF_SERVICES or finding.is_polled:
         return row.error not in OF_SERVICES
+    if row.error in ("command-failed", "shutdown-hangs"):
+        return True
     if finding.id in _OF_UNITS:
         return not footprint_of_row(row).unhealthy_units
     return finding.id in (IN_INSTALLER, "bmc-unreachable") or (row.error == _TIMEOUT and finding.id == POWER_LOST)

@@ -105,6 +105,8 @@ def _evidence_lines(state: NodeState, fault: Fault, now: float, *, is_alone: boo
         return ()
     if part is None or not fault.evidence:
         return tuple(without_node(line, state.name) for line in fault.evidence)
+    if part.kind is PartKind.LOGIN:
+        fault = replace(fault, evidence=tuple(without_node(line, state.name) for line in fault.evidence))
     if part.kind is PartKind.UNIT and part.ending:
         fault = replace(fault, evidence=(part.ending if is_alone else f"{part.name}: {part.ending}",))
     return (fault.describe(now),)

@@ -34,7 +34,7 @@ from plasmatui.model.health import (
     GroupState,
 )
 from plasmatui.model.judgement import Fault, boot_fault, is_up, judge
-from plasmatui.model.next_step import ByHand, NextStep, Run, Wait
+from plasmatui.model.next_step import Basis, ByHand, NextStep, Run, Wait
 from plasmatui.model.node import Node, NodeState, PlanCheck
 from plasmatui.model.operation import BootOrder, OperationRecord
 from plasmatui.model.parts import Verdict
@@ -379,6 +379,11 @@ class NextStepAdvisor:
         if not isinstance(step, Run) or not (hazards := self._hazards_of_command(step)):
             return step
         nodes = self._known_nodes_of(step)
+        if step.retry_of and len(nodes) > 1 and step.remedy:
+            # They share one step, and views show each node's remedy beside it.
+            retry = replace(step, why="", remedy="", basis=Basis())
+            shared = _as_manual_step(retry, _CHECK_FIRST_ADVICE, hazards[0].recipe, nodes)
+            return _add_hazard_warnings(shared, self._without_reasons_for_being_off(hazards, nodes))
         doubted = _as_manual_step(step, _CHECK_FIRST_ADVICE, hazards[0].recipe, nodes)
         failure = self._last_failure_by_node.get(nodes[0]) if step.retry_of and len(nodes) == 1 else None
         if failure is None:
@@ -389,10 +394,17 @@ class NextStepAdvisor:
             if len(new) < len(hazards):  # the same hazard has stopped the operation
                 doubted = replace(doubted, what=remedy_of_failure(nodes[0], failure) or doubted.what, basis=basis)
             return _add_hazard_warnings(doubted, new)
-        # The failure says why the machine is off, and views leave that out where they have shown it.
-        short = Hazard(HazardKind.UNSAFE_TO_START, unsafe_start_warning(nodes[0]))
-        hazards = [short if each.kind is short.kind else each for each in hazards]
-        return _add_hazard_warnings(replace(doubted, basis=basis), hazards)
+        return _add_hazard_warnings(replace(doubted, basis=basis), self._without_reasons_for_being_off(hazards, nodes))
+
+    def _without_reasons_for_being_off(self, hazards: Sequence[Hazard], nodes: Iterable[str]) -> list[Hazard]:
+        """A failure says why its machine is off, and views leave that out where they have shown it."""
+        failures = self._last_failure_by_node
+        off = [node for node in nodes if node in failures and failed_by_power_loss(node, failures[node])]
+        unsafe = [each for each in hazards if each.kind is HazardKind.UNSAFE_TO_START]
+        if not unsafe or len(unsafe) != len(off):
+            return list(hazards)
+        short = Hazard(HazardKind.UNSAFE_TO_START, unsafe_start_warning(fold(off)))
+        return [short, *(each for each in hazards if each not in unsafe)]
 
     def _with_hazards(self, step: ByHand, command: Run) -> ByHand:
         """Add the hazards of `command` to `step` as warnings. Leave out those that the step already explains: a failed

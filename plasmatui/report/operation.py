@@ -255,7 +255,7 @@ def further_evidence(node: NodeRecord) -> tuple[str, ...]:
     """Return the lines of a node's evidence that its message does not contain."""
     lines = dict.fromkeys(without_node(line, node.node) for line in node.evidence)
     reason = failure_reason(node)
-    return tuple(line for line in lines if not repeats_cause(line, reason))
+    return tuple(line for line in lines if any(map(str.isalnum, line)) and not repeats_cause(line, reason))
 
 
 def node_remedy(record: OperationRecord, node: NodeRecord) -> str:

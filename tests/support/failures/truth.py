@@ -35,7 +35,7 @@ def false_claims(site, node, position, before):
         Machine.UNREACHABLE: not site.runs(node) or bool(faults & _HIDE_A_RUNNING_SYSTEM) or machine.host.isolated,
         Machine.NOT_BOOTED: not site.runs(node),
         Machine.IN_INSTALLER: machine.powered and machine.system is None,
-        Machine.UP: machine.phase is Phase.UP,
+        Machine.UP: machine.phase in (Phase.UP, Phase.STOPPING),
     }
     if not is_true_by_machine[position.machine]:
         yield f"it is not {position.machine}, but {machine.phase}"
