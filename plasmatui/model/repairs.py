@@ -376,7 +376,7 @@ ACTIONS: Final = {
     "disk-failing": "Back up any data that is not mirrored, then replace the disk.",
     "disk-warning": "Check your backups, and order a spare disk.",
     "mirror-degraded": "Replace the failed disk, unless the array is already rebuilding.",
-    "storage-missing": "Stop the services that use it, so that they do not write to the root disk. Then restore it.",
+    "storage-missing": "Stop the services that use it, so that they do not write to the root disk. Then get it back.",
     "storage-not-mounted": "Unlock or connect the disk, and mount it.",
     UNIT_FAILED: _FIX_UNIT,
     "unit-warning": _FIX_UNIT,

@@ -56,7 +56,8 @@ def _machine_of(state: NodeState, footprint: Footprint, *, has_answered: bool) -
     if boot_fault(state) is not None:
         return Machine.NOT_BOOTED
     is_silent = state.signs.is_silent and not (state.signs.answers or state.signs.refuses_connections)
-    if is_silent or state.finding(NODE_DOWN) is not None:
+    is_monitored = footprint.wipe is not Wipe.REINSTALLED  # otherwise nothing looks for other signs of life
+    if (is_silent and is_monitored) or state.finding(NODE_DOWN) is not None:
         return Machine.UNREACHABLE
     return Machine.UP if has_answered and accepts_login(state) else Machine.UNKNOWN
 

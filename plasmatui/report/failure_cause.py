@@ -7,7 +7,7 @@ from collections.abc import Collection, Iterable
 from typing import Final
 
 from plasmatui.inventory.ranges import fold
-from plasmatui.model.evidence import OF_SERVICES, end_of_boot
+from plasmatui.model.evidence import OF_LOST_STORAGE, OF_SERVICES, end_of_boot
 from plasmatui.model.failed import (
     JOIN_REFUSED,
     NOT_RECOVERED,
@@ -50,6 +50,7 @@ _OF_UNITS: Final = (UNIT_FAILED, UNIT_WARNING)
 _FINDINGS_BY_ERROR: Final = {
     JOIN_REFUSED: _OF_UNITS,
     "shutdown-hangs": ("stalled",),
+    "refused": OF_LOST_STORAGE,
     "ssh-hostkey-changed": (LOGIN_LOST,),
     "command-failed": (LOGIN_LOST,),  # a login that runs no command
     **dict.fromkeys(OF_LOGIN, (IN_INSTALLER,)),
@@ -143,7 +144,7 @@ def adds_to_finding(row: NodeRecord, finding: Finding) -> bool:
         return False
     if finding.id in OF_SERVICES or finding.is_polled:
         return row.error not in OF_SERVICES
-    if row.error in ("command-failed", "shutdown-hangs"):
+    if row.error in ("command-failed", "shutdown-hangs", "refused"):
         return True
     if finding.id in _OF_UNITS:
         return not footprint_of_row(row).unhealthy_units

@@ -67,6 +67,7 @@ def test_failure_is_told_once_and_truly(name, causes, words):
         ("drain", (Fault("ssh-nologin"),), "alerts of node05", "see login-lost", "node05: node05"),
         ("rollback", (Fault("system-disk-gone"),), "problems of node02", "Rollback #1 failed here", "dismiss"),
         ("install", (Fault("thermal-trip"), StepFails("check-installer")), "pane of node02", "its fans", "ops log"),
+        ("update a kernel", (Fault("data-disk-gone"),), "problems of node02", "Update #1 failed here", "dismiss"),
         ("restart-bmc", (Fault("bmc-dead"), StepFails("restart-bmc")), "problems of node02", "ops log", "node01"),
         ("boot", (StepFails("wait-on"),), "command", "exited with status 1", "It is off"),
     ],

@@ -274,7 +274,7 @@ def test_node_that_is_back_with_a_failed_unit_is_known_to_be_back(rack, node):
     rack.rack.fault(node, "switch-fails=4")
     (part,) = update(rack, node).nodes
     assert (part.state, part.after) == (FAILED, f"{part.before} again")
-    assert "has failed. Rolled back to generation" in three_facts(part)
+    assert "its unit is failed" in part.message
     assert "not healthy there either" in three_facts(part)
     rack.rack.clear(node)
     assert Operator(rack).run(UndrainOrder(), node).state is DONE

@@ -38,7 +38,7 @@ CASES = (
     ("reboot", "network", "ssh-refused", SILENT, "login-lost"),
     ("update", "heat", "ssh-refused", OVERHEATED, "power-lost"),
     ("update", "ac-loss", "ssh-refused", AC_LOST, None),
-    ("update", "panic", "ssh-refused", "kernel locked up.* Rolled back", None),
+    ("update", "panic", "ssh-refused", "(?s)kernel locked up.* Rolled back", None),
     ("update", "network", "ssh-refused", SILENT, "login-lost"),
     ("provision", "heat", "install-copy-failed", OVERHEATED, None),
     ("provision", "ac-loss", "install-copy-failed", AC_LOST, None),

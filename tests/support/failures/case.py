@@ -88,7 +88,8 @@ class Case:
             return
         self.texts["command"] = f"{ran.out}{_after_pipeline(ran.err)}"
         for row in failed:
-            self._check_position(row, row.position, "at the end")
+            if str(self._causes.get(row.node)) != "wait-on fails":  # the last reading is of the middle of a power cycle
+                self._check_position(row, row.position, "at the end")
         time.sleep(SETTLING if any(isinstance(each, Fault) for each in self._causes.values()) else ALERT_DELAY)
         alert = f"operation {record.number} failed"
         site.until(lambda: all(alert in site.standing_alerts(row.node) for row in failed), IDLE_PATIENCE)
