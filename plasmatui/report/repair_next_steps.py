@@ -219,7 +219,8 @@ def _step_refined_by_failure(
         if is_rented:  # `recover` leaves an installer through the BMC
             step = replace(step, what="To boot its old system, reset it in the provider's control panel.", then=None)
         return with_remedy(step, remedy)
-    if cause in (Cause.POWER, Cause.SHUT_DOWN) and failure.words == POWER_ON.brief() and remedy:
+    has_ignored_power_on = failure.words == POWER_ON.brief() and error_id_on_node(state.name, failure) == "timeout"
+    if cause in (Cause.POWER, Cause.SHUT_DOWN) and has_ignored_power_on:
         return with_remedy(replace(by_hand, what=""), remedy)  # whoever has ordered that has made the usual checks
     if cause is Cause.UNFINISHED_DRAIN:
         return with_remedy(replace(step, what="To give up instead, put the node back into service."), remedy)
