@@ -44,6 +44,8 @@ def _rollback_of(steps: Sequence[StepRecord], noted: Footprint) -> Rollback:
     if noted.rollback is not Rollback.NONE:
         return noted.rollback
     if not noted.rollback_problem:
+        if steps and steps[-1].result in (None, StepResult.UNCERTAIN):  # the engine has stopped or crashed in it
+            return Rollback.UNKNOWN
         return Rollback.DONE if steps else Rollback.NONE
     changes = [step for step in steps if step.effect.changes]
     if not changes:

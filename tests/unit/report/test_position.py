@@ -87,3 +87,13 @@ def test_record_of_0_13_0_has_no_position_and_gets_none():
     stored = msgspec.json.encode({"node": "n1", "state": "failed", "message": "Rolled back to generation 5"})
     row = msgspec.json.decode(stored, type=NodeRecord)
     assert (row.state, describe_present_position(row, node("n1"))) == (OperationState.FAILED, "")
+
+
+@pytest.mark.parametrize(
+    ("result", "rollback"),
+    [(StepResult.DONE, Rollback.DONE), (None, Rollback.UNKNOWN), (StepResult.UNCERTAIN, Rollback.UNKNOWN)],
+)
+def test_rollback_that_the_engine_did_not_see_to_its_end_is_not_called_done(result, rollback):
+    step = StepRecord("back", "Activate the old system", "", begin=1.0, result=result)
+    step = msgspec.structs.replace(step, phase=Phase.GO_BACK, effect=Effect.INTERRUPTS)
+    assert footprint_of((step,), (), Footprint(), is_reboot=False).rollback is rollback
