@@ -109,6 +109,11 @@ class Footprint(msgspec.Struct, frozen=True, omit_defaults=True):
     lacks_reboot: bool = False
 
     @property
+    def is_rolled_back(self) -> bool:
+        """Whether the node was seen to run its old system again, healthy or not."""
+        return self.rollback in (Rollback.DONE, Rollback.UNHEALTHY)
+
+    @property
     def has_stranded_old_system(self) -> bool:
         """Whether the node still has its old system, which can no longer join its cluster."""
         return self.has_left_groups and self.wipe is Wipe.NOT_BEGUN

@@ -69,7 +69,7 @@ def _system_sentence(position: NodePosition) -> str:
     footprint, runs, boots = position.footprint, position.runs, position.boots
     if footprint.switch is None:
         return ""
-    is_back = footprint.rollback in (Rollback.DONE, Rollback.UNHEALTHY)
+    is_back = footprint.is_rolled_back
     if runs is WhichSystem.UNKNOWN:
         if footprint.is_boot_default_unsure:
             return "It is not known which system it boots next."

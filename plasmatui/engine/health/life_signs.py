@@ -221,7 +221,8 @@ class LifeSignMonitor:
         if disrupts_machine(row):  # a reset may begin a self-test that nothing else shows
             self._activity_of(row.node).power_or_boot_changed_at = time.monotonic()
             self._activity_of(row.node).last_lockup_at = -math.inf
-        if row.state.ended and row.error in OF_LOGIN and row.node in self._store.states:
+        has_answered_since = row.position is not None and row.position.footprint.is_rolled_back
+        if row.state.ended and row.error in OF_LOGIN and not has_answered_since and row.node in self._store.states:
             self.note_failed_login(row.node, of_operation=True)
             self.request_login(row.node)
 
