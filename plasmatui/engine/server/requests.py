@@ -337,7 +337,8 @@ class RequestHandler:
         running = self._runner.running_numbers
         if running and not force:
             numbers = ", ".join(map(str, running))
-            return f"operation {numbers} is running. Wait for it to finish, or add --force to stop the engine anyway"
+            subject, them = (f"operations {numbers} are", "them") if running[1:] else (f"operation {numbers} is", "it")
+            return f"{subject} running. Wait for {them} to finish, or add --force to stop the engine anyway"
         self._store.audit(user, "", "stop the engine", "begun", origin=origin)
         self._engine_control.stop(f"{user} stopped it")
         return ""
