@@ -127,12 +127,14 @@ class Records:
         nodes: returns the nodes of the inventory.
         notes: returns the notes of a node.
         engines: returns the engines on other hosts (`policy.shared`).
+        client: the running engine, or None if its journal is read.
     """
 
     ask: Callable[[wire.ListOperations | wire.AskOperationLog | wire.ListAudit | AskTrace], Awaitable[wire.ReplyBody]]
     nodes: Callable[[], tuple[Node, ...]]
     notes: Callable[[str], Awaitable[tuple[NodeNote, ...]]]
     engines: Callable[[], Awaitable[tuple[wire.EngineInfo, ...]]]
+    client: EngineClient | None = None
 
 
 @contextlib.asynccontextmanager
@@ -168,7 +170,7 @@ async def records(settings: Settings, *, resume: bool = False, shared: bool = Fa
         async def engines() -> tuple[wire.EngineInfo, ...]:
             return expect(await running.ask(wire.AskEngine()), wire.EngineStatus).engines
 
-        yield Records(running.ask, lambda: running.welcome.nodes, partial(notes_of, running), engines)
+        yield Records(running.ask, lambda: running.welcome.nodes, partial(notes_of, running), engines, running)
 
 
 async def notes_of(client: EngineClient, node: str) -> tuple[NodeNote, ...]:

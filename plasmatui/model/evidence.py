@@ -36,6 +36,7 @@ RESET_AFTER_PANIC: Final = 40.0
 
 OF_QUORUM: Final = ("quorum-lost", "quorum-at-risk")
 OF_SERVICES: Final = ("service-silent", "service-unhealthy")
+OF_CERTIFICATES: Final = ("certificate-expired", "certificate-untrusted")
 OF_LOST_STORAGE: Final = (STORAGE_MISSING, FILE_SYSTEM_FAILED)
 
 

@@ -117,7 +117,7 @@ class Treatment:
 
 _ASK: Final = "Check that nobody is working on it."
 _ON_PURPOSE: Final = "Before you power it on, rule out a UPS shutdown, fencing, and maintenance by a colleague."
-_FIX_UNIT: Final = "Fix the cause before you start the unit again."
+_FIX_UNIT: Final = "Read the unit's log, and correct what it reports."
 _FOR_SERVICES: Final = (Repair.RESTART, Repair.REBOOT, Repair.ROLLBACK)
 _LOCKED: Final = "NODE is waiting for its disk passphrase."
 _AT_PROMPT: Final = "waiting for passphrase"

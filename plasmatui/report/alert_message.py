@@ -18,7 +18,7 @@ from plasmatui.model.failed import FailedOperation
 from plasmatui.model.judgement import Fault
 from plasmatui.model.messages import for_each, group_messages, without_name
 from plasmatui.model.next_step import ByHand, NextStep
-from plasmatui.model.node import NodeState
+from plasmatui.model.node import Finding, NodeState
 from plasmatui.model.operation import NodeRecord, OperationRecord
 from plasmatui.report.failure_cause import (
     adds_to_finding,
@@ -78,6 +78,7 @@ def _wrap_long_line(line: str) -> str:
 class _Paragraph(NamedTuple):
     """What the faults in one paragraph have in common. Paragraphs are sorted by these fields."""
 
+    points_to_cause: bool
     urgency: tuple[bool, int, int]
     id: str
     operation: int
@@ -85,10 +86,11 @@ class _Paragraph(NamedTuple):
     remedy: str
 
 
-def _paragraph_of(subject: AlertSubject, fault: Fault) -> _Paragraph:
+def _paragraph_of(subject: AlertSubject, fault: Fault, *, points_to_cause: bool) -> _Paragraph:
     finding = fault.finding
     remedy = without_name(subject.node, finding.remedy) if subject.id == "failed" else finding.remedy
-    return _Paragraph(urgency_sort_key(finding, fault.verdict), subject.id, subject.operation, finding.id, remedy)
+    urgency = urgency_sort_key(finding, fault.verdict)
+    return _Paragraph(points_to_cause, urgency, subject.id, subject.operation, finding.id, remedy)
 
 
 def problem_lines(
@@ -100,17 +102,19 @@ def problem_lines(
     """Yield an alert's lines for `faults`: one paragraph for each kind of fault, the worst first. If `situation` is
     given, each paragraph includes the next steps. `sent_earlier` has the alerts that are still open."""
     operations = {subject.operation for subject in faults}
+    told = {(subject.node, subject.id) for subject in (*faults, *sent_earlier)}
     alike: dict[_Paragraph, list[AlertSubject]] = {}
     for subject, fault in faults.items():
-        alike.setdefault(_paragraph_of(subject, fault), []).append(subject)
-    for (_, id_, operation, _, remedy), subjects in sorted(alike.items()):
+        points_to_cause = situation is not None and _is_cause_told(subject, told, situation)
+        alike.setdefault(_paragraph_of(subject, fault, points_to_cause=points_to_cause), []).append(subject)
+    for (points_to_cause, _, id_, operation, _, remedy), subjects in sorted(alike.items()):
         nodes = fold({subject.node for subject in subjects if subject.node})
         title = f"operation {operation} {id_}" if operation else id_
         yield ""
         yield f"PROBLEM {nodes or 'cluster'}: {title}"
         own = {subject: faults[subject] for subject in subjects}
-        if situation is not None and (lines := _see_cause_lines(own, faults, sent_earlier, situation)):
-            yield from lines
+        if situation is not None and points_to_cause:
+            yield from _see_cause_lines(own, faults, situation)
             yield f"  More: `plasmatui ops show {operation}`"
             continue
         if operation:
@@ -186,32 +190,38 @@ def _failed_operation_of(subjects: list[AlertSubject], situation: NextStepAdviso
     return next((each for each in situation.failed_operations if each.number == subjects[0].operation), None)
 
 
-def _see_cause_lines(
-    own: Mapping[AlertSubject, Fault],
-    in_message: Collection[AlertSubject],
-    sent_earlier: Collection[AlertSubject],
-    situation: NextStepAdvisor,
-) -> list[str]:
-    """Return the lines for a failed operation that is one fault with a finding of each of its nodes. They point to the
-    alert for that finding, which has the next step. Return no lines unless every node has such an alert."""
-    subjects = list(own)
-    failure = _operation_of(subjects, situation)
-    if failure is None:
+def _causes_of(subjects: list[AlertSubject], situation: NextStepAdvisor) -> list[tuple[NodeRecord, Finding]]:
+    """Return the failed rows of `subjects` that are one fault with a finding of their node, each with that finding."""
+    operation = _operation_of(subjects, situation)
+    if operation is None:
         return []
     rows = _failed_rows(subjects, situation)
-    found = ((row, finding_behind_row(situation.state_by_node[row.node], row, failure)) for row in rows)
-    causes = [(row, cause) for row, cause in found if cause is not None]
+    found = ((row, finding_behind_row(situation.state_by_node[row.node], row, operation)) for row in rows)
+    return [(row, cause) for row, cause in found if cause is not None]
+
+
+def _is_cause_told(subject: AlertSubject, told: Collection[tuple[str, str]], situation: NextStepAdvisor) -> bool:
+    """Whether `subject` is a failure whose cause has an alert. `told` has the nodes and ids of all alerts."""
+    causes = _causes_of([subject], situation) if subject.id == "failed" else []
+    return any((row.node, cause.id) in told for row, cause in causes)
+
+
+def _see_cause_lines(
+    own: Mapping[AlertSubject, Fault], in_message: Collection[AlertSubject], situation: NextStepAdvisor
+) -> list[str]:
+    """Return the lines for a failed operation that is one fault with a finding of each of its nodes. They point to the
+    alert for that finding, which has the next step."""
+    subjects = list(own)
+    failure, causes = _operation_of(subjects, situation), _causes_of(subjects, situation)
     needed = {(row.node, cause.id) for row, cause in causes}
     not_here = needed - {(each.node, each.id) for each in in_message}
-    if len(causes) < len(subjects) or not_here - {(each.node, each.id) for each in sent_earlier}:
-        return []
     where = "in an earlier message" if not_here == needed else "here and earlier" if not_here else "in this message"
     see = f"see {', '.join(sorted({id_ for _, id_ in needed}))} {where}."
     positions = _position_lines(subjects, situation, is_fault_shown=True)
     if any(adds_to_finding(row, cause) for row, cause in causes):
         return [*_cause_and_evidence_lines(own), *positions, f"  For the next step, {see}"]
     if isinstance(failure, FailedOperation):
-        ending = describe_operation_ending(failure, [row.node for row in rows])
+        ending = describe_operation_ending(failure, [row.node for row, _ in causes])
     else:
         ending = "The operation is still running on other nodes."
     return [f"  {ending} For the cause, {see}", *positions]

@@ -4,10 +4,11 @@ fault, and say only how the operation ended. Every view of an open failure uses 
 from __future__ import annotations
 
 from collections.abc import Collection, Iterable
+from itertools import chain
 from typing import Final
 
 from plasmatui.inventory.ranges import fold
-from plasmatui.model.evidence import OF_LOST_STORAGE, OF_SERVICES, end_of_boot
+from plasmatui.model.evidence import OF_LOST_STORAGE, OF_QUORUM, OF_SERVICES, end_of_boot
 from plasmatui.model.failed import (
     JOIN_REFUSED,
     NOT_RECOVERED,
@@ -30,6 +31,7 @@ from plasmatui.model.judgement import Fault, boot_fault, is_up, judge
 from plasmatui.model.next_step import Basis, ByHand, NextStep, Run
 from plasmatui.model.node import Finding, NodeState
 from plasmatui.model.operation import NodeRecord, OperationRecord
+from plasmatui.model.parts import Verdict
 from plasmatui.model.position import Footprint, Wipe
 from plasmatui.model.retry_evidence import has_logged_in_since, was_skipped_for_storage
 from plasmatui.model.standing import present_position
@@ -57,6 +59,9 @@ _FINDINGS_BY_ERROR: Final = {
 }
 """The findings under which monitoring reports what a step has seen as this error."""
 
+_FINDING_BY_REPEATED_ERROR: Final = {"rebooted-to-network": "install-loop"}
+"""What monitoring reports if an error goes on happening. It begins anew each time."""
+
 _MOUNTS_BY_ERROR: Final = {"bootloader-failed": ("/boot", "/boot/efi"), "install-no-space": ("/", "/nix", "/nix/store")}
 
 _UNREACHABLE_FINDINGS: Final = (NODE_DOWN, LOGIN_LOST, "service-silent")
@@ -77,13 +82,26 @@ def finding_behind_node_failure(
         return full
     if row.error == UNEXPECTED_RESET_ERROR and (crashes := state.finding(KEEPS_RESTARTING)) is not None:
         return crashes if crashes.since <= end + MAX_FINDING_DELAY else None
-    same = state.finding(row.error)
+    same = state.finding(_FINDING_BY_REPEATED_ERROR.get(row.error, "")) or state.finding(row.error)
     if has_rolled_back:  # it has passed its checks since
         return same if same is not None and same.since <= end else None
     if _may_be_down_since_failure(state, row, end) and (outage := _outage_finding_at(state, row, end)) is not None:
         return outage
-    shown = (fault for fault in faults_to_show(state) if fault.since <= end + MAX_FINDING_DELAY)
-    return same or next((fault.finding for fault in shown if _is_seen_as(fault, state, row)), None)
+    shown = [fault for fault in faults_to_show(state) if fault.since <= end + MAX_FINDING_DELAY]
+    alike = (fault for fault in shown if _is_seen_as(fault, state, row))
+    simultaneous = (fault for fault in shown if _began_with_failure(fault, row, end))
+    return same or next((fault.finding for fault in chain(alike, simultaneous)), None)
+
+
+def _began_with_failure(fault: Fault, row: NodeRecord, end: float) -> bool:
+    """Whether the node broke down while an operation was changing it, whatever the error. Views show that error too."""
+    footprint = footprint_of_row(row)
+    if fault.finding.id in OF_QUORUM or fault.verdict not in (Verdict.DOWN, Verdict.FAILED):
+        return False
+    if fault.verdict is Verdict.FAILED and fault.part is None and footprint.last_start:  # of a boot that it has begun
+        return fault.since >= footprint.last_start
+    is_recent = -MAX_FINDING_DELAY <= fault.since - (footprint.last_change or end) <= MAX_DETECTION_DELAY
+    return is_recent and (footprint.has_changed or (row.error == "refused" and fault.verdict is Verdict.DOWN))
 
 
 def _is_seen_as(fault: Fault, state: NodeState, row: NodeRecord) -> bool:
@@ -140,15 +158,18 @@ def _full_file_system_behind(state: NodeState, row: NodeRecord, end: float) -> F
 def adds_to_finding(row: NodeRecord, finding: Finding) -> bool:
     """Whether the error of a failed `row` says more than the `finding` with which it is one fault. That may be only
     what the failure has left behind."""
-    if row.error in (finding.id, NOT_RECOVERED) or row.machine_fault:
+    if finding.id in (row.error, _FINDING_BY_REPEATED_ERROR.get(row.error)):
+        return False
+    if row.error == NOT_RECOVERED or row.machine_fault:
         return False
     if finding.id in OF_SERVICES or finding.is_polled:
         return row.error not in OF_SERVICES
-    if row.error in ("command-failed", "shutdown-hangs", "refused"):
-        return True
     if finding.id in _OF_UNITS:
-        return not footprint_of_row(row).unhealthy_units
-    return finding.id in (IN_INSTALLER, "bmc-unreachable") or (row.error == _TIMEOUT and finding.id == POWER_LOST)
+        return row.error == "command-failed" or not footprint_of_row(row).unhealthy_units
+    if finding.id == POWER_LOST and row.error in (_TIMEOUT, "refused"):
+        return row.error == _TIMEOUT  # it has ignored a command; a refusal only repeats why it is off
+    is_symptom = may_have_lost_machine(row.error) or row.error in (UNEXPECTED_RESET_ERROR, "ssh-hostkey-changed")
+    return finding.id in (IN_INSTALLER, "bmc-unreachable") or not (is_symptom or finding.id == DISK_FULL)
 
 
 def finding_behind_failed_operation(state: NodeState, failure: FailedOperation) -> Finding | None:

@@ -13,7 +13,14 @@ from dataclasses import dataclass
 from msgspec.structs import replace
 
 from plasmatui.model.evidence import OF_SERVICES
-from plasmatui.model.health import IN_INSTALLER, POWER_LOST, machine_word
+from plasmatui.model.health import (
+    IN_INSTALLER,
+    KEEPS_RESTARTING,
+    POWER_LOST,
+    RESTARTED,
+    STORAGE_NOT_MOUNTED,
+    machine_word,
+)
 from plasmatui.model.judgement import Fault
 from plasmatui.model.next_step import Basis, NextStep, Run, Wait
 from plasmatui.model.node import Finding, NodeState
@@ -21,8 +28,14 @@ from plasmatui.model.parts import PartKind
 from plasmatui.model.repairs import ACTIONS
 from plasmatui.model.why_off import WhyOff, bmc_lines
 from plasmatui.model.words import without_node
-from plasmatui.report.faults import distinct_parts_of, fault_label, fits_on_tile, serials_of
-from plasmatui.report.finding import SHORT_EVIDENCE_LINES, short_evidence
+from plasmatui.report.faults import (
+    distinct_parts_of,
+    fault_label,
+    fits_on_tile,
+    has_services_without_storage,
+    serials_of,
+)
+from plasmatui.report.finding import SHORT_EVIDENCE_LINES, evidence_beyond, short_evidence
 
 
 @dataclass(frozen=True)
@@ -56,14 +69,26 @@ def build_fault_text(state: NodeState, faults: Sequence[Fault], now: float = 0.0
         fact += f", serial number {serials}"
     fix = remedy_unless_replaced(finding)
     if not _is_observed_directly(state, finding):
-        return FaultText(fact, finding.cause, short_evidence(finding.evidence), fix)
+        return FaultText(fact, finding.cause, short_evidence(finding.evidence, finding.cause), fix)
     if len(distinct_parts_of(faults)) == 1:  # with several, each line must say which part it is about
         faults = [_without_serial(fault, serials) for fault in faults]
     lines = [line for fault in faults for line in _evidence_lines(state, fault, now, is_alone=len(faults) == 1)]
     lines += (line for fault in faults for line in fault.array_evidence)
+    if finding.id in (RESTARTED, KEEPS_RESTARTING):
+        lines = _without_repeated_panic(lines)
     if finding.id in OF_SERVICES:
         lines[:0] = (f"{unit}: {ending}" for unit, ending in state.units_down.endings)
+        if has_services_without_storage(state) and (unmounted := state.finding(STORAGE_NOT_MOUNTED)):
+            lines[:0] = unmounted.evidence
     return FaultText(fact, "", tuple(dict.fromkeys(lines)), fix)
+
+
+def _without_repeated_panic(lines: Sequence[str]) -> list[str]:
+    """The console and pstore report the same panic."""
+    kept: list[str] = []
+    for line in lines:
+        kept += evidence_beyond("\n".join(kept), (line,))
+    return kept
 
 
 def _is_observed_directly(state: NodeState, finding: Finding) -> bool:

@@ -9,6 +9,7 @@ from msgspec.structs import replace
 
 from plasmatui import units
 from plasmatui.model.diagnosis import Evidence, diagnose
+from plasmatui.model.evidence import OF_CERTIFICATES
 from plasmatui.model.health import (
     DISK_FAILING,
     DISK_FULL,
@@ -21,6 +22,7 @@ from plasmatui.model.health import (
     POWER_LOST,
     RESTARTED,
     STORAGE_MISSING,
+    STORAGE_NOT_MOUNTED,
     kind_of,
 )
 from plasmatui.model.judgement import FRESH, Fault, boot_fault, judge
@@ -115,9 +117,18 @@ def _symptom_finding_ids(state: NodeState, *, is_down: bool, has_stopped: bool) 
         effects.add(NODE_DOWN)
     if state.finding(KEEPS_RESTARTING) and state.stage is not None and state.stage.resets_itself:
         effects.add("kernel-panic")  # of its latest restart
+    if is_down or any(map(state.finding, (*_WORD_BY_SERVICE_FINDING, *OF_CERTIFICATES))):
+        effects.add("quorum-at-risk")  # the other voters show it
+    if has_services_without_storage(state):
+        effects.add(STORAGE_NOT_MOUNTED)  # it is part of their evidence
     if state.finding(NODE_DOWN) and state.bmc.finding == "bmc-unreachable":
         effects |= {state.bmc.finding, state.console.finding}
     return effects
+
+
+def has_services_without_storage(state: NodeState) -> bool:
+    """Whether a service has not started on a node that lacks a file system, as after a boot that left a disk locked."""
+    return bool(state.units_down.stopped and state.finding("service-silent") and state.finding(STORAGE_NOT_MOUNTED))
 
 
 def _without_duplicate_unit_faults(state: NodeState, faults: list[Fault]) -> list[Fault]:
@@ -348,6 +359,6 @@ def _remedy_lines(finding: Finding, *, whole: bool) -> list[TextLine]:
     if whole:
         lines.append(explain_command_line(finding.id))
     elif not finding.subjects:
-        gists = short_evidence(finding.evidence)
+        gists = short_evidence(finding.evidence, finding.cause)
         lines += [text_line((f"   {' '.join(text.split())}", "role-muted"), hang=5, cut=True) for text in gists]
     return lines

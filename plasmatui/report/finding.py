@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import re
-from collections.abc import Sequence
+from collections.abc import Iterable, Sequence
 
 from msgspec.structs import replace
 
@@ -23,7 +23,14 @@ MIN_LABEL_WIDTH, MAX_LABEL_WIDTH = 10, 18
 MIN_REPEATED_LENGTH = 12
 """Characters below which a line of evidence may be part of a cause by chance."""
 
-_LABELS_PATTERN = r"^\W*(?:console \S+: +)?(?:\w+: +)*"
+_LABELS_PATTERN = r"^(?:console \S+: +|\w+: +|\[[^\]]{0,20}\] *|Kernel panic - not syncing: |\W)*"
+_ROUTINE_PATTERN = (
+    r"</?TASK>$|Kernel Offset: |\] +\w+\+0x\w+/0x\w+$|Rebooting in \d+ seconds|---\[ end Kernel panic"
+    r"|^Starting /nix/store/\S+/switch-to-configuration |^Not checking switch inhibitors"
+    r"|^plasmatui-update-\S+: Failed with result 'exit-code'"
+)
+"""Lines that each panic or each failed activation prints, whatever its cause. A frame in a driver names its module,
+and so does not match."""
 _LOCATION_PATTERN = r"(?:(console) )?(standard input|(?:/[^:]*/)?[^\s:/]+)(?::\d+)?: (?=\S)"
 _LOG_LEVEL_PATTERN = r"(?:\[\w+\] \d+#\d+: (?:\*\d+ )?|(?:FATAL|ERROR|WARN|INFO|DEBUG)\s+\[[^\]]*\] )"
 """Level and process before the message: nginx, Kea."""
@@ -64,10 +71,16 @@ def repeats_cause(line: str, cause: str) -> bool:
     return line.rstrip(".") in cause or (len(core) >= MIN_REPEATED_LENGTH and is_same)
 
 
-def short_evidence(evidence: Sequence[str]) -> tuple[str, ...]:
-    """Return the first few lines of `evidence`, each as the name of its log and its message."""
+def evidence_beyond(cause: str, evidence: Iterable[str]) -> tuple[str, ...]:
+    """Return the lines of `evidence` that add something to a `cause`."""
+    lines = (line for line in dict.fromkeys(evidence) if any(map(str.isalnum, line)))
+    return tuple(line for line in lines if not repeats_cause(line, cause) and not re.search(_ROUTINE_PATTERN, line))
+
+
+def short_evidence(evidence: Sequence[str], cause: str = "") -> tuple[str, ...]:
+    """Return the first few lines of `evidence` that add to a `cause`, each as the name of its log and its message."""
     lines = (": ".join(filter(None, log_name_and_message(line))) for line in evidence[:SHORT_EVIDENCE_LINES])
-    return tuple(dict.fromkeys(lines))
+    return evidence_beyond(cause, lines)
 
 
 def short_evidence_lines(evidence: Sequence[str], width: int, indent: int = 3) -> list[TextLine]:

@@ -43,6 +43,7 @@ from plasmatui.model.repairs import (
     DOWN,
     FAILED_OPERATION,
     FOR_WHOLE_OUTAGE,
+    MISSING_STORAGE,
     OTHER_WORK,
     POWER_ON,
     TREATMENTS,
@@ -172,11 +173,7 @@ class NextStepAdvisor:
         # The readings of a node lag behind the operation that has just changed it.
         faults = [each for each in judge(state).faults if each.finding.id != "drain-ended" or state.is_drained]
         errors = [each for each in faults if each.finding.severity is Severity.ERROR]
-        step = (
-            self._step_for_diagnosis(state)
-            if is_in_trouble(state) or state.name in self._last_failure_by_node
-            else None
-        )
+        step = self._step_for_diagnosis(state) if self._needs_diagnosis(state) else None
         if step is None and errors:
             step = self._step_for_faults(state, errors)
         step = step or self._step_for_failed_or_held_operation(state)
@@ -191,20 +188,25 @@ class NextStepAdvisor:
         is_warning = faults[0].finding.severity is not Severity.ERROR
         if is_warning and state.operation:
             return None
-        if is_warning and (step := self._step_for_failure_behind(state, id_)) is not None:
+        if is_warning and (step := self._node_step_resting_on(state, id_)) is not None:
             return step
         is_own = is_warning or faults[0].verdict is Verdict.NEEDS_PART or id_ == state.bmc.finding
         return (None if is_own else self._step_for_diagnosis(state)) or self._step_for_faults(state, faults)
 
-    def _step_for_failure_behind(self, state: NodeState, finding: str) -> NextStep | None:
-        """Return the node's step, if that is for an operation which this finding has made fail."""
-        failure = self._last_failure_by_node.get(state.name)
-        if failure is None or not failures_behind_finding(state, (failure,), finding):
+    def _node_step_resting_on(self, state: NodeState, finding: str) -> NextStep | None:
+        """Return the node's step, if that is for this finding, or for an operation which it has made fail."""
+        step = self._step_for_node(state) if self._needs_diagnosis(state) else None
+        if step is None or isinstance(step, Wait):
             return None
-        step = self._step_for_node(state)
-        return step if isinstance(step, ByHand) and step.basis.operation == failure.number else None
+        made_fail = failures_behind_finding(state, self.failed_operations, finding)
+        is_for_failure = any(each.number == step.basis.operation for each in made_fail)
+        return step if is_for_failure or step.basis.finding == finding else None
 
     # The diagnosis and its treatment
+
+    def _needs_diagnosis(self, state: NodeState) -> bool:
+        has_failure = state.name in self._last_failure_by_node
+        return is_in_trouble(state) or has_failure or state.name in self._missing_voters
 
     def _step_for_diagnosis(self, state: NodeState) -> NextStep | None:
         if not state.holds_system:
@@ -408,8 +410,8 @@ class NextStepAdvisor:
 
     def _with_hazards(self, step: ByHand, command: Run) -> ByHand:
         """Add the hazards of `command` to `step` as warnings. Leave out those that the step already explains: a failed
-        `--run` command, or why the node is off."""
-        explained = step.recipe if step.recipe in (AFTER_COMMAND, DOWN) else None
+        `--run` command, why the node is off, or missing storage."""
+        explained = step.recipe if step.recipe in (AFTER_COMMAND, DOWN, MISSING_STORAGE) else None
         return _add_hazard_warnings(
             step, [each for each in self._hazards_of_command(command) if each.recipe != explained]
         )

@@ -20,7 +20,7 @@ from plasmatui.model.repairs import ACTIONS
 from plasmatui.model.step import Effect, Phase
 from plasmatui.model.words import OperationState, StepResult, without_node
 from plasmatui.report import glyphs
-from plasmatui.report.finding import repeats_cause
+from plasmatui.report.finding import evidence_beyond
 from plasmatui.report.glyphs import Glyphs
 from plasmatui.report.lines import TextLine, TextPart, text_line
 from plasmatui.report.position_text import describe_position
@@ -243,19 +243,19 @@ def step_time_parts(now: float, step: StepRecord) -> list[TextPart]:
     return parts
 
 
-def remedy_and_evidence_lines(glyph: Glyphs, record: OperationRecord, node: NodeRecord, indent: int) -> list[TextLine]:
-    """Return the lines with a failed node's evidence and remedy."""
-    lines = []
-    if node.state is OperationState.FAILED and (text := node_remedy(record, node)):
-        lines.append(_indented_line(indent, f"{glyph['arrow']} {text}", "role-busy"))
-    return [_indented_line(indent, f"{glyph['sep']} {line}", "role-muted") for line in further_evidence(node)] + lines
+def further_evidence_lines(glyph: Glyphs, node: NodeRecord, indent: int) -> list[TextLine]:
+    return [_indented_line(indent, f"{glyph['sep']} {line}", "role-muted") for line in further_evidence(node)]
+
+
+def node_remedy_lines(glyph: Glyphs, record: OperationRecord, node: NodeRecord, indent: int) -> list[TextLine]:
+    """Return the line with a failed node's remedy, if it has one."""
+    text = node_remedy(record, node) if node.state is OperationState.FAILED else ""
+    return [_indented_line(indent, f"{glyph['arrow']} {text}", "role-busy")] if text else []
 
 
 def further_evidence(node: NodeRecord) -> tuple[str, ...]:
     """Return the lines of a node's evidence that its message does not contain."""
-    lines = dict.fromkeys(without_node(line, node.node) for line in node.evidence)
-    reason = failure_reason(node)
-    return tuple(line for line in lines if any(map(str.isalnum, line)) and not repeats_cause(line, reason))
+    return evidence_beyond(failure_reason(node), (without_node(line, node.node) for line in node.evidence))
 
 
 def node_remedy(record: OperationRecord, node: NodeRecord) -> str:

@@ -11,10 +11,17 @@ from msgspec.structs import replace
 
 from plasmatui.model.array_repairs import repair_of, urgency_of
 from plasmatui.model.diagnosis import Cause
-from plasmatui.model.evidence import OF_SERVICES, failed_workloads
+from plasmatui.model.evidence import OF_CERTIFICATES, OF_SERVICES, failed_services, failed_workloads
 from plasmatui.model.failed import JOIN_REFUSED, FailedOperation
 from plasmatui.model.findingkind import Recipe
-from plasmatui.model.health import GENERATION_DRIFT, LOGIN_LOST, POWER_LOST, STORAGE_MISSING, kind_of
+from plasmatui.model.health import (
+    GENERATION_DRIFT,
+    LOGIN_LOST,
+    POWER_LOST,
+    STORAGE_MISSING,
+    STORAGE_NOT_MOUNTED,
+    kind_of,
+)
 from plasmatui.model.judgement import Fault, boot_fault, is_up, judge
 from plasmatui.model.next_step import Basis, ByHand, NextStep, Run, Wait
 from plasmatui.model.node import NodeState
@@ -39,10 +46,10 @@ from plasmatui.model.repairs import (
 )
 from plasmatui.model.retry_evidence import allows_undrain
 from plasmatui.model.why_off import bmc_lines
-from plasmatui.model.words import BmcStatus
+from plasmatui.model.words import BmcStatus, without_node
 from plasmatui.report.failure_cause import finding_behind_failed_operation, footprint_of_row
 from plasmatui.report.fault_text import build_fault_text, remedy_unless_replaced
-from plasmatui.report.faults import are_monitoring_crashes
+from plasmatui.report.faults import are_monitoring_crashes, has_services_without_storage
 from plasmatui.report.operation_next_steps import (
     FIX_CAUSE_ADVICE,
     command_step,
@@ -68,6 +75,9 @@ def step_for_cause(state: NodeState, cause: Cause, failure: FailedOperation | No
     operation that led to it, if any."""
     treatment = _treatment_for(state, cause)
     by_hand = _manual_step_for_cause(state, cause, treatment)
+    if (cause is Cause.CORDON or cause.is_of_service) and has_services_without_storage(state):
+        basis = Basis(finding="service-silent")
+        return replace(by_hand, what=ACTIONS[STORAGE_NOT_MOUNTED], recipe=MISSING_STORAGE, basis=basis)
     if cause is Cause.CORDON and failure is not None and not allows_undrain(state, failure):
         return _step_before_undrain(state, failure, by_hand)
     if treatment.findings:
@@ -186,16 +196,19 @@ def _evidence_for_cause(state: NodeState, cause: Cause, treatment: Treatment) ->
     symptoms = OF_SERVICES if cause.is_of_service or cause is Cause.WORKLOAD else ()
     for id_ in (*treatment.same_fact_as, *symptoms):
         if faults := [each for each in judge(state).faults if each.finding.id == id_]:
-            evidence = tuple(line for fault in faults for line in fault.evidence)
+            evidence = tuple(without_node(line, state.name) for fault in faults for line in fault.evidence)
             return Basis(evidence, id_, is_same_fact=id_ in treatment.same_fact_as)
     return Basis()
 
 
 def _step_refined_by_finding(state: NodeState, cause: Cause, by_hand: ByHand) -> ByHand | None:
-    """Return the manual step `by_hand`, made more specific with the failed workloads or the boot's finding, or None if
-    neither applies."""
+    """Return the manual step `by_hand`, made more specific with the failed workloads, a bad certificate or the boot's
+    finding, or None if none applies."""
     if cause is Cause.WORKLOAD:
         return replace(by_hand, parts=tuple(sorted(failed_workloads(state))))
+    of_certificates = [each for each in judge(state).faults if each.finding.id in OF_CERTIFICATES]
+    if cause is Cause.SERVICE and of_certificates and not failed_services(state):
+        return manual_step_for_finding(state, of_certificates)
     if cause not in (Cause.BOOT, Cause.BOOT_STALLED) or (stopped := boot_fault(state)) is None:
         return None
     kind = kind_of(stopped.finding.id)
@@ -211,6 +224,9 @@ def _step_refined_by_failure(
     nothing."""
     remedy, footprint = remedy_of_failure(state.name, failure), footprint_of_row(failure.row_of(state.name))
     step = replace(by_hand, fact=failure_sentence(failure), basis=failure_evidence_of(state, failure))
+    if cause in (Cause.POSSIBLE_RESCUE, Cause.INSTALLER) and footprint.wipe in (Wipe.BEGUN, Wipe.DONE):
+        what = "Then retry, because its old system may no longer boot."
+        return with_remedy(replace(step, what=what, recipe=recipe_after_failure(failure), then=None), remedy)
     if cause is Cause.POSSIBLE_RESCUE and failure.wipes and footprint.wipe is Wipe.NOT_BEGUN:
         what = "Retry only if you still want to overwrite its data. To give up instead, boot its old system."
         return with_remedy(replace(step, what=what, recipe=recipe_after_failure(failure)), remedy)
@@ -222,6 +238,8 @@ def _step_refined_by_failure(
     has_ignored_power_on = failure.words == POWER_ON.brief() and error_id_on_node(state.name, failure) == "timeout"
     if cause in (Cause.POWER, Cause.SHUT_DOWN) and has_ignored_power_on:
         return with_remedy(replace(by_hand, what=""), remedy)  # whoever has ordered that has made the usual checks
+    if cause in (Cause.POWER, Cause.SHUT_DOWN) and failure.kind == "decommission" and footprint.has_left_groups:
+        return with_remedy(replace(step, what="Retry only if you still want to remove it.", then=None), remedy)
     if cause is Cause.UNFINISHED_DRAIN:
         return with_remedy(replace(step, what="To give up instead, put the node back into service."), remedy)
     if cause is Cause.OUT_OF_REACH and not failure.wipes:

@@ -159,7 +159,8 @@ class PlasmaVmc:
         not documented, so they do not prove that it is empty."""
         if node in listed.unknown:
             if not await self._stopped_empty(node):
-                raise WorkloadError(f"its VMs are unknown: {listed.unknown[node]}", id=_FAILED, lasting=True)
+                text = f"plasmavmc does not list its VMs: {listed.unknown[node]}"
+                raise WorkloadError(text, "Check that plasmavmc runs on the node.", id=_FAILED, lasting=True)
             return []
         capacity = await vms.read_capacities(self._clients, (node,))
         running = capacity[0].running if capacity else None

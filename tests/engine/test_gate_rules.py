@@ -55,8 +55,8 @@ FAILED_JOB, CRASHING_JOB, BOOTING = sample(failed=("job",)), sample(loaded={"job
 @pytest.mark.parametrize(
     ("before", "after", "expected"),
     [
-        (WELL, ILL, ["etcd failed: "]),
-        (WELL, sample(askable=False), ["etcd ok: "]),
+        (WELL, ILL, ["etcd: failed"]),
+        (WELL, sample(askable=False), ["etcd: ok"]),
         (WELL, sample(None, "inactive"), ["etcd is no longer in the inventory"]),
         (WELL, FAILED_JOB, ["unit job has failed"]),
         (FAILED_JOB, FAILED_JOB, []),

@@ -174,7 +174,7 @@ async def test_silence_is_unknown_and_costs_the_quorum_its_margin(start: Start, 
     assert store.states["n2"].health is Health.UNKNOWN
     await until(lambda: "quorum-at-risk" in findings(running, "n1"))
     assert store.raft_group_states[0].at_risk
-    told = "chainfire: 2 of 3 voters are healthy, and quorum needs 2; n2 no answer within 3 s"
+    told = "chainfire: 2 of 3 voters are healthy, and quorum needs 2; n2: no answer within 3 s"
     assert findings(running, "n1") == {"quorum-at-risk": told}
     before = len([each for each in cluster.asked if each[0] == "n2" and each[2] == "/health"])
     cluster.silent = {"n2", "n3"}

@@ -10,7 +10,7 @@ from typing import Any
 from plasmatui import units
 from plasmatui.cli.failure import REFUSED, code_of_results
 from plasmatui.cli.output import clean, collated, coloured, json_error, note, print_json, result
-from plasmatui.cli.show.next_steps import print_next_steps, with_next_steps
+from plasmatui.cli.show.next_steps import next_step_lines, with_next_steps
 from plasmatui.inventory.ranges import fold
 from plasmatui.model.failed import UNEXPECTED_RESET_ERROR
 from plasmatui.model.hazards import is_skip_for_lost_storage
@@ -87,10 +87,11 @@ def print_outcome(
         result(collated({name: describe(node) for name, node in records.items()}))
         if failed:
             _print_evidence(records.values())
-            _print_remedies(record, situation)
             many = f"{_missed(records.values(), without_storage)}; details" if len(records) > 1 else "details"
-            note(f"{many}: plasmatui ops show {record.number}")
-            _print_steps(record.number, records.values(), situation)
+            details = f"{many}: plasmatui ops show {record.number}"
+            steps = _step_lines(record.number, records.values(), situation)
+            for line in (*_remedy_lines(record, situation), details, *steps):
+                note(line)
     if failed == len(records) and all(
         node.error in REFUSALS or name in without_storage for name, node in records.items()
     ):
@@ -111,23 +112,23 @@ def _evidence_to_print(node: NodeRecord) -> tuple[str, ...]:
     return evidence if node.machine_fault or node.error == UNEXPECTED_RESET_ERROR else short_evidence(evidence)
 
 
-def _print_remedies(record: OperationRecord, situation: NextStepAdvisor) -> None:
-    """Print the remedies that no next step will have."""
+def _remedy_lines(record: OperationRecord, situation: NextStepAdvisor) -> list[str]:
+    """Return the remedies that no next step will have."""
 
     def remedy_of(node: NodeRecord) -> str:
         state = situation.state_by_node.get(node.node) or NodeState(node.node)
         return remedy_beside_step(state, node, record.number, record.end, situation.next_step(node.node))
 
     remedies = {node.node: remedy_of(node) for node in record.nodes if node.state is OperationState.FAILED}
-    for group in group_messages((name, remedy) for name, remedy in remedies.items() if remedy):
-        note(f"to fix {fold(group.nodes)}: {clean(group.text)}")
+    groups = group_messages((name, remedy) for name, remedy in remedies.items() if remedy)
+    return [f"to fix {fold(group.nodes)}: {clean(group.text)}" for group in groups]
 
 
-def _print_steps(number: int, nodes: Collection[NodeRecord], situation: NextStepAdvisor) -> None:
+def _step_lines(number: int, nodes: Collection[NodeRecord], situation: NextStepAdvisor) -> list[str]:
     """The steps do not repeat why the nodes have failed, or where they stand."""
     missed = [node.node for node in nodes if node.state is not OperationState.DONE]
     shown = {id_ for node in nodes if node.state is OperationState.FAILED for id_ in (node.error, node.machine_fault)}
-    print_next_steps(situation, missed, shown, (number,))
+    return next_step_lines(situation, missed, shown, (number,))
 
 
 def _who(record: OperationRecord) -> str:
@@ -241,7 +242,16 @@ def _step_json(step: StepRecord) -> dict[str, Any]:
     }
 
 
-def operation_lines(record: OperationRecord) -> list[TextLine]:
+def print_operation(record: OperationRecord, situation: NextStepAdvisor | None) -> None:
+    """Print an operation in full. While its failure is an open problem, the next steps replace its remedies."""
+    is_open = situation is not None and any(each.number == record.number for each in situation.failed_operations)
+    result(coloured(operation_lines(record, with_remedies=not is_open)))
+    if situation is not None and is_open:
+        for line in (*_remedy_lines(record, situation), *_step_lines(record.number, record.nodes, situation)):
+            result(line)
+
+
+def operation_lines(record: OperationRecord, *, with_remedies: bool = True) -> list[TextLine]:
     """Return an operation with every step of every node, and its questions to the user."""
     now = time.time()
     failed = code_of_results(sum(n.state is not OperationState.DONE for n in record.nodes), len(record.nodes))
@@ -271,10 +281,11 @@ def operation_lines(record: OperationRecord) -> list[TextLine]:
         lines.append(text_line((f"{node.node}: {describe(node)}", "")))
         lines += [
             *report.step_record_lines(PLAIN_GLYPHS, now, node, 2),
-            *report.remedy_and_evidence_lines(PLAIN_GLYPHS, record, node, 2),
+            *report.further_evidence_lines(PLAIN_GLYPHS, node, 2),
+            *(report.node_remedy_lines(PLAIN_GLYPHS, record, node, 2) if with_remedies else ()),
         ]
     # This record may be old, and what helps follows from where the nodes are now.
-    if record.end and (left_over := fold(node.node for node in failed_nodes(record))):
+    if with_remedies and record.end and (left_over := fold(node.node for node in failed_nodes(record))):
         lines.append(text_line((f"for the next step, see: plasmatui nodes {shlex.quote(left_over)}", "")))
     return lines
 

@@ -24,8 +24,14 @@ MOST_SHOWN: Final = 8
 def print_next_steps(
     situation: NextStepAdvisor, nodes: Iterable[str], findings: Collection[str] = (), operations: Collection[int] = ()
 ) -> None:
-    """They go to standard error, so that a script which reads the result gets no new lines. They do not repeat the
-    `findings` and `operations` that the command has already explained."""
+    """They go to standard error, so that a script which reads the result gets no new lines."""
+    _print(next_step_lines(situation, nodes, findings, operations))
+
+
+def next_step_lines(
+    situation: NextStepAdvisor, nodes: Iterable[str], findings: Collection[str] = (), operations: Collection[int] = ()
+) -> list[str]:
+    """Return the steps for `nodes`, without the `findings` and `operations` that the command has already explained."""
     steps = situation.next_steps(nodes)
     lines = []
     for step in steps:
@@ -33,7 +39,7 @@ def print_next_steps(
         needs_subject = rest is not step and len(steps) > 1
         subject = f"{fold(step.nodes)}: " if needs_subject and not isinstance(step, Wait) else ""
         lines.append(subject + describe_next_step(rest))
-    _print(lines)
+    return _first_with_label(lines)
 
 
 def print_problems(situation: NextStepAdvisor, nodes: Iterable[str], quoted: Collection[str] = ()) -> None:
@@ -49,7 +55,7 @@ def print_problems(situation: NextStepAdvisor, nodes: Iterable[str], quoted: Col
         lines += [_line(situation, problem, own, step, quoted) for step in situation.next_steps(own)]
         for name in own:
             del waiting[name]
-    _print([*lines, *map(describe_next_step, situation.next_steps(waiting))])
+    _print(_first_with_label([*lines, *map(describe_next_step, situation.next_steps(waiting))]))
 
 
 def _line(
@@ -92,11 +98,16 @@ def _positions(situation: NextStepAdvisor, number: int, nodes: Collection[str]) 
     return list(filter(None, texts)) if len(texts) == 1 else []
 
 
+def _first_with_label(steps: list[str]) -> list[str]:
+    lines = [f"Next: {clean(step)}" for step in steps[:MOST_SHOWN]]
+    if len(steps) > MOST_SHOWN:
+        lines.append(f"{MOST_SHOWN} of {len(steps)} steps are shown. `plasmatui nodes --json` lists all.")
+    return lines
+
+
 def _print(lines: list[str]) -> None:
-    for line in lines[:MOST_SHOWN]:
-        note(f"Next: {clean(line)}")
-    if len(lines) > MOST_SHOWN:
-        note(f"{MOST_SHOWN} of {len(lines)} steps are shown. `plasmatui nodes --json` lists all.")
+    for line in lines:
+        note(line)
 
 
 def remedy_with_step(situation: NextStepAdvisor, node: str, finding: Finding) -> str:

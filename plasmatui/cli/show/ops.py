@@ -15,8 +15,8 @@ from plasmatui.cli.failure import DONE
 from plasmatui.cli.group import Group
 from plasmatui.cli.orders.following import interrupted
 from plasmatui.cli.orders.order import follow_on, one_operation
-from plasmatui.cli.orders.records import holds, operation_json, operation_lines, outcome_json, print_outcome
-from plasmatui.cli.output import clean, coloured, note, print_json, result, table, verbatim
+from plasmatui.cli.orders.records import holds, operation_json, outcome_json, print_operation, print_outcome
+from plasmatui.cli.output import clean, note, print_json, table, verbatim
 from plasmatui.cli.settings import Settings
 from plasmatui.cli.show.ops_acts import cancel, hold, release, resume, retry
 from plasmatui.cli.show.ops_log import log
@@ -24,8 +24,10 @@ from plasmatui.cli.verbose import exchange_printer, failed_exchanges
 from plasmatui.model import wire
 from plasmatui.model.exchange import Exchange
 from plasmatui.model.operation import OperationRecord, OperationSummary
+from plasmatui.model.retries import failed_nodes
 from plasmatui.model.rows import brief
 from plasmatui.report import pending_plan
+from plasmatui.report.next_steps import NextStepAdvisor
 
 PAGE = 500
 WHOLE_PAGE = 5
@@ -117,21 +119,27 @@ def show(settings: Settings, number: int, as_json: bool) -> int:
 
     With -v, also print the requests and answers of its failed steps.
     """
-    record, exchanges = run_async(_show(settings, number))
+    record, exchanges, situation = run_async(_show(settings, number, with_steps=not as_json))
     if as_json:
         print_json({"operation": operation_json(record, steps=True)})
     else:
-        result(coloured(operation_lines(record)))
+        print_operation(record, situation)
     print_exchange = exchange_printer()
     for exchange in exchanges:
         print_exchange(exchange)
     return DONE
 
 
-async def _show(settings: Settings, number: int) -> tuple[OperationRecord, tuple[Exchange, ...]]:
+async def _show(
+    settings: Settings, number: int, *, with_steps: bool
+) -> tuple[OperationRecord, tuple[Exchange, ...], NextStepAdvisor | None]:
     async with records(dataclasses.replace(settings, verbose=False), resume=True) as past:
-        record = await one_operation(past, number)
-        return record, await failed_exchanges(past.ask, number) if settings.verbose else ()
+        record, situation = await one_operation(past, number), None
+        if with_steps and past.client is not None and record.end and failed_nodes(record):
+            watcher = Watcher(past.client)
+            await watcher.begin()
+            situation = await watcher.checked_situation()
+        return record, await failed_exchanges(past.ask, number) if settings.verbose else (), situation
 
 
 @ops.command(name="follow")

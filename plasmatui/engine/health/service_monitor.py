@@ -407,7 +407,9 @@ class ServiceMonitor:
         excused = down if is_workload_downtime_expected(state, expected, now) else set()
         judged = [each for each in found if each.service not in excused]
         findings = service_findings(judged, now, should_answer=wrong, is_out_of_service=out)
-        findings |= drain_findings(expected, running, now)
+        failures = self._store.failed_operations if running else ()
+        if not any(each.kind == "undrain" and each.row_of(node) for each in failures):  # that has started them
+            findings |= drain_findings(expected, running, now)
         if self._last_answered_at and self._last_answer_time(node) is None:
             findings |= never_answered_findings(state, found, now)
         self._findings.update(node, SERVICE_FINDINGS, findings)

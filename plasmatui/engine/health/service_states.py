@@ -334,9 +334,9 @@ def quorum_findings(
         unhealthy = [each.node for each in group.members if each.voter and not each.healthy]
         if not id_ or all(node in known for node in (unhealthy if group.readable else voters.get(group.name, ()))):
             continue
-        missing = ", ".join(f"{each.id} {each.condition}" for each in group.members if each.voter and not each.healthy)
+        missing = [f"{each.id}: {each.condition}" for each in group.members if each.voter and not each.healthy]
         counts = f"{group.name}: {group.healthy} of {group.voters} voters are healthy, and quorum needs {group.needed}"
-        line = "; ".join(filter(None, (counts, missing if group.readable else group.message)))
+        line = "; ".join(filter(None, (counts, *(missing if group.readable else (group.message,)))))
         nodes = {each.node for each in group.members if each.voter and each.node} or set(voters.get(group.name, ()))
         for node in nodes:
             evidence.setdefault(node, {}).setdefault(id_, []).append(line)

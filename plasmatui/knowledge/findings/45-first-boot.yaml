@@ -63,7 +63,7 @@ findings:
       - node04 is off, although no operation has switched it off
 
   - id: first-boot-timeout
-    title: first boot timed out
+    title: boot timed out
     severity: error
     cause: The installed system did not come up in time.
     remedy: >-

@@ -349,7 +349,9 @@ findings:
     title: certificate expired
     severity: error
     cause: A certificate has expired.
-    remedy: Renew the certificate on the server, service or BMC that presents it. Also check the node's clock.
+    remedy: >-
+      Check the node's clock, and renew the certificate where it is presented. For the node's services, run
+      `plasmatui certs rotate NODE`.
     seen: The certificate of a service or BMC has expired.
     example:
       - 'chainfire, flaredb: ended 3 days ago'

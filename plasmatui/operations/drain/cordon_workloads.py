@@ -133,7 +133,8 @@ class _CordonStepRunner:
             waiting = f"{facts.load} left: {facts.work[0]}"
             work.show_progress(waiting, 100.0 * (most - facts.count) / most)
             if self._clock() >= end:
-                text = f"{work.node}: {workload.name}: timed out after {units.age(step.limit - MARGIN)} with {waiting}"
+                waited = units.age(step.limit - MARGIN)
+                text = f"{work.node}: {workload.name}: timed out after {waited} with {facts.load} left"
                 raise NodeFailedError("timeout", text, facts.work)
             await self._sleep_unless_cancelled(
                 min(MIN_POLL_INTERVAL + (self._clock() - moved) / 10, MAX_POLL_INTERVAL, end - self._clock()), waiting

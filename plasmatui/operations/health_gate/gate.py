@@ -5,6 +5,7 @@ from __future__ import annotations
 
 import asyncio
 import contextlib
+import shlex
 from collections.abc import Awaitable, Callable
 from typing import Final
 
@@ -13,6 +14,7 @@ import msgspec
 from plasmatui.cluster.calls import members_calls
 from plasmatui.inventory.inventory import NO_UNIT
 from plasmatui.model.command import CommandError
+from plasmatui.model.evidence import OF_CERTIFICATES
 from plasmatui.model.health import STORAGE_MISSING
 from plasmatui.model.operation import Step
 from plasmatui.model.step import Case, Phase
@@ -416,10 +418,13 @@ async def _gate_failure_error(
         # Ignoring the unit would not bring its storage back.
         if service is None and offers_ignore and found[0].id != STORAGE_MISSING:
             remedy = ignore_unit_advice(unit)
+        if (loaded := units.get(unit)) is not None and not loaded.is_up and found[0].id == "service-silent":
+            remedy = f"Find out why it has not started: `journalctl -b -u {shlex.quote(unit)}` on the node."
         with contextlib.suppress(CommandError):
             has_failed = culprit.id == "activation-failed" or _is_down(units.get(unit))
-            lines = await read_unit_evidence(system_host(work), unit, has_failed=has_failed)
-            journal = [private.quote(f"{subject}: ", line) for line in lines]
+            if has_failed or culprit.id not in OF_CERTIFICATES:  # only its clients see a bad certificate
+                lines = await read_unit_evidence(system_host(work), unit, has_failed=has_failed)
+                journal = [private.quote(f"{subject}: ", line) for line in lines]
     return NodeFailedError(found[0].id, summary, (*journal, *texts[3:])[:MAX_EVIDENCE_LINES], remedy)
 
 

@@ -236,7 +236,7 @@ def _service_problem(sample: HealthSample, service: str) -> HealthProblem:
         return HealthProblem("service-unhealthy", f"{service} is no longer in the inventory", service)
     unit = sample.service_units.get(service)
     if health.status is not Health.UNKNOWN:
-        text = f"{service} {health.status}: {health.message}"
+        text = f"{service}: {health.message or health.status}"
     elif unit is not None and not unit.is_up:
         text = _describe_not_running(service, unit)
     else:

@@ -48,4 +48,4 @@ async def wait_for_healthy_services(work: NodeWork) -> str:
 
 
 def _describe_services(seen: Sequence[ServiceHealth]) -> str:
-    return "; ".join(f"{each.service} {each.status}: {each.message}" for each in seen)
+    return "; ".join(f"{each.service}: {each.message}" for each in seen)

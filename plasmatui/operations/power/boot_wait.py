@@ -246,9 +246,8 @@ class _BootWait:
         limit = units.duration(BOOT_WAIT_TIMEOUT)
         if boot is None and (self._find_stop_job() or self._goal.is_previous_boot_answering):
             sign = self._find_stop_job() or "the old system still answers on SSH"
-            return NodeFailedError(
-                SHUTDOWN_HANGS_ERROR, f"{node} did not shut down within {limit}: {sign}", self._console_evidence()
-            )
+            others = tuple(line for line in self._console_evidence() if not _STOP_JOB_RE.search(line))
+            return NodeFailedError(SHUTDOWN_HANGS_ERROR, f"{node} did not shut down within {limit}: {sign}", others)
         text = f"{node} did not come up within {limit}. "
         if boot is None:
             text += "Neither a console nor a log has shown anything of its boot."

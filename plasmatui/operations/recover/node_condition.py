@@ -201,7 +201,7 @@ async def read_condition(
         ssh_problem=ssh and _SSH_PROBLEM_BY_INSTALLER.get(evidence.installer, ssh),
         login_defect=None if login_error is None else login_defect(login_error),
         down_units=tuple(sorted((*units.of_services, *units.others))),
-        unhealthy_services=tuple(f"{each.service} {each.status}: {each.message}" for each in unwell),
+        unhealthy_services=tuple(f"{each.service}: {each.message}" for each in unwell),
         raft_problems=missed,
         down_voters=await find_down_voters(node, site, site.raft_groups()),
         lasting_faults=tuple(map(_describe_fault, lasting)),

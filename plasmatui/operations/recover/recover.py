@@ -388,7 +388,7 @@ async def recover(work: NodeWork, order: RecoverOrder) -> None:
     if now.is_serving and (now.cause is None or is_back):
         _record_success(work, now, done)
         return
-    repairs = " and ".join(words.get(each, each) for each in Repair if each in tried)
+    repairs = ", then ".join(words.get(each, each) for each in Repair if each in tried)
     if was_down and now.accepts_login and not now.is_serving:
         outcome = f"{work.node} is up again after {repairs or 'the check'}, but not healthy."
     else:

@@ -45,6 +45,8 @@ def place_of(context: Context, recipe: Recipe, node: str, step: ByHand | None = 
         facts += step_lines(without_shown_facts(step, shown), key="")
     if facts:
         facts.append(text_line())
+        if recipe.heading in FINDINGS:
+            facts.append(text_line(("The log lines below are examples from the manual.", "role-muted")))
     # The list of findings quotes examples of evidence. With this node's name, they would pass for its own.
     placeholder = "NODE" if recipe.heading in FINDINGS else EXAMPLE_NODE
     return Place(recipe.page, recipe.heading, facts=tuple(facts), names={placeholder: node})

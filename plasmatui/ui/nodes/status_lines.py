@@ -82,7 +82,8 @@ def status_lines(
     elif evidence or (state.stage is not None and state.stage.outcome in ("running", "stopped")):
         sections = [*([boot, found] if of_boot else [found, boot]), work, facts.overview(context, name)[1:]]
     elif last is not None and last[1].state not in (OperationState.DONE, OperationState.CANCELLED):
-        sections = [found, work, facts.overview(context, name)[1:], boot]
+        rest = facts.overview(context, name)[1:]
+        sections = [boot, found, work, rest] if last[1].error in of_boot else [found, work, rest, boot]
     else:
         overview = facts.overview(context, name)
         repeats_fault = (
@@ -169,7 +170,8 @@ def boot_lines(
     named = (with_nodes_in_remedy(finding, newest.node) for finding in newest.findings)
     found = []
     for finding in named:
-        has_step = finding.severity is Severity.ERROR and gives_advice(step)
+        is_cause = finding.severity is Severity.ERROR or bool(aftermath_lines(context, newest.node, finding.id))
+        has_step = is_cause and gives_advice(step)
         found += standalone_finding_lines(glyph, finding, context.clock(), whole=whole, with_remedy=not has_step)
     if found:
         found = [*(found if whole else dict.fromkeys(found)), *advice]  # findings may share a line of evidence

@@ -32,8 +32,10 @@ WITH_TWO_SYMPTOMS = (
 )
 """Causes that show in two ways, which nothing that can be seen connects."""
 
-ESCALATIONS = ({"login-lost", "node-down"}, {"restarted", "keeps-restarting"})
+ESCALATIONS = ({"login-lost", "node-down"}, {"restarted", "keeps-restarting"}, {"failed", "install-loop"})
 """A fault that gets worse is alerted again."""
+
+OF_ALL_NODES = ("command", "ops show")
 
 ALERT_DELAY = 60.0
 IDLE_PATIENCE = 700.0
@@ -93,6 +95,8 @@ class Case:
         time.sleep(SETTLING if any(isinstance(each, Fault) for each in self._causes.values()) else ALERT_DELAY)
         alert = f"operation {record.number} failed"
         site.until(lambda: all(alert in site.standing_alerts(row.node) for row in failed), IDLE_PATIENCE)
+        shown = site.type(f"ops show {record.number}").out.splitlines()
+        self.texts["ops show"] = "\n".join(line for line in shown if line.startswith(("to fix", "Next: ")))
         screen = self._read_views([row.node for row in failed if row.node in self._causes] or [failed[0].node])
         for row in failed:
             self._check_position(row, present_position(row, screen.context.store.state(row.node)), "later")
@@ -131,9 +135,8 @@ class Case:
             self._check_command(node)
         for view, text in self.texts.items():
             blocks = text.split("\n\n") if view.startswith(("problems", "alerts")) else (text,)
-            repeated = (
-                line for block in blocks for line in _repeated(block, None if view == "command" else view.split()[-1])
-            )
+            subject = None if view in OF_ALL_NODES else view.split()[-1]
+            repeated = (line for block in blocks for line in _repeated(block, subject))
             self.faults += (f"{view} says twice: {line}" for line in repeated)
         return screen
 

@@ -20,7 +20,7 @@ def test_commands_name_the_inventory_in_use(
     given = f"plasmatui -i {inventory}"
     assert f"next: {given} ops list\n" in cli("ops", "show", "7").err
     shown = cli("ops", "show", "1")
-    assert f"for the next step, see: {given} nodes node04\n" in shown.out
+    assert f"command: {given} power on node04\n" in shown.out
     assert str(inventory) not in cli("ops", "show", "1", "--json").out
 
 

@@ -208,7 +208,7 @@ async def test_a_question_is_shown_and_a_retry_takes_the_phrase_until_the_wipe(r
         assert (await cli("ops release 2 node01 wipe")).code == 0
         await until(lambda: world.operations[2].state.ended)
         text = (await cli("ops show 2")).out
-        for part in ("node01: failed: install-no-space", "\n  | ", "\n  -> ", "see: plasmatui nodes node01"):
+        for part in ("node01: failed: install-no-space", "\n  | ", "\nNext: ", "ops retry 2"):
             assert part in text
         assert "ops retry 2" in (await cli("nodes node01")).err
         assert (await cli("ops follow 2 --json")).json["nodes"]["node01"]["evidence"]

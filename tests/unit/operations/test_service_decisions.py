@@ -66,10 +66,11 @@ async def test_drain_of_work_that_never_ends_fails_at_its_time_limit():
         _sleep_unless_cancelled=lambda *_: asyncio.sleep(10),
     )
     step = Step("cordon", "", "", cordon_workloads.MARGIN + 60)
-    with pytest.raises(NodeFailedError, match=r"timed out after 1m.* with 1 job left: job 7"):
+    with pytest.raises(NodeFailedError, match=r"timed out after 1m.* with 1 job left") as failed:
         await asyncio.wait_for(
             cordon_workloads._CordonStepRunner.cordon_until_empty(loop, Mock(), step, Mock()), step.limit + 60
         )
+    assert failed.value.evidence == ("job 7",)
 
 
 def test_stopping_a_unit_that_is_no_service_of_the_inventory_disturbs_no_workload():

@@ -7,6 +7,7 @@ from plasmatui.model.facts import NodeFacts, SystemFacts, SystemKind
 from plasmatui.model.judgement import judge
 from plasmatui.model.life_signs import LifeSigns
 from plasmatui.model.node import PowerState
+from plasmatui.model.position import Footprint, NodePosition
 from plasmatui.model.words import Power
 from plasmatui.report.alert_message import AlertSubject, problem_lines
 from plasmatui.report.failure_cause import describe_failures_from_finding
@@ -27,6 +28,12 @@ def down(*, silent_since, last_login=0.0):
     return node("n1", *findings, facts=NodeFacts(system=SystemFacts(last_login, SystemKind.NIXOS)))
 
 
+def changed(error, **footprint):
+    failed = failure("update", error)
+    position = NodePosition(Footprint(**{"has_changed": True, "last_change": END, **footprint}))
+    return replace(failed, nodes=(replace(failed.nodes[0], position=position),))
+
+
 @pytest.mark.parametrize(
     ("state", "failed", "is_explained"),
     [
@@ -43,6 +50,14 @@ def down(*, silent_since, last_login=0.0):
         (node("n1", finding("mirror-degraded", since=END - 60)), failure("recover", "not-recovered"), False),
         (down(silent_since=END - 900), failure("recover", "not-recovered"), True),
         (node("n1", finding("unit-failed", since=END - 60)), failure("recover", "bmc-auth"), False),
+        (node("n1", finding("unit-failed", since=END - 60)), changed("command-failed"), True),
+        (node("n1", finding("unit-failed", since=END - 900)), changed("command-failed"), False),
+        (node("n1", finding("unit-failed", since=END + 90)), changed("command-failed"), False),
+        (node("n1", finding("mirror-degraded", since=END)), changed("command-failed"), False),
+        (off_since(END - 5), changed("build-failed", has_changed=False), False),
+        (off_since(END - 5), changed("refused", has_changed=False), True),
+        (node("n1", finding("kernel-panic", since=END + 90)), changed("bmc-auth", last_start=END - 30), True),
+        (node("n1", finding("kernel-panic", since=END - 60)), changed("bmc-auth", last_start=END - 30), False),
     ],
 )
 def test_operation_keeps_its_entry_unless_the_nodes_fault_has_caused_its_failure(state, failed, is_explained):
