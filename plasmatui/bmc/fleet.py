@@ -138,6 +138,11 @@ class Fleet:
         """Poll the node's power at the fast interval for `FAST_POLL_SECONDS`, because it is about to change."""
         self._require_member(node).start_fast_polling(FAST_POLL_SECONDS)
 
+    def on_boot_finished(self, node: str) -> None:
+        """Stop attributing the node's power changes to the command that has started this boot."""
+        if (member := self._members.get(node)) is not None:
+            member.note_boot_finished()
+
     def on_console_output(self, node: str) -> None:
         """Trigger a power poll if a machine that was last seen off produces console output: somebody may have switched
         it on."""

@@ -253,6 +253,13 @@ class FleetMember:
         """Discard the pending power command because it failed, so that no later power change is attributed to it."""
         self._pending_power_command = None
 
+    def note_boot_finished(self) -> None:
+        """End a pending restart. A reset or a short cycle is never seen as off, and a later power loss is not its
+        effect."""
+        command = self._pending_power_command
+        if command is not None and command.expected_states[-1] is Power.ON is self.power_reading.power:
+            self._pending_power_command = None
+
     def record_power(self, power: Power, queried_at: float) -> None:
         """Record the power state that the BMC reported to a query made at monotonic time `queried_at`."""
         if queried_at < self.power_reading.queried_at:

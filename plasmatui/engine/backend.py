@@ -27,6 +27,9 @@ class Backend(BmcAccess, BmcQueries, Protocol):
     async def apply_inventory(self, inventory: Inventory) -> None:
         """Switch to the nodes and credentials of `inventory`. Sessions that are still valid stay open."""
 
+    def on_boot_finished(self, node: str) -> None:
+        """Note that a node has booted, so that the power command which has started it has no further effects."""
+
     async def close(self) -> None:
         """Close all consoles and BMC sessions, within a time limit. Never raises."""
 

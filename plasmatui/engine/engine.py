@@ -86,7 +86,7 @@ from plasmatui.journal.past import PastJournal
 from plasmatui.journal.sqlite import SqliteJournal
 from plasmatui.model import wire
 from plasmatui.model.boot import Signal
-from plasmatui.model.event import AuditLine, ConsoleChanged, Event, LifecycleChanged, RunningFlagsSeen
+from plasmatui.model.event import AuditLine, ConsoleChanged, Event, LifecycleChanged, RunningFlagsSeen, StageSeen
 from plasmatui.model.node import NodeState
 from plasmatui.model.operation import Origin, Pace
 from plasmatui.model.rows import KEPT_OPERATIONS
@@ -146,7 +146,7 @@ class Engine:
             on_audit=self._on_audit_line,
             on_foreign_audit=journal.add_audit,
             on_lifecycle=self._on_lifecycle_changed,
-            on_stage=lambda node, payload: self._shared_facts.share_stage(node, payload, self._coordinator.facts),
+            on_stage=self._on_stage,
             first_event=numbers.event + 1,
             first_audit=numbers.audit + 1,
         )
@@ -629,6 +629,11 @@ class Engine:
         """Whether findings are reported even without a connected client: by metrics, syslog or the hook `notify`."""
         inventory = self._active_inventory.current
         return bool(inventory.policy.metrics or inventory.policy.syslog or "notify" in inventory.hooks)
+
+    def _on_stage(self, node: str, payload: StageSeen) -> None:
+        self._shared_facts.share_stage(node, payload, self._coordinator.facts)
+        if payload.stage is not None and payload.stage.outcome in ("installer-up", "healthy"):
+            self._backend.on_boot_finished(node)
 
     def _on_boot_signal(self, node: str, signal: Signal, received_at: float) -> None:
         self._known_machines.on_signal(node, signal, received_at)

@@ -195,6 +195,9 @@ class Devices:
         error = self._fleet.why_unusable(node)
         return None if error is None else wire.Problem(error.id, clean_line(error.message))
 
+    def on_boot_finished(self, node: str) -> None:
+        self._fleet.on_boot_finished(node)
+
     def retry(self, node: str) -> None:
         self._fleet.retry(node)
 

@@ -216,6 +216,9 @@ class FakeBackend:
             return wire.Problem("no-bmc", f"{node} has no BMC")
         return None
 
+    def on_boot_finished(self, node: str) -> None:
+        pass
+
     def retry(self, node: str) -> None:
         self.machines[node].calls.append("retry")
 

@@ -234,6 +234,9 @@ class Bmcs:
     def why_unusable(self, node: str) -> wire.Problem | None:
         return None if node in self._inventory.bmcs else wire.Problem("no-bmc", f"{node} has no BMC")
 
+    def on_boot_finished(self, node: str) -> None:
+        pass
+
     def retry(self, node: str) -> None:
         pass
 

@@ -200,6 +200,17 @@ async def test_both_halves_of_a_cycle_are_attributed() -> None:
         assert made.powers("a")[1:] == [(Power.OFF, "anna"), (Power.ON, "anna")]
 
 
+@pytest.mark.parametrize(("action", "by"), [(PowerAction.RESET, ""), (PowerAction.SOFT, "anna")])
+async def test_restart_explains_no_power_loss_after_its_boot(action, by) -> None:
+    async with lab("a", prepare=lambda c: setattr(c, "state", Power.ON)) as made:
+        await until(lambda: bool(made.powers("a")))
+        await made.fleet.controller("a", "anna").request_power_action(action)
+        made.fleet.on_boot_finished("a")
+        made.controllers["a"].state = Power.OFF
+        assert await made.fleet.wait_for_power("a", Power.OFF, 2)
+        assert made.powers("a")[1:] == [(Power.OFF, by)]
+
+
 async def test_a_refused_order_attributes_nothing() -> None:
     async with lab("a") as made:
         fake = made.controllers["a"]
