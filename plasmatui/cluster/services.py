@@ -142,7 +142,7 @@ async def shown_started(clients: ClusterClients, checks: HealthChecks, node: str
     if health.status is not Health.OK:
         if not health.askable:
             return Shown(None, f"{service} ({health.message})")
-        return Shown(False, f"{service} on {node}: {health.message}")
+        return Shown(False, f"{service} has started, but fails its health check: {health.message}")
     if not clients.inventory.services[service].raft:
         return Shown(True, f"{service} on {node} is healthy: {health.message}")
     return joined(await read_group(clients, service), node)

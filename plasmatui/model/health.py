@@ -32,6 +32,7 @@ class ServiceState(msgspec.Struct, frozen=True):
         finding: id of the finding that explains why the state is not known, "" for none. remedy: what to do about it.
         askable: False if the service cannot be queried from here; it then does not count for the node's health.
         ends: Unix seconds when its certificate expires, 0 if not known.
+        has_timed_out: the request got no answer at all, whereas the port of a stopped service refuses it.
     """
 
     service: str
@@ -44,6 +45,7 @@ class ServiceState(msgspec.Struct, frozen=True):
     remedy: str = ""
     askable: bool = True
     ends: float = 0.0
+    has_timed_out: bool = False
 
     @property
     def has_failed(self) -> bool:
@@ -331,7 +333,7 @@ def service_word(service: ServiceState | None, power: Power, lifecycle: Lifecycl
         return "-"
     if service.status is not Health.UNKNOWN:
         return str(service.status)
-    if lifecycle is Lifecycle.DRAINED and service.finding == "service-silent":
+    if lifecycle is Lifecycle.DRAINED and service.finding == "service-silent" and not service.has_timed_out:
         return "stopped"
     return "off" if power is Power.OFF else _WHY.get(service.finding, "unknown")
 

@@ -316,7 +316,7 @@ TREATMENTS: Final = {
     ),
     Cause.UNIT: Treatment(
         "A unit on NODE has failed.",
-        "Its services work, so it is not rebooted for that.",
+        f"{_FIX_UNIT} The node's services work, so it is not rebooted for that.",
         command=START_UNITS,
         repairs=(Repair.RESTART,),
         findings=(UNIT_FAILED,),

@@ -50,7 +50,7 @@ def _machine_of(state: NodeState, footprint: Footprint, *, has_answered: bool) -
         # A machine needs a moment to come on, and monitoring another to see that.
         return Machine.OFF if state.power.since >= last_start or state.finding(POWER_LOST) else Machine.UNKNOWN
     if state.runs_installer:
-        has_left = footprint.wipe is Wipe.REINSTALLED and state.stage is not None and state.stage.begin < last_start
+        has_left = state.stage is not None and state.stage.begin < last_start
         is_unwatched = state.bmc.finding == "bmc-unreachable"
         return Machine.UNKNOWN if has_left or is_unwatched else Machine.IN_INSTALLER
     if boot_fault(state) is not None:

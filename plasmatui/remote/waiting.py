@@ -90,7 +90,7 @@ async def wait_until_up(host: PollableHost, timeout: float, other_than: str, on_
             raise failure
         if failure.id == "ssh-timeout":
             await host.abort_connection()  # a new connection shows whether it still answers
-        await tries.record_and_pause(failure, f"{host.node} did not come up", same_boot=same_boot)
+        await tries.record_and_pause(failure, f"{host.node} accepted no SSH login", same_boot=same_boot)
 
 
 async def wait_until_down(host: PollableHost, timeout: float, on_try: AttemptCallback | None) -> str:

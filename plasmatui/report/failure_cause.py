@@ -53,6 +53,7 @@ _FINDINGS_BY_ERROR: Final = {
     JOIN_REFUSED: _OF_UNITS,
     "shutdown-hangs": ("stalled",),
     "refused": OF_LOST_STORAGE,
+    "data-missing": OF_SERVICES,
     "ssh-hostkey-changed": (LOGIN_LOST,),
     "command-failed": (LOGIN_LOST,),  # a login that runs no command
     **dict.fromkeys(OF_LOGIN, (IN_INSTALLER,)),
@@ -138,7 +139,7 @@ def may_show_as_fault_soon(state: NodeState, row: NodeRecord, end: float, now: f
     footprint = footprint_of_row(row)
     is_of_login = row.error in OF_LOGIN or LOGIN_LOST in _FINDINGS_BY_ERROR.get(row.error, ())
     lacks_login = is_of_login and state.expected.runs_system and not has_logged_in_since(state, end)
-    is_of_services = row.error in (*OF_SERVICES, _TIMEOUT) and state.expected.runs_system
+    is_of_services = row.error in (*OF_SERVICES, _TIMEOUT, "data-missing") and state.expected.runs_system
     has_unwell_service = is_of_services and state.health is not Health.OK
     runs_stranded_system = footprint.has_stranded_old_system and is_up(state)
     may_reach_installer = footprint.wipe is Wipe.NOT_BEGUN and state.holds_system and bool(end_of_boot(state, now))

@@ -26,11 +26,13 @@ MIN_REPEATED_LENGTH = 12
 _LABELS_PATTERN = r"^(?:console \S+: +|\w+: +|\[[^\]]{0,20}\] *|Kernel panic - not syncing: |\W)*"
 _ROUTINE_PATTERN = (
     r"</?TASK>$|Kernel Offset: |\] +\w+\+0x\w+/0x\w+$|Rebooting in \d+ seconds|---\[ end Kernel panic"
+    r"|You are in emergency mode|system logs, .systemctl reboot|to continue bootup|Press Enter to continue"
+    r"|Cannot open access to console, the root|See sulogin"
     r"|^Starting /nix/store/\S+/switch-to-configuration |^Not checking switch inhibitors"
     r"|^plasmatui-update-\S+: Failed with result 'exit-code'"
 )
-"""Lines that each panic or each failed activation prints, whatever its cause. A frame in a driver names its module,
-and so does not match."""
+"""Lines that each panic, emergency mode or failed activation prints, whatever its cause. A frame in a driver names
+its module, and so does not match."""
 _LOCATION_PATTERN = r"(?:(console) )?(standard input|(?:/[^:]*/)?[^\s:/]+)(?::\d+)?: (?=\S)"
 _LOG_LEVEL_PATTERN = r"(?:\[\w+\] \d+#\d+: (?:\*\d+ )?|(?:FATAL|ERROR|WARN|INFO|DEBUG)\s+\[[^\]]*\] )"
 """Level and process before the message: nginx, Kea."""

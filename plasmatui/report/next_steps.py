@@ -412,9 +412,12 @@ class NextStepAdvisor:
         """Add the hazards of `command` to `step` as warnings. Leave out those that the step already explains: a failed
         `--run` command, why the node is off, or missing storage."""
         explained = step.recipe if step.recipe in (AFTER_COMMAND, DOWN, MISSING_STORAGE) else None
-        return _add_hazard_warnings(
-            step, [each for each in self._hazards_of_command(command) if each.recipe != explained]
-        )
+        failure = self._last_failure_by_node.get(step.nodes[0]) if len(step.nodes) == 1 else None
+        row = failure.row_of(step.nodes[0]) if failure is not None else None
+        refusal = row.message if row is not None else ""  # the same hazard may have stopped the operation
+        hazards = self._hazards_of_command(command)
+        unexplained = (each for each in hazards if each.recipe != explained)
+        return _add_hazard_warnings(step, [each for each in unexplained if each.text not in refusal])
 
     def _hazards_of_command(self, command: Run) -> list[Hazard]:
         """Return the hazards of running `command` on its nodes. Until the planner has reported the command's effects,

@@ -9,7 +9,7 @@ from functools import lru_cache
 from msgspec.structs import replace
 
 from plasmatui.inventory.ranges import fold
-from plasmatui.model.failed import ERRORS_WITH_JOURNAL, RUN_LEFT_PROCESSES, FailedOperation
+from plasmatui.model.failed import ERRORS_WITH_JOURNAL, NOT_RECOVERED, RUN_LEFT_PROCESSES, FailedOperation
 from plasmatui.model.findingkind import Recipe
 from plasmatui.model.hazards import HazardKind
 from plasmatui.model.health import POWER_LOST
@@ -200,6 +200,8 @@ def _step_when_retry_would_redo_work(state: NodeState, failure: FailedOperation,
         return _step_after_failed_checks(state, failure)
     if failure.runs_command:
         return _step_after_failed_command(state, failure)
+    if error_id_on_node(node, failure) == NOT_RECOVERED:
+        return with_remedy(_manual_step(state, failure, "", recipe), remedy)
     if failure.kind == "reboot" and has_booted_since(state, failure):
         return _manual_step_then_retry(state, failure, recipe, if_needed, f"{node} has booted since.")
     return with_remedy(_manual_step_then_retry(state, failure, recipe, if_needed), remedy)

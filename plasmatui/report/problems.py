@@ -319,7 +319,7 @@ def _problems_of_failed_operation(failure: FailedOperation, states: Mapping[str,
     rows_by_error: dict[str, list[NodeRecord]] = {}
     for row in failure.nodes:
         if row.node in states and finding_behind_failed_operation(states[row.node], failure) is None:
-            rows_by_error.setdefault(row.error, []).append(row)
+            rows_by_error.setdefault(row.machine_fault or row.error, []).append(row)
     left = f"{len(failure.not_begun)} not started" if failure.not_begun else ""
     for index, (error, rows) in enumerate(rows_by_error.items()):
         names = tuple(row.node for row in rows)

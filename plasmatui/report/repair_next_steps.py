@@ -51,7 +51,6 @@ from plasmatui.report.failure_cause import finding_behind_failed_operation, foot
 from plasmatui.report.fault_text import build_fault_text, remedy_unless_replaced
 from plasmatui.report.faults import are_monitoring_crashes, has_services_without_storage
 from plasmatui.report.operation_next_steps import (
-    FIX_CAUSE_ADVICE,
     command_step,
     error_id_on_node,
     failure_evidence_of,
@@ -85,7 +84,7 @@ def step_for_cause(state: NodeState, cause: Cause, failure: FailedOperation | No
             state, [each for each in judge(state).faults if each.finding.id in treatment.findings]
         )
         if cause is Cause.UNIT and _has_no_unit_to_start(state):
-            return replace(of_parts, what=FIX_CAUSE_ADVICE)
+            return of_parts
         return _with_remedy_of_failure(state, failure, replace(of_parts, then=by_hand.then))
     explained = _step_refined_by_finding(state, cause, by_hand)
     if explained is None and failure is not None:

@@ -85,6 +85,11 @@ def test_failure_is_told_once_and_truly(name, causes, words):
         ("provision", (Fault("rebooted-to-network"),), "pane of node02", "--persistent", "to fix:"),
         ("reprovision", (StepFails("disko"),), "problems of node02", "may no longer boot", "F boot"),
         ("decommission", (StepFails("edit-inventory"),), "command", "still want to remove it", "power on"),
+        ("undrain", (Fault("service-silent"),), "pane of node05", "fails its health check", "prismnet stopped"),
+        ("rollback", (Fault("ssh-hostkey-changed"),), "command", "its power was not cut.", "not cut: "),
+        ("backup", (Fault("data-lost"),), "problems of node03", "has no /var/lib/chainfire", "dismiss"),
+        ("reboot", (Fault("package-manager"), PowerLoss("wait-system")), "command", "apt-get", "first. node02 is busy"),
+        ("idle", (Fault("unit-crash-loop"),), "pane of node02", "Read the unit's log", "Fix the cause"),
     ],
 )
 def test_node_has_one_fault_with_its_own_step(name, causes, view, said, unsaid):

@@ -113,6 +113,7 @@ def to_node_services(
                 "" if off and is_unresponsive else clean_line(each.remedy, 300),
                 each.askable,
                 each.ends or (old.ends if old is not None else 0.0),
+                has_timed_out=each.late and not off,
             )
         )
     return NodeServices(node, tuple(states), _smoothed_skew(reported_clock_skew(found), before))

@@ -150,7 +150,7 @@ def require_restartable(work: NodeWork, signs: LivenessReading) -> None:
     """Raise `NodeFailedError` if the node must not be restarted through its BMC: it only refuses our login, or it has
     no usable BMC."""
     if signs.liveness is Liveness.LOCKED_OUT:
-        text = f"it may still be running, so its power was not cut: {signs.text}"
+        text = "it refuses our login and may still be running, so its power was not cut"
         raise NodeFailedError("ssh-refused", text, (signs.text,))
     if (problem := work.site.bmcs.why_unusable(work.node)) is not None:
         raise NodeFailedError(

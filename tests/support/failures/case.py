@@ -100,7 +100,7 @@ class Case:
         screen = self._read_views([row.node for row in failed if row.node in self._causes] or [failed[0].node])
         for row in failed:
             self._check_position(row, present_position(row, screen.context.store.state(row.node)), "later")
-            self._check_evidence(row, failed)
+            self._check_evidence(row, failed, screen.context.store.state(row.node))
 
     def watch(self):
         site = self._site
@@ -145,12 +145,12 @@ class Case:
             claims = false_claims(self._site, row.node, position, self._before[row.node])
             self.faults += (f"{row.node} {when}: {claim}" for claim in claims)
 
-    def _check_evidence(self, row, failed):
+    def _check_evidence(self, row, failed, state):
         """No view of one node may have a line that only another node has printed."""
         views = (f"{view} of {row.node}" for view in ("pane", "dialog"))
         lines = [line for view in views for line in self.texts.get(view, "").splitlines()]
         lines += [each for each in self.texts.get(f"alerts of {row.node}", "").splitlines() if f" {row.node}: " in each]
-        own = " ".join((row.message, *row.evidence))
+        own = " ".join((row.message, *row.evidence, *(line for each in state.findings for line in each.evidence)))
         foreign = {line for other in failed for line in other.evidence if line not in own}
         self.faults += (f"{row.node} has another's evidence: {each}" for each in foreign if each in "\n".join(lines))
 
@@ -179,7 +179,7 @@ class Case:
 
 def _after_pipeline(stderr):
     """Return a command's last lines, without its plan, its progress and its table of phases."""
-    lines = stderr.splitlines(keepends=True)
+    lines = [line for line in stderr.splitlines(keepends=True) if not re.match(r"plasmatui: node\S+  ", line)]
     rows = [index for index, line in enumerate(lines) if re.match(r"(?:\S )?node\S+ {2,}|\W*\d\d:\d\d", line)]
     return "".join(lines[rows[-1] + 1 :] if rows else lines)
 
@@ -191,5 +191,5 @@ def _repeated(text, node):
         named = re.match(r"\W*(node\d+): ", line) if node else re.search(r"(node[\d\[\],-]+)", line)
         subject = named[1] if named else node
         sentences = (_LEAD.sub("", each).strip(". ") for each in _SENTENCE_END.split(line))
-        found.update((subject, each) for each in sentences if len(each.split()) > 3)
+        found.update((subject, each) for each in sentences if len(each.split()) > 3 and not each.startswith("See `"))
     return [sentence for (_, sentence), count in found.items() if count > 1]

@@ -71,7 +71,7 @@ async def test_the_old_boot_does_not_count(tries: Tries) -> None:
 
 
 async def test_not_up_within_the_limit_says_the_last_reason(tries: Tries) -> None:
-    with pytest.raises(ConnectError, match=r"node01 did not come up within 0.05 s: it is refused") as caught:
+    with pytest.raises(ConnectError, match=r"node01 accepted no SSH login within 0.05 s: it is refused") as caught:
         await wait_until_up(Scripted(because(ConnectFailure.REFUSED)), 0.05, "", tries[1])
     assert caught.value.why is ConnectFailure.REFUSED
     assert tries[0][-1].retry_delay == 0
