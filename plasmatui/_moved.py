@@ -468,6 +468,58 @@ _RENAMED = {
         usual=slow_steps
     """,
     ("storage", "storage"): "expected=expected_storage unlocking=unlock_method",
+    ("base", "base"): "cards=host_nics pages=manual_pages sent=sent_commands",
+    ("certs", "certs"): "shown=server_certificate",
+    ("cli.console", "cli.console"): "ssh_set=parallel_ssh",
+    ("cli.orders", "cli.orders"): "command=command_builder",
+    ("cli.show", "cli.show"): "ops_acts=ops_control shared_logs=duplicate_log_lines",
+    ("cli", "cli"): "troubleshooting=troubleshooting_page",
+    ("cluster", "cluster"): """
+        asking_again=recheck calls=request_descriptions connecting=connect_limiter held=service_connections
+        line=keepalive_connection result=service_health shapes=untrusted_json
+    """,
+    ("cluster.etcd", "cluster.etcd"): "changes=membership",
+    ("flake", "flake"): "own_flake=user_flake own_modules=user_modules",
+    ("importing", "importing"): "cards=nics forms=formats into=into_inventory words=title_words",
+    ("importing.tables", "importing.tables"): "tables=text_tables",
+    ("importing.tools", "importing.tools"): "clusters=cluster_managers commands=shell_scripts",
+    ("knowledge", "knowledge"): "literals=required_substrings words=pattern_index",
+    ("offline", "offline"): "places=search_targets",
+    ("pxe.builtin", "pxe.builtin"): """
+        holders=lease_holders lookout=survey_scheduler lost_cards=lost_macs observed=sightings
+    """,
+    ("pxe.render", "pxe.render"): "earlier=kept_defaults",
+    ("pxe.service", "pxe.service"): """
+        answers=boot_source bmc_cards=bmc_listeners complaints=error_reporter machines=inventory_source meters=metrics
+        newcomers=mac_learning notices=directory_watcher once=install_once second_cards=secondary_nics
+    """,
+    ("setup", "setup"): "environment=environment_file moving=relocation servers=ssh_servers",
+    ("trace", "trace"): "lines=transcript surprises=unexpected_answers",
+    ("ui.commands", "ui.commands"): """
+        outside=pager_and_editor pending=pending_plans real=cli_interface shown_commands=commands_with_views
+    """,
+    ("ui.console", "ui.console"): "recorded=recording_search",
+    ("ui", "ui"): "guide=setup_guide",
+    ("ui.health", "ui.health"): "spark=sparkline",
+    ("ui.logs", "ui.logs"): "about=line_details lanes=column_layouts",
+    ("ui.nodes", "ui.nodes"): """
+        faces=cell_content facts=detail_lines next_steps=suggested_actions pane=detail_pane panes=lower_panes
+        room=box_layout tail=server_log_tail tiles=console_box
+    """,
+    ("ui.operations", "ui.operations"): "jobs=running_bar progress=node_lookup",
+    ("ui.screens", "ui.screens"): "barlines=bar_widgets fault=crashed_view work=toasts_and_workers",
+    ("ui.state", "ui.state"): "missed=missed_events pxe_side=pxe_state travel=time_travel",
+    ("ui.terminal", "ui.terminal"): "child=pty_process frames=frame_diff outside=external_viewers",
+    ("ui.widgets", "ui.widgets"): """
+        cells=console_cells picture=console_line_painter place=console_scroll_position search=console_search
+    """,
+    ("watch.bundle", "watch.bundle"): "brought=input_files entries=log_exports weave=signal_merging",
+    ("watch.console", "watch.console"): "forms=line_patterns inert=line_prefilter telling=suspect_collector",
+    ("watch", "watch"): """
+        cores=parallel_jobs names=boot_file_names newest=newest_boots roles=boot_file_roles sizes=file_sizes
+    """,
+    ("watch.parsers", "watch.parsers"): "access_forms=custom_access_logs own_words=server_messages stamps=timestamps",
+    ("watch.rules", "watch.rules"): "early=console_causes no_answer=no_dhcp_answer start=image_not_started",
 }
 """Modules by old and new folder, written as in `_MOVES`. The tables above may lead to one of their old names."""
 

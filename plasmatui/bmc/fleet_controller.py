@@ -8,7 +8,7 @@ from collections.abc import AsyncIterator, Awaitable, Callable, Mapping
 from contextlib import asynccontextmanager
 from typing import TypeVar
 
-from plasmatui.base import sent
+from plasmatui.base import sent_commands
 from plasmatui.bmc import retries
 from plasmatui.bmc.controller import BmcError, Console
 from plasmatui.bmc.fleet_member import LOGIN_REFUSED_ERRORS, Clock, FleetMember
@@ -77,7 +77,7 @@ class FleetController:
     async def request_power_action(self, action: PowerAction) -> str:
         async with self._tracked_call():
             self._member.record_power_command(action, self._operator)
-            sent.note(self.describe(action))
+            sent_commands.note(self.describe(action))
             try:
                 return await retries.send_power_command(self._controller, action)
             except BmcError as error:

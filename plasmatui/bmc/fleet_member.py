@@ -19,7 +19,7 @@ from plasmatui.model.findings import FINDINGS
 from plasmatui.model.node import BmcState
 from plasmatui.model.words import BmcStatus, Power, PowerAction
 from plasmatui.text import clean_line
-from plasmatui.trace import surprises
+from plasmatui.trace import unexpected_answers
 
 LOGIN_REFUSED_ERRORS = frozenset({"bmc-auth", "bmc-login", "bmc-old-tls", "certificate-untrusted"})
 """Error ids after which an automatic retry would be useless, or could lock the account. Only a password that has worked
@@ -203,7 +203,7 @@ class FleetMember:
     def record_failure(self, error: BmcError, *, poll: bool = False) -> None:
         """Mark the BMC as down after a failed call, login or poll, and schedule the next attempt. Unless `poll` is set,
         only `BROKEN_BMC_ERRORS` count. Further failures during the backoff are ignored."""
-        surprises.bmc_failed(self.node, error.message)
+        unexpected_answers.bmc_failed(self.node, error.message)
         if self._closed or self._current_error() is not None or not (poll or error.id in BROKEN_BMC_ERRORS):
             return
         now = self._clock.monotonic()
@@ -351,7 +351,7 @@ class FleetMember:
 
     def _record_power_unknown(self, error: BmcError) -> None:
         """Record that the BMC answers but does not report its power."""
-        surprises.bmc_failed(self.node, error.message)
+        unexpected_answers.bmc_failed(self.node, error.message)
         self._mark_up(self._latency_ms)
         self._update_state(message=clean_line(error.message))
         self.record_power(Power.UNKNOWN, self._clock.monotonic())

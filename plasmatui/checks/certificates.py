@@ -9,7 +9,7 @@ from pathlib import Path
 
 from plasmatui.base.tls import REASONS, FingerprintError, unverified
 from plasmatui.certs.read import SOON, Certificate, CertificateError, missing_names, parse_der, read_file
-from plasmatui.certs.shown import shown_certificate
+from plasmatui.certs.server_certificate import shown_certificate
 from plasmatui.checks.context import CheckContext
 from plasmatui.checks.http_boot_files import os_error_text
 from plasmatui.checks.result import FAILED, OK, UNKNOWN, WARNING, CheckResult, combine_results, skipped

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import click
 
-from plasmatui.base.pages import finding_page
+from plasmatui.base.manual_pages import finding_page
 from plasmatui.cli.failure import DONE, USAGE, Failure
 from plasmatui.cli.output import clean, note, print_json, result
 from plasmatui.cli.settings import NoInventoryError, Settings, find_inventory

@@ -15,7 +15,7 @@ from plasmatui.cli.sets import fold
 from plasmatui.cli.spellings import ALIASES
 from plasmatui.client.orders import SET, kind_named, parameters
 from plasmatui.model.orders import ORDERS
-from plasmatui.ui.commands.real import Call
+from plasmatui.ui.commands.cli_interface import Call
 from plasmatui.ui.shell_text import with_home_expanded
 
 _ROOT: Final = root_group()

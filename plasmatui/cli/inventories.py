@@ -49,7 +49,7 @@ def refuse_wrong_inventory(path: Path) -> Inventory:
 
 def importable(path: Path) -> str:
     """Return what to do with a machine list of another tool, "" for any other file."""
-    from plasmatui.importing.forms import form_of
+    from plasmatui.importing.formats import form_of
 
     title = form_of(path)
     return (

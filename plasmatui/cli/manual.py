@@ -18,7 +18,7 @@ from plasmatui import __version__
 from plasmatui.cli.help import MANUAL
 from plasmatui.cli.main import cli
 from plasmatui.cli.orders.options import order_options
-from plasmatui.cli.troubleshooting import troubleshooting
+from plasmatui.cli.troubleshooting_page import troubleshooting
 
 NOTES = Path(__file__).with_name("manual.md")
 """The text written by hand: the head of the page, and a note for each command that needs one."""

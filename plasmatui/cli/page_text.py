@@ -12,8 +12,8 @@ from collections.abc import Sequence
 
 from markdown_it.tree import SyntaxTreeNode
 
+from plasmatui.base.manual_pages import Page, help_command
 from plasmatui.base.page_syntax import parse_page
-from plasmatui.base.pages import Page, help_command
 from plasmatui.cli.commands import command_names
 from plasmatui.cli.output import painted
 

@@ -9,7 +9,17 @@ import textwrap
 
 import click
 
-from plasmatui.base.pages import FOLDERS, Page, Section, all_pages, anchor_of, docs_dir, find_page, help_command, search
+from plasmatui.base.manual_pages import (
+    FOLDERS,
+    Page,
+    Section,
+    all_pages,
+    anchor_of,
+    docs_dir,
+    find_page,
+    help_command,
+    search,
+)
 from plasmatui.cli.commands import command_names
 from plasmatui.cli.failure import DONE, FAILED, USAGE, Failure
 from plasmatui.cli.output import painted, verbatim

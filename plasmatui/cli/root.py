@@ -47,7 +47,7 @@ def _declared_command(name: str) -> click.Command:
 
 @cache
 def _order_named(name: str) -> click.Command | None:
-    from plasmatui.cli.orders.command import order_command
+    from plasmatui.cli.orders.command_builder import order_command
     from plasmatui.client.orders import kind_named
 
     kind = kind_named([name])

@@ -15,7 +15,7 @@ from plasmatui.cli.settings import SIM_NODES, NoInventoryError, Settings, found_
 
 if TYPE_CHECKING:
     from plasmatui.inventory.inventory import Diagnostic
-    from plasmatui.ui.commands.real import RealCommands
+    from plasmatui.ui.commands.cli_interface import RealCommands
     from plasmatui.ui.options import Connect, Engine
     from plasmatui.ui.welcome import Trouble
 

@@ -9,7 +9,7 @@ from typing import Final
 
 import click
 
-from plasmatui.base.pages import find_page
+from plasmatui.base.manual_pages import find_page
 from plasmatui.cli.spellings import ALIASES, MEANT
 
 _LEAST_SIMILARITY: Final = 0.75

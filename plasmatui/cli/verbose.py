@@ -12,7 +12,7 @@ from plasmatui.cli.settings import Settings
 from plasmatui.client.errors import EngineError
 from plasmatui.model.access import role_of_request
 from plasmatui.model.exchange import AskTrace, Exchange, Exchanges, FollowTrace
-from plasmatui.trace.lines import Transcript
+from plasmatui.trace.transcript import Transcript
 
 if TYPE_CHECKING:
     from collections.abc import Awaitable, Callable, Coroutine
@@ -45,9 +45,9 @@ def run_traced(work: Coroutine[Any, Any, T]) -> T:
     """Run work that meets machines without an engine. With -v, print its exchanges."""
     import asyncio
 
-    from plasmatui.trace import surprises
+    from plasmatui.trace import unexpected_answers
 
-    with surprises.without_bundles():
+    with unexpected_answers.without_bundles():
         if not is_verbose():
             return asyncio.run(work)
         from plasmatui.offline.tracing import with_trace

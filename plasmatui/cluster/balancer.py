@@ -14,7 +14,7 @@ from urllib.parse import quote
 from plasmatui.cluster.clients import ClusterClients
 from plasmatui.cluster.errors import ServiceError
 from plasmatui.cluster.raft import node_of
-from plasmatui.cluster.shapes import mapping, records, text
+from plasmatui.cluster.untrusted_json import mapping, records, text
 
 SERVICE: Final = "fiberlb"
 Wanted = Literal["drain", "active"]

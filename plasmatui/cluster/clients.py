@@ -23,19 +23,19 @@ from typing import Final
 import httpx
 import msgspec
 
-from plasmatui.base import sent
+from plasmatui.base import sent_commands
 from plasmatui.base.routing import is_loopback
-from plasmatui.cluster.connecting import Connecting
+from plasmatui.cluster.connect_limiter import Connecting
 from plasmatui.cluster.endpoint import Endpoint, FindRoute, Route
 from plasmatui.cluster.errors import REJECTED, UNTRUSTED, ServiceError, from_network
 from plasmatui.cluster.etcd.client import EtcdClient
-from plasmatui.cluster.held import REQUEST_LIMIT, Held, UnfitError
-from plasmatui.cluster.line import Reply
-from plasmatui.cluster.shapes import Json, cleaned, mapping, text
+from plasmatui.cluster.keepalive_connection import Reply
+from plasmatui.cluster.service_connections import REQUEST_LIMIT, Held, UnfitError
 from plasmatui.cluster.trust import Trust, TrustError
+from plasmatui.cluster.untrusted_json import Json, cleaned, mapping, text
 from plasmatui.inventory.inventory import Inventory, Service
 from plasmatui.inventory.secrets import SecretError
-from plasmatui.trace import surprises, traced
+from plasmatui.trace import traced, unexpected_answers
 
 BODY_LIMIT: Final = 64 * 1024
 LIST_LIMIT: Final = 4 * 1024 * 1024
@@ -196,7 +196,7 @@ class ClusterClients:
             return reply, time.monotonic() - begin
 
         if method != "GET":
-            sent.note(f"{method} {path} to {service} on {node}")
+            sent_commands.note(f"{method} {path} to {service} on {node}")
         with traced.service(node, service, method, path, body, is_private=known.kind == "http") as record:
             try:
                 reply, latency = await endpoint.send(send, changing=method != "GET")
@@ -248,7 +248,7 @@ class ClusterClients:
         transport = httpx.AsyncHTTPTransport(verify=context, trust_env=False, uds=route.socket)
         headers = {"Accept-Encoding": "identity"} | ({"Authorization": f"Bearer {token}"} if token else {})
         url = httpx.URL(self.etcd_url(node, service) + path, host=route.address)
-        sent.note(f"{method} {path} to {service} on {node}")
+        sent_commands.note(f"{method} {path} to {service} on {node}")
         with traced.service(node, service, method, path, is_private=True) as record:
             try:
                 async with (
@@ -433,7 +433,7 @@ def _decoded(data: bytes, node: str, service: str, status: int, *, strict: bool)
     except (msgspec.DecodeError, UnicodeError, RecursionError, ValueError) as error:
         if status >= 400 or not strict:  # the status is enough
             return None
-        origin = surprises.not_understood(data, str(error), quote=True)
+        origin = unexpected_answers.not_understood(data, str(error), quote=True)
         told = f"HTTP {status}, but the answer is not valid JSON ({error}){origin}"
         remedy = (
             f"Another program may be listening at that port. Check the port in `services.{service}` of the inventory."

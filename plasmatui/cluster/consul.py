@@ -14,7 +14,7 @@ from typing import Final
 from plasmatui.cluster.clients import ClusterClients, refusal
 from plasmatui.cluster.errors import REJECTED, ServiceError, sorted_out
 from plasmatui.cluster.raft import Member, RaftGroup, View, agreed, compared, node_of
-from plasmatui.cluster.shapes import Json, flag, records, text
+from plasmatui.cluster.untrusted_json import Json, flag, records, text
 
 LEADER: Final = "/v1/status/leader"
 CONFIGURATION: Final = "/v1/operator/raft/configuration?stale"

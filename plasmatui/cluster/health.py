@@ -12,11 +12,11 @@ from collections.abc import Callable, Collection, Iterable, Mapping
 from dataclasses import replace
 from typing import Final
 
-from plasmatui.cluster.asking_again import StoodStill, ask_until_sure
 from plasmatui.cluster.clients import Answer, ClusterClients
 from plasmatui.cluster.errors import REJECTED, SILENT, ServiceError
-from plasmatui.cluster.result import ServiceHealth
-from plasmatui.cluster.shapes import flat, mapping, text
+from plasmatui.cluster.recheck import StoodStill, ask_until_sure
+from plasmatui.cluster.service_health import ServiceHealth
+from plasmatui.cluster.untrusted_json import flat, mapping, text
 from plasmatui.inventory.catalogue import WORKLOADS
 from plasmatui.inventory.inventory import CLUSTER_KINDS, Service
 from plasmatui.model.words import Health

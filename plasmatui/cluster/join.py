@@ -16,7 +16,7 @@ import msgspec
 
 from plasmatui.cluster.raft import RaftGroup
 from plasmatui.cluster.services import joined
-from plasmatui.cluster.shapes import cleaned, mapping, text
+from plasmatui.cluster.untrusted_json import cleaned, mapping, text
 from plasmatui.text import clean_line
 
 UNITS: Final = {group: f"{group}-cluster-join.service" for group in ("chainfire", "flaredb")}

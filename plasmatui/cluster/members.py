@@ -11,7 +11,7 @@ from urllib.parse import quote
 from plasmatui.cluster.clients import LIST_LIMIT, Answer, ClusterClients, refusal
 from plasmatui.cluster.errors import REJECTED, SILENT, ServiceError, sorted_out
 from plasmatui.cluster.raft import Member, RaftGroup, View, agreed, node_of
-from plasmatui.cluster.shapes import Json, flag, mapping, records, text, usable_id
+from plasmatui.cluster.untrusted_json import Json, flag, mapping, records, text, usable_id
 from plasmatui.inventory.inventory import Inventory
 
 ASKED_LIMIT: Final = 9
@@ -126,7 +126,7 @@ async def remove_member(clients: ClusterClients, group: RaftGroup, id: str) -> s
         ValueError: the id cannot be sent back unchanged.
     """
     if clients.inventory.services[group.name].kind == "etcd":
-        from plasmatui.cluster.etcd.changes import remove
+        from plasmatui.cluster.etcd.membership import remove
 
         return await remove(clients, group, next(member for member in group.members if member.id == id))
     if not usable_id(id):

@@ -20,7 +20,7 @@ from plasmatui.cluster.etcd.encoding import encoded
 from plasmatui.cluster.etcd.group import service_error
 from plasmatui.cluster.members import read_group
 from plasmatui.cluster.raft import RaftGroup
-from plasmatui.cluster.shapes import mapping, number, records, text
+from plasmatui.cluster.untrusted_json import mapping, number, records, text
 from plasmatui.model.health import ReplicaSeen, Replication
 
 KEY: Final = "plasmatui-replication-check"

@@ -16,7 +16,7 @@ from urllib.parse import quote
 from plasmatui.cluster.clients import LIST_LIMIT, Answer, ClusterClients
 from plasmatui.cluster.errors import REJECTED, ServiceError
 from plasmatui.cluster.raft import node_of
-from plasmatui.cluster.shapes import Json, flat, mapping, number, records, text, usable_id
+from plasmatui.cluster.untrusted_json import Json, flat, mapping, number, records, text, usable_id
 from plasmatui.inventory.inventory import Inventory
 from plasmatui.units import first_few
 

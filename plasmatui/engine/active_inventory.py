@@ -10,7 +10,7 @@ import time
 from collections.abc import Awaitable, Callable
 from pathlib import Path
 
-from plasmatui.base.cards import read_card
+from plasmatui.base.host_nics import read_card
 from plasmatui.engine.interfaces import ProblemError
 from plasmatui.engine.operations.frozen_inventory_entries import FrozenEntries
 from plasmatui.engine.router_assigned_addresses import RouterAddresses, with_router_addresses
@@ -20,7 +20,7 @@ from plasmatui.inventory.loader import load
 from plasmatui.model.event import BmcChanged
 from plasmatui.model.node import BmcState
 from plasmatui.model.words import BmcStatus
-from plasmatui.pxe.builtin.observed import without_sightings
+from plasmatui.pxe.builtin.sightings import without_sightings
 
 log = logging.getLogger(__name__)
 

@@ -20,9 +20,9 @@ from plasmatui.flake.deployed import look
 from plasmatui.flake.records import BootNetwork, read_record, write_record
 from plasmatui.inventory.inventory import Inventory, Network
 from plasmatui.inventory.machines import BootWay
-from plasmatui.pxe.builtin.observed import without_sightings
+from plasmatui.pxe.builtin.sightings import without_sightings
 from plasmatui.pxe.builtin.status import Mode, last_status
-from plasmatui.pxe.render.earlier import DEFAULTS_LINE, STATIC_ADDRESS
+from plasmatui.pxe.render.kept_defaults import DEFAULTS_LINE, STATIC_ADDRESS
 
 _STATIC_UNIT: Final = re.compile(r'(?s)UseDNS = (\w+);\s*AllowList = "([\d.]+)"(.*?)(?:"\d\d-|networking\.)')
 _FIREWALL_SOURCE: Final = re.compile(r"ip saddr \{ ([\d./]+)")

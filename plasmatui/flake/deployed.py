@@ -12,12 +12,12 @@ from dataclasses import dataclass, field
 from pathlib import Path
 
 from plasmatui.flake.console_password import HASH_FILE
-from plasmatui.flake.own_flake import FLEET, converted
 from plasmatui.flake.records import Record, read_record
+from plasmatui.flake.user_flake import FLEET, converted
 from plasmatui.inventory.inventory import Inventory
 from plasmatui.inventory.renames import Machine, identify, machines_of
-from plasmatui.pxe.render.earlier import Kept
-from plasmatui.pxe.render.earlier import text_of as text_of
+from plasmatui.pxe.render.kept_defaults import Kept
+from plasmatui.pxe.render.kept_defaults import text_of as text_of
 from plasmatui.pxe.render.quoting import GENERATED
 
 FIRST_RELEASE = "26.11"

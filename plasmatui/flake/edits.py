@@ -10,8 +10,8 @@ from typing import Final
 
 from plasmatui.flake.deployed import PLANNED, STATE_VERSION, has_header, text_of
 from plasmatui.flake.git import earlier_texts
-from plasmatui.flake.own_flake import HEADER
 from plasmatui.flake.records import read_record
+from plasmatui.flake.user_flake import HEADER
 
 _TOKEN: Final = re.compile(
     r"""(?P<comment> \#[^\n]* )

@@ -16,7 +16,7 @@ from plasmatui.flake.node_configs import nodes_of, rule_text, services_of
 from plasmatui.flake.records import read_record
 from plasmatui.inventory.inventory import Inventory, Service
 from plasmatui.inventory.openings import client_ports, is_store, service_address
-from plasmatui.pxe.render.earlier import ISOLATION, find_kept, has_default, openings_of
+from plasmatui.pxe.render.kept_defaults import ISOLATION, find_kept, has_default, openings_of
 
 _COMMENT: Final = re.compile(r"#.*")
 _OPENS_UNNAMED_PORTS: Final = re.compile(r"trustedInterfaces|firewall\.enable\s*=[^;]*\bfalse")

@@ -31,15 +31,15 @@ from plasmatui.flake.git import GIT_TIMEOUT as GIT_TIMEOUT
 from plasmatui.flake.git import committed_files, tell_git
 from plasmatui.flake.git import tell_git_of_moves as tell_git_of_moves  # released under this module
 from plasmatui.flake.node_disks import layout_notes, name_of_layout, wanted_layout
-from plasmatui.flake.own_flake import FLEET
-from plasmatui.flake.own_modules import module_notes
 from plasmatui.flake.records import RECORD, Record, read_record, write_record
+from plasmatui.flake.user_flake import FLEET
+from plasmatui.flake.user_modules import module_notes
 from plasmatui.inventory.inventory import Inventory
 from plasmatui.inventory.renames import machines_of, new_names
 from plasmatui.model.node import Node
 from plasmatui.model.system import EditConflictError
-from plasmatui.pxe.render.earlier import find_kept
 from plasmatui.pxe.render.files import WriteError, rendered_in, write
+from plasmatui.pxe.render.kept_defaults import find_kept
 from plasmatui.pxe.render.output import File
 from plasmatui.text import clean_line
 from plasmatui.units import first_few

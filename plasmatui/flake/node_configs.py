@@ -15,8 +15,8 @@ from plasmatui.flake.console_password import SALT_PREFIX
 from plasmatui.flake.deployed import INPUTS, PLANNED, Deployed, imports_of, look, replaced_flake
 from plasmatui.flake.node_disks import installed_layout, name_of_layout, wanted_layout
 from plasmatui.flake.node_networks import networkd
-from plasmatui.flake.own_flake import FLEET
 from plasmatui.flake.records import read_record
+from plasmatui.flake.user_flake import FLEET
 from plasmatui.inventory import initrd
 from plasmatui.inventory.catalogue import ARCHITECTURES, DEFAULT_SSH_PORT, SERVICES
 from plasmatui.inventory.disk_layouts import host_id, layout_of, misfit
@@ -26,7 +26,9 @@ from plasmatui.inventory.openings import Opening, Openings
 from plasmatui.model.node import Node
 from plasmatui.nix.disks.disks import BY_ID_PREFIX
 from plasmatui.pxe.render.arguments import consoles
-from plasmatui.pxe.render.earlier import (
+from plasmatui.pxe.render.fingerprints import SCRIPT as FINGERPRINTS
+from plasmatui.pxe.render.ipxe import RESCUE
+from plasmatui.pxe.render.kept_defaults import (
     DEFAULTS_LINE,
     SSH_UNLOCK,
     Kept,
@@ -36,8 +38,6 @@ from plasmatui.pxe.render.earlier import (
     site_defaults,
     static_address,
 )
-from plasmatui.pxe.render.fingerprints import SCRIPT as FINGERPRINTS
-from plasmatui.pxe.render.ipxe import RESCUE
 from plasmatui.pxe.render.nix import Value, to_nix
 from plasmatui.pxe.render.quoting import NIX, Quoted, fill, header
 from plasmatui.pxe.render.site import image_profiles, require_builtin_address

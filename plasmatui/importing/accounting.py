@@ -14,7 +14,7 @@ from plasmatui.importing import values
 from plasmatui.importing.documents import Fields, Item, Word
 from plasmatui.importing.files import Source
 from plasmatui.importing.machine import Machine, Notes, Seen
-from plasmatui.importing.words import concepts
+from plasmatui.importing.title_words import concepts
 from plasmatui.units import first_few
 
 SHOWN: Final = 12

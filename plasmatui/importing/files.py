@@ -13,7 +13,7 @@ from plasmatui.base.textfile import encoding_of, open_bytes
 from plasmatui.importing.documents import Item, read_documents
 from plasmatui.importing.machine import UnreadableError
 from plasmatui.importing.sizes import check_size
-from plasmatui.importing.words import known_words
+from plasmatui.importing.title_words import known_words
 
 LARGEST: Final = 32 << 20
 """Most bytes of an unpacked file. The data that MAAS keeps for a machine takes 100 kB."""

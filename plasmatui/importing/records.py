@@ -14,8 +14,8 @@ from plasmatui.importing.files import Source
 from plasmatui.importing.machine import Machine, Notes
 from plasmatui.importing.tables.layout import heading
 from plasmatui.importing.tables.rows import machines_of
-from plasmatui.importing.tables.tables import CELL_LIMIT, Row, Sheet
-from plasmatui.importing.words import OTHER_KINDS, concepts, is_title
+from plasmatui.importing.tables.text_tables import CELL_LIMIT, Row, Sheet
+from plasmatui.importing.title_words import OTHER_KINDS, concepts, is_title
 
 _DEEPEST: Final = 5
 _MOST_KEYS: Final = 300

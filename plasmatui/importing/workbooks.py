@@ -10,8 +10,8 @@ from plasmatui.importing.accounting import values_in
 from plasmatui.importing.files import Source
 from plasmatui.importing.machine import Machine, Notes, Seen, UnreadableError
 from plasmatui.importing.tables import layout, ods, rows, xlsx
-from plasmatui.importing.tables.tables import Sheet
-from plasmatui.importing.words import GONE, OTHER_KINDS, plain
+from plasmatui.importing.tables.text_tables import Sheet
+from plasmatui.importing.title_words import GONE, OTHER_KINDS, plain
 
 _NO_SERVERS: Final = re.compile(r"vlan|subnet|netzwerke?$|networks?$|lizenz|licen[cs]e|contact|kontakt", re.I)
 """Words in the names of sheets that list something else."""

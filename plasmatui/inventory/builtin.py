@@ -8,7 +8,7 @@ from dataclasses import replace
 from pathlib import Path
 from typing import Final
 
-from plasmatui.base.cards import name_servers, read_card
+from plasmatui.base.host_nics import name_servers, read_card
 from plasmatui.inventory.inventory import BUILTIN, Inventory, LogSource, Network, Pxe, Tftp
 from plasmatui.paths import NoHomeError, boot_states
 

@@ -358,7 +358,7 @@ class Service:
 
 @dataclass(frozen=True)
 class RenderChoices:
-    """The section `render`. An empty value keeps what the replaced file did; see `pxe/render/earlier.py`."""
+    """The section `render`. An empty value keeps what the replaced file did; see `pxe/render/kept_defaults.py`."""
 
     address: str = ""
     boot_script: str = ""

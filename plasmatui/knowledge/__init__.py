@@ -8,9 +8,9 @@ each folder gives the entries their type.
 | `nix/` | `nix/failure_rules.py` |
 | `guesses.yaml` | `suspicion.py` |
 | `formats.yaml` | `log_formats` |
-| `topics.yaml`, `moved_sections.yaml` | `base/pages.py` |
+| `topics.yaml`, `moved_sections.yaml` | `base/manual_pages.py` |
 
-`words.py` and `literals.py` choose the few patterns that are tried on a line.
+`pattern_index.py` and `required_substrings.py` choose the few patterns that are tried on a line.
 """
 
 from __future__ import annotations

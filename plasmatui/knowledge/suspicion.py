@@ -15,7 +15,7 @@ import msgspec
 
 from plasmatui import knowledge
 from plasmatui.decoding import prepare_decoding
-from plasmatui.knowledge.words import Patterns, compiled
+from plasmatui.knowledge.pattern_index import Patterns, compiled
 
 FATAL, ERROR, ODD = 3, 2, 1
 """Weights of lines. The last line of a console, and the line before an end, are `ODD` without any alarming word."""

@@ -12,9 +12,9 @@ from typing import Final
 
 import msgspec
 
+from plasmatui.knowledge.pattern_index import compiled
 from plasmatui.knowledge.suspicion import OTHERWISE, guess, kind_of, suspicious
 from plasmatui.knowledge.suspicion import message as without_stamp
-from plasmatui.knowledge.words import compiled
 from plasmatui.model.findings import FINDINGS
 from plasmatui.model.words import Stage
 from plasmatui.nix import failure_output_analysis

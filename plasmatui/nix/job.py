@@ -25,7 +25,7 @@ from typing import Final
 
 import msgspec
 
-from plasmatui.base import sent
+from plasmatui.base import sent_commands
 from plasmatui.base.files import write_atomic
 from plasmatui.base.pidfd import open_process
 from plasmatui.decoding import prepare_decoding
@@ -260,7 +260,7 @@ async def start_job(
         CommandError: ids "job-exists": the directory already contains a job; "job-failed": it did not start.
     """
     directory, cwd = directory.absolute(), cwd and cwd.absolute()  # noqa: ASYNC240 - it asks no disk
-    sent.note(argv)
+    sent_commands.note(argv)
     request = JobRequest(
         os.fsencode(directory),
         [os.fsencode(word) for word in argv],

@@ -14,7 +14,7 @@ from plasmatui.inventory.inventory import Inventory
 from plasmatui.model.command import CommandError
 from plasmatui.nix.evaluation_queue import INITIAL_HEAP_BYTES, free_memory, has_memory_for_large_heap
 from plasmatui.text import clean_line
-from plasmatui.trace import surprises
+from plasmatui.trace import unexpected_answers
 
 MIN_NIX_VERSION: Final = "2.8"
 """The oldest version that is tested: Debian 12's, with which the lab builds, copies and installs."""
@@ -38,8 +38,8 @@ class OutputError(ValueError):
     """The output of a program is not of the expected form. Raise it from the parser's error, which gives the reason."""
 
     def __init__(self, expected: str, found: bytes | str) -> None:
-        super().__init__(f"expected {expected}, found {surprises.excerpt(found)}")
-        self._origin = surprises.not_understood(found, f"expected {expected}")
+        super().__init__(f"expected {expected}, found {unexpected_answers.excerpt(found)}")
+        self._origin = unexpected_answers.not_understood(found, f"expected {expected}")
 
     def __str__(self) -> str:
         reason = f" ({clean_line(str(self.__cause__), 120)})" if self.__cause__ else ""

@@ -29,11 +29,11 @@ from plasmatui.inventory.sections.bmcs import jump_host
 from plasmatui.model.bmc import FruField
 from plasmatui.model.command import CommandError
 from plasmatui.model.words import Power
-from plasmatui.offline.places import MOST as MOST
-from plasmatui.offline.places import NetworkError as NetworkError
-from plasmatui.offline.places import Place, host_and_port, resolve
-from plasmatui.offline.places import addresses as addresses
-from plasmatui.trace import surprises
+from plasmatui.offline.search_targets import MOST as MOST
+from plasmatui.offline.search_targets import NetworkError as NetworkError
+from plasmatui.offline.search_targets import Place, host_and_port, resolve
+from plasmatui.offline.search_targets import addresses as addresses
+from plasmatui.trace import unexpected_answers
 
 AT_ONCE: Final = 64
 PORTS: Final = {**DEFAULT_BMC_PORTS, "ssdp": 1900}
@@ -261,7 +261,7 @@ async def log_on(
         except SeveralSystemsError as error:
             others = [replace(each, system=system) for system in error.system_ids[:MOST_SYSTEMS]]
         except BmcError as error:
-            surprises.bmc_failed(each.address, error.message)
+            unexpected_answers.bmc_failed(each.address, error.message)
             refused += error.id == "bmc-auth"
             what = "its machine's data" if works else "the power state"
             told(f"{each.label} does not report {what} by {each.driver}: {error}")

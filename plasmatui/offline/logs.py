@@ -22,9 +22,9 @@ from plasmatui.nix.failures import MAX_ANALYSED_LINES, is_explained_by_rule, las
 from plasmatui.nix.multi_node_output import MULTI_NODE_TOOLS, detect_tool, nodes_in
 from plasmatui.replay import join_installations
 from plasmatui.units import first_few
-from plasmatui.watch.bundle.brought import gather
 from plasmatui.watch.bundle.bundle import INSTALLATIONS, Bundle, BundleError, BundleFile, read_bundle
 from plasmatui.watch.bundle.cache import NO_CACHE, Cache, MissingError, edges, name_of
+from plasmatui.watch.bundle.input_files import gather
 from plasmatui.watch.bundle.progress import Progress
 from plasmatui.watch.bundle.recognise import CONSOLE, Likeness, Recognised, likeness, machines, recognise
 from plasmatui.watch.bundle.recordings import load
@@ -32,7 +32,7 @@ from plasmatui.watch.bundle.replay import replay_recordings
 from plasmatui.watch.bundle.serverlog import WORTH
 from plasmatui.watch.console.rulebook import Rulebook
 from plasmatui.watch.identity import NodeIdentity
-from plasmatui.watch.newest import newest
+from plasmatui.watch.newest_boots import newest
 
 _TITLES: Final = {
     CONSOLE: "console of {node}",

@@ -8,7 +8,7 @@ import shlex
 from collections.abc import Sequence
 from typing import TYPE_CHECKING
 
-from plasmatui.base import sent
+from plasmatui.base import sent_commands
 from plasmatui.model.command import CommandError, CommandFailedError, Completed
 from plasmatui.remote.inconclusive_results import (
     NoAnswerError,
@@ -82,7 +82,7 @@ async def run_batch(
     command.marker, command.programs = end, programs
     begun = len(programs)
     try:
-        with sent.listening(None):  # the audit gets the programs, not the script around them
+        with sent_commands.listening(None):  # the audit gets the programs, not the script around them
             ran = await host.run(command, timeout=timeout, sudo=sudo)
         _greeting, has_begun, output = ran.out.partition(f"{end}\n".encode())
         if not has_begun:
@@ -95,7 +95,7 @@ async def run_batch(
         begun = len(outputs)
     finally:
         for argv in programs[:begun]:
-            sent.note(argv, host=host.node)
+            sent_commands.note(argv, host=host.node)
     # Only the end of standard error is kept.
     errors = ([b""] * len(outputs) + ran.err.split(f"{end}\n".encode())[:-1])[-len(outputs) :]
     results = [Completed(int(status), out, err) for (status, out), err in zip(outputs, errors, strict=False)]

@@ -12,7 +12,7 @@ from dataclasses import dataclass
 from enum import Enum, auto
 from typing import TYPE_CHECKING, Final, NamedTuple
 
-from plasmatui.base import sent
+from plasmatui.base import sent_commands
 from plasmatui.model.command import CommandError
 from plasmatui.model.facts import BOOT_ID
 from plasmatui.remote import detached_command_scripts as scripts
@@ -163,8 +163,8 @@ class DetachedCommand:
             ),
             MustSucceed((*systemd_run, *unit, "/bin/sh", supervisor, "supervise")),
         )
-        sent.note(("systemd-run", f"--unit={COMMAND_UNIT}", "/bin/sh", "-c", text), host=host.node)
-        with sent.listening(None):
+        sent_commands.note(("systemd-run", f"--unit={COMMAND_UNIT}", "/bin/sh", "-c", text), host=host.node)
+        with sent_commands.listening(None):
             # As an argument, the text would grow fivefold with each level of quotes.
             await host.write_file(f"{text}\n".encode(), arrived, mode=0o600, timeout=QUERY_TIMEOUT)
             await run_batch(host, programs, timeout=QUERY_TIMEOUT)

@@ -15,7 +15,7 @@ from typing import Final
 
 import asyncssh
 
-from plasmatui.base import sent
+from plasmatui.base import sent_commands
 from plasmatui.base.quoting import for_login_shell
 from plasmatui.base.routing import source_towards
 from plasmatui.model.command import CommandError, CommandFailedError, Completed, ProgramTimeoutError, shown
@@ -308,7 +308,7 @@ class Host:
 
     async def _try_sudo(self) -> None:
         try:
-            with sent.listening(None):
+            with sent_commands.listening(None):
                 await self.run(("true",), timeout=QUICK_COMMAND_TIMEOUT, sudo=True, check=True)
         except CommandError as error:
             self._has_sudo = False if error.id == "sudo-refused" else None
@@ -418,7 +418,7 @@ class Host:
             link.reserve_channel(f"{self.node}: {shown(argv)}", timeout),
             traced_program(self.node, argv, output, has_input=data != b"") as record,
         ):
-            sent.note((*prefix, *argv), host=self.node)
+            sent_commands.note((*prefix, *argv), host=self.node)
             running = RunningProgram(str(self._target), output)
             if isinstance(output, OutputRelay):
                 output.attach_program(running)

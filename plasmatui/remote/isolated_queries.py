@@ -11,7 +11,7 @@ from plasmatui.model.command import CommandError, Completed
 from plasmatui.remote.batch import run_batch
 from plasmatui.remote.system_facts import sudo_option_for_query
 from plasmatui.text import clean_line, last_lines
-from plasmatui.trace import surprises
+from plasmatui.trace import unexpected_answers
 
 if TYPE_CHECKING:
     from plasmatui.remote.host import Host
@@ -64,7 +64,7 @@ def why_failed(program: str, done: Completed | None) -> str:
     if done is None:
         return f"{program} did not answer within {QUERY_TIMEOUT:g} s"
     if done.status == 0:
-        origin = surprises.not_understood(done.out, f"the output of {program}")
+        origin = unexpected_answers.not_understood(done.out, f"the output of {program}")
         return f"the output of {program} is not understood{origin}"
     last_line = last_lines(done.err or done.out)[-1:]
     return clean_line(": ".join((f"{program} ended with status {done.status}", *last_line)), 200)

@@ -8,7 +8,7 @@ from collections.abc import Callable, Iterable
 from ipaddress import IPv4Address, IPv4Network, summarize_address_range
 from typing import TYPE_CHECKING, Final
 
-from plasmatui.base import sent
+from plasmatui.base import sent_commands
 from plasmatui.base.routing import as_ipv4, is_loopback, own_address_towards
 from plasmatui.inventory.inventory import Inventory
 from plasmatui.inventory.openings import service_address
@@ -30,7 +30,7 @@ _RANGE_RE: Final = re.compile(r"([\d./]+)(?:-([\d.]+))?")
 async def read_source_address(host: Host, address: str) -> IPv4Address | None:
     """Return the source address that the node sees when this host connects to its `address`, or None if unknown. Raises
     `CommandError`."""
-    with sent.listening(None):
+    with sent_commands.listening(None):
         # sudo drops the variable.
         ran = await host.run(("printenv", "SSH_CONNECTION"), timeout=QUERY_TIMEOUT, sudo=False)
     login = as_ipv4(decode(ran.out).partition(" ")[0])
@@ -64,7 +64,7 @@ async def read_source_addresses(
 async def read_firewall_allow_list(host: Host, port: int) -> frozenset[IPv4Network]:
     """Read the node's nftables ruleset, and return the source networks that may connect to TCP `port`
     (`parse_allow_list`). Raises `CommandError`."""
-    with sent.listening(None):
+    with sent_commands.listening(None):
         ran = await host.run(("nft", "--stateless", "list", "ruleset"), timeout=QUERY_TIMEOUT, check=True)
     return await asyncio.to_thread(parse_allow_list, decode(ran.out), port)
 

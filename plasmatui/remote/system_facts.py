@@ -15,7 +15,7 @@ from plasmatui.remote.inconclusive_results import has_script_run, multi_query_ar
 from plasmatui.remote.login_shell import CommandNotRunError
 from plasmatui.remote.retrying import run_with_retries
 from plasmatui.text import clean_line
-from plasmatui.trace import surprises
+from plasmatui.trace import unexpected_answers
 
 if TYPE_CHECKING:
     from plasmatui.remote.host import Host
@@ -98,7 +98,7 @@ def facts_from_result(node: str, ran: Completed) -> tuple[Identity, SystemFacts]
     output = ran.out.decode(errors="replace")
     if (found := parse_facts(output, time.time())) is None:
         shown = clean_line(script_errors_of(ran) or output, 120)
-        origin = surprises.not_understood(ran.out, "a part is missing")
+        origin = unexpected_answers.not_understood(ran.out, "a part is missing")
         raise CommandError("command-failed", f"{node}: what it runs cannot be read: {shown or 'no output'}{origin}")
     return found
 

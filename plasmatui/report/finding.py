@@ -44,8 +44,8 @@ _TRAILING_NOISE_PATTERN = r",? (?:client: .*|\(https?://ipxe\.org/\S+\))$"
 def log_name_and_message(evidence: str) -> tuple[str, str]:
     """Split a line of `evidence` into the name of its log and its message, without timestamp, program name and other
     fields of the log format."""
-    from plasmatui.watch.parsers.access_forms import from_json
     from plasmatui.watch.parsers.base import parts_of
+    from plasmatui.watch.parsers.custom_access_logs import from_json
     from plasmatui.watch.parsers.prefix import PrefixReader
 
     place = re.match(_LOCATION_PATTERN, evidence)

@@ -6,7 +6,7 @@ from collections.abc import Callable
 from typing import Any
 
 from plasmatui import units
-from plasmatui.base.pages import help_command
+from plasmatui.base.manual_pages import help_command
 from plasmatui.model.next_step import NextStep, Run, Wait
 from plasmatui.report.fault_text import fact_with_evidence
 

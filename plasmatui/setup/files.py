@@ -29,7 +29,7 @@ from plasmatui.inventory.text.plain import read_plain
 from plasmatui.inventory.text.splice import Value, flow
 from plasmatui.inventory.text.tree import Node, Scalar, parse
 from plasmatui.paths import engine_paths, is_there, make_directory, make_private, portable, site_known_hosts
-from plasmatui.setup.environment import EnvironmentFile
+from plasmatui.setup.environment_file import EnvironmentFile
 from plasmatui.setup.firewall import Opening
 
 

@@ -18,7 +18,7 @@ from plasmatui.flake.firewall import Firewall
 from plasmatui.flake.firewall_warnings import missing_rule_warnings, offline_lockout_warnings
 from plasmatui.flake.generated import generate_again
 from plasmatui.flake.git import tell_git
-from plasmatui.flake.own_modules import FIRST_MODULE, write_first_module
+from plasmatui.flake.user_modules import FIRST_MODULE, write_first_module
 from plasmatui.inventory.secret_paths import console_password_file
 from plasmatui.inventory.secrets import SecretError
 from plasmatui.nix.disks.blank import Occupancy, occupancy_of
@@ -33,8 +33,8 @@ from plasmatui.nix.disks.disks import (
 )
 from plasmatui.nix.tools import OutputError
 from plasmatui.paths import is_there, make_private
-from plasmatui.pxe.render.earlier import find_kept, flake_notices
 from plasmatui.pxe.render.files import MANIFEST, WriteError
+from plasmatui.pxe.render.kept_defaults import find_kept, flake_notices
 from plasmatui.pxe.render.rendering import prepare_for_flake
 from plasmatui.setup.files import Files
 from plasmatui.text import clean_line

@@ -16,7 +16,7 @@ from plasmatui.paths import engine_paths
 from plasmatui.paths.remote import Remote
 
 if TYPE_CHECKING:
-    from plasmatui.ui.commands.real import RealCommands
+    from plasmatui.ui.commands.cli_interface import RealCommands
 
 
 class Engine(Protocol):

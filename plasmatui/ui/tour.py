@@ -19,7 +19,7 @@ from plasmatui.model.words import BmcStatus, Health
 from plasmatui.report.lines import TextPart
 from plasmatui.report.operation import order_words
 from plasmatui.ui.lines import Line
-from plasmatui.ui.operations.progress import at_work
+from plasmatui.ui.operations.node_lookup import at_work
 
 if TYPE_CHECKING:
     from plasmatui.ui.nodes.view import NodesView

@@ -11,8 +11,8 @@ import re
 
 from plasmatui.model.boot import Signal, SignalKind
 from plasmatui.model.words import Stage
+from plasmatui.watch.boot_file_names import Role, name_of, role_of
 from plasmatui.watch.facts import BootFacts, is_boot_client
-from plasmatui.watch.names import Role, name_of, role_of
 
 APART = 5.0
 """Two sources may differ by this many seconds for the same event: clocks, delays, whole seconds."""

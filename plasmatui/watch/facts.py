@@ -15,7 +15,7 @@ from operator import attrgetter
 from plasmatui.model.boot import Signal, SignalKind
 from plasmatui.model.node import Finding
 from plasmatui.model.words import Stage
-from plasmatui.watch.names import Role, name_of, role_of
+from plasmatui.watch.boot_file_names import Role, name_of, role_of
 
 MARKS_KEPT = 160
 SUSPECTS_KEPT = 120

@@ -5,8 +5,8 @@ from __future__ import annotations
 from collections import OrderedDict
 
 from plasmatui.model.boot import Signal, SignalKind
-from plasmatui.watch.parsers.own_words import NOWHERE, SENDING
-from plasmatui.watch.sizes import Sizes
+from plasmatui.watch.file_sizes import Sizes
+from plasmatui.watch.parsers.server_messages import NOWHERE, SENDING
 
 SERVICES = ("dhcp", "tftp", "http")
 LINES_KEPT = 3

@@ -10,12 +10,12 @@ from plasmatui.base.hostnames import is_same_host
 from plasmatui.model.boot import SignalKind, StageSpan
 from plasmatui.model.node import Finding
 from plasmatui.model.words import Stage
+from plasmatui.watch.boot_file_names import Role, is_optional, path_of, role_of
+from plasmatui.watch.boot_file_roles import FETCHES, HTTP, roles_of
 from plasmatui.watch.console.phases import RUNS
 from plasmatui.watch.facts import BootFacts, Exchange, Mark, is_boot_client
-from plasmatui.watch.names import Role, is_optional, path_of, role_of
-from plasmatui.watch.roles import FETCHES, HTTP, roles_of
+from plasmatui.watch.file_sizes import Sizes
 from plasmatui.watch.rules.ipxe_errors import Errno, failed_with, image_status, is_nothing_to_boot
-from plasmatui.watch.sizes import Sizes
 from plasmatui.watch.span import Span
 
 ORDER = {stage: index for index, stage in enumerate(Stage)}

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from plasmatui.cluster.result import ServiceHealth
+from plasmatui.cluster.service_health import ServiceHealth
 from plasmatui.model.facts import WorkloadFacts
 from plasmatui.model.words import Health
 from plasmatui.workloads.workload import UNREADABLE

@@ -14,7 +14,7 @@ from typing import TYPE_CHECKING, Final
 from plasmatui.cluster import balancer, vms
 from plasmatui.cluster.clients import ClusterClients
 from plasmatui.cluster.errors import ServiceError
-from plasmatui.cluster.result import ServiceHealth
+from plasmatui.cluster.service_health import ServiceHealth
 from plasmatui.cluster.services import shown_stopped
 from plasmatui.cluster.vms import SERVICE, Migration, Move, Placement, Vm, VmList
 from plasmatui.model.command import CommandError

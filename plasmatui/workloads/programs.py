@@ -10,14 +10,14 @@ from typing import TYPE_CHECKING, Final, TypeVar
 
 import msgspec
 
-from plasmatui.base import sent
+from plasmatui.base import sent_commands
 from plasmatui.base.proxies import direct_environment
 from plasmatui.inventory.inventory import Inventory, Service
 from plasmatui.model.command import CommandError, Completed, shown
 from plasmatui.nix.local_programs import run_local
 from plasmatui.nix.tools import tool_path
 from plasmatui.text import clean_line, last_lines
-from plasmatui.trace import private, surprises
+from plasmatui.trace import private, unexpected_answers
 from plasmatui.workloads.workload import Unreadable, WorkloadError
 
 if TYPE_CHECKING:
@@ -121,7 +121,7 @@ class Programs:
     def not_understood(self, argv: Sequence[str], why: str) -> WorkloadError:
         """Return the error for an answer of an unknown form."""
         text = f"{self._service.name}: the answer of {shown(argv)} is not understood: {clean_line(why, 160)}"
-        report = surprises.how_to_report(next(iter(self._via), ""))
+        report = unexpected_answers.how_to_report(next(iter(self._via), ""))
         return WorkloadError(text, f"Try it by hand: `{self.shown(*argv)}`. {report}.", lasting=True)
 
     @property
@@ -143,7 +143,7 @@ class Programs:
             errors.extend(data)
             del errors[:-_MAX_ERRORS]
 
-        sent.note(argv)
+        sent_commands.note(argv)
         try:
             async with asyncio.timeout(TIMEOUT):
                 ran = await run_local(argv, env, take, stdin=stdin, max_output_bytes=MAX_BYTES + 1)

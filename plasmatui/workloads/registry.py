@@ -8,7 +8,7 @@ from collections.abc import Callable, Collection, Mapping, Sequence
 from dataclasses import dataclass
 from typing import TYPE_CHECKING, Final
 
-from plasmatui.cluster.calls import running_services
+from plasmatui.cluster.request_descriptions import running_services
 from plasmatui.inventory.inventory import CLUSTER_KINDS, Inventory, OwnCommand
 from plasmatui.model.facts import WorkloadFacts
 from plasmatui.workloads.ceph import Ceph

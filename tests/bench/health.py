@@ -17,7 +17,7 @@ import msgspec
 
 from plasmatui.cluster.clients import ClusterClients
 from plasmatui.cluster.health import AT_ONCE, HealthChecks
-from plasmatui.cluster.result import ServiceHealth
+from plasmatui.cluster.service_health import ServiceHealth
 from plasmatui.inventory.inventory import Inventory
 from plasmatui.model.words import Health
 from tests.bench.report import Figure, LagProbe, Report, median, own_cpu, percentile, timed

@@ -15,7 +15,7 @@ from plasmatui.model.words import Stage
 from plasmatui.operations.power import netboot_check, stalled_boot
 from plasmatui.pxe.render.ipxe import boot_script
 from plasmatui.pxe.render.site import make_site
-from plasmatui.pxe.service.answers import BOOTSTRAP
+from plasmatui.pxe.service.boot_source import BOOTSTRAP
 
 INVENTORY = """version: 1
 cluster: {name: lab}

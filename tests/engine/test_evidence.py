@@ -7,7 +7,7 @@ from unittest.mock import AsyncMock, Mock
 import pytest
 from msgspec.structs import replace
 
-from plasmatui.cluster.result import ServiceHealth
+from plasmatui.cluster.service_health import ServiceHealth
 from plasmatui.engine.health.service_states import is_workload_downtime_expected, service_findings, to_node_services
 from plasmatui.model.evidence import failed_services
 from plasmatui.model.expected import Expected

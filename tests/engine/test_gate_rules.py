@@ -8,7 +8,7 @@ from unittest.mock import AsyncMock
 import pytest
 
 from plasmatui.cluster.raft import Member, RaftGroup
-from plasmatui.cluster.result import ServiceHealth
+from plasmatui.cluster.service_health import ServiceHealth
 from plasmatui.model.command import Completed
 from plasmatui.model.words import Health
 from plasmatui.operations.health_gate import gate

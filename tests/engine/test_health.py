@@ -15,7 +15,7 @@ import pytest
 from plasmatui.cluster.clients import Answer, ClusterClients
 from plasmatui.cluster.errors import ServiceError
 from plasmatui.cluster.raft import Member, RaftGroup
-from plasmatui.cluster.result import ServiceHealth
+from plasmatui.cluster.service_health import ServiceHealth
 from plasmatui.engine.health import service_monitor
 from plasmatui.engine.health.connections import NodeConnections
 from plasmatui.engine.health.expected_state import Expectations

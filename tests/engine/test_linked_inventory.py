@@ -13,8 +13,8 @@ from plasmatui.model import wire
 from plasmatui.model.orders.boot import BootOrder
 from plasmatui.operations.runner import installer_offer_cleanup
 from plasmatui.paths import boot_states, engine_paths, symlinks
-from plasmatui.pxe.service.machines import InventorySource
-from plasmatui.pxe.service.once import BootStates
+from plasmatui.pxe.service.install_once import BootStates
+from plasmatui.pxe.service.inventory_source import InventorySource
 
 
 def text(cluster="name: lab", macs=(1, 2), more=""):

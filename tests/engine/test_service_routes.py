@@ -10,7 +10,7 @@ import pytest
 from plasmatui.base import routing
 from plasmatui.cluster.clients import ClusterClients
 from plasmatui.cluster.endpoint import Endpoint, Route
-from plasmatui.cluster.etcd.changes import peer_url
+from plasmatui.cluster.etcd.membership import peer_url
 from plasmatui.cluster.raft import node_of
 from plasmatui.engine.health import service_routes
 from plasmatui.engine.health.service_routes import ServiceRoutes

@@ -8,7 +8,7 @@ from unittest.mock import AsyncMock
 import pytest
 
 from plasmatui.cluster.health import HealthChecks
-from plasmatui.cluster.result import ServiceHealth
+from plasmatui.cluster.service_health import ServiceHealth
 from plasmatui.engine.health.unreachable_nodes import UnreachableNodes
 from plasmatui.model.command import CommandError, Completed
 from plasmatui.model.words import Health, Power

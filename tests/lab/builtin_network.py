@@ -17,7 +17,7 @@ from collections.abc import Iterator
 from itertools import count
 from pathlib import Path
 
-from plasmatui.base.cards import read_card
+from plasmatui.base.host_nics import read_card
 from plasmatui.inventory.loader import load
 from plasmatui.paths import boot_states
 from plasmatui.pxe.builtin.status import Mode, Status, read_status, surveyed_status

@@ -19,10 +19,10 @@ from plasmatui.model.bmc import Device
 from plasmatui.model.operation import BootOrder, ProvisionOrder
 from plasmatui.model.words import OperationState, PowerAction, Stage
 from plasmatui.pxe.service import transfers
-from plasmatui.pxe.service.answers import Source
+from plasmatui.pxe.service.boot_source import Source
 from plasmatui.pxe.service.files import Images
-from plasmatui.pxe.service.machines import InventorySource
-from plasmatui.pxe.service.once import BootStates
+from plasmatui.pxe.service.install_once import BootStates
+from plasmatui.pxe.service.inventory_source import InventorySource
 from plasmatui.pxe.service.server import BootService, listen
 from plasmatui.pxe.service.sources import open_directory
 from plasmatui.sim.bmc.boot_flags import BootFlags

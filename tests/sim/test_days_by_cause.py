@@ -5,7 +5,7 @@ The invariants of test_drawn_days.py would also hold if every fault were left to
 
 import pytest
 
-from plasmatui.base.pages import help_command
+from plasmatui.base.manual_pages import help_command
 from plasmatui.sim.machine import boot_text
 from plasmatui.sim.machine.steps import Step
 from tests.sim.test_passphrase import PROMPT

@@ -30,12 +30,12 @@ from plasmatui.operations.power import address_learning
 from plasmatui.operations.power.address_learning import NicOwnership, ownership_of
 from plasmatui.paths import boot_states
 from plasmatui.pxe.builtin import status
-from plasmatui.pxe.builtin.observed import sightings_file
+from plasmatui.pxe.builtin.sightings import sightings_file
 from plasmatui.pxe.builtin.status import Fault, Mode, Status
 from plasmatui.pxe.installers.arrivals import Arrival, Arrivals
 from plasmatui.pxe.service.files import Images
-from plasmatui.pxe.service.machines import InventorySource
-from plasmatui.pxe.service.once import BootStates
+from plasmatui.pxe.service.install_once import BootStates
+from plasmatui.pxe.service.inventory_source import InventorySource
 from plasmatui.pxe.service.server import BootService, listen
 from plasmatui.sim.bmc.boot_flags import BootFlags
 from plasmatui.sim.machine.identity import BOOT_SERVER

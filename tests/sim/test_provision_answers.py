@@ -33,8 +33,8 @@ from plasmatui.operations.install import answer_file_install, installer_progress
 from plasmatui.paths import boot_states
 from plasmatui.pxe.installers.offers import Offers, Phase
 from plasmatui.pxe.service.files import Images
-from plasmatui.pxe.service.machines import InventorySource
-from plasmatui.pxe.service.once import BootStates
+from plasmatui.pxe.service.install_once import BootStates
+from plasmatui.pxe.service.inventory_source import InventorySource
 from plasmatui.pxe.service.server import BootService, listen
 from plasmatui.sim.machine.identity import BOOT_SERVER
 from plasmatui.sim.servers.boot_files import make_initrd, make_kernel

@@ -8,7 +8,7 @@ from pathlib import Path
 
 import pytest
 
-from plasmatui.base.pages import find_page
+from plasmatui.base.manual_pages import find_page
 from plasmatui.cli.failure import FAILED
 from plasmatui.inventory.loader import load
 from plasmatui.sim import toyflake

@@ -17,19 +17,19 @@ from types import SimpleNamespace
 
 import pytest
 
-from plasmatui.base.cards import Card
+from plasmatui.base.host_nics import Card
 from plasmatui.inventory.loader import load
 from plasmatui.model.operation import BootOrder, NodePlan
 from plasmatui.operations.power.netboot_check import check_netboot_plans
 from plasmatui.paths import boot_states
-from plasmatui.pxe.builtin import holders, lookout, supervisor, survey
+from plasmatui.pxe.builtin import lease_holders, supervisor, survey, survey_scheduler
 from plasmatui.pxe.builtin.leases import LEASES
 from plasmatui.pxe.builtin.requests import Requests
 from plasmatui.pxe.builtin.settings import HOSTS
 from plasmatui.pxe.builtin.status import Fault, Status, read_status
 from plasmatui.pxe.installers.offers import Offer, Offers
 from plasmatui.pxe.preflight import dhcp
-from plasmatui.pxe.service.machines import InventorySource
+from plasmatui.pxe.service.inventory_source import InventorySource
 
 HOST, ROUTER, NAME_SERVER = "10.0.100.10", "10.0.100.1", "10.0.100.2"
 NODE, NEW = "52:54:00:aa:00:01", "52:54:00:aa:00:02"
@@ -123,7 +123,7 @@ class Network:
             (directory / name).touch(0o755)
         patch.setenv("PATH", str(directory))
         patch.setenv("PLASMATUI_IPXE", str(directory))
-        for module in ("inventory.builtin", "pxe.builtin.supervisor", "pxe.builtin.lookout"):
+        for module in ("inventory.builtin", "pxe.builtin.supervisor", "pxe.builtin.survey_scheduler"):
             patch.setattr(f"plasmatui.{module}.read_card", lambda _: self.card)
         patch.setattr("plasmatui.inventory.builtin.name_servers", lambda: (IPv4Address(NAME_SERVER),))
         patch.setattr(survey, "probe", self._probe)
@@ -133,8 +133,8 @@ class Network:
         patch.setattr(supervisor, "port_fault", lambda *_: None)
         patch.setattr(supervisor, "tftp_port_fault", lambda _: self.tftp_fault)
         patch.setattr(supervisor, "end_lease", self._end_lease)
-        patch.setattr(holders, "end_lease", self._end_lease)
-        patch.setattr(holders, "sweep", self._slow_sweep)
+        patch.setattr(lease_holders, "end_lease", self._end_lease)
+        patch.setattr(lease_holders, "sweep", self._slow_sweep)
         patch.setattr(Requests, "listen", lambda requests, _: self._listen(requests))
         self._write()
         image = Path(load(self.path).pxe.assets, "nixos/installer")
@@ -149,7 +149,7 @@ class Network:
         return tuple(dhcp.Offer(IPv4Address(each), IPv4Address("10.0.100.99"), IPv4Address(0), "") for each in servers)
 
     async def _sweep(self, _: str, addresses: list[IPv4Address], wait: float) -> dict[IPv4Address, str]:
-        assert len(addresses) <= lookout.MAX_ADDRESSES
+        assert len(addresses) <= survey_scheduler.MAX_ADDRESSES
         return {each: self.devices[str(each)] for each in addresses if str(each) in self.devices}
 
     async def _slow_sweep(self, card: str, addresses: list[IPv4Address], wait: float) -> dict[IPv4Address, str]:

@@ -3,7 +3,7 @@
 import re
 import textwrap
 
-from plasmatui.base.pages import find_page
+from plasmatui.base.manual_pages import find_page
 
 
 def section(page, heading):

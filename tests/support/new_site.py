@@ -15,14 +15,14 @@ from collections.abc import Iterator
 from ipaddress import IPv4Interface
 from pathlib import Path
 
-from plasmatui.base.cards import Card
+from plasmatui.base.host_nics import Card
 from plasmatui.cli.main import run
 from plasmatui.inventory.loader import load
 from plasmatui.paths import boot_states
 from plasmatui.pxe.builtin import status
 from plasmatui.pxe.service.files import Images
-from plasmatui.pxe.service.machines import InventorySource
-from plasmatui.pxe.service.once import BootStates
+from plasmatui.pxe.service.install_once import BootStates
+from plasmatui.pxe.service.inventory_source import InventorySource
 from plasmatui.pxe.service.server import BootService, listen
 from plasmatui.sim import toyflake
 from plasmatui.sim.machine.identity import BOOT_SERVER, PROVISIONING

@@ -10,7 +10,7 @@ import asyncio
 
 import pytest
 
-from plasmatui.cluster import held
+from plasmatui.cluster import service_connections
 from plasmatui.sim.cluster.server import ServiceServer
 from plasmatui.sim.servers import web_server
 
@@ -25,12 +25,12 @@ async def _accept(server, listener):
 
 def drop_tls(patch: pytest.MonkeyPatch) -> None:
     """Call this before the rack starts."""
-    line, exchange = held.Line, held._exchange
+    line, exchange = service_connections.Line, service_connections._exchange
 
     def plain_exchange(transport, request, body_limit):
         request.url = request.url.copy_with(scheme="http")
         return exchange(transport, request, body_limit)
 
     patch.setattr(ServiceServer, "_accept", _accept)
-    patch.setattr(held, "Line", lambda address, name, _context, *more: line(address, name, None, *more))
-    patch.setattr(held, "_exchange", plain_exchange)
+    patch.setattr(service_connections, "Line", lambda address, name, _context, *more: line(address, name, None, *more))
+    patch.setattr(service_connections, "_exchange", plain_exchange)

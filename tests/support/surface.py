@@ -155,7 +155,7 @@ def stored() -> Names:
         "plasmatui.model.event": ("Event", "AuditLine"),
         "plasmatui.model.boot": ("BootTimeline", "Signal"),
         "plasmatui.model.node": ("NodeLock", "NodeNote"),
-        "plasmatui.pxe.service.once": ("MachineState",),
+        "plasmatui.pxe.service.install_once": ("MachineState",),
     }
     for name, words in kinds.items():
         for word in words:

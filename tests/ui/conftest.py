@@ -25,8 +25,8 @@ from plasmatui.ui.dialogs.act import ActDialog
 from plasmatui.ui.lines import Line
 from plasmatui.ui.options import TuiOptions
 from plasmatui.ui.screens.main import MainScreen
-from plasmatui.ui.terminal.child import Child
 from plasmatui.ui.terminal.internals import make_keyboard
+from plasmatui.ui.terminal.pty_process import Child
 from tests.support.rackengine import printing
 from tests.support.rackworld import RackWorld, rack_world
 from tests.ui import clocks, quick

@@ -18,7 +18,7 @@ from plasmatui.report.conditions import Condition, NodeActivity, condition_of, l
 from plasmatui.report.glyphs import PLAIN_GLYPHS, Glyphs
 from plasmatui.report.node import node_table_row
 from plasmatui.report.node_summary import node_status
-from plasmatui.ui.nodes.next_steps import next_steps
+from plasmatui.ui.nodes.suggested_actions import next_steps
 from tests.ui.fake import NOW
 from tests.ui.test_cockpit import BOOTING
 from tests.ui.test_first_view import ON, calm

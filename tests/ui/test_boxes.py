@@ -6,7 +6,7 @@ import pytest
 from msgspec.structs import astuple, replace
 from textual.geometry import Region, Size
 
-from plasmatui.ui.nodes.room import BARS, Wishes, divide
+from plasmatui.ui.nodes.box_layout import BARS, Wishes, divide
 from tests.ui.fake import FakeWorld, rack
 from tests.ui.test_bad_day import DISK, of_parts
 from tests.ui.test_cockpit import BOOTING, MISSING, STOPPED

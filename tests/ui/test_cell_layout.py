@@ -7,7 +7,7 @@ import random
 
 import pytest
 
-from plasmatui.ui.nodes.room import Wishes, room_for_nodes
+from plasmatui.ui.nodes.box_layout import Wishes, room_for_nodes
 from plasmatui.ui.widgets.cell_layout import CellLayout, Group, Shape, arrange
 
 PREFIXES = ("n", "node", "compute-", "k8s-worker-eu-", "a-very-long-name.in-a-long-domain-")

@@ -10,7 +10,7 @@ from plasmatui.model.node import ConsoleState, PenHolder
 from plasmatui.model.operation import PowerOrder
 from plasmatui.model.typist import Typist
 from plasmatui.model.words import ConsoleStatus, PowerAction
-from plasmatui.ui.nodes.facts import console_text
+from plasmatui.ui.nodes.detail_lines import console_text
 from tests.ui.fake import NOW, FakeWorld
 
 

@@ -41,7 +41,7 @@ from plasmatui.report.operation import group_by_failure_reason
 from plasmatui.report.slow_steps import describe_if_slow
 from plasmatui.ui.dialogs.order import ANSWERED
 from plasmatui.ui.dialogs.running import ChangedDialog
-from plasmatui.ui.nodes.facts import details
+from plasmatui.ui.nodes.detail_lines import details
 from tests.ui.fake import NOW, FakeWorld
 
 ON = PowerState(Power.ON, NOW - 60)

@@ -22,7 +22,7 @@ from textual.widget import Widget
 
 from plasmatui.ui.console.vt import Vt
 from plasmatui.ui.terminal import internals
-from plasmatui.ui.terminal.frames import Frames
+from plasmatui.ui.terminal.frame_diff import Frames
 from plasmatui.ui.terminal.pacing import in_background
 from tests.ui.test_cockpit import MISSING, STOPPED, fleet
 

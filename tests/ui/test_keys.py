@@ -12,7 +12,7 @@ from plasmatui.ui.commands.actions import ACTIONS
 from plasmatui.ui.commands.keymap import key_named, long_name
 from plasmatui.ui.console.view import ConsolesView
 from plasmatui.ui.screens.main import MainScreen
-from plasmatui.ui.terminal import outside, shell
+from plasmatui.ui.terminal import external_viewers, shell
 from tests.ui.conftest import Cockpit
 from tests.ui.fake import FakeWorld
 from tests.ui.test_documented_keys import WIDGETS
@@ -60,7 +60,7 @@ async def test_every_key_does_its_action(cockpit, scope: str, monkeypatch: pytes
         return 0
 
     monkeypatch.setattr(MainScreen, "run", spy)
-    for module in (outside, shell):
+    for module in (external_viewers, shell):
         monkeypatch.setattr(module, "run_in_terminal", nothing)
     world = FakeWorld()
     world.answers[wire.AskShell] = lambda engine, body: wire.Shell(("ssh", "root@10.0.0.1"))

@@ -19,7 +19,7 @@ from plasmatui.ui.commands import key_pause
 from plasmatui.ui.commands.actions import ACTIONS
 from plasmatui.ui.commands.keymap import long_name
 from plasmatui.ui.dialogs import base
-from plasmatui.ui.terminal import outside, shell
+from plasmatui.ui.terminal import external_viewers, shell
 from tests.ui.clusters import cluster
 from tests.ui.fake import rack, real_plans
 from tests.ui.test_cockpit import BOOTING, MISSING, STOPPED
@@ -54,7 +54,7 @@ async def test_monkey(cockpit, private_directories, monkeypatch) -> None:
 
     seed, count = map(int, os.environ.get("PLASMATUI_MONKEY", "1:250").split(":"))
     chance, world = random.Random(seed), cluster()
-    for module in (outside, shell):
+    for module in (external_viewers, shell):
         monkeypatch.setattr(module, "run_in_terminal", nothing)
     monkeypatch.setattr(key_pause, "PAUSE", 0.01)
     monkeypatch.setattr(base, "GUARD", 0.0)

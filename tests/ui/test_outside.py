@@ -8,7 +8,7 @@ import pytest
 
 from plasmatui.inventory.text.place import line_of
 from plasmatui.model import wire
-from plasmatui.ui.terminal import outside
+from plasmatui.ui.terminal import external_viewers
 from tests.ui.fake import FakeWorld
 
 
@@ -24,7 +24,7 @@ from tests.ui.fake import FakeWorld
 def test_editors(command: str, argv: list[str], monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.delenv("VISUAL", raising=False)
     monkeypatch.setenv("EDITOR", command)
-    assert outside.editor(Path("/i.yaml"), 7) == argv
+    assert external_viewers.editor(Path("/i.yaml"), 7) == argv
 
 
 def test_the_line_of_a_node(tmp_path: Path) -> None:

@@ -19,7 +19,7 @@ from plasmatui.model.facts import NodeFacts, SystemFacts, SystemKind
 from plasmatui.model.health import NodeServices
 from plasmatui.model.operation import UpdateOrder
 from plasmatui.model.words import Health, Lifecycle
-from plasmatui.ui.terminal.frames import Frames
+from plasmatui.ui.terminal.frame_diff import Frames
 from plasmatui.ui.terminal.internals import HookedApp, _pieces
 from tests.ui.clusters import SILENT, cluster, service
 from tests.ui.fake import NOW

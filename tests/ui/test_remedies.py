@@ -7,7 +7,7 @@ from unittest.mock import AsyncMock, Mock
 import pytest
 from msgspec.structs import replace
 
-from plasmatui.base.pages import find_page
+from plasmatui.base.manual_pages import find_page
 from plasmatui.client.orders import parse
 from plasmatui.model import array_repairs, wire
 from plasmatui.model.failed import FailedOperation

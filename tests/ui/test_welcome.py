@@ -8,7 +8,7 @@ from pathlib import Path
 import pytest
 from textual.pilot import Pilot
 
-from plasmatui.base.pages import INDEX
+from plasmatui.base.manual_pages import INDEX
 from plasmatui.inventory.loader import load
 from plasmatui.inventory.starter import STARTER, write_starter
 from plasmatui.paths import config_dir

@@ -24,8 +24,8 @@ DECODED_IN_THREADS = """
     flake.records.Record journal.sqlite.Event knowledge.LogFormat knowledge.suspicion.Kind model.catalogue.Section
     nix.failure_rules.Rule nix.job.JobInfo nix.job.JobResult nix.lockfile._LockFile nix.lockfile._Metadata
     operations.update.known_generations.KnownGenerations paths.lock.Holder paths.symlinks.Linked
-    pxe.builtin.lost_cards._Card pxe.builtin.observed.Sighting pxe.builtin.status.Status pxe.images.store.BuildRecord
-    pxe.images.store.Manifest pxe.installers.arrivals.Arrival pxe.installers.offers.Offer pxe.service.once._File
+    pxe.builtin.lost_macs._Card pxe.builtin.sightings.Sighting pxe.builtin.status.Status pxe.images.store.BuildRecord
+    pxe.images.store.Manifest pxe.installers.arrivals.Arrival pxe.installers.offers.Offer pxe.service.install_once._File
     trace.files.Exchange watch.console.rulebook._Written
 """.split()  # noqa: SIM905 - a list would take a line for each
 

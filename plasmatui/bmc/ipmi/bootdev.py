@@ -12,7 +12,7 @@ from plasmatui.bmc.ipmi.session import GET_DEVICE_ID
 from plasmatui.bmc.ipmi.status_codes import INVALID_COMMAND_CODES, INVALID_FIELD, NETFN_APP, NETFN_CHASSIS, Reply
 from plasmatui.model.bmc import BootDevice, Device
 from plasmatui.model.quirks import NO_BOOT_MODE, TEMPORARY_CODES, UEFI_DISK, Quirk
-from plasmatui.trace import surprises
+from plasmatui.trace import unexpected_answers
 
 log = logging.getLogger(__name__)
 
@@ -139,7 +139,7 @@ class BootOptions:
             return None
         data = self._bmc.check_reply(reply, NETFN_CHASSIS, _GET_BOOT_OPTIONS, "boot options")
         if len(data) < 4:
-            origin = surprises.not_understood(data, "too short")
+            origin = unexpected_answers.not_understood(data, "too short")
             raise self._bmc.error("rejected", f"gives boot flags that are too short ({data.hex(' ')}){origin}")
         if data[1] & 0x80:  # the parameter itself is marked invalid or locked
             return bytes(5)

@@ -35,7 +35,7 @@ from plasmatui.model.facts import Identity
 from plasmatui.model.power_report import PowerReport, RestorePolicy
 from plasmatui.model.quirks import TEMPORARY_CODES, TIMED_OUT_CODE
 from plasmatui.model.words import Power, PowerAction
-from plasmatui.trace import surprises
+from plasmatui.trace import unexpected_answers
 
 if TYPE_CHECKING:
     from plasmatui.bmc.ipmi.decoders import Helpers
@@ -161,7 +161,9 @@ class IpmiControllerBase(ABC):
         reply = await self.command(NETFN_CHASSIS, _GET_CHASSIS_STATUS)
         data = self.check_reply(reply, NETFN_CHASSIS, _GET_CHASSIS_STATUS, "chassis status")
         if not data:
-            raise self.error("rejected", f"gives an empty chassis status{surprises.not_understood(data, 'empty')}")
+            raise self.error(
+                "rejected", f"gives an empty chassis status{unexpected_answers.not_understood(data, 'empty')}"
+            )
         return data
 
     async def request_power_action(self, action: PowerAction) -> str:

@@ -34,7 +34,7 @@ from plasmatui.bmc.sensor_lists import empty_bay_reading, number_duplicate_names
 from plasmatui.model.bmc import FruField, SelEntry, SensorReading
 from plasmatui.model.quirks import TEMPORARY_CODES, TIMED_OUT_CODE
 from plasmatui.text import clean_line
-from plasmatui.trace import surprises
+from plasmatui.trace import unexpected_answers
 
 MAX_THREADS: Final = 32
 """Number of sensor, event log and FRU queries that may run at the same time. It is high because the threads mostly
@@ -288,7 +288,7 @@ class Helpers:
                 if session.last_completion_code in INVALID_COMMAND_CODES:
                     raise self._bmc.error("unsupported", f"has no {what}: {reason}") from error
                 if session.last_completion_code not in TEMPORARY_CODES:
-                    reason += f". {surprises.how_to_report(self._bmc.target.node)}"
+                    reason += f". {unexpected_answers.how_to_report(self._bmc.target.node)}"
                 refused = self._bmc.error("rejected", f"answers with {what} that cannot be read: {reason}")
                 raise BmcError(
                     refused.id, refused.message, temporary=session.last_completion_code in TEMPORARY_CODES

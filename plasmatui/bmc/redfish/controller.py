@@ -32,7 +32,7 @@ from plasmatui.model.power_report import PowerReport, RestorePolicy
 from plasmatui.model.quirks import NO_BOOT_OVERRIDE, USB_CD
 from plasmatui.model.words import Power, PowerAction
 from plasmatui.text import clean_line
-from plasmatui.trace.surprises import excerpt
+from plasmatui.trace.unexpected_answers import excerpt
 
 T = TypeVar("T")
 

@@ -34,7 +34,7 @@ from plasmatui.bmc.retries import HTTP_TIMEOUT
 from plasmatui.model.command import CommandError
 from plasmatui.model.quirks import IN_POST_MESSAGE, PASSWORD_CHANGE_MESSAGES, TEMPORARY_MESSAGES, TEMPORARY_STATUS
 from plasmatui.text import clean_line
-from plasmatui.trace import surprises, traced
+from plasmatui.trace import traced, unexpected_answers
 from plasmatui.trace.recording import Record, withheld
 
 HTTPS_PORT: Final = 443
@@ -400,7 +400,7 @@ class RedfishHttp:
             if response.status_code >= 300 or method != "GET":  # the status is enough
                 return answer
             raise self._not_understood_error(
-                f"{what}: the answer is not valid JSON ({error}): {surprises.excerpt(data)}"
+                f"{what}: the answer is not valid JSON ({error}): {unexpected_answers.excerpt(data)}"
             ) from error
         return RedfishResponse(response.status_code, parse.object_at(decoded), response.headers)
 
@@ -451,10 +451,12 @@ class RedfishHttp:
     def trace_unparsable_resource(self, path: str, problem: str) -> None:
         """Record in the trace that part of the resource at `path` could not be interpreted. Does not raise."""
         message = self._not_understood_error(f"{self.message_prefix}: GET {clean_line(path, 120)}: {problem}").message
-        surprises.tolerated(self._target.node, f"GET {path}", message)
+        unexpected_answers.tolerated(self._target.node, f"GET {path}", message)
 
     def _not_understood_error(self, message: str) -> BmcError:
-        return BmcError("rejected", f"{message}. Try `driver: ipmi`. {surprises.how_to_report(self._target.node)}")
+        return BmcError(
+            "rejected", f"{message}. Try `driver: ipmi`. {unexpected_answers.how_to_report(self._target.node)}"
+        )
 
     def _network_error(self, error: BaseException, what: str) -> BmcError | _ConnectionDroppedError:
         """Convert a network or TLS exception to a `BmcError`, or to `_ConnectionDroppedError` if the connection closed

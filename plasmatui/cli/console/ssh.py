@@ -9,8 +9,8 @@ import shlex
 import click
 
 from plasmatui.cli.completion import complete_node
+from plasmatui.cli.console.parallel_ssh import run_on_set
 from plasmatui.cli.console.ssh_child import end_like, run_child
-from plasmatui.cli.console.ssh_set import run_on_set
 from plasmatui.cli.engine_link import engine, expect, run_async, running_engine
 from plasmatui.cli.failure import DONE, FAILED, Failure
 from plasmatui.cli.output import clean, note, verbatim

@@ -24,10 +24,10 @@ if TYPE_CHECKING:
     import socket
 
     from plasmatui.inventory.inventory import Pxe
-    from plasmatui.pxe.service.answers import Problem, Source
+    from plasmatui.pxe.service.boot_source import Problem, Source
     from plasmatui.pxe.service.files import Images
     from plasmatui.pxe.service.handshake import TlsListener
-    from plasmatui.pxe.service.once import BootStates
+    from plasmatui.pxe.service.install_once import BootStates
     from plasmatui.pxe.service.query import Query
 
 ADDRESS = "127.0.0.1:8080"
@@ -152,7 +152,7 @@ def _serve(
     from plasmatui.pxe.images.repair import repair_installers
     from plasmatui.pxe.images.store import Store as ImageStore
     from plasmatui.pxe.installers.offers import Offers
-    from plasmatui.pxe.service.machines import InventorySource
+    from plasmatui.pxe.service.inventory_source import InventorySource
     from plasmatui.pxe.service.server import BootService, prepare_process
 
     def log(text: str) -> None:
@@ -239,7 +239,7 @@ def _listen(host: str, port: int, interface: str, key: str = "") -> socket.socke
 def _cannot_listen(error: OSError, host: str, port: int, interface: str, key: str) -> Failure:
     import errno
 
-    from plasmatui.base.cards import cards
+    from plasmatui.base.host_nics import cards
 
     if error.errno == errno.ENODEV:
         known = ", ".join(f"{card.name} ({card.address})" for card in cards()) or "none has an address"
@@ -281,7 +281,7 @@ def _inventory(store: Store) -> tuple[Source, Path, str]:
     from plasmatui.cli.images.images import assets_of
     from plasmatui.cli.inventories import refuse_wrong_inventory
     from plasmatui.paths import engine_paths
-    from plasmatui.pxe.service.machines import InventorySource
+    from plasmatui.pxe.service.inventory_source import InventorySource
 
     path = store.settings.inventory_path()
     inventory = refuse_wrong_inventory(path)
@@ -321,7 +321,7 @@ def _state_path(store: Store) -> Path:
 
 def _states(store: Store) -> BootStates:
     from plasmatui.paths import UnsafeDirectoryError, make_private
-    from plasmatui.pxe.service.once import BootStates, StateFileError
+    from plasmatui.pxe.service.install_once import BootStates, StateFileError
 
     path = _state_path(store)
     states = BootStates(path)
@@ -394,7 +394,7 @@ class _Explanation:
 
 
 def _explain(store: Store, source: Source, files: Images | None, query: Query) -> _Explanation:
-    from plasmatui.pxe.service.answers import Terms
+    from plasmatui.pxe.service.boot_source import Terms
 
     choice = source.choice(query)
     steps = list(choice.steps)
@@ -428,7 +428,7 @@ def _about_file(files: Images | None, path: str) -> str:
 
 
 def _left_to_disk(store: Store, source: Source, mac: str | None) -> float | None:
-    from plasmatui.pxe.service.once import StateFileError
+    from plasmatui.pxe.service.install_once import StateFileError
     from plasmatui.pxe.service.pending import left_to_disk
 
     if mac is None or (store.data is not None and not (store.once and _state_path(store).exists())):
@@ -445,7 +445,7 @@ def _left_to_disk(store: Store, source: Source, mac: str | None) -> float | None
 @click.pass_obj
 def states(store: Store, data: Path | None, as_json: bool) -> int:
     """List the machines whose installation state is known."""
-    from plasmatui.pxe.service.once import StateFileError
+    from plasmatui.pxe.service.install_once import StateFileError
 
     try:
         known = _states(store.with_own(data, None)).all()
@@ -480,7 +480,7 @@ def installed(store: Store, data: Path | None, machines: tuple[str, ...]) -> int
 
 
 def _say(store: Store, machines: tuple[str, ...], state: str) -> int:
-    from plasmatui.pxe.service.once import StateFileError
+    from plasmatui.pxe.service.install_once import StateFileError
 
     macs = list(dict.fromkeys(mac for machine in machines for mac in _macs(store, machine)))
     try:

@@ -14,7 +14,7 @@ from plasmatui.cli.failure import FAILED, USAGE, Failure
 
 if TYPE_CHECKING:
     from plasmatui.pxe.rpc.server import Credentials
-    from plasmatui.pxe.service.answers import Source
+    from plasmatui.pxe.service.boot_source import Source
 
 
 @dataclass(frozen=True)

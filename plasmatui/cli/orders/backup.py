@@ -11,7 +11,7 @@ import click
 from plasmatui import units
 from plasmatui.backups.manifest import Backup, BackupError, NodeManifest, find_backups, read_backup
 from plasmatui.cli.failure import DONE, FAILED, SOME_FAILED, USAGE, Failure
-from plasmatui.cli.orders.command import order_command
+from plasmatui.cli.orders.command_builder import order_command
 from plasmatui.cli.output import LiveLine, clean, note, print_json, result, table
 from plasmatui.cli.sets import fold
 from plasmatui.cli.settings import RemoteInventoryError, Settings

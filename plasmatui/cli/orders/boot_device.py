@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from typing import Any
 
-from plasmatui.cli.orders.command import order_command
+from plasmatui.cli.orders.command_builder import order_command
 from plasmatui.cli.orders.records import NodeJson
 from plasmatui.model.node import NodeState
 from plasmatui.model.operation import BootDeviceOrder, IdentifyOrder, NodeRecord, RestartBmcOrder

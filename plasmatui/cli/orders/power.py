@@ -8,7 +8,7 @@ import click
 
 from plasmatui.cli.completion import complete_set
 from plasmatui.cli.group import Group
-from plasmatui.cli.orders.command import order_command
+from plasmatui.cli.orders.command_builder import order_command
 from plasmatui.cli.output import verbatim
 from plasmatui.cli.settings import Settings
 from plasmatui.cli.show.hardware import ask_nodes

@@ -10,7 +10,7 @@ from plasmatui.backups.choose import UnsuitableBackupsError, choose
 from plasmatui.backups.manifest import BackupError
 from plasmatui.cli.failure import USAGE, Failure
 from plasmatui.cli.inventories import load_inventory
-from plasmatui.cli.orders.command import order_command
+from plasmatui.cli.orders.command_builder import order_command
 from plasmatui.cli.sets import ALL, fold
 from plasmatui.model.operation import RecoverClusterOrder
 

@@ -13,7 +13,7 @@ from plasmatui.cli.setup.rack import Rack
 from plasmatui.cli.setup.servers import authorize
 from plasmatui.cli.setup.without_dhcp import ask_more_addresses
 from plasmatui.importing import write
-from plasmatui.importing.into import bmc_defaults, edit_into
+from plasmatui.importing.into_inventory import bmc_defaults, edit_into
 from plasmatui.importing.machine import Notes
 from plasmatui.inventory.inventory import Inventory
 from plasmatui.inventory.ranges import fold

@@ -8,7 +8,7 @@ from pathlib import Path
 from plasmatui.base.proxies import PROXY_VARIABLES
 from plasmatui.cli.output import clean, note
 from plasmatui.cli.setup.questions import Questions
-from plasmatui.setup.environment import EnvironmentFile, download_settings
+from plasmatui.setup.environment_file import EnvironmentFile, download_settings
 from plasmatui.setup.files import Files
 
 

@@ -31,20 +31,20 @@ from plasmatui.cli.site.discover import (
 )
 from plasmatui.cli.verbose import advise_verbose, run_traced
 from plasmatui.importing.files import read_source
-from plasmatui.importing.forms import machines_of_files
+from plasmatui.importing.formats import machines_of_files
 from plasmatui.importing.join import domain_of, join
 from plasmatui.importing.machine import Machine, Notes, UnreadableError
+from plasmatui.importing.title_words import is_title
 from plasmatui.importing.tools.nixfiles import flake_at
-from plasmatui.importing.words import is_title
 from plasmatui.importing.write import PASSWORD, Login, References
 from plasmatui.inventory import values
 from plasmatui.inventory.inventory import Inventory
 from plasmatui.inventory.ranges import fold
 from plasmatui.inventory.secrets import Secret, SecretError, reference
 from plasmatui.offline.discovery import PORTS, Found, log_on
-from plasmatui.offline.places import MOST, NetworkError, Place, first_public, read_places
+from plasmatui.offline.search_targets import MOST, NetworkError, Place, first_public, read_places
 from plasmatui.setup.files import Files
-from plasmatui.setup.servers import read_destinations
+from plasmatui.setup.ssh_servers import read_destinations
 from plasmatui.setup.virtual import is_libvirt_uri
 
 _ADDRESS: Final = re.compile(r"[\w+]+://[^\s,;]+|[\w\[:][\w.:/\[\]-]*[\w\]]")

@@ -13,8 +13,8 @@ from plasmatui.inventory.loader import load
 from plasmatui.paths import make_private
 from plasmatui.setup.files import Files
 from plasmatui.setup.missing import find_missing
-from plasmatui.setup.moving import in_home
 from plasmatui.setup.nix import NixPlan, advice, plan_nix, profile, tools_directory, with_nix_group
+from plasmatui.setup.relocation import in_home
 
 
 def offer_nix(inventory: Inventory, answers: Answers, questions: Questions) -> NixPlan | None:

@@ -11,7 +11,7 @@ from plasmatui.importing.machine import Machine
 from plasmatui.inventory import values
 from plasmatui.inventory.ranges import expand, fold
 from plasmatui.inventory.text.splice import Value
-from plasmatui.setup.servers import Server
+from plasmatui.setup.ssh_servers import Server
 
 
 @dataclass(frozen=True)

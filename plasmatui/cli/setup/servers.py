@@ -22,7 +22,7 @@ from plasmatui.inventory.interfaces import macs_of
 from plasmatui.inventory.inventory import Inventory, Ssh
 from plasmatui.inventory.sections.interfaces import as_value
 from plasmatui.inventory.text.splice import Value, flow
-from plasmatui.setup.servers import Destination, Server, ServerError, ServerFacts
+from plasmatui.setup.ssh_servers import Destination, Server, ServerError, ServerFacts
 
 ARM_PROFILE: Final = "arm"
 """The profile that a new inventory gets for its ARM servers."""

@@ -10,7 +10,7 @@ from ipaddress import ip_address
 from pathlib import Path
 from typing import Final
 
-from plasmatui.base.cards import Card, cards
+from plasmatui.base.host_nics import Card, cards
 from plasmatui.certs.sshkeys import KeyFileError, default_keys
 from plasmatui.cli.engine_link import refresh_running_engine, run_async
 from plasmatui.cli.failure import FAILED, USAGE, Failure
@@ -38,11 +38,11 @@ from plasmatui.inventory.text.edit import EditError, Value, checked
 from plasmatui.paths import UnsafeDirectoryError, is_there
 from plasmatui.pxe.images.repair import repair_installers
 from plasmatui.pxe.images.store import Store
-from plasmatui.setup.environment import EnvironmentFile
+from plasmatui.setup.environment_file import EnvironmentFile
 from plasmatui.setup.files import Files, setting_lines
 from plasmatui.setup.host import free_port
 from plasmatui.setup.missing import find_missing, usable_images
-from plasmatui.setup.moving import moved_paths, settings_in, take_over_host_keys
+from plasmatui.setup.relocation import moved_paths, settings_in, take_over_host_keys
 from plasmatui.setup.services import ENGINE, ServiceError, engine_unit
 
 _ACCEPT_NEW: Final = "accept-new"

@@ -6,7 +6,7 @@ from collections.abc import Sequence
 from dataclasses import replace
 from ipaddress import IPv4Address, IPv4Interface, IPv4Network
 
-from plasmatui.base.cards import Card
+from plasmatui.base.host_nics import Card
 from plasmatui.cli.failure import USAGE, Failure
 from plasmatui.cli.output import clean, note
 from plasmatui.cli.setup.questions import NONE, Answers, Questions

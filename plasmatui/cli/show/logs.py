@@ -14,7 +14,7 @@ from plasmatui.cli.failure import DONE
 from plasmatui.cli.output import clean, note, painted, print_json, verbatim
 from plasmatui.cli.sets import pick
 from plasmatui.cli.settings import Settings
-from plasmatui.cli.show.shared_logs import SharedLogs
+from plasmatui.cli.show.duplicate_log_lines import SharedLogs
 from plasmatui.cli.times import moment_of
 from plasmatui.client.errors import EngineUnreachableError
 from plasmatui.model import wire

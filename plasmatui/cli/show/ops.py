@@ -18,7 +18,7 @@ from plasmatui.cli.orders.order import follow_on, one_operation
 from plasmatui.cli.orders.records import holds, operation_json, outcome_json, print_operation, print_outcome
 from plasmatui.cli.output import clean, note, print_json, table, verbatim
 from plasmatui.cli.settings import Settings
-from plasmatui.cli.show.ops_acts import cancel, hold, release, resume, retry
+from plasmatui.cli.show.ops_control import cancel, hold, release, resume, retry
 from plasmatui.cli.show.ops_log import log
 from plasmatui.cli.verbose import exchange_printer, failed_exchanges
 from plasmatui.model import wire

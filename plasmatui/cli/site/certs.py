@@ -14,7 +14,7 @@ from plasmatui.cli.engine_link import engine, expect, require_writable, run_asyn
 from plasmatui.cli.failure import DONE, FAILED, SOME_FAILED, USAGE, Failure
 from plasmatui.cli.group import Group
 from plasmatui.cli.inventories import load_inventory
-from plasmatui.cli.orders.command import order_command
+from plasmatui.cli.orders.command_builder import order_command
 from plasmatui.cli.output import clean, note, print_json, result, table
 from plasmatui.cli.sets import ALL, pick
 from plasmatui.cli.settings import Settings

@@ -36,7 +36,7 @@ def check(settings: Settings, online: bool, only: tuple[str, ...], dhcp_probe: s
         raise click.UsageError("--only and --dhcp-probe need --online")
     from plasmatui.flake.firewall_warnings import FIREWALL
     from plasmatui.flake.ignored_keys import KEYS
-    from plasmatui.flake.own_modules import MODULES
+    from plasmatui.flake.user_modules import MODULES
     from plasmatui.inventory.report import check as check_file
     from plasmatui.offline.console_password import CONSOLE_PASSWORD
     from plasmatui.offline.host_keys import HOST_KEYS

@@ -23,7 +23,7 @@ if TYPE_CHECKING:
     from plasmatui.inventory.inventory import BmcEntry, Inventory
     from plasmatui.inventory.secrets import Secret
     from plasmatui.offline.discovery import Found
-    from plasmatui.offline.places import Place
+    from plasmatui.offline.search_targets import Place
 
 RATE = 50
 
@@ -70,7 +70,7 @@ def discover(
     from plasmatui.importing.write import PASSWORD, inventory
     from plasmatui.inventory.secrets import Secret
     from plasmatui.offline.discovery import PORTS, log_on
-    from plasmatui.offline.places import NetworkError, first_public, read_places
+    from plasmatui.offline.search_targets import NetworkError, first_public, read_places
 
     if write_it:
         if into is None:
@@ -134,7 +134,7 @@ def working(found: Sequence[Found]) -> tuple[Found, ...]:
 
 
 def _with_virtual_bmc(found: tuple[Found, ...]) -> tuple[Found, ...]:
-    from plasmatui.base.cards import cards
+    from plasmatui.base.host_nics import cards
     from plasmatui.offline.discovery import VIRTUAL_BMC
     from plasmatui.setup.virtual import virtual_bmc_names
 

@@ -60,7 +60,7 @@ def import_(
 
     Reads spreadsheets and files of other tools. FILE may be - for standard input, or a flake, which nix evaluates.
     """
-    from plasmatui.importing.forms import FORMS, forms_named, machines_of_files
+    from plasmatui.importing.formats import FORMS, forms_named, machines_of_files
     from plasmatui.importing.join import domain_of, join
     from plasmatui.importing.machine import Notes, UnreadableError
     from plasmatui.importing.tables.columns import ROLES
@@ -111,7 +111,7 @@ def _nix_options_of(path: Path) -> tuple[str, ...]:
 
 def put_into(path: Path, machines: list[Machine], notes: Notes, *, write_it: bool, secrets: Path | None = None) -> None:
     """Print the change of an inventory, and write it if requested."""
-    from plasmatui.importing.into import edit_into
+    from plasmatui.importing.into_inventory import edit_into
     from plasmatui.inventory.inventory import InventoryError
     from plasmatui.inventory.text.edit import EditError
 

@@ -119,7 +119,7 @@ def _request(
 
 def _replaced(inventory: Inventory, site: Site, *named: Path | None) -> list[Path]:
     """Return the directories whose files the new ones replace, now or when they are copied to the server."""
-    from plasmatui.base.cards import read_card
+    from plasmatui.base.host_nics import read_card
 
     card = read_card(site.interface)
     deployed = inventory.pxe.deployed or ("/" if card is not None and card.address.ip == site.server else "")

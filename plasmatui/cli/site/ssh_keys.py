@@ -11,7 +11,7 @@ from plasmatui.cli.engine_link import engine, run_async
 from plasmatui.cli.failure import code_of_results
 from plasmatui.cli.group import Group
 from plasmatui.cli.inventories import load_inventory
-from plasmatui.cli.orders.command import order_command
+from plasmatui.cli.orders.command_builder import order_command
 from plasmatui.cli.output import LiveLine, clean, collated, json_error, note, print_json, result
 from plasmatui.cli.sets import ALL, fold, pick
 from plasmatui.cli.settings import Settings

@@ -18,7 +18,7 @@ from typing import Any, Final, TypeAlias
 
 import httpx
 
-from plasmatui.base import sent
+from plasmatui.base import sent_commands
 from plasmatui.base.shared_tasks import result_of
 from plasmatui.base.tls import causes, verified
 from plasmatui.cluster.certificate import end as certificate_end
@@ -148,7 +148,7 @@ class EtcdClient:
         changing = path not in _READS if changes is None else changes
         seconds = limit if limit is not None else WRITE_LIMIT if changing else READ_LIMIT
         if changing:
-            sent.note(f"POST /v3/{path}")
+            sent_commands.note(f"POST /v3/{path}")
         last = EtcdError("no endpoint is given")
         for member in [endpoint.rstrip("/")] if endpoint else list(self.endpoints):
             try:

@@ -9,7 +9,7 @@ from plasmatui.cluster.clients import ClusterClients
 from plasmatui.cluster.errors import REJECTED, ServiceError
 from plasmatui.cluster.etcd.client import EtcdError
 from plasmatui.cluster.etcd.group import ALARMS, read_status, service_error
-from plasmatui.cluster.result import ServiceHealth
+from plasmatui.cluster.service_health import ServiceHealth
 from plasmatui.inventory.inventory import Service
 from plasmatui.model.words import Health
 

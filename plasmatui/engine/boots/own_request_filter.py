@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import re
 
-from plasmatui.base.cards import cards
+from plasmatui.base.host_nics import cards
 from plasmatui.inventory.inventory import LogSource
 
 

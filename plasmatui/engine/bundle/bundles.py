@@ -27,7 +27,7 @@ from plasmatui.model.exchange import Exchange
 from plasmatui.model.node import Node
 from plasmatui.model.operation import OperationRecord
 from plasmatui.trace.files import TRACE_FILE, encode
-from plasmatui.trace.lines import Transcript
+from plasmatui.trace.transcript import Transcript
 from plasmatui.trace.versions import installed_versions
 
 MANIFEST_FILE = "bundle.yaml"

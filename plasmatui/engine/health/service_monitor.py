@@ -14,7 +14,7 @@ from collections.abc import Awaitable, Callable, Collection, Iterable
 from dataclasses import dataclass
 from typing import TYPE_CHECKING, Any, Final
 
-from plasmatui.cluster.asking_again import StoodStill, ask_until_sure
+from plasmatui.cluster.recheck import StoodStill, ask_until_sure
 from plasmatui.engine.health.finding_publisher import RaisedFindings
 from plasmatui.engine.health.machine_findings import MachineMonitor
 from plasmatui.engine.health.quorum_guard import RAFT_SEEN_KEY_PREFIX
@@ -36,7 +36,7 @@ if TYPE_CHECKING:  # httpx takes a fifth of a second
     from plasmatui.cluster.clients import ClusterClients
     from plasmatui.cluster.health import HealthChecks
     from plasmatui.cluster.raft import RaftGroup
-    from plasmatui.cluster.result import ServiceHealth
+    from plasmatui.cluster.service_health import ServiceHealth
     from plasmatui.engine.health.service_trends import ServiceTrends
 
 FAST_INTERVAL: Final = 3.0

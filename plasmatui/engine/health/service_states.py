@@ -9,7 +9,7 @@ from msgspec.structs import replace
 
 from plasmatui import units
 from plasmatui.cluster.raft import NOT_LISTED, RaftGroup
-from plasmatui.cluster.result import ServiceHealth
+from plasmatui.cluster.service_health import ServiceHealth
 from plasmatui.engine.health.expected_state import Expected
 from plasmatui.model.evidence import end_of_boot, end_of_wait
 from plasmatui.model.findings import FINDINGS

@@ -7,7 +7,7 @@ from array import array
 from collections.abc import Collection, Iterable
 from typing import Final
 
-from plasmatui.cluster.result import ServiceHealth
+from plasmatui.cluster.service_health import ServiceHealth
 from plasmatui.model.health import Trend
 from plasmatui.model.words import Health
 

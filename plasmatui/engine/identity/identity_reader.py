@@ -30,7 +30,7 @@ from plasmatui.model.words import Health, Power
 from plasmatui.operations.runner.interfaces import BmcAccess, IdentityCheckDepth
 from plasmatui.operations.runner.node_in_use import read_answering_services
 from plasmatui.remote.system_facts import read_facts
-from plasmatui.trace.surprises import check_skipped
+from plasmatui.trace.unexpected_answers import check_skipped
 
 if TYPE_CHECKING:
     from plasmatui.remote.host import Host

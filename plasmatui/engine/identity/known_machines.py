@@ -14,7 +14,7 @@ from typing import Final
 import msgspec
 
 from plasmatui.base.background import BackgroundJob, CatchCrashes
-from plasmatui.base.cards import hardware_macs
+from plasmatui.base.host_nics import hardware_macs
 from plasmatui.engine.health.finding_publisher import RaisedFindings
 from plasmatui.engine.state.store import Store
 from plasmatui.inventory.inventory import Inventory, SshEntry

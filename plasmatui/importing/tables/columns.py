@@ -12,8 +12,8 @@ from plasmatui.importing import values
 from plasmatui.importing.join import machine_behind
 from plasmatui.importing.machine import Notes
 from plasmatui.importing.tables.layout import UUID, Block
-from plasmatui.importing.tables.tables import Row
-from plasmatui.importing.words import concepts, is_title, plain
+from plasmatui.importing.tables.text_tables import Row
+from plasmatui.importing.title_words import concepts, is_title, plain
 
 ROLES: Final = (
     "name", "mac", "bmc", "ip", "provisioning_ip", "production_ip", "rack", "unit", "user", "password",

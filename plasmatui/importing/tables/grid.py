@@ -13,7 +13,7 @@ from xml.parsers import expat
 
 from plasmatui.importing.machine import UnreadableError
 from plasmatui.importing.sizes import MOST_CELLS as MOST_CELLS
-from plasmatui.importing.tables.tables import MOST_ROWS, Row
+from plasmatui.importing.tables.text_tables import MOST_ROWS, Row
 
 LARGEST_PART: Final = 64 << 20
 """Most bytes of an unpacked part of the file."""

@@ -8,7 +8,7 @@ from html.parser import HTMLParser
 from typing import Final
 
 from plasmatui.importing.files import Source
-from plasmatui.importing.tables.tables import CELL_LIMIT, MOST_ROWS, Row, Run, Sheet, cell_of
+from plasmatui.importing.tables.text_tables import CELL_LIMIT, MOST_ROWS, Row, Run, Sheet, cell_of
 
 _MOST_COLUMNS: Final = 500
 _DEEPEST: Final = 100

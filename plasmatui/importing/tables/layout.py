@@ -9,8 +9,8 @@ from dataclasses import dataclass, replace
 from typing import Final
 
 from plasmatui.importing import values
-from plasmatui.importing.tables.tables import Row, Sheet
-from plasmatui.importing.words import concepts, is_title, plain
+from plasmatui.importing.tables.text_tables import Row, Sheet
+from plasmatui.importing.title_words import concepts, is_title, plain
 
 _TITLE_ROWS: Final = 40
 """Number of rows in which the first column titles are searched."""

@@ -12,7 +12,7 @@ from typing import Final
 from plasmatui.importing.files import Source
 from plasmatui.importing.machine import UnreadableError
 from plasmatui.importing.tables.grid import MOST_COLUMNS, MOST_SHEETS, Attributes, Grid, read_part
-from plasmatui.importing.tables.tables import CELL_LIMIT, Run, Sheet, cell_of
+from plasmatui.importing.tables.text_tables import CELL_LIMIT, Run, Sheet, cell_of
 from plasmatui.importing.tables.xlsx import number_as_text
 
 _MIME: Final = b"application/vnd.oasis.opendocument.spreadsheet"

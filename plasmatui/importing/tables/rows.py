@@ -14,8 +14,8 @@ from plasmatui.importing.machine import Bmc, Machine, Notes
 from plasmatui.importing.ranges import addresses_of, names_of, spread
 from plasmatui.importing.tables.columns import Column, Roles, name_columns, roles_of
 from plasmatui.importing.tables.layout import Block, blocks, heading
-from plasmatui.importing.tables.tables import Row, Sheet
-from plasmatui.importing.words import GONE, OTHER_KINDS, concepts, is_title
+from plasmatui.importing.tables.text_tables import Row, Sheet
+from plasmatui.importing.title_words import GONE, OTHER_KINDS, concepts, is_title
 from plasmatui.units import first_few
 
 _MOST_COLUMNS: Final = 500

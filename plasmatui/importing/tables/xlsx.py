@@ -13,7 +13,7 @@ from plasmatui.importing.files import Source
 from plasmatui.importing.machine import UnreadableError
 from plasmatui.importing.tables.grid import MOST_CELLS, MOST_SHEETS, Attributes, Grid, read_part
 from plasmatui.importing.tables.styles import Style, is_set, read_styles
-from plasmatui.importing.tables.tables import CELL_LIMIT, Run, Sheet, cell_of, clean_cell
+from plasmatui.importing.tables.text_tables import CELL_LIMIT, Run, Sheet, cell_of, clean_cell
 
 _REFERENCE: Final = re.compile(r"([A-Z]{1,3})([0-9]{1,7})")
 _ESCAPE: Final = re.compile(r"_x([0-9A-Fa-f]{4})_")

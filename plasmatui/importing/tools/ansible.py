@@ -19,7 +19,7 @@ from plasmatui.importing.join import names_a_bmc
 from plasmatui.importing.machine import Machine, Notes
 from plasmatui.importing.ranges import expand_names
 from plasmatui.importing.records import machines_of_records, name_in
-from plasmatui.importing.words import OTHER_KINDS, concepts
+from plasmatui.importing.title_words import OTHER_KINDS, concepts
 from plasmatui.inventory.ranges import fold
 
 _SECTION: Final = re.compile(r"\[([^\[\]:]+)(?::(vars|children|hosts))?\]\s*(?:[#;].*)?")

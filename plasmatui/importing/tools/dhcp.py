@@ -11,7 +11,7 @@ from plasmatui.importing import values
 from plasmatui.importing.documents import Fields, Word, items, mappings, mappings_below, word
 from plasmatui.importing.files import Source
 from plasmatui.importing.machine import Machine, Notes, UnreadableError
-from plasmatui.importing.words import concepts
+from plasmatui.importing.title_words import concepts
 
 _TOKEN: Final = re.compile(r'\s+|\#[^\n]*|"((?:[^"\\]|\\.)*)"|([{};,])|([^\s{};,"#]+)|(.)', re.S)
 _DEEPEST: Final = 32

@@ -14,7 +14,7 @@ from plasmatui.importing.files import Source
 from plasmatui.importing.machine import Bmc, Machine, Notes
 from plasmatui.importing.ranges import addresses_of, names_of
 from plasmatui.importing.records import machines_of_records
-from plasmatui.importing.words import OTHER_KINDS, concepts
+from plasmatui.importing.title_words import OTHER_KINDS, concepts
 
 # --- ssh_config(5) ----------------------------------------------------------------------------------------------------
 

@@ -7,10 +7,10 @@ from collections.abc import Iterator
 from typing import Final
 
 from plasmatui.importing import values
-from plasmatui.importing.cards import Card, with_cards
 from plasmatui.importing.documents import Fields, Item, Word, fields, first_word, items, mappings, mappings_below, word
 from plasmatui.importing.files import Source
 from plasmatui.importing.machine import Bmc, Machine, Notes
+from plasmatui.importing.nics import Card, with_cards
 
 _VIRTUAL: Final = ("virsh", "lxd", "vmware", "pod", "proxmox", "nova", "hmc")
 _NO_BMC: Final = ("apc", "raritan", "eaton", "dli", "webhook", "manual", "wti", "mscm", "recs", "wol", "pdu", "snmp")

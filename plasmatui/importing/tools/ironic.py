@@ -6,10 +6,10 @@ from collections.abc import Iterator
 from typing import Final
 
 from plasmatui.importing import values
-from plasmatui.importing.cards import Card, with_cards
 from plasmatui.importing.documents import Fields, Item, Items, Word, first_word, mappings_below
 from plasmatui.importing.files import Source
 from plasmatui.importing.machine import Bmc, Machine, Notes
+from plasmatui.importing.nics import Card, with_cards
 
 _DRIVERS: Final = ("ipmi", "redfish", "drac", "ilo", "irmc")
 """Prefixes of the keys in `driver_info`."""

@@ -8,10 +8,10 @@ from collections.abc import Iterator
 from dataclasses import replace
 
 from plasmatui.importing import values
-from plasmatui.importing.cards import Card, with_cards
 from plasmatui.importing.documents import Fields, Item, fields, first_word, items, mappings, mappings_below, word
 from plasmatui.importing.files import Source
 from plasmatui.importing.machine import Bmc, Machine, Notes
+from plasmatui.importing.nics import Card, with_cards
 
 _Logins = dict[str, tuple[str, str]]
 """User and password by the name of the secret."""

@@ -6,12 +6,12 @@ from collections.abc import Iterator
 from typing import Final
 
 from plasmatui.importing import values
-from plasmatui.importing.cards import Card, with_cards
 from plasmatui.importing.documents import Fields, Item, fields, first_word, mappings_below, word
 from plasmatui.importing.files import Source
 from plasmatui.importing.machine import Bmc, Machine, Notes, UnreadableError
-from plasmatui.importing.tables.tables import read_table
-from plasmatui.importing.words import OTHER_KINDS, concepts, plain
+from plasmatui.importing.nics import Card, with_cards
+from plasmatui.importing.tables.text_tables import read_table
+from plasmatui.importing.title_words import OTHER_KINDS, concepts, plain
 
 _DEVICE: Final = ("device", "parent")
 _MANAGEMENT: Final = ("management only", "mgmt only")

@@ -12,7 +12,7 @@ from plasmatui.importing import values
 from plasmatui.importing.documents import Fields, Items, fields, word
 from plasmatui.importing.files import Source
 from plasmatui.importing.machine import Bmc, Machine, Notes
-from plasmatui.importing.tables.tables import read_table
+from plasmatui.importing.tables.text_tables import read_table
 
 _HEADER: Final = re.compile(r"\s*(?:Object name: *(\S+)|([^\s:=#]+):)\s*")
 _ATTRIBUTE: Final = re.compile(r"\s*([A-Za-z][\w.-]*)\s*=\s*(.*)")

@@ -7,7 +7,7 @@ from enum import StrEnum
 
 import msgspec
 
-from plasmatui.knowledge.words import compiled
+from plasmatui.knowledge.pattern_index import compiled
 
 
 class FailurePlace(StrEnum):

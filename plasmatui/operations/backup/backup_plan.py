@@ -14,7 +14,7 @@ import msgspec
 
 from plasmatui import units
 from plasmatui.backups.manifest import CONFIGURATION
-from plasmatui.cluster.calls import members_call
+from plasmatui.cluster.request_descriptions import members_call
 from plasmatui.inventory.inventory import Service
 from plasmatui.model.command import CommandError
 from plasmatui.model.operation import BackupOrder, NodePlan, Order, Step

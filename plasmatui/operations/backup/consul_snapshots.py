@@ -139,7 +139,7 @@ async def load_snapshot(work: NodeWork, name: str, file: Path) -> None:
         NodeFailedError: "restore-failed".
     """
     from plasmatui.cluster.errors import ServiceError
-    from plasmatui.cluster.shapes import mapping, text
+    from plasmatui.cluster.untrusted_json import mapping, text
 
     async def pieces() -> AsyncIterator[bytes]:
         with file.open("rb") as source:

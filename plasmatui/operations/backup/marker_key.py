@@ -52,7 +52,7 @@ async def read_marker_digest(clients: ClusterClients, node: str) -> str:
     """Return the digest of the key's value at a node, or "" if there is none or the node does not answer. Raises
     nothing."""
     from plasmatui.cluster.errors import ServiceError
-    from plasmatui.cluster.shapes import mapping, text
+    from plasmatui.cluster.untrusted_json import mapping, text
 
     try:
         answer = await clients.ask("GET", node, SERVICE, f"/v1/kv/{MARKER_KEY}")

@@ -16,7 +16,7 @@ import msgspec
 
 from plasmatui.backups.choose import choose
 from plasmatui.backups.manifest import Backup, BackupError, Part
-from plasmatui.cluster.calls import members_call
+from plasmatui.cluster.request_descriptions import members_call
 from plasmatui.inventory.inventory import NO_UNIT
 from plasmatui.model.consequences import GuardName, GuardRefusal, GuardVerdict
 from plasmatui.model.operation import NodePlan, Order, RecoverClusterOrder, Step

@@ -37,7 +37,7 @@ from plasmatui.operations.runner.ssh import system_host
 from plasmatui.remote.isolated_queries import why_failed
 from plasmatui.remote.units import read_unit
 from plasmatui.text import clean_line, last_lines
-from plasmatui.trace.surprises import check_skipped
+from plasmatui.trace.unexpected_answers import check_skipped
 
 if TYPE_CHECKING:
     from plasmatui.remote.host import Host

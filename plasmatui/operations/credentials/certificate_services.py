@@ -7,7 +7,7 @@ from dataclasses import dataclass
 from typing import Final
 
 from plasmatui.base.tls import fingerprint, unverified
-from plasmatui.certs.shown import shown_certificate
+from plasmatui.certs.server_certificate import shown_certificate
 from plasmatui.model.words import Health
 from plasmatui.operations.credentials.certificates_plan import RESTART_TIMEOUT, services_of, services_to_rotate
 from plasmatui.operations.drain.temporary_service_stop import start_failure_error

@@ -332,11 +332,11 @@ async def _stop_service(work: NodeWork, step: ServiceStep) -> None:
 async def transfer_etcd_leadership(work: NodeWork, service: str) -> None:
     """Transfer the leadership of the etcd `service` to another voter, if this node is the leader. That avoids an
     election."""
-    from plasmatui.cluster.etcd import changes
+    from plasmatui.cluster.etcd import membership
     from plasmatui.cluster.members import read_group
 
     clients = work.site.cluster()
-    if heir := await changes.move_leader(clients, await read_group(clients, service), work.node):
+    if heir := await membership.move_leader(clients, await read_group(clients, service), work.node):
         work.log(f"{service}: {heir} is now the leader")
 
 

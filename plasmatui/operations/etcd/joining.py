@@ -91,7 +91,7 @@ async def _add_learner_and_start(work: NodeWork, service: Service) -> None:
         NodeFailedError: "join-refused".
     """
     from plasmatui.cluster.errors import ServiceError
-    from plasmatui.cluster.etcd.changes import add_learner, remove
+    from plasmatui.cluster.etcd.membership import add_learner, remove
 
     name, clients = service.name, work.site.cluster()
     async for poll in PollLoop(POLL_INTERVAL, JOIN_TIMEOUT * 0.5):
@@ -143,7 +143,7 @@ async def _promote(work: NodeWork, service: Service) -> None:
         NodeFailedError: "join-refused": it does not start, or the group refuses it.
     """
     from plasmatui.cluster.errors import ServiceError
-    from plasmatui.cluster.etcd.changes import promote
+    from plasmatui.cluster.etcd.membership import promote
 
     name = service.name
     async for poll in PollLoop(POLL_INTERVAL):

@@ -11,7 +11,7 @@ from typing import Final
 
 import msgspec
 
-from plasmatui.cluster.calls import members_calls
+from plasmatui.cluster.request_descriptions import members_calls
 from plasmatui.inventory.inventory import NO_UNIT
 from plasmatui.model.command import CommandError
 from plasmatui.model.evidence import OF_CERTIFICATES

@@ -15,7 +15,7 @@ from plasmatui.storage.expected_storage import Holdings
 
 if TYPE_CHECKING:
     from plasmatui.cluster.raft import RaftGroup
-    from plasmatui.cluster.result import ServiceHealth
+    from plasmatui.cluster.service_health import ServiceHealth
 
 
 @dataclass(frozen=True)

@@ -11,7 +11,7 @@ from plasmatui.operations.runner.node_work import NodeWork
 from plasmatui.operations.runner.polling import PollLoop
 
 if TYPE_CHECKING:
-    from plasmatui.cluster.result import ServiceHealth
+    from plasmatui.cluster.service_health import ServiceHealth
 
 HEALTHY_TIMEOUT = 600.0
 """Seconds that services get to become healthy."""

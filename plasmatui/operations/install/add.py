@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import asyncio
 
-from plasmatui.cluster.calls import members_call
+from plasmatui.cluster.request_descriptions import members_call
 from plasmatui.model.operation import AddOrder, NodePlan, Order, ProvisionOrder, Step
 from plasmatui.model.step import Phase
 from plasmatui.operations.install import provision

@@ -44,7 +44,7 @@ from plasmatui.operations.runner.site_access import SiteAccess
 from plasmatui.pxe.installers.answers import Answers, AnswersError, fill, missing_files
 from plasmatui.pxe.installers.offers import Offer, Phase
 from plasmatui.pxe.render.site import FALLBACK_IMAGE
-from plasmatui.pxe.service.once import StateFileError
+from plasmatui.pxe.service.install_once import StateFileError
 from plasmatui.remote.console_fingerprints import MAX_FINGERPRINTS, fingerprint_of
 from plasmatui.text import clean_line
 

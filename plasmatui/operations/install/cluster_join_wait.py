@@ -7,7 +7,7 @@ import asyncio
 from collections.abc import Iterable
 from typing import TYPE_CHECKING
 
-from plasmatui.cluster.calls import members_call
+from plasmatui.cluster.request_descriptions import members_call
 from plasmatui.model.command import CommandError
 from plasmatui.model.event import LifecycleChanged
 from plasmatui.model.operation import Step

@@ -45,7 +45,7 @@ from plasmatui.operations.runner.plans import find_powered_off
 from plasmatui.operations.runner.polling import PollLoop
 from plasmatui.operations.runner.site_access import SiteAccess
 from plasmatui.operations.runner.ssh import running_installer_host
-from plasmatui.trace.surprises import check_skipped
+from plasmatui.trace.unexpected_answers import check_skipped
 
 if TYPE_CHECKING:
     from plasmatui.remote.host import Host

@@ -13,7 +13,7 @@ import re
 import msgspec
 
 from plasmatui.bmc.controller import BmcError
-from plasmatui.cluster.calls import members_call
+from plasmatui.cluster.request_descriptions import members_call
 from plasmatui.inventory.text.edit import Editor
 from plasmatui.model.operation import NodePlan, Order, ProvisionOrder, ReplaceOrder, Step
 from plasmatui.operations.install import provision

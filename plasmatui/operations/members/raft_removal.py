@@ -6,7 +6,7 @@ from functools import partial
 
 import msgspec
 
-from plasmatui.cluster.calls import remove_call
+from plasmatui.cluster.request_descriptions import remove_call
 from plasmatui.model.operation import Step
 from plasmatui.model.step import Effect, Phase
 from plasmatui.operations.install.cluster_join_wait import raft_groups_that_may_list

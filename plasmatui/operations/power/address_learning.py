@@ -26,7 +26,7 @@ from plasmatui.operations.runner.errors import ANSWER_STOP, STOP_CHOICE, NodeCan
 from plasmatui.operations.runner.node_work import NodeWork
 from plasmatui.operations.runner.polling import PollLoop
 from plasmatui.operations.runner.site_access import SiteAccess
-from plasmatui.pxe.builtin.observed import without_sightings
+from plasmatui.pxe.builtin.sightings import without_sightings
 from plasmatui.pxe.builtin.status import Mode, last_status
 from plasmatui.pxe.installers.arrivals import Arrival
 

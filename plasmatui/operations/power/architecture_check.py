@@ -8,7 +8,7 @@ from plasmatui.inventory.catalogue import ARCHITECTURES
 from plasmatui.operations.power.boot_service_control import open_installer_offers
 from plasmatui.operations.runner.errors import NodeFailedError
 from plasmatui.operations.runner.node_work import NodeWork
-from plasmatui.pxe.service.once import StateFileError
+from plasmatui.pxe.service.install_once import StateFileError
 
 
 def check_architecture(work: NodeWork) -> None:

@@ -16,7 +16,7 @@ from plasmatui.operations.runner.installer_offer_cleanup import withdraw_boot_of
 from plasmatui.operations.runner.installer_offer_cleanup import writable_boot_state_files
 from plasmatui.pxe.installers.arrivals import Arrival, Arrivals
 from plasmatui.pxe.installers.offers import Offer, Offers
-from plasmatui.pxe.service.once import INSTALLED, BootStates, StateFileError
+from plasmatui.pxe.service.install_once import INSTALLED, BootStates, StateFileError
 
 if TYPE_CHECKING:
     from plasmatui.operations.runner.node_work import NodeWork

@@ -12,7 +12,7 @@ from typing import assert_never
 import msgspec
 
 from plasmatui.bmc.controller import BmcError
-from plasmatui.cluster.calls import members_calls
+from plasmatui.cluster.request_descriptions import members_calls
 from plasmatui.model.bmc import BootDevice, Device
 from plasmatui.model.command import CommandError
 from plasmatui.model.diagnosis import Cause, Installer

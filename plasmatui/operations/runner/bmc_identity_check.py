@@ -5,7 +5,7 @@ from __future__ import annotations
 
 from collections.abc import Awaitable, Callable
 
-from plasmatui.base import sent
+from plasmatui.base import sent_commands
 from plasmatui.bmc.controller import Controller
 from plasmatui.model.bmc import BootDevice
 from plasmatui.model.words import PowerAction
@@ -27,7 +27,7 @@ class IdentityCheckingBmc:
         await self._controller.set_boot_device(boot)
 
     async def _run_check(self) -> None:
-        with sent.listening(None):  # what the check reads is not the step's command
+        with sent_commands.listening(None):  # what the check reads is not the step's command
             await self._check_identity()
 
     def __getattr__(self, name: str) -> object:

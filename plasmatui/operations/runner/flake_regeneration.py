@@ -26,7 +26,7 @@ async def regenerate_flake(
     is now up to date, and a note for the user. For a read-only plan, only check and write nothing. Raises
     `EditConflictError`."""
     from plasmatui.flake.generated import draft_of, generate_again, is_generated, place_of
-    from plasmatui.flake.own_modules import module_notes
+    from plasmatui.flake.user_modules import module_notes
     from plasmatui.pxe.render.files import WriteError
     from plasmatui.pxe.render.quoting import RefusedError
     from plasmatui.pxe.render.site import SiteError

@@ -46,7 +46,7 @@ from plasmatui.operations.runner.rollout_hazards import (
 )
 from plasmatui.operations.runner.site_access import SiteAccess
 from plasmatui.remote.inconclusive_results import retry_while_inconclusive
-from plasmatui.trace.surprises import check_skipped
+from plasmatui.trace.unexpected_answers import check_skipped
 
 BUSY_TIMEOUT: Final = 1800.0
 """Seconds for which a busy node is waited for. unattended-upgrades gives itself as long to finish at a shutdown

@@ -9,7 +9,7 @@ from pathlib import Path
 from plasmatui.inventory.inventory import Inventory
 from plasmatui.paths import boot_states
 from plasmatui.pxe.installers.offers import Offers
-from plasmatui.pxe.service.once import StateFileError
+from plasmatui.pxe.service.install_once import StateFileError
 
 LEGACY_UNIT_STATE_DIR = Path("/var/lib/plasmatui-serve/plasmatui/serve")
 """The boot service's state directory if it runs under the systemd unit from the manual of version 0.2.0."""

@@ -22,7 +22,7 @@ from plasmatui.operations.kind_registry import kind_of
 from plasmatui.operations.runner.interfaces import KeyValueStore, RaftAbsence
 from plasmatui.operations.runner.node_services import raft_groups_that_may_list
 from plasmatui.operations.runner.site_access import SiteAccess
-from plasmatui.trace.surprises import check_skipped
+from plasmatui.trace.unexpected_answers import check_skipped
 
 if TYPE_CHECKING:
     from plasmatui.cluster.clients import ClusterClients

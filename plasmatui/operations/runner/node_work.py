@@ -17,7 +17,7 @@ from typing import Final, TypeVar, cast
 
 import msgspec
 
-from plasmatui.base import sent
+from plasmatui.base import sent_commands
 from plasmatui.bmc.controller import BmcError, Controller
 from plasmatui.model.command import CommandError
 from plasmatui.model.event import Payload
@@ -369,7 +369,7 @@ class NodeWork:
         fencing token. This engine may have been suspended, and lost the node, since it asked the guard."""
 
         async def confirm_and_do() -> object:
-            with sent.listening(None):
+            with sent_commands.listening(None):
                 refused = await self.site.coordinator.confirm(self.node, self.operation_number, destroys=step.destroys)
             if refused and not self._context.is_guard_overridden:
                 raise NodeFailedError("refused", f"{self.node}: {step.text} was not started: {refused}")
@@ -641,7 +641,7 @@ class NodeWork:
                 asyncio.timeout(step.limit) as self._step_timeout,
             ):
                 cause = Cause(operation=self.operation_number, node=self.node, step=step.id)
-                with sent.listening(self._sent_commands.add if changes_node else None), caused_by(cause):
+                with sent_commands.listening(self._sent_commands.add if changes_node else None), caused_by(cause):
                     return await action()
         except BmcError as error:
             raise self._record_failure(started, error.id, clean_line(error.message, own=True), changes_node) from None

@@ -19,7 +19,7 @@ from plasmatui.model.parts import Defect, Part, PartKind
 from plasmatui.model.step import Effect, Phase
 from plasmatui.operations.runner.site_access import SiteAccess
 from plasmatui.operations.runner.step_history import StepHistory
-from plasmatui.trace.surprises import check_skipped
+from plasmatui.trace.unexpected_answers import check_skipped
 
 MAX_HAZARD_READING_AGE: Final = 10.0
 """Seconds for which a reading of a node's storage and units is recent enough for a hazard check."""

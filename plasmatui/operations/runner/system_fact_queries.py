@@ -11,7 +11,7 @@ from plasmatui.model.event import FactsSeen
 from plasmatui.model.facts import SystemFacts
 from plasmatui.operations.runner.site_access import SiteAccess
 from plasmatui.remote.system_facts import read_facts
-from plasmatui.trace.surprises import check_skipped
+from plasmatui.trace.unexpected_answers import check_skipped
 
 if TYPE_CHECKING:
     from plasmatui.remote.host import Host

@@ -26,7 +26,7 @@ from plasmatui.operations.update.system_change_types import ChangeMethod
 from plasmatui.remote.batch import run_batch_with_retries
 from plasmatui.remote.retrying import run_with_retries
 from plasmatui.text import clean_line
-from plasmatui.trace.surprises import check_skipped
+from plasmatui.trace.unexpected_answers import check_skipped
 from plasmatui.units import first_few
 
 MAX_LISTED_NAMES: Final = 8

@@ -10,10 +10,10 @@ import asyncio
 import socket
 import time
 
-from plasmatui.pxe.builtin.observed import record
+from plasmatui.pxe.builtin.sightings import record
 from plasmatui.pxe.installers.arrivals import Arrival, Arrivals
 from plasmatui.pxe.preflight.dhcp import is_from_boot_loader, read_request
-from plasmatui.pxe.service.machines import InventorySource
+from plasmatui.pxe.service.inventory_source import InventorySource
 from plasmatui.pxe.service.query import make_query
 
 

@@ -13,7 +13,7 @@ from pathlib import Path
 from typing import Final
 
 from plasmatui.inventory.inventory import Inventory
-from plasmatui.pxe.builtin.holders import holder
+from plasmatui.pxe.builtin.lease_holders import holder
 from plasmatui.pxe.builtin.leases import LEASES, Lease
 from plasmatui.pxe.builtin.pool import named_addresses, own_pool
 from plasmatui.pxe.builtin.pool import with_pool as with_pool

@@ -18,11 +18,11 @@ from typing import Final
 import msgspec
 
 from plasmatui.base.background import BackgroundJob, BackgroundTasks, start_supervised
-from plasmatui.base.cards import read_card
 from plasmatui.base.files import write_atomic
+from plasmatui.base.host_nics import read_card
 from plasmatui.inventory.builtin import log_file
 from plasmatui.inventory.inventory import Inventory, Pxe
-from plasmatui.pxe.builtin import observed, settings
+from plasmatui.pxe.builtin import settings, sightings
 from plasmatui.pxe.builtin.assessment import assess, choose_mode
 from plasmatui.pxe.builtin.child import (
     NO_PRIVILEGE,
@@ -32,10 +32,9 @@ from plasmatui.pxe.builtin.child import (
     port_fault,
     tftp_port_fault,
 )
-from plasmatui.pxe.builtin.holders import Holders
+from plasmatui.pxe.builtin.lease_holders import Holders
 from plasmatui.pxe.builtin.leases import Lease, end_lease, read_leases
-from plasmatui.pxe.builtin.lookout import Lookout, is_about_probe
-from plasmatui.pxe.builtin.lost_cards import LostCards
+from plasmatui.pxe.builtin.lost_macs import LostCards
 from plasmatui.pxe.builtin.requests import Requests
 from plasmatui.pxe.builtin.status import (
     FRESH,
@@ -48,6 +47,7 @@ from plasmatui.pxe.builtin.status import (
     write_status,
 )
 from plasmatui.pxe.builtin.survey import Survey
+from plasmatui.pxe.builtin.survey_scheduler import Lookout, is_about_probe
 from plasmatui.pxe.images.signing import open_signer, sign_loaders
 from plasmatui.pxe.images.store import StoreError
 from plasmatui.pxe.installers.arrivals import Arrivals
@@ -55,8 +55,8 @@ from plasmatui.pxe.installers.offers import Offer, Offers
 from plasmatui.pxe.render.quoting import RefusedError
 from plasmatui.pxe.render.site import Site
 from plasmatui.pxe.service.accesslog import AccessLog
-from plasmatui.pxe.service.machines import InventorySource
-from plasmatui.pxe.service.once import StateFileError
+from plasmatui.pxe.service.install_once import StateFileError
+from plasmatui.pxe.service.inventory_source import InventorySource
 
 INTERVAL: Final = 0.5
 """Seconds between two comparisons of dnsmasq with the inventory and the running orders."""
@@ -199,7 +199,7 @@ class Supervisor:
                 requests = Requests(self._source, Arrivals(self._offers.states))
                 stack.callback((await requests.listen(self._pxe.interface)).close)
             else:
-                observed.sightings_file(self._pxe).unlink(missing_ok=True)
+                sightings.sightings_file(self._pxe).unlink(missing_ok=True)
             next_try = time.monotonic() + RETRY
             while child.exit_code is None:
                 if child.started:
@@ -286,7 +286,7 @@ class Supervisor:
         basis = inventory, lookout.ended, is_current, strangers, leases, set(booting)
         if basis != run.basis:
             if run.mode is Mode.PROXY and lookout.found is not None and lookout.ended != self._status.surveyed:
-                observed.locate(inventory, lookout.found.answered)
+                sightings.locate(inventory, lookout.found.answered)
             self._lost.update(self._site())
             site = self._lost.restored(self._site(), learning=strangers)
             self._holders.update(inventory, site, leases, booting)

@@ -10,7 +10,7 @@ from dataclasses import dataclass, field
 from ipaddress import IPv4Address, IPv4Network
 
 from plasmatui.base import process
-from plasmatui.base.cards import Card
+from plasmatui.base.host_nics import Card
 from plasmatui.pxe.builtin.leases import Lease
 from plasmatui.pxe.builtin.sweep import sweep
 from plasmatui.pxe.preflight.dhcp import LISTEN, Offer, probe

@@ -21,7 +21,7 @@ import msgspec
 
 from plasmatui.base.files import write_atomic
 from plasmatui.decoding import prepare_decoding
-from plasmatui.pxe.service.once import FileLock, StateFileError
+from plasmatui.pxe.service.install_once import FileLock, StateFileError
 
 
 class Phase(StrEnum):

@@ -6,7 +6,7 @@ from collections.abc import Iterable
 from dataclasses import replace
 from typing import Final
 
-from plasmatui.base.cards import Card, cards
+from plasmatui.base.host_nics import Card, cards
 from plasmatui.base.routing import own_address_towards
 from plasmatui.inventory.inventory import Inventory
 from plasmatui.inventory.machines import BootWay

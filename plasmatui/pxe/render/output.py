@@ -20,7 +20,7 @@ from plasmatui.pxe.render import (
     tftp,
     zones,
 )
-from plasmatui.pxe.render.earlier import Kept, Notice, find_kept, notices
+from plasmatui.pxe.render.kept_defaults import Kept, Notice, find_kept, notices
 from plasmatui.pxe.render.netboot import Netboot
 from plasmatui.pxe.render.site import SCRIPT, Site
 

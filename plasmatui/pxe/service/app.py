@@ -32,17 +32,17 @@ from plasmatui.pxe.installers.offers import Offers
 from plasmatui.pxe.render.quoting import RefusedError
 from plasmatui.pxe.render.site import SCRIPT
 from plasmatui.pxe.service import architectures
-from plasmatui.pxe.service.answers import BOOTSTRAP, JSON, Answer, Source, Terms
+from plasmatui.pxe.service.boot_source import BOOTSTRAP, JSON, Answer, Source, Terms
 from plasmatui.pxe.service.butane import Butane, ButaneError
-from plasmatui.pxe.service.complaints import Complaints
+from plasmatui.pxe.service.error_reporter import Complaints
 from plasmatui.pxe.service.files import FileResponse, Images, not_found
+from plasmatui.pxe.service.install_once import INSTALLED, BootStates, StateFileError
 from plasmatui.pxe.service.installations import Installations
+from plasmatui.pxe.service.inventory_source import InventorySource
 from plasmatui.pxe.service.isos import ISO_ROUTE, ONLY_ISOS, Isos
-from plasmatui.pxe.service.machines import InventorySource
-from plasmatui.pxe.service.meters import Meters
+from plasmatui.pxe.service.mac_learning import Newcomers
+from plasmatui.pxe.service.metrics import Meters
 from plasmatui.pxe.service.neighbours import servers_here
-from plasmatui.pxe.service.newcomers import Newcomers
-from plasmatui.pxe.service.once import INSTALLED, BootStates, StateFileError
 from plasmatui.pxe.service.peers import own_address, sender
 from plasmatui.pxe.service.pending import left_to_disk
 from plasmatui.pxe.service.query import Query, make_query, parse_query

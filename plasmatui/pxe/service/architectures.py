@@ -9,7 +9,7 @@ import msgspec
 
 from plasmatui.pxe.images.choice import published_architecture
 from plasmatui.pxe.installers.offers import Offers
-from plasmatui.pxe.service.machines import InventorySource
+from plasmatui.pxe.service.inventory_source import InventorySource
 from plasmatui.pxe.service.query import Query
 from plasmatui.pxe.service.scripts import local_boot
 

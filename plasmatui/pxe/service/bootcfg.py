@@ -9,7 +9,7 @@ from pathlib import Path
 from typing import Any, Final
 
 from plasmatui.base.macs import parse_mac
-from plasmatui.pxe.service.answers import Answer, Boot, Choice, Problem, Terms
+from plasmatui.pxe.service.boot_source import Answer, Boot, Choice, Problem, Terms
 from plasmatui.pxe.service.documents import Document, WrongDocumentError, go_text, go_true
 from plasmatui.pxe.service.folder import StoredFile, StoreFolder
 from plasmatui.pxe.service.query import Query

@@ -8,7 +8,7 @@ from collections import OrderedDict
 from typing import Final
 
 from plasmatui.base import process
-from plasmatui.pxe.service.answers import JSON, Answer
+from plasmatui.pxe.service.boot_source import JSON, Answer
 
 _LIMIT: Final = 10.0
 _LARGEST: Final = 16 * 1024 * 1024

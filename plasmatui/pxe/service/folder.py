@@ -12,9 +12,9 @@ from dataclasses import dataclass, replace
 from pathlib import Path
 from typing import Final, Generic, TypeVar
 
-from plasmatui.pxe.service.answers import Problem
+from plasmatui.pxe.service.boot_source import Problem
+from plasmatui.pxe.service.directory_watcher import DirectoryNotices
 from plasmatui.pxe.service.documents import WrongDocumentError
-from plasmatui.pxe.service.notices import DirectoryNotices
 
 LARGEST_FILE: Final = 16 * 1024 * 1024
 _YOUNG: Final = 2.0

@@ -17,9 +17,9 @@ from plasmatui.model.node import Node
 from plasmatui.pxe.installers.answers import REPORT, REPORT_FAILURE
 from plasmatui.pxe.installers.arrivals import HOLD
 from plasmatui.pxe.installers.offers import Offer, Offers, Phase
-from plasmatui.pxe.service.complaints import Complaints
+from plasmatui.pxe.service.error_reporter import Complaints
 from plasmatui.pxe.service.files import not_found
-from plasmatui.pxe.service.machines import InventorySource
+from plasmatui.pxe.service.inventory_source import InventorySource
 from plasmatui.pxe.service.peers import sender
 from plasmatui.pxe.service.query import Query
 

@@ -17,9 +17,9 @@ from plasmatui.inventory.machines import BootWay
 from plasmatui.pxe.iso import IsoError
 from plasmatui.pxe.iso.build import Recipe, build, recipe_for
 from plasmatui.pxe.iso.location import iso_path
-from plasmatui.pxe.service.complaints import Complaints
+from plasmatui.pxe.service.error_reporter import Complaints
 from plasmatui.pxe.service.files import FileResponse, Images, OpenFile
-from plasmatui.pxe.service.machines import InventorySource
+from plasmatui.pxe.service.inventory_source import InventorySource
 
 ISO_ROUTE: Final = iso_path("{node}")
 

@@ -12,7 +12,7 @@ from pathlib import Path
 from typing import Any, Final
 
 from plasmatui.base.macs import parse_go_mac
-from plasmatui.pxe.service.answers import Answer, Boot, Choice, Problem, Terms
+from plasmatui.pxe.service.boot_source import Answer, Boot, Choice, Problem, Terms
 from plasmatui.pxe.service.butane import program
 from plasmatui.pxe.service.documents import Document, WrongDocumentError
 from plasmatui.pxe.service.folder import StoredFile, StoreFolder

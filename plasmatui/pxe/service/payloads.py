@@ -8,7 +8,7 @@ from collections.abc import Iterator, Mapping
 from typing import Any, Final
 
 from plasmatui.inventory.text.tree import parse
-from plasmatui.pxe.service.answers import JSON, Answer
+from plasmatui.pxe.service.boot_source import JSON, Answer
 from plasmatui.pxe.service.documents import WrongDocumentError, go_text
 from plasmatui.pxe.service.gofunctions import TemplateError
 from plasmatui.pxe.service.gotemplate import GoTemplate

@@ -3,9 +3,9 @@
 from __future__ import annotations
 
 from plasmatui.pxe.installers.offers import Offers
-from plasmatui.pxe.service.answers import Source
-from plasmatui.pxe.service.machines import InventorySource
-from plasmatui.pxe.service.once import INSTALLED, BootStates
+from plasmatui.pxe.service.boot_source import Source
+from plasmatui.pxe.service.install_once import INSTALLED, BootStates
+from plasmatui.pxe.service.inventory_source import InventorySource
 from plasmatui.pxe.service.query import make_query
 
 

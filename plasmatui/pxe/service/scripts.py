@@ -5,7 +5,7 @@ from __future__ import annotations
 import json
 from dataclasses import replace
 
-from plasmatui.pxe.service.answers import Boot, Terms
+from plasmatui.pxe.service.boot_source import Boot, Terms
 from plasmatui.pxe.service.query import Query
 
 

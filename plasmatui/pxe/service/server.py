@@ -22,16 +22,16 @@ from starlette.types import ASGIApp
 
 from plasmatui.base.background import BackgroundJob, BackgroundTasks, CrashTracker
 from plasmatui.pxe.service.accesslog import AccessLog
-from plasmatui.pxe.service.answers import Problem, Source
 from plasmatui.pxe.service.app import BootApp
-from plasmatui.pxe.service.bmc_cards import Accept, listen_for_bmcs, only_isos
-from plasmatui.pxe.service.complaints import Complaints
+from plasmatui.pxe.service.bmc_listeners import Accept, listen_for_bmcs, only_isos
+from plasmatui.pxe.service.boot_source import Problem, Source
 from plasmatui.pxe.service.connection import Connection
+from plasmatui.pxe.service.error_reporter import Complaints
 from plasmatui.pxe.service.files import Images
 from plasmatui.pxe.service.handshake import Handshake, TlsListener
-from plasmatui.pxe.service.machines import InventorySource
-from plasmatui.pxe.service.once import BootStates
-from plasmatui.pxe.service.second_cards import listen_at_second_cards
+from plasmatui.pxe.service.install_once import BootStates
+from plasmatui.pxe.service.inventory_source import InventorySource
+from plasmatui.pxe.service.secondary_nics import listen_at_second_cards
 from plasmatui.pxe.service.transfers import Transfers
 
 TRANSFER_LIMIT: Final = 30.0

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from pathlib import Path
 
-from plasmatui.pxe.service.answers import Source
+from plasmatui.pxe.service.boot_source import Source
 from plasmatui.pxe.service.bootcfg import BootcfgSource
 from plasmatui.pxe.service.matchbox import MatchboxSource
 

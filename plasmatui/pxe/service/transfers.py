@@ -11,7 +11,7 @@ from starlette.types import ASGIApp, Message, Receive, Scope, Send
 
 from plasmatui.pxe.service.accesslog import access_line, transfer_line
 from plasmatui.pxe.service.exchange import ClientGoneError, Exchange, make_exchange
-from plasmatui.pxe.service.meters import Meters
+from plasmatui.pxe.service.metrics import Meters
 
 TELL_EVERY: Final = 1.0
 """Seconds between two progress lines of a transfer."""

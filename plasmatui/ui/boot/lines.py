@@ -14,7 +14,7 @@ from plasmatui.report.images import image_version_cells
 from plasmatui.report.lines import TextLine, TextPart, text_line
 from plasmatui.ui.context import Context
 from plasmatui.ui.dialogs.sources import source_parts
-from plasmatui.ui.state.pxe_side import Look
+from plasmatui.ui.state.pxe_state import Look
 
 SERVICE, SOURCE, IMAGE, FILE, CLIENT, NOTHING = "service", "source", "image", "file", "client", "nothing"
 """Prefixes of line keys."""

@@ -15,7 +15,7 @@ from plasmatui.report.lines import TextLine, TextPart, text_line
 from plasmatui.text import clean_line
 from plasmatui.ui.boot.lines import CLIENT, FILE, IMAGE, SERVICE, SOURCE, parse_key, section_lines, wrong_parts
 from plasmatui.ui.lines import LinesPane, wrapped
-from plasmatui.ui.nodes.tail import TITLE, Tail
+from plasmatui.ui.nodes.server_log_tail import TITLE, Tail
 from plasmatui.ui.prompt import PromptUse
 from plasmatui.ui.screens.base import View
 from plasmatui.ui.screens.messages import (

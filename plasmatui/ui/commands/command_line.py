@@ -7,18 +7,25 @@ import shlex
 from collections.abc import Callable, Sequence
 from typing import TYPE_CHECKING
 
-from plasmatui.base.pages import all_pages, find_page
+from plasmatui.base.manual_pages import all_pages, find_page
 from plasmatui.base.times import moment
 from plasmatui.client.orders import following, kind_named, missing_quotes
 from plasmatui.inventory.nodesets import fold, groups
 from plasmatui.model.findings import FAILURES, FINDINGS
 from plasmatui.text import shown
 from plasmatui.ui.commands.actions import ACTIONS
-from plasmatui.ui.commands.outside import inventory_place
-from plasmatui.ui.commands.real import Call
-from plasmatui.ui.commands.shown_commands import LOG_KINDS as LOG_KINDS  # released under this module
-from plasmatui.ui.commands.shown_commands import OPS as OPS  # released under this module
-from plasmatui.ui.commands.shown_commands import ShownCommands, nodes_of, nodes_view, one_node, opens_site_view, require
+from plasmatui.ui.commands.cli_interface import Call
+from plasmatui.ui.commands.commands_with_views import LOG_KINDS as LOG_KINDS  # released under this module
+from plasmatui.ui.commands.commands_with_views import OPS as OPS  # released under this module
+from plasmatui.ui.commands.commands_with_views import (
+    ShownCommands,
+    nodes_of,
+    nodes_view,
+    one_node,
+    opens_site_view,
+    require,
+)
+from plasmatui.ui.commands.pager_and_editor import inventory_place
 from plasmatui.ui.commands.synonyms import SYNONYMS
 from plasmatui.ui.context import app_of
 from plasmatui.ui.dialogs.base import ConfirmDialog

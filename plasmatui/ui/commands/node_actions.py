@@ -18,11 +18,11 @@ from plasmatui.report.operation import awaits_answer
 from plasmatui.text import shown
 from plasmatui.ui.commands.actions import BY_ID
 from plasmatui.ui.nodes import remedies
-from plasmatui.ui.nodes.facts import address_of
+from plasmatui.ui.nodes.detail_lines import address_of
 from plasmatui.ui.nodes.fault_lines import dialog_lines, off_reasons_shown_by
 from plasmatui.ui.nodes.ticket import ticket_text
 from plasmatui.ui.nodes.unit_log import failed_units
-from plasmatui.ui.operations.progress import at_work
+from plasmatui.ui.operations.node_lookup import at_work
 from plasmatui.ui.prompt import PromptUse
 
 if TYPE_CHECKING:

@@ -12,7 +12,7 @@ from plasmatui.model.order import traits_of
 from plasmatui.model.retries import can_start_anew, order_again
 from plasmatui.model.words import OperationState, PowerAction
 from plasmatui.report.operation import awaits_answer, count_nodes_by_state, group_by_failure_reason, operation_title
-from plasmatui.ui.commands.pending import PendingPlans
+from plasmatui.ui.commands.pending_plans import PendingPlans
 from plasmatui.ui.screens.messages import OrderRequested, Verb
 
 if TYPE_CHECKING:

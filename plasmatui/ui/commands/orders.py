@@ -19,8 +19,8 @@ from plasmatui.model.words import Power
 from plasmatui.report.conditions import Condition, condition_of
 from plasmatui.report.operation import is_queued, operation_title
 from plasmatui.ui.dialogs.act import ActDialog
-from plasmatui.ui.nodes.next_steps import fitting_installation
-from plasmatui.ui.operations.progress import at_work
+from plasmatui.ui.nodes.suggested_actions import fitting_installation
+from plasmatui.ui.operations.node_lookup import at_work
 from plasmatui.ui.prompt import PromptUse
 
 if TYPE_CHECKING:

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from typing import Final
 
-from plasmatui.base.pages import find_page
+from plasmatui.base.manual_pages import find_page
 from plasmatui.model.findingkind import Recipe
 from plasmatui.model.findings import FINDINGS
 from plasmatui.model.next_step import ByHand

@@ -14,10 +14,10 @@ from plasmatui.report.conditions import BROKEN_CONDITIONS, Condition, sign_of
 from plasmatui.report.node_summary import node_status
 from plasmatui.ui.commands.actions import STOP_TYPING, TYPING
 from plasmatui.ui.console.feeds import ConsoleHub
-from plasmatui.ui.console.recorded import MOST_ROWS, excerpts
+from plasmatui.ui.console.recording_search import MOST_ROWS, excerpts
 from plasmatui.ui.context import context_of
-from plasmatui.ui.nodes.facts import console_notice, console_trouble, writer_text
-from plasmatui.ui.screens import work
+from plasmatui.ui.nodes.detail_lines import console_notice, console_trouble, writer_text
+from plasmatui.ui.screens import toasts_and_workers
 from plasmatui.ui.widgets.console import ConsoleView
 
 SMALL_HZ = 2.0
@@ -79,7 +79,9 @@ class Tile:
         self.pattern, self.searched = pattern, ""
         self.console.search(pattern)
         if pattern:
-            self._searching = work.spawn(self.console, self._search_recording(changed), "search the recording")
+            self._searching = toasts_and_workers.spawn(
+                self.console, self._search_recording(changed), "search the recording"
+            )
 
     async def _search_recording(self, changed: Callable[[], None]) -> None:
         def progress(size: int) -> None:
@@ -96,13 +98,15 @@ class Tile:
                 lines.append(line)
                 rows += len(line) // console.vt.cols + 1
                 if rows >= MOST_ROWS:
-                    work.tell(console, "There are too many matches to show the oldest. Narrow the search.", "warning")
+                    toasts_and_workers.tell(
+                        console, "There are too many matches to show the oldest. Narrow the search.", "warning"
+                    )
                     break
             console.show_older(lines[::-1])
         finally:
             progress(0)
         if not found.hits:
-            work.tell(console, f"{self.pattern} was not found in the stored output.", "warning")
+            toasts_and_workers.tell(console, f"{self.pattern} was not found in the stored output.", "warning")
 
     def retitle(self) -> None:
         """Show node, writer and console state in the border."""

@@ -26,8 +26,8 @@ from plasmatui.ui.commands.key_pause import PAUSE, KeyPause
 from plasmatui.ui.console.typing_stopped import Stop, Stopped, characters
 from plasmatui.ui.context import Context
 from plasmatui.ui.dialogs.base import ConfirmDialog
-from plasmatui.ui.nodes.facts import console_text
-from plasmatui.ui.screens.work import Work
+from plasmatui.ui.nodes.detail_lines import console_text
+from plasmatui.ui.screens.toasts_and_workers import Work
 from plasmatui.ui.terminal.typeahead import TypeAheadApp, Typed, length
 from plasmatui.ui.widgets.console import ConsoleView
 

@@ -119,7 +119,7 @@ class Dialog(PacedScreen[Answer], ModalScreen[Answer]):
 
     async def _open_outside(self, action: str) -> None:
         """Open the text of the dialog in the pager or the editor."""
-        from plasmatui.ui.terminal.outside import editor, open_text, pager, shown_text, write_text
+        from plasmatui.ui.terminal.external_viewers import editor, open_text, pager, shown_text, write_text
 
         argv = pager() if action == "global.pager" else editor()
         if problem := await open_text(self.app, argv, self._title.partition("   ")[0], write_text(shown_text(self))):

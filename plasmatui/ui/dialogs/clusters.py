@@ -7,7 +7,7 @@ import asyncio
 from plasmatui.client.engines import ClusterLine, all_clusters
 from plasmatui.report.lines import TextLine, text_line
 from plasmatui.ui.dialogs.lists import KeyDialog
-from plasmatui.ui.screens.work import spawn
+from plasmatui.ui.screens.toasts_and_workers import spawn
 
 PACE = 5.0
 """Seconds between two queries of all engines."""

@@ -16,9 +16,9 @@ from plasmatui.ui.dialogs.base import Dialog
 from plasmatui.ui.lines import Line
 from plasmatui.ui.options import TuiOptions
 from plasmatui.ui.prompt import Prompt, PromptUse
-from plasmatui.ui.screens.work import spawn
-from plasmatui.ui.terminal.child import Child
+from plasmatui.ui.screens.toasts_and_workers import spawn
 from plasmatui.ui.terminal.keyboard import bytes_of
+from plasmatui.ui.terminal.pty_process import Child
 from plasmatui.ui.terminal.toasts import Notice
 from plasmatui.ui.widgets.console import ConsoleView
 

@@ -14,7 +14,7 @@ from plasmatui.model import wire
 from plasmatui.model.boot import UnknownClient
 from plasmatui.report.lines import TextLine, text_line
 from plasmatui.ui.dialogs.base import Confirm
-from plasmatui.ui.screens.work import spawn
+from plasmatui.ui.screens.toasts_and_workers import spawn
 
 FIELDS = (("name", "name"), ("profile", "profile"), ("bmc", "BMC address"), ("provisioning_ip", "address"))
 _ROLES = {"+": "role-ok", "-": "role-error"}

@@ -18,7 +18,7 @@ from plasmatui.ui.commands.synonyms import SYNONYMS, searched
 from plasmatui.ui.dialogs.base import Dialog
 from plasmatui.ui.dialogs.lists import ListDialog
 from plasmatui.ui.lines import LinesPane
-from plasmatui.ui.nodes.next_steps import next_steps
+from plasmatui.ui.nodes.suggested_actions import next_steps
 from plasmatui.ui.paragraph import Paragraph
 
 KEYS, TITLES = 14, 56

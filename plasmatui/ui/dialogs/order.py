@@ -34,7 +34,7 @@ from plasmatui.ui.dialogs.option import Option
 from plasmatui.ui.dialogs.summary import refusal_sentence, summary_page
 from plasmatui.ui.paragraph import Paragraph, Unit
 from plasmatui.ui.screens.messages import BellRequested
-from plasmatui.ui.screens.work import spawn
+from plasmatui.ui.screens.toasts_and_workers import spawn
 
 PARALLEL = (0, 1, 4, 16, 64)
 """Nodes in parallel. 0 uses the inventory's policy."""

@@ -31,7 +31,7 @@ from plasmatui.ui.nodes.problem_rows import list_rows
 from plasmatui.ui.nodes.remedies import step_lines, step_of_problem
 from plasmatui.ui.nodes.summary import unread_words
 from plasmatui.ui.nodes.ticket import problem_text
-from plasmatui.ui.screens.work import spawn
+from plasmatui.ui.screens.toasts_and_workers import spawn
 from plasmatui.ui.terminal import clipboard
 
 MANY = 10

@@ -9,7 +9,7 @@ from plasmatui.report.lines import TextLine, text_line
 from plasmatui.ui.boot.lines import diff_lines, version_lines
 from plasmatui.ui.dialogs.base import ConfirmDialog
 from plasmatui.ui.dialogs.lists import KeyDialog
-from plasmatui.ui.screens.work import spawn
+from plasmatui.ui.screens.toasts_and_workers import spawn
 from plasmatui.ui.terminal import clipboard
 
 

@@ -26,7 +26,7 @@ from plasmatui.ui.dialogs.base import Confirm, ConfirmDialog
 from plasmatui.ui.dialogs.option import Option
 from plasmatui.ui.dialogs.order import OrderDialog, Request
 from plasmatui.ui.nodes.remedies import evidence_lines
-from plasmatui.ui.operations.progress import not_begun
+from plasmatui.ui.operations.node_lookup import not_begun
 
 REASONS = 3
 """Most reasons of a failure that the dialog of its retry repeats."""

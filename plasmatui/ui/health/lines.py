@@ -11,7 +11,7 @@ from plasmatui.model.words import Health, Power
 from plasmatui.report import health as report
 from plasmatui.report.lines import TextLine, TextPart, text_line
 from plasmatui.ui.context import Context
-from plasmatui.ui.health.spark import spark
+from plasmatui.ui.health.sparkline import spark
 
 SPARK = 20
 """Checks in the sparkline of the selected service."""

@@ -20,10 +20,10 @@ from plasmatui.model.boot import LogFilter, LogLine
 from plasmatui.paths import UnsafeDirectoryError
 from plasmatui.report.lines import TextPart
 from plasmatui.ui.lines import LinesPane
-from plasmatui.ui.logs.about import about_line
 from plasmatui.ui.logs.column import Lane, LogColumn
+from plasmatui.ui.logs.column_layouts import MERGED, NARROWEST, ORDERS, lanes
 from plasmatui.ui.logs.events import SERVERS
-from plasmatui.ui.logs.lanes import MERGED, NARROWEST, ORDERS, lanes
+from plasmatui.ui.logs.line_details import about_line
 from plasmatui.ui.logs.search import search_both
 from plasmatui.ui.logs.text import STAMPS, Look, filter_parts, line_parts
 from plasmatui.ui.prompt import PromptUse

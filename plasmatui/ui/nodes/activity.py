@@ -12,7 +12,7 @@ from plasmatui.model.words import Power
 from plasmatui.report.glyphs import Glyphs
 from plasmatui.report.lines import TextPart
 from plasmatui.ui.context import Context
-from plasmatui.ui.health.spark import percent_spark
+from plasmatui.ui.health.sparkline import percent_spark
 
 CURRENT_FOR_SYSTEM: Final = 60.0
 CURRENT_FOR_SENSORS: Final = 180.0

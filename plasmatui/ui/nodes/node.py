@@ -8,7 +8,7 @@ from textual.app import ComposeResult
 
 from plasmatui.report import glyphs
 from plasmatui.report.lines import TextPart
-from plasmatui.ui.nodes.pane import NodeDetail
+from plasmatui.ui.nodes.detail_pane import NodeDetail
 from plasmatui.ui.screens.base import View
 from plasmatui.ui.state.store import Dirt
 from plasmatui.ui.widgets.boxes import Frames
@@ -85,7 +85,7 @@ class NodeView(View):
         self.detail.toggle_evidence()
 
     def file_shown(self) -> tuple[Path, int] | None:
-        from plasmatui.ui.commands.outside import inventory_place
+        from plasmatui.ui.commands.pager_and_editor import inventory_place
 
         return inventory_place(self.context, self.node_name)
 

@@ -28,11 +28,11 @@ from plasmatui.report.problems import ListedProblem, ProblemSource, failure_as_f
 from plasmatui.report.slow_steps import describe_if_slow
 from plasmatui.ui.context import Context
 from plasmatui.ui.lines import whole_where_room, wrapped
-from plasmatui.ui.nodes import facts
+from plasmatui.ui.nodes import detail_lines
 from plasmatui.ui.nodes.failure_lines import failed_rows, failure_lines
 from plasmatui.ui.nodes.fault_lines import aftermath_lines, fault_lines, in_pane, shows_step
 from plasmatui.ui.nodes.remedies import advice_lines, fix_key, label_of, step_for, step_lines
-from plasmatui.ui.operations.progress import last_work, parts_of
+from plasmatui.ui.operations.node_lookup import last_work, parts_of
 
 ROOMY = 20
 """Lines from which on each stage of a boot and each step of an operation has its own."""
@@ -78,14 +78,14 @@ def status_lines(
     if short and last is not None and isinstance(last[0].order, BootOrder) and boot and not last[1].question:
         work = work[:1]  # its steps only repeat the boot
     if last is not None and last[1].state is OperationState.HELD:
-        sections = [work, found, boot, facts.overview(context, name)[1:]]
+        sections = [work, found, boot, detail_lines.overview(context, name)[1:]]
     elif evidence or (state.stage is not None and state.stage.outcome in ("running", "stopped")):
-        sections = [*([boot, found] if of_boot else [found, boot]), work, facts.overview(context, name)[1:]]
+        sections = [*([boot, found] if of_boot else [found, boot]), work, detail_lines.overview(context, name)[1:]]
     elif last is not None and last[1].state not in (OperationState.DONE, OperationState.CANCELLED):
-        rest = facts.overview(context, name)[1:]
+        rest = detail_lines.overview(context, name)[1:]
         sections = [boot, found, work, rest] if last[1].error in of_boot else [found, work, rest, boot]
     else:
-        overview = facts.overview(context, name)
+        overview = detail_lines.overview(context, name)
         repeats_fault = (
             condition_of(state, None) in URGENT_CONDITIONS and judge(state).worst is not None and not state.in_rescue
         )

@@ -16,7 +16,7 @@ from plasmatui import units
 from plasmatui.model.node import NodeState
 from plasmatui.report.glyphs import Glyphs
 from plasmatui.report.system_labels import describe_workloads
-from plasmatui.ui.health.spark import percent_spark
+from plasmatui.ui.health.sparkline import percent_spark
 from plasmatui.ui.nodes.activity import Line, Shown, ShownActivity, labelled, sensor_parts
 
 _MIN_CHART: Final = 3

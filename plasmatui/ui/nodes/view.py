@@ -20,9 +20,7 @@ from plasmatui.report.system_labels import revision_of
 from plasmatui.ui.lines import LinesPane
 from plasmatui.ui.nodes import columns
 from plasmatui.ui.nodes.activity import ShownActivity, shown_activity
-from plasmatui.ui.nodes.faces import face_of
-from plasmatui.ui.nodes.panes import Panes
-from plasmatui.ui.nodes.room import (
+from plasmatui.ui.nodes.box_layout import (
     BARS,
     HIGH,
     PANES_LEAST,
@@ -33,6 +31,8 @@ from plasmatui.ui.nodes.room import (
     lines_beside_console,
     room_for_nodes,
 )
+from plasmatui.ui.nodes.cell_content import face_of
+from plasmatui.ui.nodes.lower_panes import Panes
 from plasmatui.ui.nodes.summary import health_lines, problem_lines, summary_lines
 from plasmatui.ui.nodes.table import Table
 from plasmatui.ui.nodes.tile_readings import Widest, has_labels, widest_texts
@@ -716,7 +716,7 @@ class NodesView(FilteringView):
 
     async def write_shown(self, path: Path) -> None:
         """Write the table, also while the grid is shown."""
-        from plasmatui.ui.terminal.outside import shown_text, write_text
+        from plasmatui.ui.terminal.external_viewers import shown_text, write_text
 
         self.table.lay_out(self._room[0])
         await write_text(shown_text(self) if self.as_table else f"{self.grid.text}\n\n{shown_text(self)}")(path)
@@ -752,7 +752,7 @@ class NodesView(FilteringView):
             self._share()
 
     def file_shown(self) -> tuple[Path, int] | None:
-        from plasmatui.ui.commands.outside import inventory_place
+        from plasmatui.ui.commands.pager_and_editor import inventory_place
 
         return inventory_place(self.context, self.context.current)
 

@@ -22,7 +22,7 @@ from plasmatui.report.operation import count_nodes_by_state, is_held, operation_
 from plasmatui.report.phase_table import PhaseTableRow
 from plasmatui.ui.context import Context
 from plasmatui.ui.nodes.remedies import RETRY, advice_lines, step_for, step_lines
-from plasmatui.ui.operations.jobs import bar_parts
+from plasmatui.ui.operations.running_bar import bar_parts
 from plasmatui.ui.widgets.drawing import fit
 
 NARROW = 100

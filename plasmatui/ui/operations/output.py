@@ -17,7 +17,7 @@ from plasmatui.report.glyphs import Glyphs
 from plasmatui.report.lines import TextLine, TextPart, text_line
 from plasmatui.ui.context import context_of
 from plasmatui.ui.lines import LinesPane, shorter, wrapped
-from plasmatui.ui.screens.work import spawn
+from plasmatui.ui.screens.toasts_and_workers import spawn
 from plasmatui.ui.state.step_log import OperationLog
 
 PERIOD = 1.0

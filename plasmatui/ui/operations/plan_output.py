@@ -11,7 +11,7 @@ from plasmatui.report.lines import text_line
 from plasmatui.report.operation import without_store_paths
 from plasmatui.ui.context import context_of
 from plasmatui.ui.lines import LinesPane
-from plasmatui.ui.screens.work import spawn
+from plasmatui.ui.screens.toasts_and_workers import spawn
 
 
 class PlanOutput(LinesPane, can_focus=False):

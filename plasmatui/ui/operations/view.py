@@ -27,12 +27,12 @@ from plasmatui.report.operation import (
 from plasmatui.report.phase_table import PhaseTableRow
 from plasmatui.ui.console.tile import Tile
 from plasmatui.ui.lines import Line, LinesPane
-from plasmatui.ui.nodes.room import BARS
+from plasmatui.ui.nodes.box_layout import BARS
 from plasmatui.ui.operations.lines import Opened, about_lines, key_of, operation_lines, parse_key
 from plasmatui.ui.operations.log_panel import OperationLogPanel
+from plasmatui.ui.operations.node_lookup import not_begun
 from plasmatui.ui.operations.output import StepOutput
 from plasmatui.ui.operations.plan_output import PlanOutput
-from plasmatui.ui.operations.progress import not_begun
 from plasmatui.ui.prompt import PromptUse
 from plasmatui.ui.screens.base import View
 from plasmatui.ui.screens.messages import (

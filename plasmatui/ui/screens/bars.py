@@ -17,9 +17,9 @@ from plasmatui.text import clean_line
 from plasmatui.ui.commands.action import Action
 from plasmatui.ui.commands.actions import ACTIONS, BY_ID, PREFIX, TYPING
 from plasmatui.ui.context import Context
-from plasmatui.ui.nodes.next_steps import next_steps
+from plasmatui.ui.nodes.suggested_actions import next_steps
 from plasmatui.ui.nodes.summary import count_label, count_parts
-from plasmatui.ui.operations.jobs import held_chip
+from plasmatui.ui.operations.running_bar import held_chip
 
 WIDE = 100
 """Columns from which on optional words are shown."""

@@ -13,7 +13,7 @@ from textual.worker import Worker
 
 from plasmatui.report.lines import TextPart
 from plasmatui.ui.context import Context, context_of
-from plasmatui.ui.screens import work
+from plasmatui.ui.screens import toasts_and_workers
 from plasmatui.ui.screens.messages import BarsChanged
 from plasmatui.ui.state.store import Dirt, Watcher
 from plasmatui.ui.terminal.pacing import in_background
@@ -50,10 +50,10 @@ class View(Vertical):
         self.request(BarsChanged())
 
     def tell(self, text: str, severity: str = "information") -> None:
-        work.tell(self, text, severity)
+        toasts_and_workers.tell(self, text, severity)
 
-    def spawn(self, coroutine: work.Work, name: str) -> Worker[None]:
-        return work.spawn(self, coroutine, name)
+    def spawn(self, coroutine: toasts_and_workers.Work, name: str) -> Worker[None]:
+        return toasts_and_workers.spawn(self, coroutine, name)
 
     def on_mount(self) -> None:
         self._watcher = self.context.store.watch(self._changed)
@@ -177,7 +177,7 @@ class View(Vertical):
 
     async def write_shown(self, path: Path) -> None:
         """Write the complete content of the view to a file."""
-        from plasmatui.ui.terminal.outside import shown_text, write_text
+        from plasmatui.ui.terminal.external_viewers import shown_text, write_text
 
         await write_text(shown_text(self))(path)
 

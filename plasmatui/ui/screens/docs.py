@@ -10,12 +10,12 @@ from typing import Final
 from textual import events
 from textual.app import ComposeResult
 
-from plasmatui.base.pages import INDEX, docs_dir, find_page, search
+from plasmatui.base.manual_pages import INDEX, docs_dir, find_page, search
 from plasmatui.report.lines import TextLine, text_line
 from plasmatui.ui.commands.keymap import typed
 from plasmatui.ui.lines import Line, LinesPane
 from plasmatui.ui.prompt import Prompt, PromptUse
-from plasmatui.ui.terminal.outside import open_text, pager, write_text
+from plasmatui.ui.terminal.external_viewers import open_text, pager, write_text
 from plasmatui.ui.terminal.pacing import PacedScreen
 
 MOST_HITS: Final = 100

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from plasmatui.ui.nodes.faces import shown_words
+from plasmatui.ui.nodes.cell_content import shown_words
 from plasmatui.ui.prompt import PromptUse
 from plasmatui.ui.screens.base import View
 from plasmatui.ui.screens.messages import (

@@ -11,7 +11,7 @@ from textual.worker import Worker
 from plasmatui.ui.context import Context
 from plasmatui.ui.prompt import PromptUse
 from plasmatui.ui.screens.base import View
-from plasmatui.ui.screens.work import Work
+from plasmatui.ui.screens.toasts_and_workers import Work
 
 
 class Host(Protocol):

@@ -11,7 +11,7 @@ from plasmatui.model import wire
 from plasmatui.ui.context import app_of
 from plasmatui.ui.screens.parts import Parts
 from plasmatui.ui.state.keeping import Kept, read, write
-from plasmatui.ui.state.missed import missed
+from plasmatui.ui.state.missed_events import missed
 from plasmatui.ui.terminal.pacing import repeat_supervised
 
 HISTORY = 100

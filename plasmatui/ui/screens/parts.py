@@ -9,11 +9,11 @@ from plasmatui.ui.screens.host import Host
 if TYPE_CHECKING:
     from plasmatui.ui.commands.operations import OperationActions
     from plasmatui.ui.commands.orders import Orders
-    from plasmatui.ui.commands.outside import Outside
+    from plasmatui.ui.commands.pager_and_editor import Outside
     from plasmatui.ui.commands.people import People
-    from plasmatui.ui.guide import Guide
     from plasmatui.ui.nodes.view import NodesView
-    from plasmatui.ui.state.travel import Travel
+    from plasmatui.ui.setup_guide import Guide
+    from plasmatui.ui.state.time_travel import Travel
     from plasmatui.ui.terminal.bell import Bell
     from plasmatui.ui.terminal.shell import Shells
     from plasmatui.units import Zone

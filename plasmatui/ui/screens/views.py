@@ -36,7 +36,7 @@ def make_view(name: str) -> View:
 
         return ChecksView(id="checks")
     if name == "fault":
-        from plasmatui.ui.screens.fault import FaultView
+        from plasmatui.ui.screens.crashed_view import FaultView
 
         return FaultView(id="fault")
     from plasmatui.ui.nodes.node import NodeView

@@ -8,7 +8,7 @@ from textual.worker import Worker
 
 from plasmatui.client import EngineError, EngineUnreachableError
 from plasmatui.model import wire
-from plasmatui.ui.state.pxe_side import EVERY, Look
+from plasmatui.ui.state.pxe_state import EVERY, Look
 
 if TYPE_CHECKING:
     from plasmatui.ui.screens.base import View

@@ -26,7 +26,7 @@ from plasmatui.model.pxe import PxeReply, PxeRequest
 from plasmatui.model.rows import settled
 from plasmatui.text import clean_line
 from plasmatui.ui.state.checklist import Checklist
-from plasmatui.ui.state.pxe_side import PxeSide
+from plasmatui.ui.state.pxe_state import PxeSide
 from plasmatui.ui.state.work_index import WorkIndex
 
 EVENTS_KEPT = 2000

@@ -33,7 +33,7 @@ from textual.strip import Strip
 from textual.widget import Widget
 from textual.widgets import Input
 
-from plasmatui.ui.terminal.frames import Frames, Piece
+from plasmatui.ui.terminal.frame_diff import Frames, Piece
 from plasmatui.ui.terminal.keyboard import Keyboard
 
 

@@ -24,17 +24,17 @@ from textual.strip import Strip
 from textual.widget import Widget
 
 from plasmatui.text import clean_line
-from plasmatui.ui.console.recorded import MOST_ROWS
+from plasmatui.ui.console.recording_search import MOST_ROWS
 from plasmatui.ui.console.vt import Vt
 from plasmatui.ui.terminal.internals import forget_lines
 from plasmatui.ui.terminal.keyboard import bytes_of
 from plasmatui.ui.widgets.backlog import Backlog
-from plasmatui.ui.widgets.cells import changed_cells
+from plasmatui.ui.widgets.console_cells import changed_cells
+from plasmatui.ui.widgets.console_line_painter import Painter, Picture, place_notice
+from plasmatui.ui.widgets.console_scroll_position import Place, menu_rows
+from plasmatui.ui.widgets.console_search import Search
 from plasmatui.ui.widgets.drag import Drag
 from plasmatui.ui.widgets.drawing import Flush
-from plasmatui.ui.widgets.picture import Painter, Picture, place_notice
-from plasmatui.ui.widgets.place import Place, menu_rows
-from plasmatui.ui.widgets.search import Search
 from plasmatui.ui.widgets.wrapping import text_width, wrap
 
 _WHEEL: Final = 3  # lines per turn of the wheel

@@ -22,7 +22,7 @@ from textual.widget import Widget
 from plasmatui.model.boot import LogLine
 from plasmatui.report.lines import TextLine, TextPart
 from plasmatui.ui.lines import wrapped
-from plasmatui.ui.widgets.cells import restyle
+from plasmatui.ui.widgets.console_cells import restyle
 from plasmatui.ui.widgets.drawing import Flush, Styles, shortened
 
 KEPT: Final = 20_000

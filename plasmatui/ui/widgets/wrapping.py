@@ -8,7 +8,7 @@ from dataclasses import replace
 from rich.cells import cell_len
 
 from plasmatui.ui.console.vt import Vt
-from plasmatui.ui.widgets.picture import Picture
+from plasmatui.ui.widgets.console_line_painter import Picture
 
 
 def text_width(picture: Picture) -> int:

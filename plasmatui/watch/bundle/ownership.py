@@ -14,10 +14,10 @@ from collections.abc import Iterable, Sequence
 import msgspec
 
 from plasmatui.model.boot import Signal, SignalKind
-from plasmatui.watch.bundle.weave import moments
+from plasmatui.watch.boot_file_names import Role, role_of
+from plasmatui.watch.bundle.signal_merging import moments
 from plasmatui.watch.facts import DHCP, LOGS, is_boot_client
 from plasmatui.watch.identity import Identity, NodeIdentity
-from plasmatui.watch.names import Role, role_of
 
 K = SignalKind
 Recording = tuple[str, Sequence[Signal]]

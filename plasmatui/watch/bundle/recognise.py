@@ -13,13 +13,13 @@ import msgspec
 
 from plasmatui.base.textfile import open_bytes, open_lines
 from plasmatui.model.boot import Signal, SignalKind
-from plasmatui.watch.bundle.entries import entries
+from plasmatui.watch.boot_file_names import Role, role_of
+from plasmatui.watch.bundle.log_exports import entries
 from plasmatui.watch.bundle.recordings import Recording, is_noise, plain_console
 from plasmatui.watch.console.reader import ConsoleReader
 from plasmatui.watch.console.rulebook import Rulebook, shipped_rules
 from plasmatui.watch.facts import DHCP, is_boot_client
 from plasmatui.watch.identity import NAMES_BOTH, NodeIdentity
-from plasmatui.watch.names import Role, role_of
 from plasmatui.watch.parsers import FORMATS, make_parser
 from plasmatui.watch.suspects import LAST
 

@@ -21,7 +21,7 @@ from plasmatui.watch.bundle.serverlog import is_near, lean, read_log, unread
 from plasmatui.watch.bundle.zones import Zones
 from plasmatui.watch.console.reader import ConsoleReader
 from plasmatui.watch.console.rulebook import Rulebook
-from plasmatui.watch.cores import CORES, Job, JobError, Send, in_order
+from plasmatui.watch.parallel_jobs import CORES, Job, JobError, Send, in_order
 from plasmatui.watch.parsers import FORMATS
 
 CLOCK: Final = 1e9

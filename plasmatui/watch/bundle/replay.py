@@ -12,14 +12,14 @@ from typing import Final
 import msgspec
 
 from plasmatui.model.boot import BootTimeline, Signal, SignalKind
+from plasmatui.watch.boot_file_names import path_of
 from plasmatui.watch.bundle.bundle import Bundle, read_bundle
 from plasmatui.watch.bundle.ownership import Owners
 from plasmatui.watch.bundle.recordings import CLOCK, Recording, Warn, load
-from plasmatui.watch.bundle.weave import merge
+from plasmatui.watch.bundle.signal_merging import merge
 from plasmatui.watch.console.rulebook import Rulebook
-from plasmatui.watch.cores import CORES, JobError, begin
 from plasmatui.watch.identity import NodeIdentity
-from plasmatui.watch.names import path_of
+from plasmatui.watch.parallel_jobs import CORES, JobError, begin
 from plasmatui.watch.rules.unknown import servers_alone
 from plasmatui.watch.servers import Servers
 from plasmatui.watch.timeline import Correlator

@@ -19,10 +19,10 @@ from plasmatui.knowledge import log_formats
 from plasmatui.model.boot import Signal, SignalKind
 from plasmatui.watch.bundle.bundle import MANIFEST, BundleFile
 from plasmatui.watch.bundle.cache import Cache, MissingError, edges, name_of
-from plasmatui.watch.bundle.entries import Entries, entries
+from plasmatui.watch.bundle.log_exports import Entries, entries
 from plasmatui.watch.facts import is_aside
 from plasmatui.watch.parsers import load_parser, make_parser
-from plasmatui.watch.parsers.stamps import AHEAD
+from plasmatui.watch.parsers.timestamps import AHEAD
 
 SIGNALS_KEPT: Final = 150_000
 """Most signals kept of one log, the latest of each machine. A boot has about thirty; the last ten boots are shown."""

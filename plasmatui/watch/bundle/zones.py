@@ -16,7 +16,7 @@ from typing import Final
 import msgspec
 
 from plasmatui.model.boot import Signal
-from plasmatui.watch.parsers.stamps import zone_seconds
+from plasmatui.watch.parsers.timestamps import zone_seconds
 
 _SAMPLE: Final = 500
 """Signals of a log that are checked to decide whether to correct its times."""

@@ -8,8 +8,8 @@ from dataclasses import dataclass, field
 from typing import Any, Final
 
 from plasmatui.model.boot import SignalKind
+from plasmatui.watch.boot_file_names import Role, role_of
 from plasmatui.watch.console.rule import Rule
-from plasmatui.watch.names import Role, role_of
 from plasmatui.watch.rules.ipxe_errors import TEXTS
 
 K = SignalKind

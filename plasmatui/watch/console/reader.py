@@ -9,13 +9,13 @@ from typing import Any, Final
 
 from plasmatui.model.boot import Evidence, Signal, SignalKind
 from plasmatui.text import clean_line, decode
-from plasmatui.watch.console.forms import COMMAND, OF_LOADER, OF_SYSTEM, WIDTH, without_clock
-from plasmatui.watch.console.inert import InertLines, Need
+from plasmatui.watch.console.line_patterns import COMMAND, OF_LOADER, OF_SYSTEM, WIDTH, without_clock
+from plasmatui.watch.console.line_prefilter import InertLines, Need
 from plasmatui.watch.console.phases import HANDS_OVER, RUNS, Boot, Fields, System
 from plasmatui.watch.console.rule import ANY, BEFORE_KERNEL, SYSTEM, Phase, Rule
 from plasmatui.watch.console.rulebook import Rulebook, shipped_rules
 from plasmatui.watch.console.screen import LINE_CAP, SerialScreen
-from plasmatui.watch.console.telling import Suspect, Telling
+from plasmatui.watch.console.suspect_collector import Suspect, Telling
 from plasmatui.watch.facts import STALLED
 from plasmatui.watch.suspects import BEFORE_PROMPT, LAST
 

@@ -12,7 +12,7 @@ import msgspec
 
 from plasmatui import knowledge
 from plasmatui.decoding import prepare_decoding
-from plasmatui.knowledge.words import WordIndex
+from plasmatui.knowledge.pattern_index import WordIndex
 from plasmatui.model.boot import SignalKind
 from plasmatui.model.catalogue import ConsoleCause, Entry, entries
 from plasmatui.watch.console.rule import ANY, BEFORE_KERNEL, SYSTEM, Phase, Rule

@@ -9,7 +9,7 @@ from typing import Final
 
 import msgspec
 
-from plasmatui.knowledge.literals import PIECE, literals
+from plasmatui.knowledge.required_substrings import PIECE, literals
 
 _FEW: Final = 4
 """Most repeats of a group that has repeats in it, as in `(\\d+\\.){3}`."""

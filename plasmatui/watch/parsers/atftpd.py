@@ -16,7 +16,7 @@ from typing import Final
 from plasmatui.model.boot import Signal, SignalKind
 from plasmatui.text import clean_line
 from plasmatui.watch.parsers.base import LineParser, Signals, plain_address
-from plasmatui.watch.parsers.own_words import ATFTPD, own_words
+from plasmatui.watch.parsers.server_messages import ATFTPD, own_words
 
 _SILENT: Final = re.compile(r"client \(([0-9a-fA-F.:]{2,45})\) not responding", re.ASCII)
 _REFUSED: Final = re.compile(r"Connection refused from ([0-9a-fA-F.:]{2,45})", re.ASCII)

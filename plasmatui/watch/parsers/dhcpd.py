@@ -12,7 +12,7 @@ from typing import Final
 from plasmatui.model.boot import Signal, SignalKind
 from plasmatui.text import clean_line
 from plasmatui.watch.parsers.base import LineParser, Signals
-from plasmatui.watch.parsers.own_words import DHCPD, PARTNER, LastLine, own_signal, own_words
+from plasmatui.watch.parsers.server_messages import DHCPD, PARTNER, LastLine, own_signal, own_words
 
 _MAC: Final = r"((?:[0-9a-fA-F]{1,2}:){5,19}[0-9a-fA-F]{1,2})"
 # The brackets hold the client's own name, which may have any printable characters, brackets included.

@@ -18,7 +18,7 @@ from msgspec.structs import replace
 from plasmatui.model.boot import Evidence, Signal, SignalKind
 from plasmatui.text import clean_line
 from plasmatui.watch.parsers.base import LineParser, Signals, architecture, plain_address
-from plasmatui.watch.parsers.own_words import DNSMASQ, LastLine, own_signal, own_words
+from plasmatui.watch.parsers.server_messages import DNSMASQ, LastLine, own_signal, own_words
 
 _PACKET: Final = re.compile(
     r"(DHCP[A-Z]{3,8}|PXE|NOANSWER)\([^)]{0,64}\) (?:([0-9.]{7,15}) )?"

@@ -20,7 +20,7 @@ from typing import Final
 from plasmatui.model.boot import Signal, SignalKind
 from plasmatui.text import clean_line
 from plasmatui.watch.parsers.base import LineParser, Signals, architecture
-from plasmatui.watch.parsers.own_words import INTERFACE, NOWHERE, PARTNER, SENDING, VIRTUAL, own_signal
+from plasmatui.watch.parsers.server_messages import INTERFACE, NOWHERE, PARTNER, SENDING, VIRTUAL, own_signal
 from plasmatui.watch.parsers.wrapped import stamp_in
 
 _LOGGER: Final = "[kea-dhcp4."

@@ -14,7 +14,7 @@ from plasmatui.model.boot import Signal, SignalKind
 from plasmatui.text import clean_line
 from plasmatui.watch.facts import UNTAKEN
 from plasmatui.watch.parsers.base import LineParser, Signals
-from plasmatui.watch.parsers.own_words import POOL, own_signal
+from plasmatui.watch.parsers.server_messages import POOL, own_signal
 
 K = SignalKind
 _IP: Final = r"([0-9.]{7,15})"

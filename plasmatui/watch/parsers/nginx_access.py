@@ -15,11 +15,11 @@ from urllib.parse import unquote
 
 from plasmatui.model.boot import Signal, SignalKind
 from plasmatui.text import clean_line
+from plasmatui.watch.boot_file_names import tells_nothing
 from plasmatui.watch.facts import is_boot_agent
-from plasmatui.watch.names import tells_nothing
-from plasmatui.watch.parsers.access_forms import Access, from_json, from_text
 from plasmatui.watch.parsers.base import LineParser, Signals, plain_address
-from plasmatui.watch.parsers.stamps import access_time, any_time
+from plasmatui.watch.parsers.custom_access_logs import Access, from_json, from_text
+from plasmatui.watch.parsers.timestamps import access_time, any_time
 
 QUOTED: Final = r'"([^"\\]*+(?:\\.[^"\\]*+)*)"'
 _LINE: Final = re.compile(

@@ -15,7 +15,7 @@ from typing import Final
 from plasmatui.model.boot import Signal, SignalKind
 from plasmatui.text import clean_line
 from plasmatui.watch.parsers.base import LineParser, Signals, plain_address
-from plasmatui.watch.parsers.stamps import MONTHS, unix_time
+from plasmatui.watch.parsers.timestamps import MONTHS, unix_time
 
 _LINE: Final = re.compile(
     r"\[(debug|info|notice|warn|error|crit|alert|emerg)\] (?:\d{1,10}#\d{1,10}: )?(?:\*\d{1,20} )?", re.ASCII

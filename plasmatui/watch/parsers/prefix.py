@@ -15,7 +15,7 @@ from typing import Final
 
 import msgspec
 
-from plasmatui.watch.parsers.stamps import MONTHS, unix_time, yearless_time, zone_seconds
+from plasmatui.watch.parsers.timestamps import MONTHS, unix_time, yearless_time, zone_seconds
 
 Parts = tuple[float | None, str, str, str]
 """Unix seconds or None, program or "", text in its brackets or "", message."""

@@ -16,7 +16,7 @@ import msgspec
 from plasmatui.model.boot import Evidence, Signal, SignalKind
 from plasmatui.text import clean_line
 from plasmatui.watch.parsers.base import LineParser, Signals, plain_address
-from plasmatui.watch.parsers.own_words import SENDING, own_signal
+from plasmatui.watch.parsers.server_messages import SENDING, own_signal
 from plasmatui.watch.parsers.wrapped import stamp_in
 
 K = SignalKind

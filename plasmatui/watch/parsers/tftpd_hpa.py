@@ -14,7 +14,7 @@ from typing import Final
 from plasmatui.model.boot import Signal, SignalKind
 from plasmatui.text import clean_line
 from plasmatui.watch.parsers.base import LineParser, Signals, plain_address
-from plasmatui.watch.parsers.own_words import TFTPD, UNSENT, own_words
+from plasmatui.watch.parsers.server_messages import TFTPD, UNSENT, own_words
 
 _NAK: Final = re.compile(r"sending NAK \((-?\d{1,5}), (.{0,512})\) to ([0-9a-fA-F.:?]{2,45})", re.ASCII)
 _CLIENT: Final = re.compile(r"Client ([0-9a-fA-F.:]{2,45}) (finished|File not found|timed out) ?(.*)", re.ASCII)

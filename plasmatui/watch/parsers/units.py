@@ -7,7 +7,7 @@ from typing import Final
 
 from plasmatui.model.boot import SignalKind
 from plasmatui.watch.parsers.base import LineParser, Signals
-from plasmatui.watch.parsers.own_words import own_signal
+from plasmatui.watch.parsers.server_messages import own_signal
 
 _SERVICES: Final = {
     "dnsmasq": "",

@@ -12,8 +12,8 @@ from typing import Final
 from plasmatui.model.boot import Signal, SignalKind
 from plasmatui.text import clean_line
 from plasmatui.watch.parsers.base import LINE_LIMIT, LineParser, Signals, architecture
-from plasmatui.watch.parsers.own_words import own_signal
-from plasmatui.watch.parsers.stamps import unix_time
+from plasmatui.watch.parsers.server_messages import own_signal
+from plasmatui.watch.parsers.timestamps import unix_time
 
 K = SignalKind
 _ROW: Final = re.compile(r"\s{0,8}(\d\d),(\d\d)/(\d\d)/(\d\d|\d{4}),(\d\d):(\d\d):(\d\d),", re.ASCII)

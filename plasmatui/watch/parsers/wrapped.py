@@ -14,7 +14,7 @@ from typing import Final
 
 import msgspec
 
-from plasmatui.watch.parsers.stamps import MONTHS, unix_time, yearless_time, zone_seconds
+from plasmatui.watch.parsers.timestamps import MONTHS, unix_time, yearless_time, zone_seconds
 
 _DAEMONS: Final = (
     r"kea(?:-dhcp4)?|dnsmasq(?:-dhcp|-tftp)?|(?:isc-)?dhcpd?|dhcp-server|atftpd|in\.tftpd|tftpd(?:-hpa)?"

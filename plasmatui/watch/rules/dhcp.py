@@ -6,7 +6,7 @@ from plasmatui.model.boot import Signal, SignalKind
 from plasmatui.model.words import Severity, Stage
 from plasmatui.watch.boots import APART
 from plasmatui.watch.facts import ALSO_ANSWERS, Exchange, Mark
-from plasmatui.watch.parsers.own_words import PARTNER
+from plasmatui.watch.parsers.server_messages import PARTNER
 from plasmatui.watch.rules import remedies
 from plasmatui.watch.rules.diagnosis import Case, Hit, open_marks
 from plasmatui.watch.rules.pxe_errors import is_of_card, number_of

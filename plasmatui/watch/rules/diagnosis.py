@@ -17,9 +17,9 @@ from plasmatui.model.facts import Identity
 from plasmatui.model.findings import FINDINGS
 from plasmatui.model.node import Finding
 from plasmatui.model.words import Severity, Stage
+from plasmatui.watch.boot_file_names import Role
 from plasmatui.watch.console.rulebook import Rulebook, shipped_rules
 from plasmatui.watch.facts import LOGS, Mark
-from plasmatui.watch.names import Role
 from plasmatui.watch.servers import Servers
 from plasmatui.watch.span import Span
 from plasmatui.watch.stages import Reading

@@ -6,10 +6,11 @@ from dataclasses import dataclass
 
 from plasmatui.model.boot import Signal, SignalKind
 from plasmatui.model.words import Stage
+from plasmatui.watch.boot_file_names import Role, is_optional, name_of, path_of
 from plasmatui.watch.facts import Mark, is_boot_client
-from plasmatui.watch.names import Role, is_optional, name_of, path_of
 from plasmatui.watch.rules import remedies
 from plasmatui.watch.rules.diagnosis import Case, Hit, Rule, file_of, ipxe_errors, last_file
+from plasmatui.watch.rules.image_not_started import image_of
 from plasmatui.watch.rules.ipxe_errors import (
     Errno,
     errno_of,
@@ -23,7 +24,6 @@ from plasmatui.watch.rules.ipxe_errors import (
     tls_fault,
     was_started,
 )
-from plasmatui.watch.rules.start import image_of
 from plasmatui.watch.rules.transfer import (
     came_to_nothing,
     console_of,

@@ -8,11 +8,11 @@ from dataclasses import dataclass
 
 from plasmatui.model.boot import SignalKind
 from plasmatui.model.words import Stage
+from plasmatui.watch.boot_file_names import Role, is_optional, name_of, role_of
 from plasmatui.watch.facts import Mark
-from plasmatui.watch.names import Role, is_optional, name_of, role_of
 from plasmatui.watch.rules import remedies
 from plasmatui.watch.rules.diagnosis import Case, Hit, Rule
-from plasmatui.watch.rules.start import image_of
+from plasmatui.watch.rules.image_not_started import image_of
 from plasmatui.watch.rules.system import PATIENCE
 from plasmatui.watch.stages import ORDER, UNHEARD
 

@@ -5,14 +5,14 @@ from __future__ import annotations
 
 from plasmatui.model.boot import WAITING_SCRIPT, SignalKind
 from plasmatui.model.words import Stage
-from plasmatui.watch.names import Role, name_of
+from plasmatui.watch.boot_file_names import Role, name_of
 from plasmatui.watch.rules import remedies
 from plasmatui.watch.rules.dhcp import in_use, pool_exhausted, pxe_errors, rogue, unknown_mac
 from plasmatui.watch.rules.diagnosis import Case, Hit, Rule, last_file, open_marks
+from plasmatui.watch.rules.image_not_started import first_file, loader_requests, no_url, secure_boot, wrong_arch
 from plasmatui.watch.rules.ipxe_errors import is_nothing_to_boot
-from plasmatui.watch.rules.no_answer import card_failed, no_dhcp, nobody_offered
+from plasmatui.watch.rules.no_dhcp_answer import card_failed, no_dhcp, nobody_offered
 from plasmatui.watch.rules.pxe_errors import number_of
-from plasmatui.watch.rules.start import first_file, loader_requests, no_url, secure_boot, wrong_arch
 from plasmatui.watch.rules.tftp import tftp_missing, tftp_slow, tftp_unreachable, url_by_tftp
 from plasmatui.watch.stages import ORDER
 

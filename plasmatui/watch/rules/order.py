@@ -2,8 +2,8 @@
 
 from __future__ import annotations
 
+from plasmatui.watch.rules.console_causes import HARDWARE_RULE, SYSTEM_RULE
 from plasmatui.watch.rules.diagnosis import Rule
-from plasmatui.watch.rules.early import HARDWARE_RULE, SYSTEM_RULE
 from plasmatui.watch.rules.fetch import FETCH_RULES
 from plasmatui.watch.rules.loaders import LOADER_RULES
 from plasmatui.watch.rules.network import NETWORK_RULES

@@ -7,9 +7,9 @@ import re
 from plasmatui.model.boot import SignalKind
 from plasmatui.model.node import INSTALL_LOOP
 from plasmatui.model.words import Severity, Stage
+from plasmatui.watch.boot_file_names import Role, name_of, path_of, role_of
 from plasmatui.watch.console.phases import ELSEWHERE, KEXEC
 from plasmatui.watch.facts import LOGS, Mark
-from plasmatui.watch.names import Role, name_of, path_of, role_of
 from plasmatui.watch.rules import diagnosis, remedies
 from plasmatui.watch.rules.diagnosis import Case, Hit, Rule, is_accused
 from plasmatui.watch.stages import ORDER

@@ -6,16 +6,16 @@ import re
 
 from plasmatui.model.boot import SignalKind
 from plasmatui.model.words import Stage
+from plasmatui.watch.boot_file_names import Role, is_optional, name_of, path_of, role_of
 from plasmatui.watch.facts import Mark
-from plasmatui.watch.names import Role, is_optional, name_of, path_of, role_of
-from plasmatui.watch.parsers.own_words import INTERFACE, SENDING, UNSENT
+from plasmatui.watch.parsers.server_messages import INTERFACE, SENDING, UNSENT
 from plasmatui.watch.rules import remedies
 from plasmatui.watch.rules.dhcp import loader_acks, pxe_errors
 from plasmatui.watch.rules.diagnosis import Case, Hit, file_of, ipxe_errors, open_marks
+from plasmatui.watch.rules.image_not_started import UNNAMED, first_file, loader_requests
 from plasmatui.watch.rules.ipxe_errors import UNREACHABLE, errno_of, is_tftp_broken
-from plasmatui.watch.rules.no_answer import TROUBLES, is_of_file
+from plasmatui.watch.rules.no_dhcp_answer import TROUBLES, is_of_file
 from plasmatui.watch.rules.pxe_errors import number_of
-from plasmatui.watch.rules.start import UNNAMED, first_file, loader_requests
 from plasmatui.watch.rules.transfer import stage_of
 
 K = SignalKind

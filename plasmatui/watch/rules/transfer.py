@@ -7,8 +7,8 @@ import re
 from plasmatui.base.hostnames import host_of_url
 from plasmatui.model.boot import Signal, SignalKind
 from plasmatui.model.words import Severity, Stage
+from plasmatui.watch.boot_file_names import Role, path_of
 from plasmatui.watch.facts import LOGS, STALLED, Mark, is_boot_client
-from plasmatui.watch.names import Role, path_of
 from plasmatui.watch.rules import remedies
 from plasmatui.watch.rules.diagnosis import Case, Hit, file_of, ipxe_errors, last_file
 from plasmatui.watch.rules.ipxe_errors import (

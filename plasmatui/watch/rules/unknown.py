@@ -9,7 +9,7 @@ from plasmatui.model.node import Finding
 from plasmatui.model.words import Severity, Stage
 from plasmatui.watch.rules import remedies
 from plasmatui.watch.rules.diagnosis import SUSPECTS_SHOWN, UNKNOWN, Case, Hit, Rule, is_accused, place, said
-from plasmatui.watch.rules.no_answer import TROUBLES
+from plasmatui.watch.rules.no_dhcp_answer import TROUBLES
 from plasmatui.watch.servers import Servers
 from plasmatui.watch.suspects import LAST
 

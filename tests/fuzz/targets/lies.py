@@ -16,9 +16,9 @@ from plasmatui.model.words import Stage
 from plasmatui.text import is_clean
 from plasmatui.watch.console.reader import ConsoleReader
 from plasmatui.watch.facts import DHCP, EXCHANGES_KEPT, MARKS_KEPT
+from plasmatui.watch.file_sizes import FILES_KEPT
 from plasmatui.watch.identity import UNKNOWN_KEPT, NodeIdentity
 from plasmatui.watch.parsers import FORMATS, make_parser
-from plasmatui.watch.sizes import FILES_KEPT
 from plasmatui.watch.timeline import HISTORY_KEPT, Correlator
 from tests.fuzz.mutate import TOKENS
 from tests.fuzz.target import Target

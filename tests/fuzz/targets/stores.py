@@ -30,10 +30,10 @@ from plasmatui.model.event import Event, EventLine, PowerSeen
 from plasmatui.model.words import Power
 from plasmatui.nix.job import JOB_INFO_FILE, RESULT_FILE, Job
 from plasmatui.pxe.images.store import Activation, BuildRecord, Manifest, StoreError, read_record
-from plasmatui.pxe.service.answers import Terms
+from plasmatui.pxe.service.boot_source import Terms
 from plasmatui.pxe.service.bootcfg import BootcfgSource
+from plasmatui.pxe.service.install_once import BootStates, StateFileError
 from plasmatui.pxe.service.matchbox import MatchboxSource
-from plasmatui.pxe.service.once import BootStates, StateFileError
 from plasmatui.pxe.service.payloads import PayloadError
 from plasmatui.pxe.service.query import make_query
 from tests.fuzz.target import Target

@@ -23,7 +23,7 @@ from plasmatui.cluster import clients, health
 from plasmatui.cluster.errors import ServiceError
 from plasmatui.inventory.secrets import Secret
 from plasmatui.pxe.service.files import Images
-from plasmatui.pxe.service.once import BootStates
+from plasmatui.pxe.service.install_once import BootStates
 from plasmatui.pxe.service.server import BootService, listen
 from plasmatui.pxe.service.sources import open_directory
 from plasmatui.text import is_clean

@@ -6,7 +6,7 @@ from pathlib import Path
 import pytest
 
 from plasmatui import knowledge
-from plasmatui.base.pages import Page, find_page, search
+from plasmatui.base.manual_pages import Page, find_page, search
 from plasmatui.base.synonyms import SYNONYMS
 
 

@@ -17,7 +17,7 @@ from plasmatui.inventory.secrets import Secret
 from plasmatui.model.bmc import FruField
 from plasmatui.offline.discovery import MOST, REFUSALS, Found, NetworkError, addresses, described, log_on, search
 from plasmatui.sim.rack import Rack, RackOptions
-from plasmatui.trace import surprises
+from plasmatui.trace import unexpected_answers
 
 
 def test_networks_ranges_and_addresses() -> None:
@@ -85,10 +85,10 @@ async def test_refused_login_advises_verbose_which_shows_its_stages(
 
 def test_error_before_there_is_an_inventory_does_not_ask_for_a_bundle() -> None:
     async def advice() -> str:
-        return surprises.how_to_report("10.0.0.1")
+        return unexpected_answers.how_to_report("10.0.0.1")
 
     assert run_traced(advice()).endswith("with -v")
-    assert "plasmatui bundle n1" in surprises.how_to_report("n1")
+    assert "plasmatui bundle n1" in unexpected_answers.how_to_report("n1")
 
 
 def test_bmc_without_tls_is_named(monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]) -> None:

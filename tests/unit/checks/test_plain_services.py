@@ -15,10 +15,10 @@ from plasmatui.checks.context import CheckContext
 from plasmatui.checks.result import FAILED, OK, SKIPPED, WARNING
 from plasmatui.cluster.clients import Answer, ClusterClients, refusal
 from plasmatui.cluster.errors import ServiceError
-from plasmatui.cluster.etcd.changes import peer_url
+from plasmatui.cluster.etcd.membership import peer_url
 from plasmatui.cluster.raft import RaftGroup
 from plasmatui.inventory.loader import load
-from plasmatui.pxe.service.answers import BOOTSTRAP
+from plasmatui.pxe.service.boot_source import BOOTSTRAP
 from plasmatui.remote.target import NoAddressError
 from tests.unit.checks.servers import serve_files
 from tests.unit.checks.test_http import context as http_context

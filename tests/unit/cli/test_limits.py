@@ -16,7 +16,7 @@ from plasmatui.cli.sets import plain_names
 from plasmatui.inventory import loader, ranges
 from plasmatui.inventory.nodesets import NodeSetError, resolve
 from plasmatui.model.node import Node
-from plasmatui.watch.bundle import brought, recordings
+from plasmatui.watch.bundle import input_files, recordings
 from plasmatui.watch.bundle.bundle import BundleError
 
 HEAD = "version: 1\ncluster: {name: lab}\nnodes:\n"
@@ -76,7 +76,7 @@ def test_inventory_with_the_most_nodes_is_not_refused():
     ],
 )
 def test_import_past_a_sum_is_refused_unparsed(tmp_path, capsys, monkeypatch, head, piece, times, message):
-    monkeypatch.setattr("plasmatui.importing.forms.machines_in", None)
+    monkeypatch.setattr("plasmatui.importing.formats.machines_in", None)
     (tmp_path / "list").write_text(head + piece * times)
     assert run(["import", str(tmp_path / "list")]) == 2
     assert message in capsys.readouterr().err
@@ -86,7 +86,7 @@ def test_log_that_unpacks_to_too_much_is_refused_before_its_lines_are_parsed(tmp
     monkeypatch.setattr(textfile, "FREE_SIZE", 1 << 20)
     (tmp_path / "log.gz").write_bytes(gzip.compress(b"line\n" * 1_000_000))
     with pytest.raises(BundleError, match="unpacks to more than 300 times"):
-        brought.gather([tmp_path / "log.gz"], tmp_path / "a", io.BytesIO())
+        input_files.gather([tmp_path / "log.gz"], tmp_path / "a", io.BytesIO())
 
 
 @pytest.mark.parametrize("named", ["logs/log.gz", "logs"])
@@ -98,15 +98,15 @@ def test_gzip_that_declares_too_much_is_refused_without_unpacking_it_all(named, 
         packed + b"damaged, but never reached" * 4000 + gzip.compress(b"")[:-1] + b"\x7f"
     )
     with pytest.raises(BundleError, match=r"log\.gz: it unpacks to more than 300 times"):
-        brought.gather([tmp_path / named], tmp_path / "a", io.BytesIO())
+        input_files.gather([tmp_path / named], tmp_path / "a", io.BytesIO())
 
 
 def test_archive_is_refused_by_the_size_that_it_declares(tmp_path):
     huge = tarfile.TarInfo("log")
-    huge.size = brought.UNPACKED_LIMIT + 1
+    huge.size = input_files.UNPACKED_LIMIT + 1
     (tmp_path / "logs.tar").write_bytes(huge.tobuf())
     with pytest.raises(BundleError, match="archives of more than 8 GiB"):
-        brought.gather([tmp_path / "logs.tar"], tmp_path / "a", io.BytesIO())
+        input_files.gather([tmp_path / "logs.tar"], tmp_path / "a", io.BytesIO())
 
 
 def test_check_says_when_one_engine_is_too_few(tmp_path, capsys):
@@ -148,22 +148,22 @@ def test_node_set_past_a_sum_is_refused(expanded):
 
 
 def test_pipe_is_limited_and_a_redirected_file_is_not(tmp_path, monkeypatch):
-    monkeypatch.setattr(brought, "STDIN_LIMIT", 1000)
+    monkeypatch.setattr(input_files, "STDIN_LIMIT", 1000)
     with pytest.raises(BundleError, match="standard input has more than"):
-        brought.gather(["-"], tmp_path / "a", io.BytesIO(b"x" * 1001))
+        input_files.gather(["-"], tmp_path / "a", io.BytesIO(b"x" * 1001))
     (tmp_path / "log").write_bytes(b"x" * 1001)
     with (tmp_path / "log").open("rb") as file:
-        ((_, path),) = brought.gather(["-"], tmp_path / "b", file).files
+        ((_, path),) = input_files.gather(["-"], tmp_path / "b", file).files
         assert path.read_bytes() == b"x" * 1001
 
 
 def test_archives_share_one_limit(tmp_path, monkeypatch):
-    monkeypatch.setattr(brought, "UNPACKED_LIMIT", 15_000)
+    monkeypatch.setattr(input_files, "UNPACKED_LIMIT", 15_000)
     with zipfile.ZipFile(tmp_path / "logs.zip", "w") as archive:
         archive.writestr("log", "x" * 10_000)
-    assert brought.gather([tmp_path / "logs.zip"], tmp_path / "a", io.BytesIO()).files
+    assert input_files.gather([tmp_path / "logs.zip"], tmp_path / "a", io.BytesIO()).files
     with pytest.raises(BundleError, match="archives of more than"):
-        brought.gather([tmp_path / "logs.zip"] * 2, tmp_path / "b", io.BytesIO())
+        input_files.gather([tmp_path / "logs.zip"] * 2, tmp_path / "b", io.BytesIO())
 
 
 def test_end_of_a_huge_console_is_read_with_its_line_numbers(tmp_path, monkeypatch, capsys):

@@ -7,7 +7,7 @@ import click
 import pytest
 from click.shell_completion import ShellComplete
 
-from plasmatui.base import pages
+from plasmatui.base import manual_pages
 from plasmatui.cli import help as help_
 from plasmatui.cli.commands import command_names
 from plasmatui.cli.main import cli as program
@@ -50,7 +50,7 @@ def test_help_shows_what_was_asked_for(typed, line, beginning):
 
 
 def test_the_changelog_is_found_after_the_manual():
-    names = [hit.section.page.name for hit in pages.search("added")]
+    names = [hit.section.page.name for hit in manual_pages.search("added")]
     assert names.index("changelog") > names.index("update")
 
 
@@ -78,20 +78,20 @@ def test_a_mistake_names_the_way_on(typed, line, code, message):
 
 
 def test_a_package_without_the_manual_says_so(typed, monkeypatch, tmp_path):
-    monkeypatch.setattr(pages, "docs_dir", lambda: tmp_path / "docs")
+    monkeypatch.setattr(manual_pages, "docs_dir", lambda: tmp_path / "docs")
     assert "the manual is not installed" in typed("help repair", 1)
 
 
 def test_every_listed_name_shows_its_page(typed):
     listed = re.findall(r"(?m)^  (\S+) +(.+)$", typed("help --list"))
-    assert len(listed) == len(pages.all_pages())
+    assert len(listed) == len(manual_pages.all_pages())
     for topic, title in listed:
         assert typed(f"help {topic}").startswith(f"# {title}\n")
 
 
 def test_a_command_names_the_page_that_has_its_name(typed):
     assert {name for names in help_.PAGES.values() for name in names} <= set(command_names())
-    for page in filter(None, map(pages.find_page, command_names())):
+    for page in filter(None, map(manual_pages.find_page, command_names())):
         assert f"plasmatui help {page.folder}/{page.name}\n" in typed(f"help {page.name}")
 
 
@@ -107,7 +107,7 @@ def test_pages_and_headings_are_completed():
 
 
 def shown(markdown):
-    return click.unstyle(page_text(pages.find_page("guards"), markdown, width=24))
+    return click.unstyle(page_text(manual_pages.find_page("guards"), markdown, width=24))
 
 
 @pytest.mark.parametrize(("language", "lines"), [("sh", ["cat <<EOF", "  a", "EOF"]), ("yaml", ["ssh:", "  user: a"])])

@@ -16,11 +16,11 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from plasmatui.cluster import clients as module
-from plasmatui.cluster import held
+from plasmatui.cluster import service_connections
 from plasmatui.cluster.clients import ClusterClients, clock_skew
 from plasmatui.cluster.endpoint import Route
 from plasmatui.cluster.errors import ServiceError
-from plasmatui.cluster.shapes import Altered, cleaned, flat, mapping, records, usable_id
+from plasmatui.cluster.untrusted_json import Altered, cleaned, flat, mapping, records, usable_id
 from plasmatui.inventory.secrets import Secret
 from plasmatui.text import is_clean
 from tests.unit.cluster.stub import DOMAIN, Asked, Issuer, Reply, Server, inventory, rig, serving
@@ -59,8 +59,8 @@ async def test_a_connection_is_kept_and_nodes_have_clients_of_their_own(issuer: 
 
 
 async def test_reads_need_no_library(issuer: Issuer, monkeypatch: pytest.MonkeyPatch) -> None:
-    exchange, by_library = held._exchange, []
-    monkeypatch.setattr(held, "_exchange", lambda *given: by_library.append(given) or exchange(*given))
+    exchange, by_library = service_connections._exchange, []
+    monkeypatch.setattr(service_connections, "_exchange", lambda *given: by_library.append(given) or exchange(*given))
     async with rig(issuer, ("iam",)) as it:
         it.answer("iam", "GET /health", HEALTHY)
         answers = [await it.clients.get("node01", "iam", "/health") for _ in range(4)]

@@ -6,13 +6,13 @@ import asyncio
 
 import pytest
 
-from plasmatui.cluster import connecting
-from plasmatui.cluster.connecting import AT_ONCE, Connecting
+from plasmatui.cluster import connect_limiter
+from plasmatui.cluster.connect_limiter import AT_ONCE, Connecting
 
 BEGIN, END = "connection.connect_tcp.started", "connection.start_tls.complete"
 
 
-async def begun(gate: Connecting, count: int) -> tuple[list[connecting.Trace], list[asyncio.Task[None]]]:
+async def begun(gate: Connecting, count: int) -> tuple[list[connect_limiter.Trace], list[asyncio.Task[None]]]:
     traces = [gate.trace() for _ in range(count)]
     tasks = [asyncio.create_task(trace(BEGIN, {})) for trace in traces]  # type: ignore[arg-type]
     await asyncio.sleep(0)
@@ -21,8 +21,8 @@ async def begun(gate: Connecting, count: int) -> tuple[list[connecting.Trace], l
 
 
 async def test_few_at_once(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(connecting, "PATIENCE", 3600.0)
-    monkeypatch.setattr(connecting, "LONGEST_WAIT", 3600.0)
+    monkeypatch.setattr(connect_limiter, "PATIENCE", 3600.0)
+    monkeypatch.setattr(connect_limiter, "LONGEST_WAIT", 3600.0)
     traces, tasks = await begun(Connecting(), AT_ONCE + 2)
     assert sum(task.done() for task in tasks) == AT_ONCE
     await traces[0](END, {})
@@ -34,16 +34,16 @@ async def test_few_at_once(monkeypatch: pytest.MonkeyPatch) -> None:
 
 
 async def test_one_that_only_waits_gives_its_place_to_another(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(connecting, "PATIENCE", 0.0)
-    monkeypatch.setattr(connecting, "LONGEST_WAIT", 3600.0)
+    monkeypatch.setattr(connect_limiter, "PATIENCE", 0.0)
+    monkeypatch.setattr(connect_limiter, "LONGEST_WAIT", 3600.0)
     _, tasks = await begun(Connecting(), 3 * AT_ONCE)
     async with asyncio.timeout(20):
         await asyncio.gather(*tasks)
 
 
 async def test_nobody_waits_for_ever(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(connecting, "PATIENCE", 3600.0)
-    monkeypatch.setattr(connecting, "LONGEST_WAIT", 0.0)
+    monkeypatch.setattr(connect_limiter, "PATIENCE", 3600.0)
+    monkeypatch.setattr(connect_limiter, "LONGEST_WAIT", 0.0)
     traces, tasks = await begun(Connecting(), AT_ONCE + 1)
     async with asyncio.timeout(20):
         await asyncio.gather(*tasks)

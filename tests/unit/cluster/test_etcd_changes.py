@@ -9,7 +9,7 @@ import pytest
 
 from plasmatui.cluster.clients import ClusterClients
 from plasmatui.cluster.errors import ServiceError
-from plasmatui.cluster.etcd.changes import add_learner, move_leader, promote, settings
+from plasmatui.cluster.etcd.membership import add_learner, move_leader, promote, settings
 from plasmatui.cluster.members import read_group, remove_member
 from plasmatui.inventory.loader import load
 from tests.support.etcd import etcd_servers

@@ -10,7 +10,7 @@ from pathlib import Path
 
 import pytest
 
-from plasmatui.certs.shown import shown_certificate
+from plasmatui.certs.server_certificate import shown_certificate
 from plasmatui.cluster.etcd.client import EtcdClient, EtcdError
 from plasmatui.cluster.etcd.encoding import below, decoded, encoded
 from tests.support.etcd import EtcdServers, etcd_servers

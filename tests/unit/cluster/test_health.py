@@ -12,8 +12,8 @@ from plasmatui.cluster import dns, health
 from plasmatui.cluster.clients import Answer, ClusterClients
 from plasmatui.cluster.errors import ServiceError
 from plasmatui.cluster.health import HealthChecks, node_health, said
-from plasmatui.cluster.result import ServiceHealth
-from plasmatui.cluster.shapes import cleaned
+from plasmatui.cluster.service_health import ServiceHealth
+from plasmatui.cluster.untrusted_json import cleaned
 from plasmatui.model.words import Health
 from plasmatui.text import is_clean
 from tests.unit.cluster.stub import Issuer, Reply, inventory, rig

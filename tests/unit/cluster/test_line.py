@@ -9,10 +9,10 @@ from collections.abc import AsyncIterator
 import httpx
 import pytest
 
-from plasmatui.cluster import line as module
-from plasmatui.cluster.connecting import Connecting
-from plasmatui.cluster.held import Held
-from plasmatui.cluster.line import Line, Reply
+from plasmatui.cluster import keepalive_connection as module
+from plasmatui.cluster.connect_limiter import Connecting
+from plasmatui.cluster.keepalive_connection import Line, Reply
+from plasmatui.cluster.service_connections import Held
 
 OK = b"HTTP/1.1 200 OK\r\nContent-Length: 2\r\nDate: now\r\n\r\n{}"
 

@@ -9,7 +9,7 @@ from hypothesis import strategies as st
 from plasmatui.cluster.errors import ServiceError
 from plasmatui.cluster.members import parse_leader, parse_members, read_groups, remove_member
 from plasmatui.cluster.raft import Member, RaftGroup, View, agreed, node_of
-from plasmatui.cluster.shapes import Altered, cleaned
+from plasmatui.cluster.untrusted_json import Altered, cleaned
 from tests.unit.cluster.stub import Issuer, Reply, inventory, rig
 
 ADDRESSES = {"node01": "10.0.200.10", "node02": "10.0.200.11", "node03": "10.0.200.12"}

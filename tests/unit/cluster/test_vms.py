@@ -7,7 +7,7 @@ from hypothesis import given, settings
 from hypothesis import strategies as st
 
 from plasmatui.cluster.errors import ServiceError
-from plasmatui.cluster.shapes import Altered, cleaned
+from plasmatui.cluster.untrusted_json import Altered, cleaned
 from plasmatui.cluster.vms import (
     Capacity,
     Migration,

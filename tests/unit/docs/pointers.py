@@ -10,7 +10,7 @@ import re
 from pathlib import Path
 
 import plasmatui
-from plasmatui.base.pages import LINK, all_pages, docs_dir, find_page, help_command
+from plasmatui.base.manual_pages import LINK, all_pages, docs_dir, find_page, help_command
 from plasmatui.cli.commands import command_names
 from plasmatui.cli.main import run
 from plasmatui.cli.page_text import topic_of

@@ -8,7 +8,7 @@ import click
 import pytest
 from markdown_it import MarkdownIt
 
-from plasmatui.base.pages import all_pages
+from plasmatui.base.manual_pages import all_pages
 from plasmatui.cli.main import cli
 from plasmatui.cli.sets import BETWEEN
 

@@ -10,7 +10,7 @@ from pathlib import Path
 import click
 import pytest
 
-from plasmatui.base.pages import all_pages, find_page
+from plasmatui.base.manual_pages import all_pages, find_page
 from plasmatui.cli.main import cli
 from plasmatui.cli.manual import DOCUMENTS
 from plasmatui.model.words import Lifecycle

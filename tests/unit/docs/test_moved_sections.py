@@ -6,7 +6,7 @@ from pathlib import Path
 import pytest
 
 from plasmatui import knowledge
-from plasmatui.base.pages import find_page
+from plasmatui.base.manual_pages import find_page
 from plasmatui.cli.main import run
 
 RELEASED = json.loads((Path(__file__).parents[2] / "data/released/headings.json").read_text())

@@ -7,7 +7,7 @@ import pytest
 from plasmatui.importing.files import Source
 from plasmatui.importing.tables.html import read_html
 from plasmatui.importing.tables.ods import read_ods
-from plasmatui.importing.tables.tables import Row, read_table
+from plasmatui.importing.tables.text_tables import Row, read_table
 from plasmatui.importing.tables.xlsx import read_xlsx
 from tests.unit.importing.sheets import ods, ods_row, with_part, xlsx
 

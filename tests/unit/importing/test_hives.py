@@ -3,7 +3,7 @@
 import pytest
 import yaml
 
-from plasmatui.importing.forms import machines_of_files
+from plasmatui.importing.formats import machines_of_files
 from plasmatui.importing.machine import Bmc, Machine, Notes, UnreadableError
 from plasmatui.importing.write import inventory
 from plasmatui.inventory.report import check

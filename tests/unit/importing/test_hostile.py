@@ -10,7 +10,7 @@ from pathlib import Path
 import pytest
 
 from plasmatui.importing.files import read_source
-from plasmatui.importing.forms import form_of, machines_in, machines_of_files
+from plasmatui.importing.formats import form_of, machines_in, machines_of_files
 from plasmatui.importing.join import domain_of, join
 from plasmatui.importing.machine import Notes, UnreadableError
 from plasmatui.importing.write import inventory

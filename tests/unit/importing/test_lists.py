@@ -7,7 +7,7 @@ from pathlib import Path
 
 import pytest
 
-from plasmatui.importing.forms import machines_of_files
+from plasmatui.importing.formats import machines_of_files
 from plasmatui.importing.join import domain_of, join
 from plasmatui.importing.machine import Notes
 from plasmatui.importing.write import inventory

@@ -7,7 +7,7 @@ from pathlib import Path
 import pytest
 
 from plasmatui.importing.files import Source, read_source
-from plasmatui.importing.forms import machines_in
+from plasmatui.importing.formats import machines_in
 from plasmatui.importing.machine import Notes, UnreadableError
 from plasmatui.importing.tables.ods import read_ods
 from tests.unit.importing.sheets import ods, ods_row

@@ -14,7 +14,7 @@ import yaml
 
 from plasmatui.importing.documents import Fields, Items, read_documents
 from plasmatui.importing.files import Source, read_source
-from plasmatui.importing.forms import machines_in, machines_of_files
+from plasmatui.importing.formats import machines_in, machines_of_files
 from plasmatui.importing.machine import Notes, UnreadableError
 from plasmatui.importing.tools.nixfiles import flake_at
 from tests.support.yaml_spellings import Speller

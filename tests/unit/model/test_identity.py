@@ -8,7 +8,7 @@ import uuid
 
 import pytest
 
-from plasmatui.base import cards
+from plasmatui.base import host_nics
 from plasmatui.model import identity
 from plasmatui.model.facts import Identity, NodeFacts, SystemFacts, SystemKind
 from plasmatui.model.identity import Evidence, Rack, contradictions
@@ -245,8 +245,8 @@ def test_cards_of_guests_are_not_those_of_this_host(tmp_path, monkeypatch):
         (tmp_path / card / "bonding_slave").mkdir(parents=True)
         for name, text in contents.items():
             (tmp_path / card / name).write_text(f"{text}\n")
-    monkeypatch.setattr(cards, "_DEVICES", tmp_path)
-    assert sorted(cards.hardware_macs()) == [MAC1, MAC2]
+    monkeypatch.setattr(host_nics, "_DEVICES", tmp_path)
+    assert sorted(host_nics.hardware_macs()) == [MAC1, MAC2]
 
 
 def test_silent_node_is_judged_again_when_the_last_node_that_ran_without_power_stops():

@@ -25,8 +25,8 @@ async def test_etcd_member_that_has_started_before_keeps_its_place_and_data(monk
     remove, start = AsyncMock(), AsyncMock()
     monkeypatch.setattr(joining, "_read_group", AsyncMock(return_value=group))
     monkeypatch.setattr(joining, "_start_as_joining_member", start)
-    monkeypatch.setattr("plasmatui.cluster.etcd.changes.remove", remove)
-    monkeypatch.setattr("plasmatui.cluster.etcd.changes.add_learner", AsyncMock())
+    monkeypatch.setattr("plasmatui.cluster.etcd.membership.remove", remove)
+    monkeypatch.setattr("plasmatui.cluster.etcd.membership.add_learner", AsyncMock())
     await joining._add_learner_and_start(Mock(node="n1"), SimpleNamespace(name="etcd"))
     assert (remove.called, start.called) == (is_added_again, is_added_again)
 

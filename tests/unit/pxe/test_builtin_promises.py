@@ -13,7 +13,8 @@ from unittest.mock import AsyncMock
 
 import pytest
 
-from plasmatui.base import cards, files
+from plasmatui.base import files
+from plasmatui.base import host_nics as cards
 from plasmatui.checks.management_host import check_dhcp_port_after_scan
 from plasmatui.engine.router_assigned_addresses import with_router_addresses
 from plasmatui.inventory.loader import load
@@ -397,7 +398,7 @@ async def test_beside_a_router_a_second_cable_changes_neither_address_nor_card(n
 async def test_a_node_keeps_its_address_whichever_of_its_cards_answers_arp(network, monkeypatch, cards):
     network.routers = [ROUTER]
     await network.edit(TWO_CABLES)
-    monkeypatch.setattr("plasmatui.pxe.builtin.observed._RECENT", 0)
+    monkeypatch.setattr("plasmatui.pxe.builtin.sightings._RECENT", 0)
     async with network.serving():
         network.request_of_router(NODE, "10.0.100.77")
     network.devices = dict(zip(("10.0.100.77", "10.0.100.78"), cards, strict=True))
@@ -486,8 +487,10 @@ async def test_a_crashing_survey_is_repeated_slowly_and_logged_once(network: Net
     await network.edit()
     async with network.serving():
         with pytest.MonkeyPatch.context() as patch:
-            patch.setattr("plasmatui.pxe.builtin.lookout.Lookout.look", look := AsyncMock(side_effect=KeyError))
-            patch.setattr("plasmatui.pxe.builtin.lookout.Lookout.has_looked", lambda *_: False)
+            patch.setattr(
+                "plasmatui.pxe.builtin.survey_scheduler.Lookout.look", look := AsyncMock(side_effect=KeyError)
+            )
+            patch.setattr("plasmatui.pxe.builtin.survey_scheduler.Lookout.has_looked", lambda *_: False)
             await asyncio.sleep(100)
         assert (len(logged), network.status.ready) == (1, True)
         assert 1 < look.await_count < 10

@@ -9,7 +9,7 @@ from plasmatui.flake.firewall_warnings import FIREWALL
 from plasmatui.flake.generated import generate_again
 from plasmatui.inventory.loader import load
 from plasmatui.inventory.report import check
-from plasmatui.pxe.render.earlier import find_kept, flake_notices
+from plasmatui.pxe.render.kept_defaults import find_kept, flake_notices
 from tests.support.released_flakes import replace_in
 
 SERVICES = """\

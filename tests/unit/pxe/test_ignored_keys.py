@@ -7,7 +7,7 @@ from pathlib import Path
 
 import pytest
 
-from plasmatui.base.cards import Card
+from plasmatui.base.host_nics import Card
 from plasmatui.flake.deployed import GENERATED
 from plasmatui.flake.ignored_keys import KEYS, IgnoredKeys
 from plasmatui.inventory.loader import load

@@ -14,7 +14,7 @@ from types import SimpleNamespace
 
 import pytest
 
-from plasmatui.base.cards import Card
+from plasmatui.base.host_nics import Card
 from plasmatui.cli.main import run
 from plasmatui.inventory.inventory import InventoryError
 from plasmatui.inventory.loader import load
@@ -22,9 +22,9 @@ from plasmatui.model.operation import NodePlan
 from plasmatui.operations.power.iso_check import skip_nodes_without_iso
 from plasmatui.pxe.iso import IsoError, location, parts
 from plasmatui.pxe.iso.script import iso_script
-from plasmatui.pxe.service import bmc_cards, isos
-from plasmatui.pxe.service.machines import InventorySource
-from plasmatui.pxe.service.once import BootStates
+from plasmatui.pxe.service import bmc_listeners, isos
+from plasmatui.pxe.service.install_once import BootStates
+from plasmatui.pxe.service.inventory_source import InventorySource
 from tests.unit.pxe.service.support import client_of, write
 
 MACS = ("52:54:00:aa:00:01", "52:54:00:aa:00:02")
@@ -216,7 +216,7 @@ async def test_the_card_is_opened_once_tried_again_and_closed_when_no_bmc_needs_
     def accept(_):
         return asyncio.sleep(0, SimpleNamespace(close=lambda: events.append("closed")))
 
-    task = asyncio.create_task(bmc_cards.listen_for_bmcs(source, listen, accept, notes.append))
+    task = asyncio.create_task(bmc_listeners.listen_for_bmcs(source, listen, accept, notes.append))
     await asyncio.sleep(5)
     source.inventory = site()
     await asyncio.sleep(5)
@@ -239,7 +239,7 @@ async def bmc(site, tmp_path, monkeypatch):
         ("nodes:", "nodes:\n  node02: {boot: pxe}"), ("dhcp: none", "dhcp: builtin"), ("r: {}", "r: {boot: cd}")
     ).path
     async with client_of(InventorySource(path, images), images, BootStates(tmp_path / "states.json")) as client:
-        client._transport.app = bmc_cards.only_isos(client._transport.app)
+        client._transport.app = bmc_listeners.only_isos(client._transport.app)
         yield client
 
 

@@ -8,7 +8,7 @@ import pytest
 from plasmatui.flake.generated import generate_again
 from plasmatui.inventory.inventory import InventoryError
 from plasmatui.inventory.loader import load
-from plasmatui.pxe.render.earlier import find_kept, flake_notices
+from plasmatui.pxe.render.kept_defaults import find_kept, flake_notices
 from tests.support.released_flakes import replace_in
 
 SITE = """\

@@ -7,7 +7,7 @@ import pytest
 from plasmatui.certs.sshkeys import make_key
 from plasmatui.flake.generated import generate_again, layout_to_install
 from plasmatui.flake.ignored_keys import KEYS
-from plasmatui.flake.own_modules import FIRST_MODULE, unused_modules
+from plasmatui.flake.user_modules import FIRST_MODULE, unused_modules
 from plasmatui.inventory.loader import load
 from plasmatui.inventory.report import check
 from plasmatui.setup.files import Files

@@ -10,7 +10,7 @@ from pathlib import Path
 
 import pytest
 
-from plasmatui.base.cards import Card
+from plasmatui.base.host_nics import Card
 from plasmatui.flake.deployed import layouts_in
 from plasmatui.flake.generated import generate_again
 from plasmatui.inventory import builtin

@@ -3,7 +3,7 @@
 import pytest
 from msgspec.structs import replace
 
-from plasmatui.cluster.result import ServiceHealth
+from plasmatui.cluster.service_health import ServiceHealth
 from plasmatui.engine.health.disk_faults import SMART_SOURCE, build_smart_reading
 from plasmatui.engine.health.part_faults import KnownDisk, NodeParts, findings_by_id, merge_reading_into_parts
 from plasmatui.engine.health.service_states import service_findings

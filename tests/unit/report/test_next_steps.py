@@ -3,7 +3,7 @@
 import pytest
 from msgspec.structs import replace
 
-from plasmatui.base.pages import help_command
+from plasmatui.base.manual_pages import help_command
 from plasmatui.cli.main import run
 from plasmatui.cli.show.next_steps import print_problems
 from plasmatui.model import repairs

@@ -11,7 +11,7 @@ from pathlib import Path
 import click
 import pytest
 
-from plasmatui.base.cards import Card
+from plasmatui.base.host_nics import Card
 from plasmatui.bmc.protocol_detection import RedfishService
 from plasmatui.cli.main import run
 from plasmatui.offline.discovery import Found

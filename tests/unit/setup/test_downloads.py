@@ -11,7 +11,7 @@ from plasmatui.cli.setup.downloads import keep_download_settings
 from plasmatui.inventory.inventory import Inventory
 from plasmatui.inventory.secrets import Secret, SecretError
 from plasmatui.nix.tools import nix_environment
-from plasmatui.setup.environment import EnvironmentFile
+from plasmatui.setup.environment_file import EnvironmentFile
 from plasmatui.setup.files import Files
 from plasmatui.text import clean_line
 

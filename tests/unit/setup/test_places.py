@@ -12,7 +12,7 @@ from plasmatui.cli.main import run
 from plasmatui.inventory.loader import load
 from plasmatui.model.bmc import FruField
 from plasmatui.offline.discovery import SUSHY, Found, described, search
-from plasmatui.offline.places import NetworkError, Place, read_places
+from plasmatui.offline.search_targets import NetworkError, Place, read_places
 from tests.unit.setup.conftest import OPTIONS
 
 

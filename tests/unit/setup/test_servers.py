@@ -15,7 +15,7 @@ from plasmatui.inventory.report import check
 from plasmatui.model import wire
 from plasmatui.setup import services
 from plasmatui.setup.missing import find_missing
-from plasmatui.setup.servers import Destination, read_destinations
+from plasmatui.setup.ssh_servers import Destination, read_destinations
 from tests.unit.setup.conftest import OPTIONS
 
 MAC = "52:54:00:12:34:56"

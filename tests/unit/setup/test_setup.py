@@ -17,7 +17,7 @@ from plasmatui.pxe.builtin.status import Fault, Status
 from plasmatui.setup.files import Files
 from plasmatui.setup.flake import DisksError, read_candidates
 from plasmatui.setup.missing import Missing, find_missing
-from plasmatui.setup.moving import settings_in
+from plasmatui.setup.relocation import settings_in
 from plasmatui.setup.services import ENGINE, SERVE, Services
 from tests.unit.setup.conftest import OPTIONS, PASSWORD
 

@@ -13,7 +13,7 @@ from plasmatui.inventory.inventory import Pxe
 from plasmatui.inventory.loader import load
 from plasmatui.model.words import Power
 from plasmatui.offline.discovery import Found
-from plasmatui.pxe.builtin import lookout
+from plasmatui.pxe.builtin import survey_scheduler
 from tests.unit.setup.conftest import CARDS
 
 URI = "qemu:///system"
@@ -94,13 +94,13 @@ def test_firmware_that_libvirt_chooses_has_secure_boot_unless_it_is_switched_off
 )
 async def test_a_bridge_whose_machines_are_off_is_no_dead_link(tmp_path, monkeypatch, port, proxy, cause):
     async def silence(card, **_):
-        return lookout.Survey(card, offers=())
+        return survey_scheduler.Survey(card, offers=())
 
     (tmp_path / "lan0/brif" / port).mkdir(parents=True)
-    monkeypatch.setattr("plasmatui.base.cards._DEVICES", tmp_path)
-    monkeypatch.setattr(lookout, "read_card", lambda name: replace(CARDS[0], carrier=False))
-    monkeypatch.setattr(lookout, "survey", silence)
-    result = await lookout.Lookout(Pxe(interface="lan0", proxy=proxy))._survey(SimpleNamespace(), [], 0)
+    monkeypatch.setattr("plasmatui.base.host_nics._DEVICES", tmp_path)
+    monkeypatch.setattr(survey_scheduler, "read_card", lambda name: replace(CARDS[0], carrier=False))
+    monkeypatch.setattr(survey_scheduler, "survey", silence)
+    result = await survey_scheduler.Lookout(Pxe(interface="lan0", proxy=proxy))._survey(SimpleNamespace(), [], 0)
     assert result.cause.startswith(cause) if cause else result.offers == ()
 
 

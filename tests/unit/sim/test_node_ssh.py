@@ -24,7 +24,7 @@ from plasmatui.nix.disks import disks
 from plasmatui.nix.nixos_anywhere import is_nixos_installer
 from plasmatui.remote.hosts import Hosts
 from plasmatui.remote.system_facts import FACTS_ARGV, parse_facts
-from plasmatui.setup import servers
+from plasmatui.setup import ssh_servers
 from plasmatui.sim.host.shell_parse import ShellSyntaxError, parse
 from plasmatui.sim.host.system import make_toplevel
 from plasmatui.sim.host.units import UnitState
@@ -72,7 +72,9 @@ async def test_a_machine_answers_while_its_system_is_up_and_drops_everybody_when
 async def test_setup_adds_its_key_once(rack: Rack) -> None:
     async with connect(rack, "node01") as connection:
         for _ in range(2):
-            await connection.run(shlex.join(("sh", "-c", servers._AUTHORIZE, "sh", "ssh-ed25519 NEWKEY")), check=True)
+            await connection.run(
+                shlex.join(("sh", "-c", ssh_servers._AUTHORIZE, "sh", "ssh-ed25519 NEWKEY")), check=True
+            )
         keys = await connection.run(
             "false && { echo skipped; echo too; }; { cat /root/.ssh/authorized_keys; } | grep NEWKEY"
         )

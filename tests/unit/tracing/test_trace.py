@@ -21,9 +21,9 @@ from plasmatui.nix.raid_status import MDSTAT_ARGV
 from plasmatui.nix.running_network import READ_NETWORK_ARGV
 from plasmatui.paths import engine_paths
 from plasmatui.remote.system_facts import FACTS_ARGV
-from plasmatui.trace import files, recording, surprises, traced
-from plasmatui.trace.lines import Transcript
+from plasmatui.trace import files, recording, traced, unexpected_answers
 from plasmatui.trace.recording import MAX_OUTPUT, Cause, caused_by, withheld
+from plasmatui.trace.transcript import Transcript
 
 
 def answered(record, output, status=0):
@@ -107,7 +107,7 @@ async def test_the_answer_behind_an_error_is_marked_and_neither_a_routine_refusa
         raise asyncio.CancelledError
     answered(traced.ipmi("n1", 0x04, 0x2D, b"\x01"), b"", 0xCB)
     answered(traced.ipmi("n1", 0x00, 0x02, b"\x01"), b"", 0xFF)
-    surprises.bmc_failed("n1", "it refuses")
+    unexpected_answers.bmc_failed("n1", "it refuses")
     recording.unsubscribe(listener)
     assert "completion code 0xff (unspecified error)" in lines[-3]
     assert lines[-2:] == ["  > raw 0x00 0x02 0x01  # Chassis Control", "  * it refuses"]
@@ -132,7 +132,7 @@ async def test_polls_displace_neither_a_command_nor_a_surprise(tmp_path):
     with caused_by(Cause(client=1)):
         answered(traced.ssh("n1", ("uptime",)), b"asked")
     answered(traced.ssh("n1", ("uptime",)), b"odd")
-    assert "`uptime`" in surprises.not_understood(b"odd", "no load")
+    assert "`uptime`" in unexpected_answers.not_understood(b"odd", "no load")
     for number in range(100):
         answered(traced.ssh("n1", ("uptime", str(number))), b"x" * 100_000)
     kept = keeper.records(["n1"])

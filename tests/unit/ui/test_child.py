@@ -5,8 +5,8 @@ import signal
 
 import pytest
 
-from plasmatui.ui.terminal import child
-from plasmatui.ui.terminal.child import Child
+from plasmatui.ui.terminal import pty_process
+from plasmatui.ui.terminal.pty_process import Child
 
 pytestmark = pytest.mark.real_time
 
@@ -27,7 +27,7 @@ async def test_it_reads_answers_from_its_controlling_terminal():
 
 
 async def test_a_program_that_ignores_the_hang_up_is_killed(monkeypatch):
-    monkeypatch.setattr(child, "GRACE", 0.05)
+    monkeypatch.setattr(pty_process, "GRACE", 0.05)
     program, task, _ = await started("trap '' HUP; echo ready; exec sleep 60")
     task.cancel()
     await asyncio.gather(task, return_exceptions=True)

@@ -9,7 +9,7 @@ from plasmatui.inventory.secrets import Secret
 from plasmatui.model.words import Power
 from plasmatui.offline import discovery
 from plasmatui.offline.discovery import Found, log_on, search
-from plasmatui.offline.places import read_places
+from plasmatui.offline.search_targets import read_places
 from tests.unit.bmc.redfish.stub import PASSWORD, SYSTEM, USER, Reply, error
 
 SESSIONS = "/redfish/v1/SessionService/Sessions"

@@ -13,7 +13,7 @@ from plasmatui.engine.trace.masking import to_masked_exchange
 from plasmatui.inventory.secrets import Secret
 from plasmatui.model.words import Power
 from plasmatui.trace import files, recording
-from plasmatui.trace.lines import Transcript
+from plasmatui.trace.transcript import Transcript
 from tests.support.reports import reported_bmc
 from tests.unit.bmc.redfish.stub import PASSWORD, SYSTEM, Reply, error
 

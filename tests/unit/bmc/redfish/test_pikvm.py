@@ -8,7 +8,7 @@ from plasmatui.cli.site.discover import machine_of
 from plasmatui.model.bmc import BootDevice, Device
 from plasmatui.model.words import Power, PowerAction
 from plasmatui.offline.discovery import search
-from plasmatui.offline.places import Place
+from plasmatui.offline.search_targets import Place
 from tests.unit.bmc.redfish.stub import RESET, SYSTEM, Reply
 
 ROOT = {"Id": "RootService", "Name": "Root Service", "RedfishVersion": "1.6.0"}

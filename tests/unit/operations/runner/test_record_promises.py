@@ -16,8 +16,8 @@ from plasmatui.operations.power import boot_service_control
 from plasmatui.operations.runner import writability_check
 from plasmatui.paths import boot_states
 from plasmatui.pxe.installers.offers import Offer, Offers, Phase
-from plasmatui.pxe.service.machines import InventorySource
-from plasmatui.pxe.service.once import INSTALLED, PENDING, BootStates
+from plasmatui.pxe.service.install_once import INSTALLED, PENDING, BootStates
+from plasmatui.pxe.service.inventory_source import InventorySource
 from plasmatui.pxe.service.pending import left_to_disk
 
 MAC = "52:54:00:00:00:01"

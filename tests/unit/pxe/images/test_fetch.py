@@ -30,8 +30,8 @@ from plasmatui.pxe.images.repair import repair_installers
 from plasmatui.pxe.images.store import BuildRecord, Store
 from plasmatui.pxe.render.command_line import ROOM_FOR_THE_REPORT
 from plasmatui.pxe.render.netboot import parse_netboot
-from plasmatui.pxe.service.answers import Terms
-from plasmatui.pxe.service.machines import InventorySource
+from plasmatui.pxe.service.boot_source import Terms
+from plasmatui.pxe.service.inventory_source import InventorySource
 from plasmatui.pxe.service.query import make_query
 from plasmatui.setup.missing import find_missing
 from tests.support.images import OTHER, TOPLEVEL, cpio, release, script, write_image, write_release

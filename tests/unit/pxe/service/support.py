@@ -10,10 +10,10 @@ from typing import Any
 
 import httpx
 
-from plasmatui.pxe.service.answers import Source
 from plasmatui.pxe.service.app import BootApp
+from plasmatui.pxe.service.boot_source import Source
 from plasmatui.pxe.service.files import Images
-from plasmatui.pxe.service.once import BootStates
+from plasmatui.pxe.service.install_once import BootStates
 from plasmatui.pxe.service.sources import open_directory
 
 

@@ -13,7 +13,7 @@ from plasmatui.pxe.service.accesslog import access_line, escape
 from plasmatui.pxe.service.app import BootApp
 from plasmatui.pxe.service.exchange import make_exchange
 from plasmatui.pxe.service.files import Images
-from plasmatui.pxe.service.once import BootStates
+from plasmatui.pxe.service.install_once import BootStates
 from plasmatui.pxe.service.sources import open_directory
 from plasmatui.watch.parsers import make_parser
 

@@ -10,9 +10,9 @@ import httpx
 import pytest
 
 from plasmatui.pxe.installers.offers import Offer, Offers, Phase
-from plasmatui.pxe.service import installations, machines
-from plasmatui.pxe.service.machines import InventorySource
-from plasmatui.pxe.service.once import BootStates
+from plasmatui.pxe.service import installations, inventory_source
+from plasmatui.pxe.service.install_once import BootStates
+from plasmatui.pxe.service.inventory_source import InventorySource
 from tests.unit.pxe.test_answers import written
 
 from .support import body, client_of
@@ -39,7 +39,7 @@ class Service:
 @pytest.fixture
 def service(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Service:
     monkeypatch.setattr(installations, "INTERVAL", 0.01)
-    monkeypatch.setattr(machines, "card_of", lambda _: None)
+    monkeypatch.setattr(inventory_source, "card_of", lambda _: None)
     return Service(tmp_path)
 
 

@@ -11,8 +11,8 @@ import pytest
 
 from plasmatui.inventory.inventory import InventoryError
 from plasmatui.pxe.service import neighbours
-from plasmatui.pxe.service.machines import InventorySource
-from plasmatui.pxe.service.once import BootStates
+from plasmatui.pxe.service.install_once import BootStates
+from plasmatui.pxe.service.inventory_source import InventorySource
 from plasmatui.pxe.service.query import make_query
 
 from .support import body, client_of, write

@@ -14,9 +14,9 @@ from plasmatui.operations.power import netboot_check
 from plasmatui.paths import boot_states
 from plasmatui.pxe.installers.arrivals import Arrivals
 from plasmatui.pxe.installers.offers import Offer, Offers
-from plasmatui.pxe.service import machines, newcomers
-from plasmatui.pxe.service.machines import InventorySource
-from plasmatui.pxe.service.once import BootStates
+from plasmatui.pxe.service import inventory_source, mac_learning
+from plasmatui.pxe.service.install_once import BootStates
+from plasmatui.pxe.service.inventory_source import InventorySource
 from tests.unit.pxe.service.support import client_of
 
 pytestmark = pytest.mark.simulated_time
@@ -57,7 +57,7 @@ def states(path):
     ],
 )
 async def test_who_is_reported_to_the_order(path, states, monkeypatch, offer, card, method, reported, status):
-    monkeypatch.setattr(newcomers, "card_of", lambda _: card)
+    monkeypatch.setattr(mac_learning, "card_of", lambda _: card)
     Offers(states.path).change("n1", lambda _: offer and Offer("mark", time.time() + 600, **offer))
     async with client_of(InventorySource(path, path.parent), None, states) as client:
         answer = await client.request(method, f"/ipxe?mac={NEW}")
@@ -68,8 +68,8 @@ async def test_who_is_reported_to_the_order(path, states, monkeypatch, offer, ca
 async def test_another_card_is_reported_also_if_it_has_the_nodes_address(path, states, monkeypatch, is_first):
     macs = [NEW, "52:54:00:aa:00:11"][:: 1 if is_first else -1]
     path.write_text(INVENTORY.replace("{}", f"{{mac: {macs}, provisioning_ip: 10.0.100.77}}"))
-    monkeypatch.setattr(newcomers, "sender", lambda _: "10.0.100.77")
-    monkeypatch.setattr(newcomers, "card_of", lambda _: NEW)
+    monkeypatch.setattr(mac_learning, "sender", lambda _: "10.0.100.77")
+    monkeypatch.setattr(mac_learning, "card_of", lambda _: NEW)
     Offers(states.path).change("n1", lambda _: Offer("mark", time.time() + 600, learns=True))
     async with client_of(InventorySource(path, path.parent), None, states) as client:
         await client.get(f"/ipxe?mac={NEW}")
@@ -79,7 +79,7 @@ async def test_another_card_is_reported_also_if_it_has_the_nodes_address(path, s
 async def test_an_edit_counts_at_once_and_is_read_once_for_all_who_ask(path, states, monkeypatch):
     reads = []
     async with client_of(InventorySource(path, path.parent), None, states) as client:
-        monkeypatch.setattr(machines, "load", lambda path: reads.append(path) or load(path))
+        monkeypatch.setattr(inventory_source, "load", lambda path: reads.append(path) or load(path))
         path.write_text(INVENTORY.replace("{}", f"{{mac: '{NEW}'}}"))
         answers = await asyncio.gather(*(client.get(f"/metadata?mac={NEW}") for _ in range(20)))
     assert ({answer.status_code for answer in answers}, len(reads)) == ({200}, 1)

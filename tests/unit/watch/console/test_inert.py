@@ -5,7 +5,7 @@ from pathlib import Path
 import pytest
 
 from plasmatui.engine.boots.console_line_reader import LineReader
-from plasmatui.watch.console.inert import InertLines, Need
+from plasmatui.watch.console.line_prefilter import InertLines, Need
 from plasmatui.watch.console.reader import ConsoleReader
 from plasmatui.watch.console.rulebook import shipped_rules
 

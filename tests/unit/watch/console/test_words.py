@@ -8,8 +8,8 @@ from collections.abc import Iterable
 from typing import Any
 
 from plasmatui.knowledge import load, pattern
-from plasmatui.knowledge.words import Patterns, WordIndex
-from plasmatui.watch.console.inert import InertLines, Need
+from plasmatui.knowledge.pattern_index import Patterns, WordIndex
+from plasmatui.watch.console.line_prefilter import InertLines, Need
 from plasmatui.watch.console.rule import SYSTEM, Phase
 from plasmatui.watch.console.rulebook import shipped_rules
 

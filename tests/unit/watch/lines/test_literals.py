@@ -9,7 +9,7 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from plasmatui.knowledge.literals import literals
+from plasmatui.knowledge.required_substrings import literals
 from plasmatui.watch.lines.filter import PatternError, TextMatch, finder
 
 

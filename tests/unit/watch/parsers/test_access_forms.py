@@ -8,8 +8,8 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from plasmatui.watch.parsers.access_forms import from_json, from_text
-from plasmatui.watch.parsers.stamps import any_time
+from plasmatui.watch.parsers.custom_access_logs import from_json, from_text
+from plasmatui.watch.parsers.timestamps import any_time
 from tests.unit.watch.parsers.reading import MIDNIGHT, one, read
 
 AT = 14 * 60 + 10

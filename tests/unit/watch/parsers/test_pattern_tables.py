@@ -7,7 +7,7 @@ import pytest
 from plasmatui.cluster import join
 from plasmatui.nix import multi_node_output
 from plasmatui.watch.bundle import recordings
-from plasmatui.watch.parsers import dhcpd, own_words, pixiecore
+from plasmatui.watch.parsers import dhcpd, pixiecore, server_messages
 
 MAC, PEER = "52:54:00:12:34:56", "10.0.100.50:2070"
 QUERY = f'(query "/_/ipxe?arch=1" from {PEER})'
@@ -30,7 +30,7 @@ TABLES = {
         f'Error getting file "kernel" {QUERY}: no such file',
     ),
     "dhcpd about itself": (
-        [row.pattern.match for row in own_words.DHCPD],
+        [row.pattern.match for row in server_messages.DHCPD],
         "No subnet declaration for eth1 (10.0.0.1).",
         "Packet from unknown subnet: 10.9.0.1",
         "send_packet: Operation not permitted",
@@ -42,7 +42,7 @@ TABLES = {
         *(words for words, _ in dhcpd._REFUSALS),
     ),
     "dnsmasq about itself": (
-        [row.pattern.match for row in own_words.DNSMASQ],
+        [row.pattern.match for row in server_messages.DNSMASQ],
         "Error sending DHCP packet to 10.0.0.5: Operation not permitted",
         "warning: interface eth1 does not currently exist",
         "DHCP packet received on eth1 which has no address",
@@ -50,7 +50,7 @@ TABLES = {
         "warning: /srv/tftp inaccessible",
     ),
     "tftpd about itself": (
-        [row.pattern.match for row in own_words.TFTPD],
+        [row.pattern.match for row in server_messages.TFTPD],
         "cannot bind to local IPv4 socket: Address already in use",
         "connection refused from 10.0.0.5",
         "connect: Network is unreachable",

@@ -7,7 +7,7 @@ from pathlib import Path
 import pytest
 
 from plasmatui.model.boot import BootTimeline
-from plasmatui.watch import newest
+from plasmatui.watch import newest_boots
 from plasmatui.watch.bundle import recordings, replay
 from plasmatui.watch.bundle.bundle import read_bundle
 from tests.unit.watch.replay.parts import BEGIN, YEAR, write_rack
@@ -48,11 +48,11 @@ def test_it_does_not_matter_how_many_packages_a_system_fetches(tmp_path: Path) -
 
 def test_the_newest_boots_are_told_from_the_last_lines(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     bundle = read_bundle(write_rack(tmp_path, 3))
-    assert newest.newest(bundle.files, bundle.nodes, (), tmp_path) == {}, "small logs are read at once"
-    monkeypatch.setattr(newest, "LARGE", 1)
-    monkeypatch.setattr(newest, "_LAST", 2500)
+    assert newest_boots.newest(bundle.files, bundle.nodes, (), tmp_path) == {}, "small logs are read at once"
+    monkeypatch.setattr(newest_boots, "LARGE", 1)
+    monkeypatch.setattr(newest_boots, "_LAST", 2500)
     (tmp_path / "ends").mkdir()
-    first = newest.newest(bundle.files, bundle.nodes, (), tmp_path / "ends")
+    first = newest_boots.newest(bundle.files, bundle.nodes, (), tmp_path / "ends")
     whole = replay.replay_bundle(bundle)
     assert first
     assert {node: (boot.begin, boot.reached) for node, boot in first.items()} == {

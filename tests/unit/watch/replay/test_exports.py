@@ -8,7 +8,7 @@ from pathlib import Path
 
 import pytest
 
-from plasmatui.watch.bundle.entries import entries
+from plasmatui.watch.bundle.log_exports import entries
 from plasmatui.watch.bundle.recognise import recognise
 from plasmatui.watch.bundle.replay import replay_all
 from tests.unit.watch.replay.parts import IP, MAC, NODE, bundle

@@ -7,7 +7,7 @@ from hypothesis import given, settings
 from hypothesis import strategies as st
 
 from plasmatui.model.boot import Evidence, Signal, SignalKind
-from plasmatui.watch.bundle.weave import merge, moments
+from plasmatui.watch.bundle.signal_merging import merge, moments
 
 K = SignalKind
 _DHCP = [K.DHCP_DISCOVER, K.DHCP_OFFER, K.DHCP_REQUEST, K.DHCP_ACK, K.DHCP_PROXY]

@@ -9,7 +9,7 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from plasmatui.watch.names import Role, _role_of, path_of, role_of
+from plasmatui.watch.boot_file_names import Role, _role_of, path_of, role_of
 
 _PARTS = (
     *("bzImage", "vmlinuz", "vmlinux", "zimage", "Image", "linux", "kernel", "initrd", "initramfs", "initrfs"),

@@ -16,11 +16,11 @@ from plasmatui.importing.files import Source, read_source
 from plasmatui.importing.includes import unread_includes
 from plasmatui.importing.machine import Machine, Notes, Seen, UnreadableError
 from plasmatui.importing.ranges import RangeLimitError, counted_together
-from plasmatui.importing.tables import html, layout, ods, rows, tables, xlsx
+from plasmatui.importing.tables import html, layout, ods, rows, text_tables, xlsx
+from plasmatui.importing.title_words import plain
 from plasmatui.importing.tools import (
     ansible,
-    clusters,
-    commands,
+    cluster_managers,
     dhcp,
     hostlists,
     installers,
@@ -30,10 +30,10 @@ from plasmatui.importing.tools import (
     netbox,
     nixfiles,
     scans,
+    shell_scripts,
     terraform,
     xcat,
 )
-from plasmatui.importing.words import plain
 from plasmatui.importing.workbooks import read_workbook
 from plasmatui.text import shown
 
@@ -59,12 +59,12 @@ class Form:
 def _is_table(source: Source) -> bool:
     if any(not isinstance(document, Word) for document in source.documents):
         return False
-    sheet = tables.read_table(source)
+    sheet = text_tables.read_table(source)
     return sheet is not None and layout.speaks_of_machines(sheet)
 
 
 def _read_table(source: Source, notes: Notes) -> Iterable[Machine]:
-    sheet = tables.read_table(source)
+    sheet = text_tables.read_table(source)
     return rows.machines_of(sheet, notes, source.name) if sheet else ()
 
 
@@ -92,17 +92,17 @@ FORMS: Final = (
     Form("Nagios hosts", monitoring.is_nagios, monitoring.read_nagios),
     Form("RackTables", hostlists.is_racktables, hostlists.read_racktables),
     Form("known_hosts", hostlists.is_known_hosts, hostlists.read_known_hosts),
-    Form("shell commands", commands.is_script, commands.read_script),
+    Form("shell commands", shell_scripts.is_script, shell_scripts.read_script),
     Form("ssh_config", hostlists.is_ssh_config, hostlists.read_ssh_config),
     Form("slurm.conf", hostlists.is_slurm, hostlists.read_slurm),
     Form("conman.conf", hostlists.is_conman, hostlists.read_conman),
     Form("xCAT stanzas", xcat.is_stanza, xcat.read_stanza),
     Form("xCAT table", xcat.is_dump, xcat.read_dump),
     Form("xCAT inventory", xcat.is_inventory, xcat.read_inventory),
-    Form("Confluent attributes", clusters.is_nodeattrib, clusters.read_nodeattrib),
-    Form("Confluent database", clusters.is_confluent_dump, clusters.read_confluent_dump),
-    Form("Warewulf 3 nodes", clusters.is_wwsh, clusters.read_wwsh),
-    Form("Warewulf nodes", clusters.is_warewulf, clusters.read_warewulf),
+    Form("Confluent attributes", cluster_managers.is_nodeattrib, cluster_managers.read_nodeattrib),
+    Form("Confluent database", cluster_managers.is_confluent_dump, cluster_managers.read_confluent_dump),
+    Form("Warewulf 3 nodes", cluster_managers.is_wwsh, cluster_managers.read_wwsh),
+    Form("Warewulf nodes", cluster_managers.is_warewulf, cluster_managers.read_warewulf),
     Form("Terraform or Icinga", terraform.is_blocks, terraform.read_blocks),
     Form("ISC dhcpd", dhcp.is_dhcpd, dhcp.read_dhcpd),
     Form("Kea reservations", dhcp.is_kea, dhcp.read_kea),

@@ -10,7 +10,7 @@ from typing import Final
 
 from plasmatui.base.files import write_atomic
 from plasmatui.flake.deployed import text_of, was_rendered
-from plasmatui.flake.own_flake import FLEET
+from plasmatui.flake.user_flake import FLEET
 from plasmatui.inventory.checks import Check, place_of
 from plasmatui.inventory.fields import Problems
 from plasmatui.inventory.inventory import Inventory

@@ -18,7 +18,7 @@ from plasmatui.model.words import without_node
 from plasmatui.report.lines import TextLine, text_line
 from plasmatui.ui.context import context_of
 from plasmatui.ui.lines import LinesPane, shorter
-from plasmatui.ui.screens.work import spawn
+from plasmatui.ui.screens.toasts_and_workers import spawn
 from plasmatui.ui.state.log_feed import LogFeed
 from plasmatui.ui.state.tally import shows_stopped_boot
 from plasmatui.ui.terminal.pacing import in_background

@@ -9,11 +9,11 @@ from enum import IntEnum
 from itertools import compress
 from typing import Final
 
-from plasmatui.knowledge.literals import PIECE
+from plasmatui.knowledge.pattern_index import WordIndex, compiled
+from plasmatui.knowledge.required_substrings import PIECE
 from plasmatui.knowledge.suspicion import ALARMING
-from plasmatui.knowledge.words import WordIndex, compiled
 from plasmatui.text import clean_line, decode
-from plasmatui.watch.console.forms import COMMAND, OF_SYSTEM, WIDTH, without_clock
+from plasmatui.watch.console.line_patterns import COMMAND, OF_SYSTEM, WIDTH, without_clock
 from plasmatui.watch.console.rule import SYSTEM, Phase, Rule
 from plasmatui.watch.console.rulebook import Rulebook
 

@@ -7,7 +7,7 @@ from textual.screen import Screen
 
 from plasmatui.ui.context import Context
 from plasmatui.ui.lines import Line
-from plasmatui.ui.operations.jobs import JOBS_SHOWN, Estimates, job_lines, pending_lines
+from plasmatui.ui.operations.running_bar import JOBS_SHOWN, Estimates, job_lines, pending_lines
 from plasmatui.ui.screens import bars
 from plasmatui.ui.screens.base import View
 

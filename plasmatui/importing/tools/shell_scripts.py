@@ -14,7 +14,7 @@ from plasmatui.importing.join import machine_behind
 from plasmatui.importing.machine import Bmc, Machine, Notes
 from plasmatui.importing.records import machines_of_records
 from plasmatui.importing.tables.layout import UUID
-from plasmatui.importing.tools.clusters import confluent_node
+from plasmatui.importing.tools.cluster_managers import confluent_node
 from plasmatui.importing.tools.ironic import ironic_node
 from plasmatui.importing.tools.xcat import xcat_node
 

@@ -11,11 +11,11 @@ from typing import Final
 from starlette.routing import compile_path
 from starlette.types import ASGIApp, Receive, Scope, Send
 
-from plasmatui.base.cards import Card
+from plasmatui.base.host_nics import Card
 from plasmatui.pxe.iso.location import bmc_cards, has_virtual_cd
 from plasmatui.pxe.service.files import not_found
+from plasmatui.pxe.service.inventory_source import InventorySource
 from plasmatui.pxe.service.isos import ISO_ROUTE, ONLY_ISOS
-from plasmatui.pxe.service.machines import InventorySource
 
 INTERVAL: Final = 0.5
 """Seconds between two looks at the inventory."""

@@ -11,8 +11,8 @@ from collections.abc import Iterable, Iterator, Sequence
 from statistics import median
 
 from plasmatui.model.boot import Signal, SignalKind
+from plasmatui.watch.boot_file_names import Role, name_of, path_of, role_of
 from plasmatui.watch.facts import DHCP, LOGS
-from plasmatui.watch.names import Role, name_of, path_of, role_of
 
 K = SignalKind
 _FETCHES = frozenset({K.IPXE_FETCH, K.IPXE_FETCHED, K.IPXE_ERROR})

@@ -3,11 +3,11 @@
 from __future__ import annotations
 
 from plasmatui.ui.context import context_of
-from plasmatui.ui.nodes.pane import NodeDetail
-from plasmatui.ui.nodes.room import NARROWEST as NARROWEST  # released under this module
-from plasmatui.ui.nodes.room import WIDE as WIDE  # released under this module
-from plasmatui.ui.nodes.tail import Tail
-from plasmatui.ui.nodes.tiles import ConsoleBox
+from plasmatui.ui.nodes.box_layout import NARROWEST as NARROWEST  # released under this module
+from plasmatui.ui.nodes.box_layout import WIDE as WIDE  # released under this module
+from plasmatui.ui.nodes.console_box import ConsoleBox
+from plasmatui.ui.nodes.detail_pane import NodeDetail
+from plasmatui.ui.nodes.server_log_tail import Tail
 from plasmatui.ui.state.store import Dirt, Topic
 from plasmatui.ui.terminal.pacing import in_background
 

@@ -11,7 +11,7 @@ from plasmatui.model.boot import Signal, SignalKind
 from plasmatui.model.words import Stage
 from plasmatui.watch.console.phases import NO_CARD, OVER_IPV6
 from plasmatui.watch.facts import UNTAKEN, Exchange, Mark
-from plasmatui.watch.parsers.own_words import INTERFACE, NOWHERE, PARTNER, POOL, SENDING
+from plasmatui.watch.parsers.server_messages import INTERFACE, NOWHERE, PARTNER, POOL, SENDING
 from plasmatui.watch.rules import remedies
 from plasmatui.watch.rules.dhcp import pxe_errors
 from plasmatui.watch.rules.diagnosis import Case, Hit, open_marks

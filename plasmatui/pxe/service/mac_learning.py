@@ -15,8 +15,8 @@ from starlette.responses import PlainTextResponse, Response
 from plasmatui.model.boot import WAITING_SCRIPT
 from plasmatui.pxe.installers.arrivals import HOLD, Arrival, Arrivals
 from plasmatui.pxe.installers.offers import Offers
-from plasmatui.pxe.service.answers import BOOTSTRAP
-from plasmatui.pxe.service.machines import InventorySource
+from plasmatui.pxe.service.boot_source import BOOTSTRAP
+from plasmatui.pxe.service.inventory_source import InventorySource
 from plasmatui.pxe.service.neighbours import card_of
 from plasmatui.pxe.service.peers import own_address, sender
 from plasmatui.pxe.service.query import Query

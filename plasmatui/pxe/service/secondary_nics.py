@@ -14,8 +14,8 @@ import struct
 from collections.abc import Callable, Collection
 from typing import Final
 
-from plasmatui.base.cards import Card, cards, read_card
-from plasmatui.pxe.service.bmc_cards import Accept
+from plasmatui.base.host_nics import Card, cards, read_card
+from plasmatui.pxe.service.bmc_listeners import Accept
 from plasmatui.pxe.service.neighbours import cards_beside
 
 INTERVAL: Final = 1.0

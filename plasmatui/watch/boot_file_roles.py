@@ -3,8 +3,8 @@
 from __future__ import annotations
 
 from plasmatui.model.boot import SignalKind
+from plasmatui.watch.boot_file_names import Role, is_beside, path_of, role_of
 from plasmatui.watch.facts import BootFacts, is_boot_client
-from plasmatui.watch.names import Role, is_beside, path_of, role_of
 
 FETCHES = (
     SignalKind.HTTP_REQUEST,

@@ -12,7 +12,7 @@ from pathlib import Path
 from typing import Final
 
 from plasmatui.base.background import BackgroundJob, start_supervised
-from plasmatui.base.cards import is_empty_bridge, read_card
+from plasmatui.base.host_nics import is_empty_bridge, read_card
 from plasmatui.inventory.inventory import Inventory, Pxe
 from plasmatui.pxe.builtin.child import NO_PRIVILEGE
 from plasmatui.pxe.builtin.leases import read_leases

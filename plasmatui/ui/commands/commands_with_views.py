@@ -6,7 +6,7 @@ from collections.abc import Callable, Sequence
 from functools import partial
 from typing import TYPE_CHECKING
 
-from plasmatui.base.pages import TROUBLESHOOTING
+from plasmatui.base.manual_pages import TROUBLESHOOTING
 from plasmatui.client.orders import kind_named, parameters, parse
 from plasmatui.inventory.nodesets import resolve
 from plasmatui.model.findings import FAILURES, FINDINGS

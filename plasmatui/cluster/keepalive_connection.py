@@ -18,7 +18,7 @@ from typing import Final, cast
 import httpx
 
 from plasmatui.cluster import certificate
-from plasmatui.cluster.connecting import Connecting
+from plasmatui.cluster.connect_limiter import Connecting
 
 _HEAD_LIMIT: Final = 16 * 1024
 _RACE: Final = 0.25

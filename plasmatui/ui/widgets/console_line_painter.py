@@ -14,9 +14,9 @@ from textual.widget import Widget
 from plasmatui.ui.console.vt import Vt
 from plasmatui.ui.console.vt_screen import Runs
 from plasmatui.ui.console.vt_style import Attribute, Colour
-from plasmatui.ui.widgets.cells import index_of_cell, restyle, rich_colour
+from plasmatui.ui.widgets.console_cells import index_of_cell, restyle, rich_colour
+from plasmatui.ui.widgets.console_search import Hit
 from plasmatui.ui.widgets.drawing import Styles
-from plasmatui.ui.widgets.search import Hit
 
 BLACK, GREY, WHITE = 0, 7, 15
 """Colours of plain text on a VGA screen. In a light theme they would be dark stripes."""

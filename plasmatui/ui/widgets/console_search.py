@@ -6,7 +6,7 @@ import re
 from bisect import bisect_left, bisect_right
 from itertools import accumulate
 
-from plasmatui.ui.console.recorded import spans
+from plasmatui.ui.console.recording_search import spans
 from plasmatui.ui.console.vt import Vt
 
 Hit = tuple[int, int, int]

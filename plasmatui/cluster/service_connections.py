@@ -1,4 +1,4 @@
-"""Connections to one service of a node. Reads without a token use connections of our own (`line.py`), all others httpx.
+"""Connections to one service of a node. Reads without a token use connections of our own (`keepalive_connection.py`), all others httpx.
 
 httpx's transport is used directly: its client adds cookies, redirects, logins and proxies, which are not wanted and
 would double the cost. Each service of a node has its own pool, because httpcore checks every connection of a pool at
@@ -18,8 +18,8 @@ from typing import Final
 import httpx
 
 from plasmatui.cluster import certificate
-from plasmatui.cluster.connecting import Connecting
-from plasmatui.cluster.line import Line, Reply
+from plasmatui.cluster.connect_limiter import Connecting
+from plasmatui.cluster.keepalive_connection import Line, Reply
 from plasmatui.cluster.trust import Trust
 
 CONNECT_LIMIT: Final = 3.0

@@ -6,8 +6,8 @@ import re
 
 from plasmatui.model.boot import SignalKind
 from plasmatui.model.words import Stage
+from plasmatui.watch.boot_file_names import Role, name_of
 from plasmatui.watch.facts import Mark
-from plasmatui.watch.names import Role, name_of
 from plasmatui.watch.rules import remedies
 from plasmatui.watch.rules.dhcp import pxe_errors
 from plasmatui.watch.rules.diagnosis import Case, Hit, last_file, open_marks

@@ -23,9 +23,9 @@ from plasmatui.pxe.render.command_line import ROOM_FOR_THE_REPORT, TooLongError
 from plasmatui.pxe.render.ipxe import RESCUE, boot_script, image_parameters
 from plasmatui.pxe.render.netboot import Netboot, NetbootError, parse_netboot
 from plasmatui.pxe.render.site import FALLBACK_IMAGE, IMAGES, Machine, Site, SiteError, make_site
-from plasmatui.pxe.service.answers import Answer, Boot, Choice, Problem, Terms
+from plasmatui.pxe.service.boot_source import Answer, Boot, Choice, Problem, Terms
+from plasmatui.pxe.service.directory_watcher import DirectoryNotices
 from plasmatui.pxe.service.neighbours import card_of
-from plasmatui.pxe.service.notices import DirectoryNotices
 from plasmatui.pxe.service.payloads import environment
 from plasmatui.pxe.service.query import Query
 from plasmatui.pxe.service.scripts import ipxe_script, local_boot, plain_script

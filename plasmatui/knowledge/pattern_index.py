@@ -8,7 +8,7 @@ from collections.abc import Iterable, Iterator, Sequence
 from functools import cache
 from typing import Any, Generic, TypeVar
 
-from plasmatui.knowledge.literals import PIECE, literals
+from plasmatui.knowledge.required_substrings import PIECE, literals
 
 T = TypeVar("T")
 

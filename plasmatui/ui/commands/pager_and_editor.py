@@ -10,7 +10,7 @@ from plasmatui.inventory.inventory import InventoryError
 from plasmatui.inventory.text.place import line_of
 from plasmatui.ui.context import Context
 from plasmatui.ui.dialogs.base import ConfirmDialog
-from plasmatui.ui.terminal.outside import Write, editor, open_text, pager, run
+from plasmatui.ui.terminal.external_viewers import Write, editor, open_text, pager, run
 
 if TYPE_CHECKING:
     from plasmatui.ui.screens.host import Host

@@ -8,10 +8,10 @@ from collections.abc import Iterable, Iterator, Mapping
 from typing import Final
 
 from plasmatui.importing import values
-from plasmatui.importing.cards import Card, with_cards
 from plasmatui.importing.documents import Fields, Item, fields, first_word, items, word
 from plasmatui.importing.files import Source
 from plasmatui.importing.machine import Bmc, Machine, Notes
+from plasmatui.importing.nics import Card, with_cards
 from plasmatui.importing.ranges import names_of
 
 # --- Confluent: nodeattrib(8), and the dump of confluentdbutil(8) ---------------------------------------------------

@@ -6,7 +6,7 @@ from __future__ import annotations
 from collections import OrderedDict
 
 from plasmatui.model.boot import Signal, SignalKind
-from plasmatui.watch.names import path_of
+from plasmatui.watch.boot_file_names import path_of
 
 FILES_KEPT = 1024
 SIZES_KEPT = 4

@@ -10,7 +10,7 @@ from typing import Final, NamedTuple
 
 from plasmatui.knowledge.suspicion import ERROR, ODD, is_survived, shape, weight
 from plasmatui.text import clean_line, decode
-from plasmatui.watch.console.forms import without_clock
+from plasmatui.watch.console.line_patterns import without_clock
 
 REPORTED: Final = 400
 """Most lines of one boot that are reported as they come. Of later ones, the last `WAITING` are reported at its end."""

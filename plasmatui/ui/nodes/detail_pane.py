@@ -15,10 +15,10 @@ from plasmatui.report.hardware import hardware_lines, sort_faulty_sensors_first
 from plasmatui.report.lines import TextLine, TextPart, text_line
 from plasmatui.ui.context import Context, context_of
 from plasmatui.ui.lines import Clicked, LinesPane, wrapped
-from plasmatui.ui.nodes import facts
+from plasmatui.ui.nodes import detail_lines
 from plasmatui.ui.nodes.status_lines import status_lines
 from plasmatui.ui.nodes.unit_log import UnitLog
-from plasmatui.ui.screens.work import spawn
+from plasmatui.ui.screens.toasts_and_workers import spawn
 from plasmatui.ui.state.store import Dirt, Topic
 from plasmatui.ui.terminal.pacing import repeat_in_background
 from plasmatui.ui.widgets.boxes import entitle
@@ -162,7 +162,7 @@ class NodeDetail(Vertical):
             self._ask_once(wire.ListAudit(nodes=(name,)))
             self.pane.set_lines(self._history(name))
         elif self.tab == "details":
-            self.pane.set_lines(facts.details(self.context, name))
+            self.pane.set_lines(detail_lines.details(self.context, name))
         else:
             self.pane.set_lines(self._hardware(name))
         tabs = [(f" {tab} ", "reverse" if tab == self.tab else "role-muted") for tab in self.offered]
