@@ -43,7 +43,7 @@ async def draw(keys: tuple[str, ...], size: tuple[int, int], theme: str, ascii_o
                     done = [state for state in store.states.values() if state.console.status is ConsoleStatus.OPEN]
                     history = store.activity["node01"].cpu_history if "node01" in store.activity else ()
                     has_readings = update or len(history) >= SAMPLES
-                    are_read = all(store.state(f"node0{n}").facts.system for n in range(1, 7))
+                    are_read = all(store.state_of(f"node0{n}").facts.system for n in range(1, 7))
                     if len(done) == 12 and are_read and has_readings:
                         break
                 planned = await engine.ask(wire.PlanOrder(order, tuple(f"node{n:02d}" for n in range(first, last + 1))))
@@ -51,8 +51,8 @@ async def draw(keys: tuple[str, ...], size: tuple[int, int], theme: str, ascii_o
                 await engine.ask(start_request(planned.plan, "", False))
                 for _ in range(1200):
                     await pilot.pause(0.25)
-                    nodes = [node for record in store.running for node in record.nodes]
-                    stages = [store.state(node.node).stage for node in nodes if node.wave == 3]
+                    nodes = [node for record in store.running_operations for node in record.nodes]
+                    stages = [store.state_of(node.node).stage for node in nodes if node.wave == 3]
                     starts = any(each and each.outcome == "running" and each.stage != "firmware" for each in stages)
                     if starts if update else any(node.state.ended for node in nodes):
                         break

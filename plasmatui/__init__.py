@@ -10,7 +10,7 @@ from types import ModuleType
 __version__ = "0.13.0"
 
 
-class _OldNames:
+class _MovedModuleFinder:
     """Finds modules under their old names. Python asks it last."""
 
     @staticmethod
@@ -24,4 +24,4 @@ class _OldNames:
         return find(fullname)
 
 
-sys.meta_path.append(_OldNames)
+sys.meta_path.append(_MovedModuleFinder)

@@ -8,24 +8,24 @@ import os
 import sys
 from collections.abc import Sequence
 
-from plasmatui.base.users import name_the_user, provide_shell
+from plasmatui.base.users import ensure_usable_shell, export_user_name
 
 
 def main() -> None:
     """Entry point of `plasmatui` and `python -m plasmatui`."""
     try:
-        _start()
+        _dispatch()
     finally:
-        _drop_unwritable()
+        _discard_unwritable_output()
 
 
-def _start() -> None:
+def _dispatch() -> None:
     # httpx would load its own command line, with rich: 65 ms and 4 MB.
     sys.modules["httpx._main"] = None  # type: ignore[assignment]
-    name_the_user()
-    provide_shell()
+    export_user_name()
+    ensure_usable_shell()
     arguments = sys.argv[1:]
-    if _runs_engine(arguments):
+    if _is_engine_run(arguments):
         gc.disable()  # as below
         from plasmatui.engine.process.main import main as run
 
@@ -33,33 +33,33 @@ def _start() -> None:
         gc.enable()
         sys.exit(run(arguments))
     if "_PLASMATUI_COMPLETE" in os.environ:
-        from plasmatui.cli.quick_completion import answer
+        from plasmatui.cli.quick_completion import try_print_completions
 
-        if answer():
+        if try_print_completions():
             return
     elif arguments in (["--help"], ["-h"], ["help"]):
-        from plasmatui.cli.help import text
+        from plasmatui.cli.help import main_help_text
 
         with contextlib.suppress(OSError):  # the command line explains it
-            os.write(1, f"{text()}\n".encode())
+            os.write(1, f"{main_help_text()}\n".encode())
             return
     gc.disable()  # loading modules makes no garbage, and searching for it takes a tenth of a short command
-    from plasmatui.cli.direct import open_directly, power_status, screen_settings
+    from plasmatui.cli.direct import open_screen_directly, parse_screen_settings, try_quick_power_status
 
-    code = power_status(arguments)
+    code = try_quick_power_status(arguments)
     gc.freeze()  # nor is it searched at the exit
     gc.enable()
     if code is not None:
         sys.exit(code)
-    settings = screen_settings(arguments)
+    settings = parse_screen_settings(arguments)
     if settings is not None:
-        sys.exit(open_directly(settings))
+        sys.exit(open_screen_directly(settings))
     from plasmatui.cli.main import main as command_line
 
     command_line()
 
 
-def _drop_unwritable() -> None:
+def _discard_unwritable_output() -> None:
     """Discard output whose reader or terminal has left. If Python's last flush failed, it would exit with 120."""
     for stream in filter(None, (sys.stdout, sys.stderr)):
         try:
@@ -69,7 +69,7 @@ def _drop_unwritable() -> None:
                 os.dup2(os.open(os.devnull, os.O_WRONLY), stream.fileno())
 
 
-def _runs_engine(arguments: Sequence[str]) -> bool:
+def _is_engine_run(arguments: Sequence[str]) -> bool:
     """Whether the arguments are `engine run`, optionally after `-i FILE`. Its help is shown by the command line."""
     words = list(arguments)
     while words and words[0].startswith("-"):

@@ -1,5 +1,7 @@
-"""Old import paths of moved modules. They still work, with a DeprecationWarning. This module is loaded when one is
-used."""
+"""Old import paths of moved modules.
+
+They still work, with a DeprecationWarning. This module is loaded when one is used.
+"""
 
 from __future__ import annotations
 

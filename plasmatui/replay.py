@@ -29,30 +29,33 @@ from plasmatui.nix.multi_node_output import LineAttributor
 from plasmatui.nix.nixos_anywhere_progress import NixosAnywhereParser
 from plasmatui.nix.output_lines import display_line, is_noise
 from plasmatui.nix.plain_output import plain_text_lines
-from plasmatui.watch.bundle.bundle import INSTALLATIONS, Bundle, BundleError, BundleFile, read_bundle
+from plasmatui.watch.bundle.bundle import INSTALLER_FORMATS, Bundle, BundleError, BundleFile, read_bundle
 from plasmatui.watch.bundle.replay import replay_bundle
 
 EVIDENCE_KEPT = 3
-_ORDER = {stage: place for place, stage in enumerate(Stage)}
+_INDEX_BY_STAGE = {stage: place for place, stage in enumerate(Stage)}
 
 Warn = Callable[[str], None]
 
 
 @dataclass(slots=True)
-class _Installation:
-    """Data of one output. `places`: by stage the lines that begin it; `last`: number and text of the last lines."""
+class _InstallationOutput:
+    """What the output of one installation or update shows.
 
-    progress: NixosAnywhereParser = field(default_factory=NixosAnywhereParser)
-    places: dict[Stage, list[Evidence]] = field(default_factory=dict)
-    last: deque[tuple[int, str]] = field(default_factory=lambda: deque(maxlen=MAX_ANALYSED_LINES))
+    `evidence_by_stage`: the lines that begin each stage. `last_numbered_lines`: number and text of the last lines.
+    """
+
+    parser: NixosAnywhereParser = field(default_factory=NixosAnywhereParser)
+    evidence_by_stage: dict[Stage, list[Evidence]] = field(default_factory=dict)
+    last_numbered_lines: deque[tuple[int, str]] = field(default_factory=lambda: deque(maxlen=MAX_ANALYSED_LINES))
 
     @property
     def lines(self) -> list[str]:
-        return [line for _, line in self.last]
+        return [line for _, line in self.last_numbered_lines]
 
     @property
-    def finished(self) -> bool:
-        return self.progress.state.done or is_finished(self.lines)
+    def has_finished(self) -> bool:
+        return self.parser.state.done or is_finished(self.lines)
 
 
 def replay_all(directory: Path, warn: Warn) -> dict[str, tuple[BootTimeline, ...]]:
@@ -72,28 +75,28 @@ def join_installations(
     found = dict(boots)
     names = [node.name for node in bundle.nodes]
     for file in bundle.files:
-        if file.format not in INSTALLATIONS:
+        if file.format not in INSTALLER_FORMATS:
             continue
-        named = _named(file, names)
+        named = _nodes_named_in(file, names)
         nodes = [file.node] if file.node else named or (names if len(names) == 1 else [])
         if not nodes:
             warn(f"{file.name}: says nothing of its node; give it one as `node` in bundle.yaml")
         for node in nodes:
             known = found.get(node) or (BootTimeline(node, 1, None, None, "running", ()),)
-            installation = _read(file, node, names if node in named else ())
-            found[node] = (*known[:-1], _joined(known[-1], installation, file.name))
+            installation = _read_installation(file, node, names if node in named else ())
+            found[node] = (*known[:-1], _boot_with_installation(known[-1], installation, file.name))
     return found
 
 
-def _named(file: BundleFile, names: Sequence[str]) -> list[str]:
+def _nodes_named_in(file: BundleFile, names: Sequence[str]) -> list[str]:
     """Return the nodes that an output names before its lines."""
-    fleet = LineAttributor(names)
-    for line in _lines(file):
-        fleet.nodes_for_line(display_line(line))
-    return [name for name in names if name in fleet.named_nodes]
+    attributor = LineAttributor(names)
+    for line in _read_lines(file):
+        attributor.nodes_for_line(display_line(line))
+    return [name for name in names if name in attributor.named_nodes]
 
 
-def _lines(file: BundleFile) -> Iterator[bytes]:
+def _read_lines(file: BundleFile) -> Iterator[bytes]:
     try:
         with open_lines(file.path) as lines:
             yield from (line.encode("utf-8", "replace") for line in lines)
@@ -101,52 +104,65 @@ def _lines(file: BundleFile) -> Iterator[bytes]:
         raise BundleError(f"{file.name}: {error.strerror}") from error
 
 
-def _read(file: BundleFile, node: str, names: Sequence[str]) -> _Installation:
+def _read_installation(file: BundleFile, node: str, names: Sequence[str]) -> _InstallationOutput:
     """Read what an output says about a node. `names`: the nodes in the output, if there are several."""
-    installation = _Installation()
-    fleet = LineAttributor(names)
-    own = (line if not names or node in fleet.nodes_for_line(display_line(line)) else b"" for line in _lines(file))
-    for number, line in plain_text_lines(own):
-        before = installation.progress.state
-        state = installation.progress.process_line(line)
+    installation = _InstallationOutput()
+    attributor = LineAttributor(names)
+    node_lines = (
+        line if not names or node in attributor.nodes_for_line(display_line(line)) else b""
+        for line in _read_lines(file)
+    )
+    for number, line in plain_text_lines(node_lines):
+        before = installation.parser.state
+        state = installation.parser.process_line(line)
         if state.stage is not None and (state.stage is not before.stage or state.text != before.text):
-            places = installation.places.setdefault(state.stage, [])
-            if len(places) < EVIDENCE_KEPT:
-                places.append(Evidence(file.name, number + 1, line))
+            stage_evidence = installation.evidence_by_stage.setdefault(state.stage, [])
+            if len(stage_evidence) < EVIDENCE_KEPT:
+                stage_evidence.append(Evidence(file.name, number + 1, line))
         if not is_noise(line):
-            installation.last.append((number + 1, line))
+            installation.last_numbered_lines.append((number + 1, line))
     return installation
 
 
-def _joined(boot: BootTimeline, installation: _Installation, name: str) -> BootTimeline:
+def _boot_with_installation(boot: BootTimeline, installation: _InstallationOutput, file_name: str) -> BootTimeline:
     """Return a boot with the installation that ran in it."""
-    state = installation.progress.state
-    finding = _finding(installation, name)
-    finished = installation.finished and finding is None
-    well = state.done and finished
-    failed = None if finding is None else Stage.BOOTLOADER if state.done else state.stage
-    stages = [span for span in boot.stages if span.stage not in installation.places]
-    for stage, places in installation.places.items():
-        now = stage is state.stage and not state.done
-        mark = "failed" if stage is failed else "running" if now else "done"
-        stages.append(StageSpan(stage, None, None, mark, tuple(places), percent=state.percent if now else None))
-    stages.sort(key=lambda span: _ORDER[span.stage])
-    last = None if well else failed or state.stage
-    done = [stage for stage in installation.places if last is None or _ORDER[stage] < _ORDER[last]]
-    reached = max((s for s in (boot.reached, *done) if s is not None), key=_ORDER.__getitem__, default=None)
-    shown = finding or (None if finished or boot.findings else _finding(installation, name, unfinished=True))
+    state = installation.parser.state
+    finding = _finding_of_output(installation, file_name)
+    finished = installation.has_finished and finding is None
+    has_succeeded = state.done and finished
+    failed_stage = None if finding is None else Stage.BOOTLOADER if state.done else state.stage
+    stages = [span for span in boot.stages if span.stage not in installation.evidence_by_stage]
+    for stage, stage_evidence in installation.evidence_by_stage.items():
+        is_current = stage is state.stage and not state.done
+        span_state = "failed" if stage is failed_stage else "running" if is_current else "done"
+        stages.append(
+            StageSpan(
+                stage, None, None, span_state, tuple(stage_evidence), percent=state.percent if is_current else None
+            )
+        )
+    stages.sort(key=lambda span: _INDEX_BY_STAGE[span.stage])
+    last = None if has_succeeded else failed_stage or state.stage
+    done = [
+        stage
+        for stage in installation.evidence_by_stage
+        if last is None or _INDEX_BY_STAGE[stage] < _INDEX_BY_STAGE[last]
+    ]
+    reached = max((s for s in (boot.reached, *done) if s is not None), key=_INDEX_BY_STAGE.__getitem__, default=None)
+    shown = finding or (
+        None if finished or boot.findings else _finding_of_output(installation, file_name, unfinished=True)
+    )
     findings = (*boot.findings, shown) if shown is not None else boot.findings
     return msgspec.structs.replace(
         boot,
         reached=reached,
-        outcome=_outcome(boot, well, finding),
+        outcome=_boot_outcome(boot, has_succeeded, finding),
         stages=tuple(stages),
         findings=findings,
         finished=finished,
     )
 
 
-def _outcome(boot: BootTimeline, done: bool, finding: Finding | None) -> str:
+def _boot_outcome(boot: BootTimeline, done: bool, finding: Finding | None) -> str:
     if finding is not None or boot.outcome == "stopped":
         return "stopped"
     if done and boot.outcome == "installer-up":
@@ -154,10 +170,14 @@ def _outcome(boot: BootTimeline, done: bool, finding: Finding | None) -> str:
     return boot.outcome
 
 
-def _finding(installation: _Installation, name: str, *, unfinished: bool = False) -> Finding | None:
-    """Return the reason for the end of the output, or None if it may continue, or was successful. `unfinished`: return
-    its most suspicious lines instead."""
-    state = installation.progress.state
+def _finding_of_output(
+    installation: _InstallationOutput, file_name: str, *, unfinished: bool = False
+) -> Finding | None:
+    """Return the reason for the end of the output, or None if it may continue, or was successful.
+
+    `unfinished`: return its most suspicious lines instead.
+    """
+    state = installation.parser.state
     lines = installation.lines
     failure = (
         find_ignored_boot_loader_failure(lines)
@@ -169,7 +189,7 @@ def _finding(installation: _Installation, name: str, *, unfinished: bool = False
     if failure is None:
         return None
     kind = FINDINGS[failure.id]
-    numbers = [number for number, _ in installation.last]
-    evidence = tuple(f"{name}:{numbers[at]}: {lines[at].strip()}" for at in failure.places)
+    numbers = [number for number, _ in installation.last_numbered_lines]
+    evidence = tuple(f"{file_name}:{numbers[at]}: {lines[at].strip()}" for at in failure.places)
     severity = Severity.WARNING if unfinished else Severity.ERROR
     return Finding(kind.id, severity, failure.message, failure.remedy or kind.remedy, 0.0, evidence)

@@ -16,7 +16,7 @@ import re
 import unicodedata
 from typing import Final
 
-from plasmatui.base.masking import mask
+from plasmatui.base.masking import mask_secrets
 
 PLACEHOLDER: Final = "\N{REPLACEMENT CHARACTER}"
 """Replacement, one cell wide, for a character that must not reach a terminal."""
@@ -27,7 +27,7 @@ ELLIPSIS: Final = "…"
 LINE_LIMIT: Final = 4096
 """Default limit for the characters of a line."""
 
-_SEQUENCE: Final = re.compile(
+_CONTROL_SEQUENCE_RE: Final = re.compile(
     r"(?:\x1b\[|\x9b)[0-?]*[ -/]*[@-~]?"  # CSI, with or without its final character
     r"|(?:\x1b\]|\x9d)[^\x07\x1b\x9c]*(?:\x07|\x1b\\|\x9c)?"  # OSC, ended by BEL or ST, or by nothing
     r"|(?:\x1b[PX^_]|[\x90\x98\x9e\x9f])[^\x1b\x9c]*(?:\x1b\\|\x9c)?"  # DCS, SOS, PM, APC
@@ -35,10 +35,10 @@ _SEQUENCE: Final = re.compile(
 )
 # Printable in Python, but terminals disagree about the width of their combinations with other characters: variation
 # selectors, skin tones, and regional indicators (flags).
-_UNSTEADY: Final = re.compile("[\ufe00-\ufe0f\U000e0100-\U000e01ef\U0001f3fb-\U0001f3ff\U0001f1e6-\U0001f1ff]")
+_VARIABLE_WIDTH_RE: Final = re.compile("[\ufe00-\ufe0f\U000e0100-\U000e01ef\U0001f3fb-\U0001f3ff\U0001f1e6-\U0001f1ff]")
 # Candidates only: printable characters among them stay unchanged.
-_SUSPECT: Final = re.compile(r"[^ -~]")
-_TAB: Final = 8
+_NOT_PRINTABLE_ASCII_RE: Final = re.compile(r"[^ -~]")
+_TAB_WIDTH: Final = 8
 
 UTF8_CHARACTER: Final = rb"[\xc2-\xdf][\x80-\xbf]|[\xe0-\xef][\x80-\xbf]{2}|[\xf0-\xf4][\x80-\xbf]{3}"
 UTF8_INCOMPLETE: Final = rb"[\xc2-\xdf]|[\xe0-\xef][\x80-\xbf]?|[\xf0-\xf4][\x80-\xbf]{0,2}"
@@ -47,10 +47,10 @@ UTF8_INCOMPLETE: Final = rb"[\xc2-\xdf]|[\xe0-\xef][\x80-\xbf]?|[\xf0-\xf4][\x80
 DEC_GRAPHICS: Final = str.maketrans("`abcdefghijklmnopqrstuvwxyz{|}~_", "◆▒␉␌␍␊°±␤␋┘┐┌└┼⎺⎻─⎼⎽├┤┴┬│≤≥π≠£· ")
 """DEC Special Graphics, VT220 Programmer Reference table 2-4."""
 
-_UTF8: Final = re.compile(rb"[\x00-\x7f]+|(?:%b)+" % UTF8_CHARACTER)
-_INCOMPLETE: Final = re.compile(UTF8_INCOMPLETE)
-_BOX: Final = re.compile(rb"[\xb0-\xdf]+")  # the lines and blocks of code page 437
-_BOX_END: Final = re.compile(rb"[\xc4\xc8\xc9\xcd\xda][\xb3-\xbf]|[\xdb-\xdf][\xb0-\xbf]")
+_UTF8_RUN_RE: Final = re.compile(rb"[\x00-\x7f]+|(?:%b)+" % UTF8_CHARACTER)
+_INCOMPLETE_UTF8_RE: Final = re.compile(UTF8_INCOMPLETE)
+_BOX_DRAWING_RE: Final = re.compile(rb"[\xb0-\xdf]+")  # the lines and blocks of code page 437
+_BOX_END_RE: Final = re.compile(rb"[\xc4\xc8\xc9\xcd\xda][\xb3-\xbf]|[\xdb-\xdf][\xb0-\xbf]")
 
 
 def clean_line(text: str, limit: int = LINE_LIMIT, *, own: bool = False) -> str:
@@ -59,18 +59,20 @@ def clean_line(text: str, limit: int = LINE_LIMIT, *, own: bool = False) -> str:
     Control sequences are removed (an unterminated one up to the end of the line), tabs become spaces, and a final line
     end is dropped. Every other control, format, private, unassigned or surrogate character becomes `PLACEHOLDER`. A
     truncated line ends with `ELLIPSIS`. Known secrets become stars, before the cut and although colours divide them.
-    Never raises; cleaning twice changes nothing. `own`: see `masking.mask`.
+    Never raises; cleaning twice changes nothing. `own`: see `masking.mask_secrets`.
     """
-    return clean_value(mask(text if text.isprintable() else _SEQUENCE.sub("", text), own=own), limit)
+    return clean_value(
+        mask_secrets(text if text.isprintable() else _CONTROL_SEQUENCE_RE.sub("", text), is_own_message=own), limit
+    )
 
 
 def clean_value(text: str, limit: int = LINE_LIMIT) -> str:
-    """As `clean_line`, for a value of our own that is stored and used again: stars would damage it."""
+    """Clean a value of our own like `clean_line`, but mask no secrets, since it is stored and used again."""
     if not text.isprintable():
-        text = _SEQUENCE.sub("", text).rstrip("\r\n")
-        text = printable(text[: limit + 1].expandtabs(_TAB))  # cut first: a tab grows
+        text = _CONTROL_SEQUENCE_RE.sub("", text).rstrip("\r\n")
+        text = printable(text[: limit + 1].expandtabs(_TAB_WIDTH))  # cut first: a tab grows
     elif not text.isascii():
-        text = _UNSTEADY.sub(_steady, text)
+        text = _VARIABLE_WIDTH_RE.sub(_fixed_width_replacement, text)
     if len(text) > limit:
         text = text[: max(0, limit - 1)] + ELLIPSIS[:limit]
     return text
@@ -89,10 +91,10 @@ def clean_text(text: str, limit: int = LINE_LIMIT, lines: int = 10_000, *, own: 
 
 
 def clean_columns(text: str) -> str:
-    """As `clean_text`, for the output of a program that a script will read: tabs stay, and nothing is cut."""
+    """Clean a program's output for a script, like `clean_text`, but keep tabs and cut nothing."""
     lines = []
     for line in text.split("\n"):
-        cells = mask(_SEQUENCE.sub("", line)).split("\t")
+        cells = mask_secrets(_CONTROL_SEQUENCE_RE.sub("", line)).split("\t")
         lines.append("\t".join(clean_value(cell, len(cell)) for cell in cells))
     return "\n".join(lines)
 
@@ -104,12 +106,14 @@ def decode(data: bytes) -> str:
 
 def is_clean(text: str) -> bool:
     """Whether `clean_line` would not change this text, except for its length."""
-    return text.isprintable() and (text.isascii() or _UNSTEADY.search(text) is None)
+    return text.isprintable() and (text.isascii() or _VARIABLE_WIDTH_RE.search(text) is None)
 
 
 class StreamDecoder:
-    """Decodes UTF-8 from chunks of any size. A character that is split between two chunks is returned with the
-    second."""
+    """Decodes UTF-8 from chunks of any size.
+
+    A character that is split between two chunks is returned with the second.
+    """
 
     def __init__(self) -> None:
         self._decoder = codecs.getincrementaldecoder("utf-8")("replace")
@@ -133,45 +137,47 @@ class ConsoleDecoder:
     """
 
     def __init__(self) -> None:
-        self._held = b""
-        self._in_box = self._after_box = False
+        self._incomplete_bytes = b""
+        self._is_in_box = self._is_after_box = False
 
     def feed(self, data: bytes) -> str:
         """Return the characters that this chunk completes. They are not cleaned yet."""
-        data = self._held + data
+        data = self._incomplete_bytes + data
         pieces, at = [], 0
         while at < len(data):
-            is_box = self._in_box or (self._after_box and _BOX_END.match(data, at))
-            if is_box and (match := _BOX.match(data, at)):
+            is_box = self._is_in_box or (self._is_after_box and _BOX_END_RE.match(data, at))
+            if is_box and (match := _BOX_DRAWING_RE.match(data, at)):
                 piece, encoding = match[0], "cp437"
-            elif match := _UTF8.match(data, at):
+            elif match := _UTF8_RUN_RE.match(data, at):
                 piece, encoding = match[0], "utf-8"
-            elif _INCOMPLETE.fullmatch(data, at):
+            elif _INCOMPLETE_UTF8_RE.fullmatch(data, at):
                 break
             else:
                 piece, encoding = data[at : at + 1], "cp437"
-            self._in_box = encoding == "cp437" and _BOX.match(piece) is not None
-            self._after_box = self._in_box or (self._after_box and piece.isascii())
+            self._is_in_box = encoding == "cp437" and _BOX_DRAWING_RE.match(piece) is not None
+            self._is_after_box = self._is_in_box or (self._is_after_box and piece.isascii())
             pieces.append(piece.decode(encoding, "replace"))
             at += len(piece)
-        self._held = data[at:]
+        self._incomplete_bytes = data[at:]
         return "".join(pieces)
 
 
 def printable(text: str) -> str:
-    """Replace or remove single characters in text without control sequences: any kind of space becomes a space,
-    forbidden characters become `PLACEHOLDER`. Only for callers with their own terminal emulator; others need
-    `clean_line`."""
-    return _UNSTEADY.sub(_steady, _SUSPECT.sub(_visible, text))
+    """Replace or remove single unsafe characters in text without control sequences.
+
+    Any kind of space becomes a space, and forbidden characters become `PLACEHOLDER`. Only for callers with their own
+    terminal emulator; others need `clean_line`.
+    """
+    return _VARIABLE_WIDTH_RE.sub(_fixed_width_replacement, _NOT_PRINTABLE_ASCII_RE.sub(_printable_replacement, text))
 
 
-def _steady(match: re.Match[str]) -> str:
+def _fixed_width_replacement(match: re.Match[str]) -> str:
     """Return a flag's letter as a plain letter, and nothing for a character that only modifies its neighbour."""
     letter = ord(match.group()) - 0x1F1E6
     return chr(ord("A") + letter) if 0 <= letter < 26 else ""
 
 
-def _visible(match: re.Match[str]) -> str:
+def _printable_replacement(match: re.Match[str]) -> str:
     character = match.group()
     if character.isprintable():
         return character

@@ -9,8 +9,8 @@ from functools import lru_cache
 from itertools import islice
 from math import floor
 
-_SECONDS = {"ms": 0.001, "s": 1.0, "sec": 1.0, "m": 60.0, "min": 60.0, "h": 3600.0, "d": 86400.0}
-_PREFIXES = " kMGTPE"
+_SECONDS_BY_UNIT = {"ms": 0.001, "s": 1.0, "sec": 1.0, "m": 60.0, "min": 60.0, "h": 3600.0, "d": 86400.0}
+_SI_PREFIXES = " kMGTPE"
 
 
 class Zone(StrEnum):
@@ -20,38 +20,38 @@ class Zone(StrEnum):
     UTC = "UTC"
 
 
-_zone = Zone.UTC
+_display_zone = Zone.UTC
 """UTC until a command or the screen sets another one. The engine's messages are stored and read in other places."""
 
 
 def zone() -> Zone:
     """Return this process's time zone for displayed times."""
-    return _zone
+    return _display_zone
 
 
-def show_in(chosen: Zone) -> None:
+def set_display_zone(chosen: Zone) -> None:
     """Set this process's time zone for displayed times. `zone.keep` also stores the choice."""
-    global _zone
-    _zone = chosen
+    global _display_zone
+    _display_zone = chosen
 
 
 def size(count: float, *, signed: bool = False) -> str:
     """Format bytes in powers of ten, as on a disk's label: 812 B, 73.4 kB, 1.92 TB. `signed`: with a plus."""
-    text = _scaled(abs(count), "B")
+    text = _with_si_prefix(abs(count), "B")
     return f"-{text}" if count < 0 else f"+{text}" if signed else text
 
 
 def rate(bits: float) -> str:
     """Format bits per second, as for a network link: 1 Gbit/s."""
-    return _scaled(bits, "bit/s")
+    return _with_si_prefix(bits, "bit/s")
 
 
 @lru_cache(1024)
-def _scaled(amount: float, unit: str) -> str:
+def _with_si_prefix(amount: float, unit: str) -> str:
     step = 0
-    while amount >= 999.5 and step < len(_PREFIXES) - 1:
+    while amount >= 999.5 and step < len(_SI_PREFIXES) - 1:
         amount, step = amount / 1000, step + 1
-    return f"{amount:.3g} {_PREFIXES[step].strip()}{unit}"
+    return f"{amount:.3g} {_SI_PREFIXES[step].strip()}{unit}"
 
 
 def duration(seconds: float) -> str:
@@ -75,7 +75,7 @@ def parse_duration(text: str) -> float | None:
     part = r"([0-9]{1,9}(?:\.[0-9]{1,9})?)\s*(ms|sec|s|min|m|h|d)\s*"
     if not re.fullmatch(f"(?:{part}){{1,5}}", text):
         return None
-    return sum(float(number) * _SECONDS[unit] for number, unit in re.findall(part, text))
+    return sum(float(number) * _SECONDS_BY_UNIT[unit] for number, unit in re.findall(part, text))
 
 
 def age(seconds: float) -> str:
@@ -92,61 +92,63 @@ def ago(seconds: float) -> str:
     return "just now" if seconds < 5 else f"{age(seconds)} ago"
 
 
-def clock(wall: float, *, seconds: bool = True, millis: bool = False, zone: bool = True) -> str:
+def time_of_day(wall: float, *, seconds: bool = True, millis: bool = False, zone: bool = True) -> str:
     """Format a time of day with its zone: 14:30:05Z, 23:30:05+09. Lists on the screen leave the zone to its header."""
     if not millis:
-        return _text(wall, "%H:%M:%S" if seconds else "%H:%M", zone=zone)
+        return _format_time(wall, "%H:%M:%S" if seconds else "%H:%M", zone=zone)
     whole, part = divmod(round(wall * 1000), 1000)
-    return _text(whole, "%H:%M:%S", f".{part:03d}", zone=zone)
+    return _format_time(whole, "%H:%M:%S", f".{part:03d}", zone=zone)
 
 
 def date(wall: float) -> str:
     """Format a date: 2026-11-21."""
-    return _text(wall, "%Y-%m-%d", zone=False)
+    return _format_time(wall, "%Y-%m-%d", zone=False)
 
 
-def dated(wall: float, *, seconds: bool = True, millis: bool = False) -> str:
+def date_and_time(wall: float, *, seconds: bool = True, millis: bool = False) -> str:
     """Format a date and time: 2026-11-21 14:30:05Z."""
-    return f"{date(wall)} {clock(wall, seconds=seconds, millis=millis)}"
+    return f"{date(wall)} {time_of_day(wall, seconds=seconds, millis=millis)}"
 
 
-def moment(wall: float, now: float | None = None) -> str:
-    """Format a time of day, with the date if it differs from that of `now`: 2026-11-21 14:30:05Z. Zero means not
-    known: `-`."""
+def time_or_date(wall: float, now: float | None = None) -> str:
+    """Format a time of day, with the date if it differs from that of `now`: 2026-11-21 14:30:05Z.
+
+    Zero means not known: `-`.
+    """
     if not wall:
         return "-"
-    return clock(wall) if date(wall) == date(time.time() if now is None else now) else dated(wall)
+    return time_of_day(wall) if date(wall) == date(time.time() if now is None else now) else date_and_time(wall)
 
 
-def iso(wall: float) -> str:
+def iso_timestamp(wall: float) -> str:
     """Format a time in UTC for files that programs read: 2026-11-21T14:30:05.123Z."""
     whole, part = divmod(round(wall * 1000), 1000)
     return time.strftime("%Y-%m-%dT%H:%M:%S", time.gmtime(whole)) + f".{part:03d}Z"
 
 
-def stamp(wall: float | None = None) -> str:
+def file_timestamp(wall: float | None = None) -> str:
     """Format a time in UTC for names of files and versions: 20261121T143005Z. The default is now."""
     return time.strftime("%Y%m%dT%H%M%SZ", time.gmtime(wall))
 
 
-def _text(wall: float, pattern: str, rest: str = "", *, zone: bool = True) -> str:
+def _format_time(wall: float, pattern: str, fraction: str = "", *, zone: bool = True) -> str:
     """Format a time, or return `?` if it is outside the calendar: logs and BMCs may contain any number."""
     try:
-        if _zone is Zone.UTC:
-            return _in_utc(floor(wall), pattern) + rest + ("Z" if zone else "")
+        if _display_zone is Zone.UTC:
+            return _format_utc_cached(floor(wall), pattern) + fraction + ("Z" if zone else "")
         at = time.localtime(wall)
     except (ValueError, OverflowError, OSError):
         return "?"
-    return time.strftime(pattern, at) + rest + (_offset(at.tm_gmtoff) if zone else "")
+    return time.strftime(pattern, at) + fraction + (_format_utc_offset(at.tm_gmtoff) if zone else "")
 
 
 @lru_cache(1024)
-def _in_utc(second: int, pattern: str) -> str:
-    """Many lines of logs share a second."""
+def _format_utc_cached(second: int, pattern: str) -> str:
+    """Format a second in UTC. The result is cached, because many lines of logs share a second."""
     return time.strftime(pattern, time.gmtime(second))
 
 
-def _offset(seconds: int) -> str:
+def _format_utc_offset(seconds: int) -> str:
     """Return the offset `Z`, `+09`, `-03:30`, since names such as CST stand for several zones."""
     if not seconds:
         return "Z"
@@ -154,7 +156,7 @@ def _offset(seconds: int) -> str:
     return f"{'-' if seconds < 0 else '+'}{hours:02d}" + (f":{minutes:02d}" if minutes else "")
 
 
-def first_few(items: Collection[str], most: int = 3, separator: str = ", ") -> str:
-    """Return "a, b, c and 2 more"."""
-    shown = separator.join(islice(items, most))
-    return f"{shown} and {len(items) - most} more" if len(items) > most else shown
+def join_first_few(items: Collection[str], max_items: int = 3, separator: str = ", ") -> str:
+    """Join the first items, and count the rest: "a, b, c and 2 more"."""
+    shown = separator.join(islice(items, max_items))
+    return f"{shown} and {len(items) - max_items} more" if len(items) > max_items else shown

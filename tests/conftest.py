@@ -126,9 +126,9 @@ def private_directories(monkeypatch: pytest.MonkeyPatch) -> Iterator[Path]:
         monkeypatch.setenv(variable, f"{made.name}/{part}")
     monkeypatch.setenv("PLASMATUI_SSH_CONFIG", "none")
     monkeypatch.setattr(connection, "LOGIN_UID", Path(os.devnull))
-    monkeypatch.setattr(logouts, "CGROUP", Path(os.devnull))
-    monkeypatch.setattr(masking, "_known", masking._Known())
-    monkeypatch.setattr(private, "_known", private._Known())
+    monkeypatch.setattr(logouts, "OWN_CGROUP_PATH", Path(os.devnull))
+    monkeypatch.setattr(masking, "_registry", masking._SecretRegistry())
+    monkeypatch.setattr(private, "_registry", private._QuotationRegistry())
     yield Path(made.name)
     if _is_untouched(made.name):
         _unused.append(made)

@@ -11,14 +11,14 @@ from __future__ import annotations
 from collections.abc import Collection
 from pathlib import Path
 
-from plasmatui.backups.manifest import CONFIGURATION, Backup, BackupError, find_backups, read_backup
+from plasmatui.backups.manifest import ETC_NIXOS_PART, Backup, BackupError, find_backups, read_backup
 
 
 class UnsuitableBackupsError(BackupError):
     """There are readable backups, but the cluster can be recovered from none of them."""
 
 
-def choose(directory: Path, cluster: str, nodes: Collection[str], voters: Collection[str]) -> Backup:
+def choose_recovery_backup(directory: Path, cluster: str, nodes: Collection[str], voters: Collection[str]) -> Backup:
     """Return the newest backup of a cluster from which these nodes can form a majority of each of its groups.
 
     Args:
@@ -34,7 +34,7 @@ def choose(directory: Path, cluster: str, nodes: Collection[str], voters: Collec
         except BackupError as error:
             reasons.append(str(error))
             continue
-        why = why_not(found, cluster, nodes, voters)
+        why = why_backup_is_unsuitable(found, cluster, nodes, voters)
         if not why:
             return found
         reasons.append(f"{path}: {why}")
@@ -42,12 +42,12 @@ def choose(directory: Path, cluster: str, nodes: Collection[str], voters: Collec
     raise error_type("; ".join(reasons[:3]) or f"there is no backup in {directory}")
 
 
-def why_not(backup: Backup, cluster: str, nodes: Collection[str], voters: Collection[str]) -> str:
+def why_backup_is_unsuitable(backup: Backup, cluster: str, nodes: Collection[str], voters: Collection[str]) -> str:
     """Return why a backup cannot be used for the recovery, or "" if it can."""
     if backup.head.cluster != cluster:
         return f"it belongs to the cluster {backup.head.cluster}"
     parts = [(name, part) for name, manifest in backup.nodes.items() for part in manifest.parts]
-    groups = {part.service for _, part in parts if part.service != CONFIGURATION and part.raft is not None}
+    groups = {part.service for _, part in parts if part.service != ETC_NIXOS_PART and part.raft is not None}
     if not groups:
         return "it holds no data of a raft group"
     for service in sorted(groups):
@@ -57,8 +57,11 @@ def why_not(backup: Backup, cluster: str, nodes: Collection[str], voters: Collec
         voters_seen.discard(frozenset())
         if len(voters_seen) > 1:
             return f"{service}: its voters changed while it was made"
-        wanted = next(iter(voters_seen), frozenset(voters))
-        there = {name for name, part in parts if part.service == service and name in nodes} & wanted
-        if len(there) * 2 <= len(wanted):
-            return f"{service}: it holds {len(there)} of {len(wanted)} voters that take part, but a majority is needed"
+        group_voters = next(iter(voters_seen), frozenset(voters))
+        present_voters = {name for name, part in parts if part.service == service and name in nodes} & group_voters
+        if len(present_voters) * 2 <= len(group_voters):
+            return (
+                f"{service}: it holds {len(present_voters)} of {len(group_voters)} voters that take part, "
+                "but a majority is needed"
+            )
     return ""

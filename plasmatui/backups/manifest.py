@@ -27,33 +27,35 @@ from plasmatui.decoding import prepare_decoding
 from plasmatui.paths import is_there
 from plasmatui.text import clean_line, clean_text
 
-VERSION: Final = 1
-HEAD: Final = "backup.json"
-MANIFEST: Final = "manifest.json"
-INVENTORY: Final = "inventory.yaml"
-CONFIGURATION: Final = "_configuration"
+BACKUP_FORMAT_VERSION: Final = 1
+HEADER_FILE: Final = "backup.json"
+NODE_MANIFEST_FILE: Final = "manifest.json"
+INVENTORY_FILE: Final = "inventory.yaml"
+ETC_NIXOS_PART: Final = "_configuration"
 """Used instead of a service name for the node's /etc/nixos. It is not a valid service name."""
 
-SNAPSHOT: Final = "snapshot"
+SNAPSHOT_CODEC: Final = "snapshot"
 """Used instead of a codec for a snapshot, as written by `etcdctl snapshot save` or `consul snapshot save`."""
 
-SUFFIXES: Final = {"zstd": ".tar.zst", "gzip": ".tar.gz", SNAPSHOT: ".snapshot"}
-MOST_JSON: Final = 4 * 1024 * 1024
-_NAME: Final = re.compile(r"[A-Za-z0-9_][A-Za-z0-9._-]{0,120}")
-_DIGEST: Final = re.compile(r"[0-9a-f]{64}")
+SUFFIX_BY_CODEC: Final = {"zstd": ".tar.zst", "gzip": ".tar.gz", SNAPSHOT_CODEC: ".snapshot"}
+MAX_JSON_BYTES: Final = 4 * 1024 * 1024
+_VALID_NAME_RE: Final = re.compile(r"[A-Za-z0-9_][A-Za-z0-9._-]{0,120}")
+_SHA256_RE: Final = re.compile(r"[0-9a-f]{64}")
 
 T = TypeVar("T")
 
 
 class BackupError(Exception):
-    """A backup is incomplete, cannot be read, or is not a backup. The message names the file and the reason, and is
-    safe to print."""
+    """A backup is incomplete, cannot be read, or is not a backup.
+
+    The message names the file and the reason, and is safe to print.
+    """
 
     def __init__(self, message: str) -> None:
         super().__init__(clean_text(message))
 
 
-class RaftSeen(msgspec.Struct, frozen=True):
+class RaftStateAtBackup(msgspec.Struct, frozen=True):
     """State of a raft group before its data was read, as reported by its members; empty if they did not answer.
 
     Attributes:
@@ -71,11 +73,11 @@ class RaftSeen(msgspec.Struct, frozen=True):
     revision: int = 0
 
 
-class Part(msgspec.Struct, frozen=True):
+class BackupPart(msgspec.Struct, frozen=True):
     """One archive.
 
     Attributes:
-        service: or `CONFIGURATION`.
+        service: or `ETC_NIXOS_PART`.
         path: the directory on the node. The archive contains it under the last component of this path.
         file: the archive, beside the manifest. bytes, sha256: of that file.
         content: size in bytes of the data on the node; 0: unknown.
@@ -94,12 +96,12 @@ class Part(msgspec.Struct, frozen=True):
     quiesced: bool
     begin: str
     end: str
-    raft: RaftSeen | None = None
-    version: int = VERSION
+    raft: RaftStateAtBackup | None = None
+    version: int = BACKUP_FORMAT_VERSION
 
     @property
     def codec(self) -> str:
-        return next((codec for codec, suffix in SUFFIXES.items() if self.file.endswith(suffix)), "")
+        return next((codec for codec, suffix in SUFFIX_BY_CODEC.items() if self.file.endswith(suffix)), "")
 
 
 class NodeManifest(msgspec.Struct, frozen=True):
@@ -119,14 +121,14 @@ class NodeManifest(msgspec.Struct, frozen=True):
     begin: str
     end: str
     secrets: bool
-    parts: tuple[Part, ...]
-    version: int = VERSION
+    parts: tuple[BackupPart, ...]
+    version: int = BACKUP_FORMAT_VERSION
 
-    def part(self, service: str) -> Part | None:
+    def part(self, service: str) -> BackupPart | None:
         return next((part for part in self.parts if part.service == service), None)
 
 
-class Head(msgspec.Struct, frozen=True):
+class BackupHeader(msgspec.Struct, frozen=True):
     """Contents of `backup.json`: what was to be backed up."""
 
     cluster: str
@@ -135,7 +137,7 @@ class Head(msgspec.Struct, frozen=True):
     nodes: tuple[str, ...]
     live: bool
     secrets: bool
-    version: int = VERSION
+    version: int = BACKUP_FORMAT_VERSION
 
     @property
     def began_at(self) -> float:
@@ -143,33 +145,33 @@ class Head(msgspec.Struct, frozen=True):
         return datetime.fromisoformat(self.begin).timestamp()
 
 
-prepare_decoding(Part, NodeManifest, Head)
+prepare_decoding(BackupPart, NodeManifest, BackupHeader)
 
 
 class Backup(msgspec.Struct, frozen=True):
     """A backup on this host. `missing`: nodes whose part is not complete."""
 
     directory: str
-    head: Head
+    head: BackupHeader
     nodes: dict[str, NodeManifest]
     missing: tuple[str, ...]
 
-    def snapshot(self, service: str) -> tuple[str, Part] | None:
+    def newest_snapshot(self, service: str) -> tuple[str, BackupPart] | None:
         """Return the newest snapshot of an etcd with its node. All members are recreated from the same one."""
         found = [(node, part) for node, manifest in self.nodes.items() if (part := manifest.part(service)) is not None]
-        snapshots = [(node, part) for node, part in found if part.codec == SNAPSHOT]
+        snapshots = [(node, part) for node, part in found if part.codec == SNAPSHOT_CODEC]
         return max(snapshots, key=lambda each: (each[1].end, each[0]), default=None)
 
     @property
-    def whole(self) -> bool:
+    def is_complete(self) -> bool:
         return not self.missing
 
     @property
-    def bytes(self) -> int:
+    def total_bytes(self) -> int:
         return sum(part.bytes for node in self.nodes.values() for part in node.parts)
 
 
-def moment(seconds: float) -> str:
+def format_timestamp(seconds: float) -> str:
     """Return a time in the manifests' format."""
     return datetime.fromtimestamp(seconds, UTC).isoformat(timespec="seconds")
 
@@ -187,7 +189,7 @@ def read_json(path: Path, kind: type[T]) -> T:
     """
     try:
         with path.open("rb") as file:
-            data = file.read(MOST_JSON)
+            data = file.read(MAX_JSON_BYTES)
         return msgspec.json.decode(data, type=kind)
     except OSError as error:
         raise BackupError(f"{path}: {error.strerror}") from None
@@ -201,15 +203,15 @@ def read_backup(directory: Path) -> Backup:
     Raises:
         BackupError: it is not a backup, or its metadata is inconsistent.
     """
-    head = read_json(directory / HEAD, Head)
-    _check(directory / HEAD, head.version, *head.nodes)
+    head = read_json(directory / HEADER_FILE, BackupHeader)
+    _check_version_and_names(directory / HEADER_FILE, head.version, *head.nodes)
     try:
         datetime.fromisoformat(head.begin)
     except ValueError:
-        raise BackupError(f"{directory / HEAD}: {clean_line(head.begin, 60)!r} is not a time") from None
+        raise BackupError(f"{directory / HEADER_FILE}: {clean_line(head.begin, 60)!r} is not a time") from None
     found: dict[str, NodeManifest] = {}
     for node in head.nodes:
-        path = directory / node / MANIFEST
+        path = directory / node / NODE_MANIFEST_FILE
         try:
             there = is_there(path)
         except OSError as error:
@@ -223,14 +225,16 @@ def read_backup(directory: Path) -> Backup:
 def read_manifest(path: Path, cluster: str, node: str) -> NodeManifest:
     """Read one node's manifest. Raises BackupError as `read_backup`."""
     manifest = read_json(path, NodeManifest)
-    _check(path, manifest.version, *(part.service for part in manifest.parts))
+    _check_version_and_names(path, manifest.version, *(part.service for part in manifest.parts))
     if (manifest.cluster, manifest.node) != (cluster, node):
         raise BackupError(
             f"{path}: it belongs to the node {clean_line(manifest.node, 60)} of the cluster "
             f"{clean_line(manifest.cluster, 60)}"
         )
     for part in manifest.parts:
-        if part.file != f"{part.service}{SUFFIXES.get(part.codec, '?')}" or not _DIGEST.fullmatch(part.sha256):
+        if part.file != f"{part.service}{SUFFIX_BY_CODEC.get(part.codec, '?')}" or not _SHA256_RE.fullmatch(
+            part.sha256
+        ):
             raise BackupError(
                 f"{path}: {clean_line(part.service, 60)}: the manifest names no archive that this version can read"
             )
@@ -239,14 +243,15 @@ def read_manifest(path: Path, cluster: str, node: str) -> NodeManifest:
     return manifest
 
 
-def _check(path: Path, version: int, *names: str) -> None:
-    if version != VERSION:
+def _check_version_and_names(path: Path, version: int, *names: str) -> None:
+    if version != BACKUP_FORMAT_VERSION:
         raise BackupError(
-            f"{path}: the backup has format version {version}, and this plasmatui knows {VERSION}. Use the plasmatui "
+            f"{path}: the backup has format version {version}, "
+            f"and this plasmatui knows {BACKUP_FORMAT_VERSION}. Use the plasmatui "
             "that wrote it"
         )
     for name in names:
-        if not _NAME.fullmatch(name):
+        if not _VALID_NAME_RE.fullmatch(name):
             raise BackupError(f"{path}: {clean_line(name, 60)!r} is not a name")
 
 
@@ -259,18 +264,18 @@ def find_backups(directory: Path) -> tuple[Path, ...]:
         BackupError: it cannot be read.
     """
     try:
-        if (directory / HEAD).exists():
+        if (directory / HEADER_FILE).exists():
             return (directory,)
         # os.path.exists is False for directories that cannot be entered, such as lost+found.
-        paths = [path for path in directory.iterdir() if os.path.exists(path / HEAD)]
+        paths = [path for path in directory.iterdir() if os.path.exists(path / HEADER_FILE)]
     except OSError as error:
         raise BackupError(f"{directory}: {error.strerror}") from None
-    return tuple(sorted(paths, key=lambda path: (_read_begin(path), path)))
+    return tuple(sorted(paths, key=lambda path: (_read_start_time(path), path)))
 
 
-def _read_begin(directory: Path) -> float:
+def _read_start_time(directory: Path) -> float:
     try:
-        return read_json(directory / HEAD, Head).began_at
+        return read_json(directory / HEADER_FILE, BackupHeader).began_at
     except (BackupError, ValueError):
         return -math.inf
 

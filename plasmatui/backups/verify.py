@@ -18,18 +18,21 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import IO, Final
 
-from plasmatui.backups.manifest import SNAPSHOT, Backup, BackupError, Part
+from plasmatui.backups.manifest import SNAPSHOT_CODEC, Backup, BackupError, BackupPart
 from plasmatui.text import clean_line
 
-CHUNK: Final = 1 << 20
-Progress = Callable[[int], None]
+CHUNK_BYTES: Final = 1 << 20
+VerifyProgressCallback = Callable[[int], None]
 """Callback with the number of bytes read. An exception that it raises stops the verification."""
 
 
 @dataclass(frozen=True)
-class Member:
-    """A member of an archive. `path`: below the directory, "" for the directory itself. `kind`: "file", "directory",
-    "symlink", "link" (a hard link) or "fifo"."""
+class ArchiveMember:
+    """A member of an archive.
+
+    `path`: below the directory, "" for the directory itself. `kind`: "file", "directory", "symlink", "link" (a hard
+    link) or "fifo".
+    """
 
     path: str
     kind: str
@@ -41,34 +44,34 @@ class Member:
 
 
 @dataclass(frozen=True)
-class Contents:
-    """Contents of an archive. `bytes`: total size of its files."""
+class ArchiveContents:
+    """Contents of an archive. `total_bytes`: total size of its files."""
 
-    members: tuple[Member, ...]
+    members: tuple[ArchiveMember, ...]
 
     @property
-    def bytes(self) -> int:
+    def total_bytes(self) -> int:
         return sum(member.size for member in self.members)
 
     @property
-    def top(self) -> Member:
+    def top_directory(self) -> ArchiveMember:
         return self.members[0]
 
 
-def verify_backup(backup: Backup, progress: Progress) -> dict[tuple[str, str], Contents]:
+def verify_backup(backup: Backup, on_progress: VerifyProgressCallback) -> dict[tuple[str, str], ArchiveContents]:
     """Verify all complete nodes of a backup. Return the contents of each archive, by node and service.
 
     Raises:
         BackupError: for the first file that is not valid.
     """
     return {
-        (node, part.service): verify_part(Path(backup.directory) / node, part, progress)
+        (node, part.service): verify_part(Path(backup.directory) / node, part, on_progress)
         for node, manifest in backup.nodes.items()
         for part in manifest.parts
     }
 
 
-def verify_part(directory: Path, part: Part, progress: Progress) -> Contents:
+def verify_part(directory: Path, part: BackupPart, on_progress: VerifyProgressCallback) -> ArchiveContents:
     """Check an archive's checksum, then its members.
 
     Raises:
@@ -79,50 +82,57 @@ def verify_part(directory: Path, part: Part, progress: Progress) -> Contents:
         size = path.stat().st_size
         if size != part.bytes:
             raise BackupError(f"{path}: it has {size} bytes, but had {part.bytes} when it was written")
-        found = _digest(path, progress)
+        found = _sha256_of_file(path, on_progress)
         if found != part.sha256:
             raise BackupError(f"{path}: it is damaged: its SHA-256 is {found[:12]}... instead of {part.sha256[:12]}...")
-        if part.codec == SNAPSHOT:
-            return _snapshot(path, size, found, progress)
-        with opened(path, part.codec) as stream:
-            return _contents(path, stream, part.path.rstrip("/").rpartition("/")[2], progress)
+        if part.codec == SNAPSHOT_CODEC:
+            return _verify_snapshot_checksum(path, size, found, on_progress)
+        with open_decompressed(path, part.codec) as stream:
+            return _read_archive_contents(path, stream, part.path.rstrip("/").rpartition("/")[2], on_progress)
     except (tarfile.TarError, zlib.error, EOFError, ValueError, OverflowError) as error:
         raise BackupError(f"{path}: it is not a complete archive: {clean_line(str(error), 200)}") from None
     except OSError as error:
         raise BackupError(f"{path}: {error.strerror or error}") from None
 
 
-def _snapshot(path: Path, size: int, digest: str, progress: Progress) -> Contents:
-    """Check a snapshot by its own sum. That of etcd ends with the SHA-256 of all bytes before; that of Consul is a gzip
-    file, whose CRC is checked at its end."""
+def _verify_snapshot_checksum(
+    path: Path, size: int, digest: str, on_progress: VerifyProgressCallback
+) -> ArchiveContents:
+    """Check a snapshot by its own sum.
+
+    That of etcd ends with the SHA-256 of all bytes before; that of Consul is a gzip file, whose CRC is checked at its
+    end.
+    """
     summed = hashlib.sha256()
     with path.open("rb") as file:
         if file.peek(2)[:2] == b"\x1f\x8b":
             with gzip.open(file) as unpacked:
-                while unpacked.read(CHUNK):
-                    progress(0)
+                while unpacked.read(CHUNK_BYTES):
+                    on_progress(0)
         else:
             left = size - summed.digest_size
-            while left > 0 and (data := file.read(min(CHUNK, left))):
+            while left > 0 and (data := file.read(min(CHUNK_BYTES, left))):
                 summed.update(data)
-                progress(0)
+                on_progress(0)
                 left -= len(data)
             if file.read() != summed.digest():
                 raise BackupError(f"{path}: it is damaged: the snapshot does not match the SHA-256 at its end")
-    return Contents((Member("", "directory", 0o700, 0, 0, 0), Member(path.name, "file", 0o600, 0, 0, size, digest)))
+    return ArchiveContents(
+        (ArchiveMember("", "directory", 0o700, 0, 0, 0), ArchiveMember(path.name, "file", 0o600, 0, 0, size, digest))
+    )
 
 
-def _digest(path: Path, progress: Progress) -> str:
+def _sha256_of_file(path: Path, on_progress: VerifyProgressCallback) -> str:
     digest = hashlib.sha256()
     with path.open("rb") as file:
-        while data := file.read(CHUNK):
+        while data := file.read(CHUNK_BYTES):
             digest.update(data)
-            progress(len(data))
+            on_progress(len(data))
     return digest.hexdigest()
 
 
 @contextlib.contextmanager
-def opened(path: Path, codec: str) -> Iterator[IO[bytes]]:
+def open_decompressed(path: Path, codec: str) -> Iterator[IO[bytes]]:
     """Yield the archive's bytes, decompressed.
 
     Raises:
@@ -142,7 +152,7 @@ def opened(path: Path, codec: str) -> Iterator[IO[bytes]]:
     assert process.stdout is not None
     try:
         yield process.stdout
-        while process.stdout.read(CHUNK):
+        while process.stdout.read(CHUNK_BYTES):
             pass
         _, errors = process.communicate()
         if process.returncode != 0:
@@ -153,37 +163,41 @@ def opened(path: Path, codec: str) -> Iterator[IO[bytes]]:
         process.communicate()
 
 
-def _contents(path: Path, stream: IO[bytes], top: str, progress: Progress) -> Contents:
-    members: list[Member] = []
-    links: set[str] = set()
+def _read_archive_contents(
+    path: Path, stream: IO[bytes], top_directory: str, on_progress: VerifyProgressCallback
+) -> ArchiveContents:
+    members: list[ArchiveMember] = []
+    symlinks: set[str] = set()
     with tarfile.open(fileobj=stream, mode="r|") as archive:
         for info in archive:
-            name = _confined(path, info.name, top, links)
-            kind = _kind(path, info)
-            if info.islnk() and _confined(path, info.linkname, top, links) in links:
+            name = _relative_member_path(path, info.name, top_directory, symlinks)
+            kind = _member_kind(path, info)
+            if info.islnk() and _relative_member_path(path, info.linkname, top_directory, symlinks) in symlinks:
                 kind = "symlink"  # a second name of one
             if kind == "symlink":
-                links.add(name)
-            digest = _file_digest(path, archive, info, progress) if info.isreg() else ""
-            members.append(Member(name, kind, info.mode, info.uid, info.gid, info.size if info.isreg() else 0, digest))
-    while stream.read(CHUNK):  # gzip checks its checksum at the end
+                symlinks.add(name)
+            digest = _sha256_of_member(path, archive, info, on_progress) if info.isreg() else ""
+            members.append(
+                ArchiveMember(name, kind, info.mode, info.uid, info.gid, info.size if info.isreg() else 0, digest)
+            )
+    while stream.read(CHUNK_BYTES):  # gzip checks its checksum at the end
         pass
     if not members or members[0].path or members[0].kind != "directory":
-        raise BackupError(f"{path}: it does not begin with the directory {top}")
-    return Contents(tuple(members))
+        raise BackupError(f"{path}: it does not begin with the directory {top_directory}")
+    return ArchiveContents(tuple(members))
 
 
-def _confined(path: Path, name: str, top: str, links: set[str]) -> str:
+def _relative_member_path(path: Path, name: str, top_directory: str, symlinks: set[str]) -> str:
     """Return a member's path below the directory, "" for the directory itself."""
     parts = name.removeprefix("./").rstrip("/").split("/")
     below = "/".join(parts[1:])
-    through = any("/".join(parts[1:count]) in links for count in range(2, len(parts)))
-    if parts[0] != top or any(part in ("", ".", "..") for part in parts) or "\0" in name or through:
-        raise BackupError(f"{path}: the member {clean_line(name, 120)!r} is outside {top}")
+    passes_symlink = any("/".join(parts[1:count]) in symlinks for count in range(2, len(parts)))
+    if parts[0] != top_directory or any(part in ("", ".", "..") for part in parts) or "\0" in name or passes_symlink:
+        raise BackupError(f"{path}: the member {clean_line(name, 120)!r} is outside {top_directory}")
     return below
 
 
-def _kind(path: Path, info: tarfile.TarInfo) -> str:
+def _member_kind(path: Path, info: tarfile.TarInfo) -> str:
     if info.isreg():
         return "file"
     for kind, fits in (("directory", info.isdir()), ("symlink", info.issym()), ("link", info.islnk())):
@@ -194,7 +208,9 @@ def _kind(path: Path, info: tarfile.TarInfo) -> str:
     raise BackupError(f"{path}: the member {clean_line(info.name, 120)!r} is neither file, directory nor link")
 
 
-def _file_digest(path: Path, archive: tarfile.TarFile, info: tarfile.TarInfo, progress: Progress) -> str:
+def _sha256_of_member(
+    path: Path, archive: tarfile.TarFile, info: tarfile.TarInfo, on_progress: VerifyProgressCallback
+) -> str:
     if info.issparse():  # tar only writes them on request, and a tiny entry may expand to an endless file of zeros
         raise BackupError(
             f"{path}: the member {clean_line(info.name, 120)!r} is a sparse file, which plasmatui never writes into a "
@@ -203,15 +219,17 @@ def _file_digest(path: Path, archive: tarfile.TarFile, info: tarfile.TarInfo, pr
     digest = hashlib.sha256()
     content = archive.extractfile(info)
     assert content is not None
-    while data := content.read(CHUNK):
+    while data := content.read(CHUNK_BYTES):
         digest.update(data)
-        progress(0)  # lets the caller cancel
+        on_progress(0)  # lets the caller cancel
     return digest.hexdigest()
 
 
-def check_list(contents: Contents, directory: str) -> bytes:
-    """Return the files' checksums in the form of `sha256sum --check`, below a directory (coreutils, "md5sum
-    invocation")."""
+def format_sha256sums(contents: ArchiveContents, directory: str) -> bytes:
+    """Return the files' checksums in the form of `sha256sum --check`, below a directory.
+
+    See coreutils, "md5sum invocation".
+    """
     lines = []
     for member in contents.members:
         if member.kind != "file":

@@ -9,26 +9,26 @@ import shutil
 from pathlib import Path
 from typing import Final
 
-from plasmatui.backups.manifest import HEAD, MANIFEST, Head, Part, read_json, write_json
+from plasmatui.backups.manifest import HEADER_FILE, NODE_MANIFEST_FILE, BackupHeader, BackupPart, read_json, write_json
 from plasmatui.base.files import sync_directory
 from plasmatui.paths import make_directory
 
-PARTIAL: Final = ".part"
+PARTIAL_SUFFIX: Final = ".part"
 
 
 class ArchiveWriter:
     """One archive in a node's directory. Call `write`, then `finish` or `discard`.
 
     Attributes:
-        bytes: written so far.
+        written_bytes: written so far.
     """
 
     def __init__(self, directory: Path, file: str) -> None:
         self._path = directory / file
-        self._partial = directory / f"{file}{PARTIAL}"
+        self._partial_path = directory / f"{file}{PARTIAL_SUFFIX}"
         self._digest = hashlib.sha256()
-        self._file = open(os.open(self._partial, os.O_WRONLY | os.O_CREAT | os.O_TRUNC, 0o600), "wb", buffering=0)  # noqa: SIM115 - closed by `finish` or `discard`
-        self.bytes = 0
+        self._file = open(os.open(self._partial_path, os.O_WRONLY | os.O_CREAT | os.O_TRUNC, 0o600), "wb", buffering=0)  # noqa: SIM115 - closed by `finish` or `discard`
+        self.written_bytes = 0
 
     @property
     def sha256(self) -> str:
@@ -43,51 +43,56 @@ class ArchiveWriter:
         while rest:
             rest = rest[self._file.write(rest) :]
         self._digest.update(data)
-        self.bytes += len(data)
+        self.written_bytes += len(data)
 
     def finish(self) -> None:
         """Rename the complete archive to its final name. Raises OSError."""
         os.fsync(self._file.fileno())
         self._file.close()
-        self._partial.replace(self._path)
+        self._partial_path.replace(self._path)
         sync_directory(self._path.parent)
 
     def discard(self) -> None:
         """Remove an incomplete archive. Does nothing after `finish`."""
         if not self._file.closed:
             self._file.close()
-            self._partial.unlink(missing_ok=True)
+            self._partial_path.unlink(missing_ok=True)
 
 
-def begin(directory: Path, head: Head, node: str) -> Path:
-    """Create a node's directory in a backup, and `backup.json` if it is missing. Remove incomplete archives. Return the
-    node's directory.
+def prepare_node_directory(directory: Path, header: BackupHeader, node: str) -> Path:
+    """Create a node's directory in a backup, and `backup.json` if it is missing.
+
+    Remove incomplete archives. Return the node's directory.
 
     Raises:
         OSError: they cannot be created.
     """
-    place = directory / node
-    make_directory(place)
-    if not (directory / HEAD).exists():
-        write_json(directory / HEAD, head)
-    for left in place.glob(f"*{PARTIAL}"):
+    node_directory = directory / node
+    make_directory(node_directory)
+    if not (directory / HEADER_FILE).exists():
+        write_json(directory / HEADER_FILE, header)
+    for left in node_directory.glob(f"*{PARTIAL_SUFFIX}"):
         left.unlink()
-    return place
+    return node_directory
 
 
-def entry(place: Path, service: str) -> Part | None:
+def read_completed_part(node_directory: Path, service: str) -> BackupPart | None:
     """Return the entry of a service whose archive is complete. Raises BackupError if the entry cannot be read."""
-    path = place / f"{service}.json"
-    part = read_json(path, Part) if path.exists() else None
-    if part is None or not (place / part.file).exists() or (place / part.file).stat().st_size != part.bytes:
+    path = node_directory / f"{service}.json"
+    part = read_json(path, BackupPart) if path.exists() else None
+    if (
+        part is None
+        or not (node_directory / part.file).exists()
+        or (node_directory / part.file).stat().st_size != part.bytes
+    ):
         return None
     return part
 
 
-def remove_entries(place: Path) -> None:
+def remove_part_entries(node_directory: Path) -> None:
     """Remove the services' entries, since the manifest contains them now."""
-    for path in place.glob("*.json"):
-        if path.name != MANIFEST:
+    for path in node_directory.glob("*.json"):
+        if path.name != NODE_MANIFEST_FILE:
             path.unlink()
 
 

@@ -1,4 +1,4 @@
-"""Starts the tasks that are meant to run for ever, so that a bug costs one round or one node, and is noticed.
+"""Start the tasks that are meant to run for ever, so that a bug costs one round or one node, and is noticed.
 
 The engine, the boot service and the TUI each install a `CrashTracker`, which shows the crashes in that program's way.
 Tasks inherit it from the code that starts them.
@@ -45,8 +45,8 @@ class BackgroundJob:
         return f"{self.name} of {self.node}" if self.node else self.name
 
 
-def _pass_to_event_loop(what: str, error: BaseException) -> None:
-    asyncio.get_running_loop().call_exception_handler({"message": what, "exception": error})
+def _pass_to_event_loop(description: str, error: BaseException) -> None:
+    asyncio.get_running_loop().call_exception_handler({"message": description, "exception": error})
 
 
 class CrashTracker:
@@ -57,7 +57,8 @@ class CrashTracker:
         log: writes an exception with its traceback, given what has crashed.
 
     Attributes:
-        crashing: the type of the last exception of each job that has not recovered. Its text may quote a secret.
+        error_type_by_crashed_job: the type of the last exception of each job that has not recovered. Its text may quote
+            a secret.
     """
 
     def __init__(
@@ -65,7 +66,7 @@ class CrashTracker:
         on_change: Callable[[BackgroundJob], None] = lambda _: None,
         log: Callable[[str, BaseException], None] = _pass_to_event_loop,
     ) -> None:
-        self.crashing: dict[BackgroundJob, str] = {}
+        self.error_type_by_crashed_job: dict[BackgroundJob, str] = {}
         self._on_change = on_change
         self._log = log
         self._recovery_timers: dict[BackgroundJob, asyncio.TimerHandle] = {}
@@ -73,44 +74,44 @@ class CrashTracker:
 
     def install(self) -> None:
         """Track the crashes of the current task, and of all tasks and callbacks that it starts from now on."""
-        _tracker.set(self)
+        _installed_tracker.set(self)
 
     def close(self) -> None:
         for timer in self._recovery_timers.values():
             timer.cancel()
 
-    def record(self, job: BackgroundJob, error: BaseException) -> None:
-        self.crashing[job] = type(error).__name__
+    def record_crash(self, job: BackgroundJob, error: BaseException) -> None:
+        self.error_type_by_crashed_job[job] = type(error).__name__
         if job in self._recovery_timers:
             self._recovery_timers[job].cancel()
-        self._recovery_timers[job] = asyncio.get_running_loop().call_later(RECOVERY_SECONDS, self._recover, job)
+        self._recovery_timers[job] = asyncio.get_running_loop().call_later(RECOVERY_SECONDS, self._mark_recovered, job)
         self.log_unless_repeated(str(job), error)
-        self._announce(job)
+        self._notify_change(job)
 
-    def log_unless_repeated(self, what: str, error: BaseException) -> None:
+    def log_unless_repeated(self, description: str, error: BaseException) -> None:
         origin, now = _origin_of(error), time.monotonic()
         if origin in self._logged_at and now - self._logged_at[origin] < REPEAT_LOG_INTERVAL:
             return
         self._logged_at[origin] = now
         with contextlib.suppress(OSError):  # a full disk or a closed pipe must not end the task
-            self._log(what, error)
+            self._log(description, error)
 
-    def _recover(self, job: BackgroundJob) -> None:
-        del self.crashing[job], self._recovery_timers[job]
-        self._announce(job)
+    def _mark_recovered(self, job: BackgroundJob) -> None:
+        del self.error_type_by_crashed_job[job], self._recovery_timers[job]
+        self._notify_change(job)
 
-    def _announce(self, job: BackgroundJob) -> None:
+    def _notify_change(self, job: BackgroundJob) -> None:
         try:
             self._on_change(job)
         except Exception as error:  # noqa: BLE001 - the same bug may strike again here
             self.log_unless_repeated(f"the report about {job}", error)
 
 
-_tracker: ContextVar[CrashTracker | None] = ContextVar("crash tracker", default=None)
+_installed_tracker: ContextVar[CrashTracker | None] = ContextVar("crash tracker", default=None)
 
 
 def _current_tracker() -> CrashTracker:
-    tracker = _tracker.get()
+    tracker = _installed_tracker.get()
     if tracker is None:  # a command, which only logs
         tracker = CrashTracker()
         tracker.install()
@@ -123,9 +124,9 @@ def _origin_of(error: BaseException) -> tuple[object, ...]:
     return (type(error), *lines)
 
 
-def log_crash(what: str, error: BaseException) -> None:
+def log_crash(description: str, error: BaseException) -> None:
     """Log an exception whose effect the caller shows itself. Repetitions are not logged."""
-    _current_tracker().log_unless_repeated(what, error)
+    _current_tracker().log_unless_repeated(description, error)
 
 
 class CatchCrashes:
@@ -147,13 +148,15 @@ class CatchCrashes:
         if not isinstance(error, Exception):
             return False
         self.has_crashed = True
-        _current_tracker().record(self._job, _first_of(error))
+        _current_tracker().record_crash(self._job, _first_exception_of(error))
         return True
 
 
 def start_supervised(job: BackgroundJob, run: Callable[[], Coroutine[Any, Any, None]]) -> asyncio.Task[None]:
-    """Start a task that calls `run`, and calls it again after each crash. It ends when it is cancelled, or when `run`
-    returns."""
+    """Start a task that calls `run`, and calls it again after each crash.
+
+    It ends when it is cancelled, or when `run` returns.
+    """
     return asyncio.create_task(_supervise(job, run), name=f"supervisor of {job}")
 
 
@@ -171,12 +174,14 @@ async def _supervise(job: BackgroundJob, run: Callable[[], Coroutine[Any, Any, N
                     tracker.log_unless_repeated(f"the end of {job}", error)
                 raise asyncio.CancelledError from None
             # Nobody has cancelled this task, so a CancelledError has leaked from something that it awaited.
-            delay = min(2 * delay, MAX_RESTART_DELAY) if job in tracker.crashing else FIRST_RESTART_DELAY
-            tracker.record(job, _first_of(error))
+            delay = (
+                min(2 * delay, MAX_RESTART_DELAY) if job in tracker.error_type_by_crashed_job else FIRST_RESTART_DELAY
+            )
+            tracker.record_crash(job, _first_exception_of(error))
         await asyncio.sleep(delay)
 
 
-def _first_of(error: BaseException) -> BaseException:
+def _first_exception_of(error: BaseException) -> BaseException:
     """Return the first exception of a TaskGroup's group, whose own traceback says nothing about the bug."""
     while isinstance(error, BaseExceptionGroup):
         error = error.exceptions[0]

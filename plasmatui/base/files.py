@@ -11,14 +11,14 @@ from pathlib import Path
 
 def write_atomic(path: Path, data: bytes | Iterable[bytes], mode: int = 0o600, *, durable: bool = True) -> None:
     """Replace a file, or create it. `durable`: wait for the disk, which a cache need not. Raises OSError."""
-    with staged(path, data, mode, durable=durable) as new:
-        os.replace(new, path)
+    with temporary_file_beside(path, data, mode, durable=durable) as temporary_path:
+        os.replace(temporary_path, path)
     if durable:
         sync_directory(path.parent)
 
 
 @contextlib.contextmanager
-def staged(
+def temporary_file_beside(
     path: Path,
     data: bytes | Iterable[bytes],
     mode: int = 0o600,
@@ -31,10 +31,12 @@ def staged(
     Others cannot read it before it is whole and has its `mode`. `prepare` gets its descriptor before that, to set the
     owner. Raises OSError, which names `path`.
     """
-    new = _beside(path)
+    temporary_path = _temporary_path_beside(path)
     try:
         try:
-            with open(os.open(new, os.O_WRONLY | os.O_CREAT | os.O_EXCL | os.O_NOFOLLOW, 0o600), "wb") as file:
+            with open(
+                os.open(temporary_path, os.O_WRONLY | os.O_CREAT | os.O_EXCL | os.O_NOFOLLOW, 0o600), "wb"
+            ) as file:
                 file.writelines((data,) if isinstance(data, bytes) else data)
                 if prepare is not None:
                     prepare(file.fileno())
@@ -45,20 +47,20 @@ def staged(
                     os.fsync(file.fileno())
         except OSError as error:
             raise OSError(error.errno, error.strerror, str(path)) from None  # a full disk names no file
-        yield new
+        yield temporary_path
     finally:
         with contextlib.suppress(OSError):
-            new.unlink()
+            temporary_path.unlink()
 
 
 def link_atomic(path: Path, target: Path | str) -> None:
     """Make `path` a symbolic link to `target`, without a moment in which it is missing. Raises OSError."""
-    new = _beside(path)
-    new.symlink_to(target)
+    temporary_path = _temporary_path_beside(path)
+    temporary_path.symlink_to(target)
     try:
-        os.replace(new, path)
+        os.replace(temporary_path, path)
     except OSError:
-        new.unlink()
+        temporary_path.unlink()
         raise
 
 
@@ -76,7 +78,7 @@ def sync_directory(directory: Path) -> None:
             raise
 
 
-def stamp_of(path: Path) -> tuple[int, int, int] | None:
+def change_stamp_of(path: Path) -> tuple[int, int, int] | None:
     """Return a value that differs after a file was changed or replaced; None if it cannot be found."""
     try:
         info = path.stat()
@@ -85,6 +87,6 @@ def stamp_of(path: Path) -> tuple[int, int, int] | None:
     return info.st_mtime_ns, info.st_size, info.st_ino
 
 
-def _beside(path: Path) -> Path:
+def _temporary_path_beside(path: Path) -> Path:
     name = os.fsencode(path.name)[:200].decode(errors="ignore")  # file systems count bytes, and take 255
     return path.with_name(f".{name}.{os.urandom(4).hex()}.new")

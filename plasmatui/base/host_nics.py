@@ -1,4 +1,4 @@
-"""Read the IPv4 address and the gateway of this host's network cards from the kernel, and its name servers."""
+"""Read the IPv4 address and the gateway of this host's NICs from the kernel, and its name servers."""
 
 from __future__ import annotations
 
@@ -14,25 +14,29 @@ from typing import Final
 _SIOCGIFFLAGS, _SIOCGIFADDR, _SIOCGIFNETMASK = 0x8913, 0x8915, 0x891B  # netdevice(7)
 _IFF_RUNNING: Final = 0x40
 _IFNAMSIZ: Final = 16
-_DEVICES: Final = Path("/sys/class/net")
-_ROUTES: Final = Path("/proc/net/route")
-_RESOLVERS: Final = ("/etc/resolv.conf", "/run/systemd/resolve/resolv.conf", "/run/NetworkManager/no-stub-resolv.conf")
+_SYS_CLASS_NET: Final = Path("/sys/class/net")
+_ROUTE_TABLE_PATH: Final = Path("/proc/net/route")
+_RESOLV_CONF_PATHS: Final = (
+    "/etc/resolv.conf",
+    "/run/systemd/resolve/resolv.conf",
+    "/run/NetworkManager/no-stub-resolv.conf",
+)
 """Where the first file names only a cache on this host, the others name the servers behind that."""
 _MAX_NAME_SERVERS: Final = 3  # MAXNS in resolv.conf(5)
 
 
 @dataclass(frozen=True)
-class Card:
-    """A network card with its first IPv4 address. `gateway`: of the default route, if that uses this card."""
+class HostNic:
+    """A NIC with its first IPv4 address. `gateway`: of the default route, if that uses this NIC."""
 
     name: str
     address: IPv4Interface
     gateway: IPv4Address | None = None
-    carrier: bool = True
+    has_carrier: bool = True
 
 
-def read_card(name: str) -> Card | None:
-    """Return a card, or None if it does not exist or has no IPv4 address."""
+def read_nic(name: str) -> HostNic | None:
+    """Return a NIC, or None if it does not exist or has no IPv4 address."""
     if len(name.encode()) >= _IFNAMSIZ:  # the kernel would cut the name, and find another card
         return None
     try:
@@ -43,20 +47,20 @@ def read_card(name: str) -> Card | None:
             )
     except OSError:
         return None
-    own = IPv4Interface(f"{IPv4Address(address[4:8])}/{IPv4Address(mask[4:8])}")
-    gateway = next((each for each in _gateways(name) if each in own.network), None)
-    return Card(name, own, gateway, bool(int.from_bytes(flags[:2], sys.byteorder) & _IFF_RUNNING))
+    interface = IPv4Interface(f"{IPv4Address(address[4:8])}/{IPv4Address(mask[4:8])}")
+    gateway = next((each for each in _default_gateways_of(name) if each in interface.network), None)
+    return HostNic(name, interface, gateway, bool(int.from_bytes(flags[:2], sys.byteorder) & _IFF_RUNNING))
 
 
-def cards() -> tuple[Card, ...]:
-    """Return the cards that have an IPv4 address, without loopback."""
-    found = (read_card(name) for _, name in socket.if_nameindex())
-    return tuple(card for card in found if card is not None and not card.address.is_loopback)
+def list_nics() -> tuple[HostNic, ...]:
+    """Return the NICs that have an IPv4 address, without loopback."""
+    found = (read_nic(name) for _, name in socket.if_nameindex())
+    return tuple(nic for nic in found if nic is not None and not nic.address.is_loopback)
 
 
 def name_servers() -> tuple[IPv4Address, ...]:
     """Return this host's IPv4 name servers, without those that only the host itself can reach."""
-    for path in _RESOLVERS:
+    for path in _RESOLV_CONF_PATHS:
         found: list[IPv4Address] = []
         with contextlib.suppress(OSError):
             for words in map(str.split, Path(path).read_text("ascii", "replace").splitlines()):
@@ -68,28 +72,31 @@ def name_servers() -> tuple[IPv4Address, ...]:
 
 
 def hardware_macs() -> tuple[str, ...]:
-    """Return the MACs that this host's physical cards were made with. Other MACs may be those of its guests."""
+    """Return the MACs that this host's physical NICs were made with. Other MACs may be those of its guests."""
     found = []
-    for card in (each.parent for each in _DEVICES.glob("*/device")):
+    for nic in (each.parent for each in _SYS_CLASS_NET.glob("*/device")):
         with contextlib.suppress(OSError):
-            if (bonded := card / "bonding_slave/perm_hwaddr").exists():
+            if (bonded := nic / "bonding_slave/perm_hwaddr").exists():
                 found.append(bonded.read_text().strip())
-            elif (card / "addr_assign_type").read_text().strip() == "0":  # NET_ADDR_PERM
-                found.append((card / "address").read_text().strip())
+            elif (nic / "addr_assign_type").read_text().strip() == "0":  # NET_ADDR_PERM
+                found.append((nic / "address").read_text().strip())
     return tuple(found)
 
 
 def is_empty_bridge(name: str) -> bool:
-    """Whether a card is a bridge without ports. That of virtual machines has no carrier while they are all off."""
+    """Whether an interface is a bridge without ports.
+
+    That of virtual machines has no carrier while they are all off.
+    """
     try:
-        return not any((_DEVICES / name / "brif").iterdir())
+        return not any((_SYS_CLASS_NET / name / "brif").iterdir())
     except OSError:
         return False
 
 
-def _gateways(name: str) -> list[IPv4Address]:
+def _default_gateways_of(name: str) -> list[IPv4Address]:
     try:
-        rows = [line.split() for line in _ROUTES.read_text().splitlines()[1:]]
+        rows = [line.split() for line in _ROUTE_TABLE_PATH.read_text().splitlines()[1:]]
     except OSError:
         return []
     default = [row[2] for row in rows if row[0] == name and int(row[7], 16) == 0]

@@ -8,13 +8,13 @@ from typing import Final
 
 import plasmatui
 
-_RUN: Final = (
+_RUN_MODULE_SCRIPT: Final = (
     "import os, runpy, sys; sys.path[:] = sys.argv.pop(1).split(os.pathsep); "
     "runpy.run_module(sys.argv.pop(1), run_name='__main__', alter_sys=True)"
 )
 
 
-def own_command(module: str, *arguments: str) -> tuple[str, ...]:
+def python_module_argv(module: str, *arguments: str) -> tuple[str, ...]:
     """Return the command line of `python -m MODULE ARGUMENTS` with the libraries of this process.
 
     The interpreter alone may not find them: nixpkgs, for one, adds them inside the start script. PYTHONPATH would reach
@@ -24,4 +24,4 @@ def own_command(module: str, *arguments: str) -> tuple[str, ...]:
     # A relative entry would let the directory in which the new process runs replace a module.
     path = [entry for entry in sys.path if os.path.isabs(entry)]
     libraries = os.pathsep.join(dict.fromkeys((*path, home) if home in path else (home, *path)))
-    return (sys.executable, "-P", "-c", _RUN, libraries, module, *arguments)
+    return (sys.executable, "-P", "-c", _RUN_MODULE_SCRIPT, libraries, module, *arguments)

@@ -14,13 +14,13 @@ from functools import cache
 from pathlib import Path
 
 import plasmatui
-from plasmatui.base.ranking import Document, Index
+from plasmatui.base.ranking import SearchDocument, SearchIndex
 from plasmatui.base.synonyms import SYNONYMS
 
-INDEX = "README.md"
-TROUBLESHOOTING = "reference/troubleshooting.md"
+INDEX_FILE = "README.md"
+TROUBLESHOOTING_FILE = "reference/troubleshooting.md"
 
-FOLDERS = {
+TITLE_BY_FOLDER = {
     "start": "Start",
     "tasks": "Tasks",
     "repair": "When something is wrong",
@@ -30,31 +30,38 @@ FOLDERS = {
 }
 """The folders with their titles, in reading order."""
 
-LINK = re.compile(r"\[([^\]]+)\]\(([^)\s]+)\)")
+MARKDOWN_LINK_RE = re.compile(r"\[([^\]]+)\]\(([^)\s]+)\)")
 """A link's text and its target."""
 
-_HEADING = re.compile(r"(#+) (.+)")
-_BESIDE = ("README.md", "CHANGELOG.md", "CONTRIBUTING.md")
-_BETWEEN_SENTENCES = re.compile(r"\n(?=\s*(?:\n|\||- |\d+\. ))|(?<=[a-z`)]\.)\s+(?=[A-Z`\[][^|]*(?:\n|$))")
+_HEADING_RE = re.compile(r"(#+) (.+)")
+_TOP_LEVEL_FILES = ("README.md", "CHANGELOG.md", "CONTRIBUTING.md")
+_SENTENCE_BOUNDARY_RE = re.compile(r"\n(?=\s*(?:\n|\||- |\d+\. ))|(?<=[a-z`)]\.)\s+(?=[A-Z`\[][^|]*(?:\n|$))")
 """The end of a paragraph, of a list's item, of a table's row, or of a sentence outside a table."""
-_MARKUP = re.compile(r"^ *```.*$|^\|[-| :]+\|$|\*\*", re.MULTILINE)
+_MARKUP_RE = re.compile(r"^ *```.*$|^\|[-| :]+\|$|\*\*", re.MULTILINE)
 """The fences of a block, the rule below a table's head, and bold type."""
 
-_WEIGHTS = {"troubleshooting": 0.75, "commands": 0.85, "keys": 0.7, "glossary": 0.8, "develop": 0.5, "": 0.4}
+_SEARCH_WEIGHT_BY_PAGE = {
+    "troubleshooting": 0.75,
+    "commands": 0.85,
+    "keys": 0.7,
+    "glossary": 0.8,
+    "develop": 0.5,
+    "": 0.4,
+}
 """How much a page or a folder counts in a search. These have every word, and seldom the whole answer."""
-_MOST_PARTIAL_HITS = 10
+_MAX_PARTIAL_HITS = 10
 
 
 @dataclass(frozen=True)
-class Section:
+class ManualSection:
     """A heading with the text below it. The first section of a page is the whole page."""
 
-    page: Page
+    page: ManualPage
     heading: str
     level: int
     text: str
     """With the heading's line, and with all sections below this one."""
-    own_text: str
+    text_without_subsections: str
     """Only up to the next heading."""
 
     @property
@@ -63,10 +70,10 @@ class Section:
 
 
 @dataclass(frozen=True)
-class Page:
+class ManualPage:
     name: str
     folder: str
-    """One of `FOLDERS`, or empty for the index and for the files beside the manual."""
+    """One of `TITLE_BY_FOLDER`, or empty for the index and for the files beside the manual."""
     path: Path
 
     def text(self) -> str:
@@ -75,7 +82,7 @@ class Page:
     def title(self) -> str:
         return self.text().partition("\n")[0].lstrip("# ")
 
-    def sections(self) -> list[Section]:
+    def sections(self) -> list[ManualSection]:
         lines = self.text().splitlines(keepends=True)
         levels = _heading_levels(lines)
         sections = []
@@ -84,26 +91,28 @@ class Page:
             own_end = next(iter(later), None)
             end = next((number for number in later if levels[number] <= level), None)
             heading = lines[start].lstrip("#").strip()
-            sections.append(Section(self, heading, level, "".join(lines[start:end]), "".join(lines[start:own_end])))
+            sections.append(
+                ManualSection(self, heading, level, "".join(lines[start:end]), "".join(lines[start:own_end]))
+            )
         return sections
 
-    def section(self, heading: str) -> Section | None:
+    def find_section(self, heading: str) -> ManualSection | None:
         """Return the section with exactly this heading or anchor. One that has moved may be on another page."""
         anchor = anchor_of(heading)
-        return self._section_here(anchor) or self.moved_sections().get(anchor)
+        return self._section_on_this_page(anchor) or self.moved_sections().get(anchor)
 
-    def _section_here(self, anchor: str) -> Section | None:
+    def _section_on_this_page(self, anchor: str) -> ManualSection | None:
         return next((section for section in self.sections() if section.anchor == anchor), None)
 
-    def moved_sections(self) -> dict[str, Section]:
+    def moved_sections(self) -> dict[str, ManualSection]:
         """Return the sections that were renamed or moved away since a release, by their former anchors."""
         from plasmatui import knowledge  # it loads YAML, which most commands do without
 
         moved = {}
-        for former, target in knowledge.load("moved_sections").get(self.name, {}).items():
+        for former, target in knowledge.read_yaml_file("moved_sections").get(self.name, {}).items():
             name, _, anchor = target.partition("#")
             page = find_page(name)
-            if page is not None and (section := page._section_here(anchor)):
+            if page is not None and (section := page._section_on_this_page(anchor)):
                 moved[former] = section
         return moved
 
@@ -112,24 +121,24 @@ class Page:
         file = target.partition("#")[0]
         return Path(os.path.normpath(self.path.parent / file)) if file else self.path
 
-    def linked_page(self, target: str) -> Page | None:
+    def linked_page(self, target: str) -> ManualPage | None:
         """Return the page that a link of this page leads to, or None if it leads to something else."""
         file = self.linked_file(target)
         return next((page for page in all_pages() if page.path == file), None)
 
 
 @dataclass(frozen=True)
-class Hit:
-    section: Section
-    line: str
+class ManualSearchHit:
+    section: ManualSection
+    best_sentence: str
     """The sentence or row of the section that fits the search best, without the targets of its links."""
 
     @property
     def excerpt(self) -> str:
         """The line as plain text. A table's row reads `first cell: second; third`."""
-        if not self.line.startswith("|"):
-            return self.line.removeprefix("- ")
-        cells = (cell.strip().replace("\\|", "|") for cell in re.split(r"(?<!\\)\|", self.line))
+        if not self.best_sentence.startswith("|"):
+            return self.best_sentence.removeprefix("- ")
+        cells = (cell.strip().replace("\\|", "|") for cell in re.split(r"(?<!\\)\|", self.best_sentence))
         first, *others = [cell for cell in cells if cell] or [""]
         return f"{first}: {'; '.join(others)}" if others else first
 
@@ -141,44 +150,48 @@ def docs_dir() -> Path:
     return inside if inside.is_dir() else package.parent / "docs"
 
 
-def all_pages() -> list[Page]:
+def all_pages() -> list[ManualPage]:
     """Return the pages by folder, and then `index`, `readme`, `changelog` and `contributing`."""
     return list(_pages_in(docs_dir()))
 
 
 @cache
-def _pages_in(root: Path) -> list[Page]:
-    pages = [Page(path.stem, folder, path) for folder in FOLDERS for path in sorted((root / folder).glob("*.md"))]
-    others = [Page("index", "", root / INDEX)]
-    others += [Page(Path(file).stem.lower(), "", root.parent / file) for file in _BESIDE]
+def _pages_in(root: Path) -> list[ManualPage]:
+    pages = [
+        ManualPage(path.stem, folder, path)
+        for folder in TITLE_BY_FOLDER
+        for path in sorted((root / folder).glob("*.md"))
+    ]
+    others = [ManualPage("index", "", root / INDEX_FILE)]
+    others += [ManualPage(Path(file).stem.lower(), "", root.parent / file) for file in _TOP_LEVEL_FILES]
     return pages + [page for page in others if page.path.is_file()]
 
 
-def find_page(name: str) -> Page | None:
+def find_page(name: str) -> ManualPage | None:
     """Return a page by its name. Folders and `.md` are ignored, so `docs/repair.md` in an old message is found too."""
-    wanted = "index" if name == INDEX else name.rpartition("/")[2].removesuffix(".md").lower()
+    wanted = "index" if name == INDEX_FILE else name.rpartition("/")[2].removesuffix(".md").lower()
     return next((page for page in all_pages() if page.name == wanted), None)
 
 
-def search(query: str, pages: Sequence[Page] | None = None) -> list[Hit]:
+def search_manual(query: str, pages: Sequence[ManualPage] | None = None) -> list[ManualSearchHit]:
     """Return the sections that fit the query, best first. Only the first ten may lack some of its words."""
-    sections, index = _indexed(tuple(all_pages() if pages is None else pages))
+    sections, index = _build_search_index(tuple(all_pages() if pages is None else pages))
     return [
-        Hit(sections[match.number], match.sentence)
+        ManualSearchHit(sections[match.document_index], match.best_sentence)
         for place, match in enumerate(index.search(query))
-        if match.has_all_words or place < _MOST_PARTIAL_HITS
+        if match.has_all_words or place < _MAX_PARTIAL_HITS
     ]
 
 
 @cache
-def _indexed(pages: tuple[Page, ...]) -> tuple[list[Section], Index]:
+def _build_search_index(pages: tuple[ManualPage, ...]) -> tuple[list[ManualSection], SearchIndex]:
     from plasmatui import knowledge  # it loads YAML, which most commands do without
 
-    topics: dict[str, dict[str, str]] = knowledge.load("topics")
+    topics: dict[str, dict[str, str]] = knowledge.read_yaml_file("topics")
     sections = [section for page in pages for section in page.sections()]
     link_texts: dict[tuple[Path, str], list[str]] = defaultdict(list)
     for page in pages:
-        for text, target in LINK.findall(page.text()):
+        for text, target in MARKDOWN_LINK_RE.findall(page.text()):
             link_texts[page.linked_file(target), target.partition("#")[2]].append(text)
 
     documents = []
@@ -188,12 +201,12 @@ def _indexed(pages: tuple[Page, ...]) -> tuple[list[Section], Index]:
         if section.level == 1:
             title = section.heading
         labels = [title, *link_texts[page.path, section.anchor if section.level > 1 else ""]]
-        body = _MARKUP.sub("", LINK.sub(r"\1", section.own_text.partition("\n")[2]))
-        sentences = [" ".join(each.split()) for each in _BETWEEN_SENTENCES.split(body) if each.strip()]
-        weight = _WEIGHTS.get(page.name, _WEIGHTS.get(page.folder, 1.0))
+        body = _MARKUP_RE.sub("", MARKDOWN_LINK_RE.sub(r"\1", section.text_without_subsections.partition("\n")[2]))
+        sentences = [" ".join(each.split()) for each in _SENTENCE_BOUNDARY_RE.split(body) if each.strip()]
+        weight = _SEARCH_WEIGHT_BY_PAGE.get(page.name, _SEARCH_WEIGHT_BY_PAGE.get(page.folder, 1.0))
         asked = topics.get(page.name, {}).get(section.anchor, "").split(",")
-        documents.append(Document(section.heading, " ".join(labels), sentences, weight, asked))
-    return sections, Index(documents, SYNONYMS)
+        documents.append(SearchDocument(section.heading, " ".join(labels), sentences, weight, asked))
+    return sections, SearchIndex(documents, SYNONYMS)
 
 
 def anchor_of(heading: str) -> str:
@@ -207,9 +220,9 @@ def help_command(topic: str, heading: str = "") -> str:
     return f"plasmatui help {topic} {anchor_of(heading)}".rstrip()
 
 
-def finding_page(finding: str) -> str:
+def page_of_finding(finding_id: str) -> str:
     """Return a finding's `page` for JSON. It keeps its released form without a folder, which `help` accepts."""
-    return f"docs/troubleshooting.md#{finding}"
+    return f"docs/troubleshooting.md#{finding_id}"
 
 
 def _heading_levels(lines: Sequence[str]) -> dict[int, int]:
@@ -217,7 +230,7 @@ def _heading_levels(lines: Sequence[str]) -> dict[int, int]:
     levels = {}
     fenced = False
     for number, line in enumerate(lines):
-        heading = _HEADING.match(line)
+        heading = _HEADING_RE.match(line)
         if line.lstrip().startswith("```"):
             fenced = not fenced
         elif heading and not fenced:

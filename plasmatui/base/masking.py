@@ -4,7 +4,7 @@ Programs inherit the engine's environment and can read its files, so any of them
 an error message that quotes its arguments. Every secret that is read is added here, and stays after it was replaced.
 
 Text is masked in one place, `text.clean_line`, through which all output of programs, logs and devices enters. Only
-bytes that are stored before they become text (a job's log, a bundle) need more than that, and take `forms_of` from
+bytes that are stored before they become text (a job's log, a bundle) need more than that, and take `encodings_of` from
 here.
 """
 
@@ -16,25 +16,25 @@ from collections.abc import Iterable
 from dataclasses import dataclass
 from typing import Final
 
-STARS: Final = "********"
+MASK_TEXT: Final = "********"
 
-SHORTEST: Final = 4
+MIN_SECRET_CHARS: Final = 4
 """Minimum length of a secret that is masked. Shorter ones would match ordinary words."""
 
-_EVERYDAY: Final = frozenset({"admin", "administrator", "nixos", "password", "root"})
+_COMMON_WORD_PASSWORDS: Final = frozenset({"admin", "administrator", "nixos", "password", "root"})
 """Factory passwords that are also words of ordinary output. Stars in their place would give them away."""
 
-_ENCODED: Final = 8
+_MIN_BASE64_SECRET_BYTES: Final = 8
 """Minimum length of a secret that is also masked in base64."""
 
-_PLAIN: Final = re.compile(r"[a-z]{,15}|[A-Z]{,15}|[0-9]{,15}")
+_PLAIN_SECRET_RE: Final = re.compile(r"[a-z]{,15}|[A-Z]{,15}|[0-9]{,15}")
 """Secrets that may be part of a name, path or number by chance. They are masked only where they stand alone."""
 
-_WORD: Final = re.compile(r"[a-z]{,15}")
-_IN_SENTENCE: Final = re.compile(r"(?:^|(?:^|\s)[A-Za-z][\w']*[,;]? )$")
+_LOWER_CASE_WORD_RE: Final = re.compile(r"[a-z]{,15}")
+_SENTENCE_CONTEXT_RE: Final = re.compile(r"(?:^|(?:^|\s)[A-Za-z][\w']*[,;]? )$")
 """What stands before a word of a sentence: nothing, or another word, but no option, key or quote."""
 
-_IN_URL: Final = re.compile(
+_URL_SECRET_RE: Final = re.compile(
     r"(://[^\s/:@]{0,200}:)([^\s/?#]{1,400})(?=@[\w\[])"
     r"|([?&](?:[\w.-]{0,40}(?:signature|token|password|passwd|secret|credential|api[_-]?key)|sig|key|auth|jwt|pass|pwd)=)"
     r"((?:(?!\.\.\.)[^\s\"'&#)…])+)",
@@ -42,42 +42,47 @@ _IN_URL: Final = re.compile(
 )
 """The password of a URL, and a value in its query that grants access. iPXE prints dots right after a URL."""
 
-_FEW: Final = 64
+_MAX_FORMS_WITHOUT_INDEX: Final = 64
 """Number of forms up to which searching each is quicker than an index."""
 
 
 @dataclass(frozen=True)
-class _Search:
+class _MaskIndex:
     """The texts to mask, the longest first, and the same by their first characters."""
 
-    forms: tuple[str, ...]
-    by_head: dict[str, list[str]]
+    texts: tuple[str, ...]
+    texts_by_prefix: dict[str, list[str]]
 
 
-class _Known:
+class _SecretRegistry:
     def __init__(self) -> None:
-        self.forms: dict[str, frozenset[str]] = {}  # by secret
-        self.names = ""
-        self.search: _Search | None = None
+        self.encodings_by_secret: dict[str, frozenset[str]] = {}  # by secret
+        self.exempt_names = ""
+        self.index: _MaskIndex | None = None
         self.lock = threading.Lock()  # secrets are read in threads
 
 
-_known = _Known()
+_registry = _SecretRegistry()
 
 
-def add(secret: str) -> None:
+def add_secret(secret: str) -> None:
     """Mask `secret` from now on, also as shells, URLs, JSON and HTTP Basic authentication write it."""
-    if len(secret) < SHORTEST or secret in _known.forms or secret.lower() in _EVERYDAY or not secret.strip("*"):
+    if (
+        len(secret) < MIN_SECRET_CHARS
+        or secret in _registry.encodings_by_secret
+        or secret.lower() in _COMMON_WORD_PASSWORDS
+        or not secret.strip("*")
+    ):
         return
-    found = forms_of(secret.encode(errors="surrogateescape"))
-    with _known.lock:
-        _known.forms[secret] = frozenset(form.decode(errors="surrogateescape") for form in found)
-        _known.search = None
+    found = encodings_of(secret.encode(errors="surrogateescape"))
+    with _registry.lock:
+        _registry.encodings_by_secret[secret] = frozenset(form.decode(errors="surrogateescape") for form in found)
+        _registry.index = None
 
 
-def forms_of(secret: bytes) -> frozenset[bytes]:
+def encodings_of(secret: bytes) -> frozenset[bytes]:
     """Return a secret as it is, and as shells, URLs, JSON, HTML and base64 write it. Nothing if it is too short."""
-    if len(secret) < SHORTEST:
+    if len(secret) < MIN_SECRET_CHARS:
         return frozenset()
     import base64
     import html
@@ -90,68 +95,78 @@ def forms_of(secret: bytes) -> frozenset[bytes]:
     forms |= {json.dumps(text, ensure_ascii=False)[1:-1].encode(errors="surrogateescape"), base64.b64encode(secret)}
     escaped = (html.escape(text), html.escape(text).replace("&#x27;", "&#39;"), html.escape(text, quote=False))
     forms |= {each.encode(errors="surrogateescape") for each in escaped}  # a BMC's error page may quote it
-    if len(secret) >= _ENCODED:
+    if len(secret) >= _MIN_BASE64_SECRET_BYTES:
         # Its base64 depends on how many bytes precede it. Only groups of three bytes that lie within it are certain.
         forms |= {base64.b64encode(secret[skip : len(secret) - (len(secret) - skip) % 3]) for skip in range(3)}
     return frozenset(forms)
 
 
-def spare(names: Iterable[str]) -> None:
+def exempt_from_masking(names: Iterable[str]) -> None:
     """Never mask these names, which are shown everywhere and compared with what machines report."""
-    with _known.lock:
-        _known.names, _known.search = "\n".join(names), None
+    with _registry.lock:
+        _registry.exempt_names, _registry.index = "\n".join(names), None
 
 
-def forms() -> tuple[str, ...]:
+def masked_texts() -> tuple[str, ...]:
     """Return all texts that are masked, the longest first."""
-    return _search().forms
+    return _current_index().texts
 
 
-def mask(text: str, *, own: bool = False) -> str:
+def mask_secrets(text: str, *, is_own_message: bool = False) -> str:
     """Return `text` without known secrets, and without the passwords and signatures of URLs.
 
     Args:
-        own: it is a message of ours, and what it quotes was masked when it came in. A secret that is an ordinary word
-            is then left where it stands in a sentence: stars there would give it away.
+        is_own_message: it is a message of ours, and what it quotes was masked when it came in. A secret that is an
+            ordinary word is then left where it stands in a sentence: stars there would give it away.
     """
     if "?" in text or ("@" in text and "://" in text):
-        text = _IN_URL.sub(_starred, text)
-    if not _known.forms or len(text) < SHORTEST:
+        text = _URL_SECRET_RE.sub(_mask_url_secret, text)
+    if not _registry.encodings_by_secret or len(text) < MIN_SECRET_CHARS:
         return text
-    search = _search()
-    candidates: Iterable[str] = search.forms
-    if len(search.forms) > _FEW:
-        heads = search.by_head.keys() & {text[at : at + SHORTEST] for at in range(len(text) - SHORTEST + 1)}
-        candidates = sorted((form for head in heads for form in search.by_head[head]), key=len, reverse=True)
+    index = _current_index()
+    candidates: Iterable[str] = index.texts
+    if len(index.texts) > _MAX_FORMS_WITHOUT_INDEX:
+        heads = index.texts_by_prefix.keys() & {
+            text[at : at + MIN_SECRET_CHARS] for at in range(len(text) - MIN_SECRET_CHARS + 1)
+        }
+        candidates = sorted((form for head in heads for form in index.texts_by_prefix[head]), key=len, reverse=True)
     for form in candidates:
         if form in text:
-            text = re.sub(_pattern(form), _unless_in_sentence if own and _WORD.fullmatch(form) else STARS, text)
+            text = re.sub(
+                _masking_pattern(form),
+                _mask_unless_in_sentence if is_own_message and _LOWER_CASE_WORD_RE.fullmatch(form) else MASK_TEXT,
+                text,
+            )
     return text
 
 
-def _starred(found: re.Match[str]) -> str:
+def _mask_url_secret(found: re.Match[str]) -> str:
     before, value = found[1] or found[3], found[2] or found[4]
-    return before + (STARS if value.strip("*") else value)
+    return before + (MASK_TEXT if value.strip("*") else value)
 
 
-def _unless_in_sentence(found: re.Match[str]) -> str:
+def _mask_unless_in_sentence(found: re.Match[str]) -> str:
     before = found.string[max(0, found.start() - 40) : found.start()]
-    return found[0] if _IN_SENTENCE.search(before) else STARS
+    return found[0] if _SENTENCE_CONTEXT_RE.search(before) else MASK_TEXT
 
 
-def _pattern(form: str) -> str:
+def _masking_pattern(form: str) -> str:
     """Return where a form is masked. A plain word may follow an option, as in `-Pword`."""
-    if not _PLAIN.fullmatch(form):
+    if not _PLAIN_SECRET_RE.fullmatch(form):
         return re.escape(form)
     return rf"(?:(?<=\s-[A-Za-z])|(?<![\w-])(?<!\w\.)){form}(?![\w-]|\.\w)"
 
 
-def _search() -> _Search:
-    with _known.lock:
-        if _known.search is None:
-            spared = (each for each in _known.forms if each in _known.names and re.search(_pattern(each), _known.names))
-            found = {form for each in _known.forms.values() for form in each}.difference(spared)
-            search = _known.search = _Search(tuple(sorted(found, key=len, reverse=True)), {})
-            for form in search.forms:
-                search.by_head.setdefault(form[:SHORTEST], []).append(form)
-        return _known.search
+def _current_index() -> _MaskIndex:
+    with _registry.lock:
+        if _registry.index is None:
+            spared = (
+                each
+                for each in _registry.encodings_by_secret
+                if each in _registry.exempt_names and re.search(_masking_pattern(each), _registry.exempt_names)
+            )
+            found = {form for each in _registry.encodings_by_secret.values() for form in each}.difference(spared)
+            index = _registry.index = _MaskIndex(tuple(sorted(found, key=len, reverse=True)), {})
+            for form in index.texts:
+                index.texts_by_prefix.setdefault(form[:MIN_SECRET_CHARS], []).append(form)
+        return _registry.index

@@ -9,27 +9,27 @@ import os
 import signal
 from typing import Final
 
-_SEND_SIGNAL: Final = 424
-_OPEN: Final = 434
+_SYS_PIDFD_SEND_SIGNAL: Final = 424
+_SYS_PIDFD_OPEN: Final = 434
 """Numbers of the system calls, the same on every architecture since Linux 5.1."""
 
 
-def open_process(pid: int) -> int:
+def open_pidfd(pid: int) -> int:
     """Return a descriptor that becomes readable when the process ends. Raises OSError."""
     if hasattr(os, "pidfd_open"):
         return os.pidfd_open(pid)
-    return _call(_OPEN, pid, 0)
+    return _syscall(_SYS_PIDFD_OPEN, pid, 0)
 
 
-def send_signal(process: int, number: signal.Signals) -> None:
+def send_signal(pidfd: int, signal_number: signal.Signals) -> None:
     """Send a signal to the process of a descriptor. Raises OSError."""
     if hasattr(signal, "pidfd_send_signal"):
-        signal.pidfd_send_signal(process, number)
+        signal.pidfd_send_signal(pidfd, signal_number)
     else:
-        _call(_SEND_SIGNAL, process, number, 0, 0)
+        _syscall(_SYS_PIDFD_SEND_SIGNAL, pidfd, signal_number, 0, 0)
 
 
-def _call(number: int, *arguments: int) -> int:
+def _syscall(number: int, *arguments: int) -> int:
     import ctypes
 
     libc = ctypes.CDLL(None, use_errno=True)

@@ -14,7 +14,7 @@ from typing import Final
 
 from plasmatui.base.proxies import proxy_hint
 
-MAX_BYTES: Final = 1 << 20
+MAX_OUTPUT_BYTES: Final = 1 << 20
 """Bytes of each output that are kept, unless the caller names another limit."""
 
 TERMINATE_TIMEOUT: Final = 5.0
@@ -25,37 +25,40 @@ LAST_OUTPUT_TIMEOUT: Final = 1.0
 
 
 @dataclass(frozen=True)
-class Finished:
+class FinishedProcess:
     """Exit code, standard output and standard error output of a program."""
 
-    code: int
-    out: bytes
-    err: bytes = b""
+    exit_code: int
+    stdout: bytes
+    stderr: bytes = b""
 
 
-class _UntilExit(asyncio.SubprocessProtocol):
-    """Tells a program's exit from the end of its output. `asyncio.subprocess.Process.wait` waits for both."""
+class _ExitWatcher(asyncio.SubprocessProtocol):
+    """Distinguishes a program's exit from the end of its output.
+
+    `asyncio.subprocess.Process.wait` waits for both.
+    """
 
     def __init__(self) -> None:
         self.exited = asyncio.Event()
-        self.closed = asyncio.Event()
-        self.tail = b""
+        self.output_closed = asyncio.Event()
+        self.output_tail = b""
 
     def connection_made(self, transport: asyncio.BaseTransport) -> None:
         self._transport = transport
 
     def pipe_data_received(self, fd: int, data: bytes) -> None:
-        self.tail = (self.tail + data)[-MAX_BYTES:]
+        self.output_tail = (self.output_tail + data)[-MAX_OUTPUT_BYTES:]
 
     def process_exited(self) -> None:
         self.exited.set()
 
     def connection_lost(self, exc: Exception | None) -> None:
         self._transport.close()
-        self.closed.set()
+        self.output_closed.set()
 
 
-async def failure_of(
+async def run_and_describe_failure(
     argv: Sequence[str], *, timeout: float, stdin: bytes = b"", quote: Callable[[str, str], str] = operator.add
 ) -> str:
     """Run a program. Return why it failed, with its last line, which is not cleaned. Return "" if it succeeded.
@@ -65,7 +68,7 @@ async def failure_of(
     """
     try:
         transport, program = await asyncio.get_running_loop().subprocess_exec(
-            _UntilExit, *argv, stderr=asyncio.subprocess.STDOUT, start_new_session=True
+            _ExitWatcher, *argv, stderr=asyncio.subprocess.STDOUT, start_new_session=True
         )
     except OSError as error:
         return f"{argv[0]} cannot be run: {error.strerror}"
@@ -79,12 +82,12 @@ async def failure_of(
         return f"{argv[0]} did not end within {timeout:g} s{proxy_hint()}"
     finally:
         if not program.exited.is_set():
-            await _stop(transport.get_pid(), program.exited.wait)
+            await _stop_process_group(transport.get_pid(), program.exited.wait)
         with contextlib.suppress(TimeoutError):
-            await asyncio.wait_for(program.closed.wait(), LAST_OUTPUT_TIMEOUT)
+            await asyncio.wait_for(program.output_closed.wait(), LAST_OUTPUT_TIMEOUT)
     if transport.get_returncode() == 0:
         return ""
-    last = program.tail.decode(errors="replace").strip().splitlines()[-1:]
+    last = program.output_tail.decode(errors="replace").strip().splitlines()[-1:]
     ended = f"ended with status {transport.get_returncode()}{proxy_hint()}"
     return f"{argv[0]} {quote(f'{ended}: ', last[0]) if last else ended}"
 
@@ -96,18 +99,18 @@ async def run(
     env: Mapping[str, str] | None = None,
     cwd: Path | None = None,
     stdin: bytes = b"",
-    max_bytes: int = MAX_BYTES,
-    merged: bool = False,
-    on_err: Callable[[bytes], None] | None = None,
-) -> Finished:
+    max_bytes: int = MAX_OUTPUT_BYTES,
+    merge_stderr: bool = False,
+    on_stderr: Callable[[bytes], None] | None = None,
+) -> FinishedProcess:
     """Run a program. After the timeout, or if cancelled, it is stopped with all processes that it started.
 
     Args:
         timeout: seconds; None if the caller has a timeout of its own.
         max_bytes: output beyond it is read and dropped, so that the program does not block. 0: nothing is read,
             so a process that the program leaves in the background is not waited for.
-        merged: both outputs go to `out`.
-        on_err: gets the standard error output as it arrives, in place of `err`.
+        merge_stderr: both outputs go to `stdout`.
+        on_stderr: gets the standard error output as it arrives, in place of `stderr`.
 
     Raises:
         TimeoutError: it did not end in time.
@@ -118,7 +121,7 @@ async def run(
         *argv,
         stdin=asyncio.subprocess.PIPE if stdin else asyncio.subprocess.DEVNULL,
         stdout=pipe,
-        stderr=asyncio.subprocess.STDOUT if merged else pipe,
+        stderr=asyncio.subprocess.STDOUT if merge_stderr else pipe,
         env=env,
         cwd=cwd,
         start_new_session=True,
@@ -128,14 +131,16 @@ async def run(
             if process.stdin is not None:
                 process.stdin.write(stdin)
                 process.stdin.close()
-            out, err = await asyncio.gather(_read(process.stdout, max_bytes), _read(process.stderr, max_bytes, on_err))
-            return Finished(await process.wait(), out, err)
+            out, err = await asyncio.gather(
+                _read_limited(process.stdout, max_bytes), _read_limited(process.stderr, max_bytes, on_stderr)
+            )
+            return FinishedProcess(await process.wait(), out, err)
     except BaseException:
-        await _stop(process.pid, process.wait)
+        await _stop_process_group(process.pid, process.wait)
         raise
 
 
-async def _read(
+async def _read_limited(
     stream: asyncio.StreamReader | None, max_bytes: int, on_data: Callable[[bytes], None] | None = None
 ) -> bytes:
     kept = bytearray()
@@ -147,7 +152,7 @@ async def _read(
     return bytes(kept)
 
 
-async def _stop(pid: int, wait: Callable[[], Coroutine[object, object, object]]) -> None:
+async def _stop_process_group(pid: int, wait: Callable[[], Coroutine[object, object, object]]) -> None:
     for number in (signal.SIGTERM, signal.SIGKILL):
         with contextlib.suppress(ProcessLookupError, PermissionError):  # it has ended, or became root's by sudo
             os.killpg(pid, number)

@@ -8,19 +8,19 @@ from urllib.parse import unquote
 
 from plasmatui.base import masking
 
-_LOWER_CASE: Final = ("http_proxy", "https_proxy", "ftp_proxy", "all_proxy", "no_proxy")
-PROXY_VARIABLES: Final = (*_LOWER_CASE, *(name.upper() for name in _LOWER_CASE))
+_LOWER_CASE_PROXY_VARIABLES: Final = ("http_proxy", "https_proxy", "ftp_proxy", "all_proxy", "no_proxy")
+PROXY_VARIABLES: Final = (*_LOWER_CASE_PROXY_VARIABLES, *(name.upper() for name in _LOWER_CASE_PROXY_VARIABLES))
 
-FROM_SETUP: Final = "PLASMATUI_FROM_SETUP"
+COPIED_BY_SETUP_VARIABLE: Final = "PLASMATUI_FROM_SETUP"
 """A variable that names the variables which `setup` has copied from its shell to the engine."""
 
 
-def direct_environment() -> dict[str, str]:
+def environment_without_proxy() -> dict[str, str]:
     """Return the environment for a program that reaches a machine or a service, such as kubectl.
 
     It lacks the proxy that `setup` has given to the engine. A proxy that the user has set for the engine stays.
     """
-    hidden = set(os.environ.get(FROM_SETUP, "").split()).intersection(PROXY_VARIABLES)
+    hidden = set(os.environ.get(COPIED_BY_SETUP_VARIABLE, "").split()).intersection(PROXY_VARIABLES)
     return {name: value for name, value in os.environ.items() if name not in hidden}
 
 
@@ -29,7 +29,7 @@ def proxy_hint() -> str:
 
     Nobody has chosen that proxy for this command, so nobody would suspect it.
     """
-    copied = os.environ.get(FROM_SETUP, "").split()
+    copied = os.environ.get(COPIED_BY_SETUP_VARIABLE, "").split()
     names = [name for name in PROXY_VARIABLES if name in copied and name.lower() != "no_proxy" and os.environ.get(name)]
     if not names:
         return ""
@@ -45,5 +45,5 @@ def mask_proxy_passwords() -> None:
         address = os.environ.get(name, "").split("://", 1)[-1]
         login = address.rpartition("@")[0]
         password = login.partition(":")[2]
-        masking.add(password)
-        masking.add(unquote(password))
+        masking.add_secret(password)
+        masking.add_secret(unquote(password))

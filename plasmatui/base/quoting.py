@@ -7,21 +7,21 @@ import shlex
 from collections.abc import Iterable
 from typing import Final
 
-_NOT_LITERAL: Final = re.compile(r"'|\\{2,}|\\(?='|\Z)")
+_UNSAFE_IN_SINGLE_QUOTES_RE: Final = re.compile(r"'|\\{2,}|\\(?='|\Z)")
 """What cannot stand in single quotes. There, fish reads a backslash before a quote or a backslash as an escape
 (fish-language(1), "Quotes"). In double quotes, all shells read these characters alike."""
 
 
-def for_login_shell(argv: Iterable[str]) -> str:
+def quote_for_login_shell(argv: Iterable[str]) -> str:
     """Return a command line that sh, bash, zsh and fish all split into `argv`."""
-    return " ".join(map(_quoted, argv))
+    return " ".join(map(_quote_word, argv))
 
 
-def _quoted(word: str) -> str:
+def _quote_word(word: str) -> str:
     is_expanded = word.startswith(("=", "%"))  # zsh replaces =NAME, and fish %self
     if shlex.quote(word) == word and not is_expanded:
         return word
-    return "'" + _NOT_LITERAL.sub(_in_double_quotes, word) + "'"
+    return "'" + _UNSAFE_IN_SINGLE_QUOTES_RE.sub(_in_double_quotes, word) + "'"
 
 
 def _in_double_quotes(found: re.Match[str]) -> str:

@@ -16,7 +16,7 @@ def own_address_towards(host: str) -> str:
         return ""
 
 
-def source_towards(address: str) -> IPv4Address | None:
+def source_ipv4_towards(address: str) -> IPv4Address | None:
     """Return the source address of packets to an IPv4 address. It never blocks, because it resolves no name."""
     if as_ipv4(address) is None:
         return None

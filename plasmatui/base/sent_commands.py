@@ -1,4 +1,4 @@
-"""Lets the audit learn each command where it is sent, however deep in a step that is."""
+"""Report each command to the audit log at the place where it is sent, however deep in a step that is."""
 
 from __future__ import annotations
 
@@ -8,39 +8,39 @@ from contextlib import contextmanager
 from contextvars import ContextVar
 from typing import Final
 
-from plasmatui.base.masking import mask
+from plasmatui.base.masking import mask_secrets
 
-WORD: Final = 160
+MAX_ARGUMENT_CHARS: Final = 160
 """Characters of one argument that are kept. Of a script, that is its beginning; the arguments after it stay."""
 
 
-class _Listener:
-    def __init__(self, take: Callable[[str], None] | None) -> None:
-        self.take = take
+class _CommandListener:
+    def __init__(self, on_command: Callable[[str], None] | None) -> None:
+        self.on_command = on_command
 
 
-_listener: ContextVar[_Listener | None] = ContextVar("listener", default=None)
+_current_listener: ContextVar[_CommandListener | None] = ContextVar("listener", default=None)
 
 
 @contextmanager
-def listening(take: Callable[[str], None] | None) -> Iterator[None]:
-    """Pass the commands that the enclosed code sends to `take`; None: to nobody."""
-    token = _listener.set(listener := _Listener(take))
+def reporting_commands_to(on_command: Callable[[str], None] | None) -> Iterator[None]:
+    """Pass the commands that the enclosed code sends to `on_command`; None: to nobody."""
+    token = _current_listener.set(listener := _CommandListener(on_command))
     try:
         yield
     finally:
-        listener.take = None  # tasks that were started inside keep their copy of the context
-        _listener.reset(token)
+        listener.on_command = None  # tasks that were started inside keep their copy of the context
+        _current_listener.reset(token)
 
 
-def note(command: str | Sequence[str], *, host: str = "") -> None:
+def note_sent_command(command: str | Sequence[str], *, host: str = "") -> None:
     """Note a call, or a program with its arguments, right before it is sent. `host`: it is run there over SSH."""
-    listener = _listener.get()
-    if listener is not None and listener.take is not None:
-        text = mask(command) if isinstance(command, str) else shlex.join(map(_short, command))
-        listener.take(f"ssh {host} {text}" if host else text)
+    listener = _current_listener.get()
+    if listener is not None and listener.on_command is not None:
+        text = mask_secrets(command) if isinstance(command, str) else shlex.join(map(_mask_and_shorten, command))
+        listener.on_command(f"ssh {host} {text}" if host else text)
 
 
-def _short(word: str) -> str:
-    word = " ".join(mask(word).split())
-    return word if len(word) <= WORD else f"{word[: WORD - 1]}…"
+def _mask_and_shorten(word: str) -> str:
+    word = " ".join(mask_secrets(word).split())
+    return word if len(word) <= MAX_ARGUMENT_CHARS else f"{word[: MAX_ARGUMENT_CHARS - 1]}…"

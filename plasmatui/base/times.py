@@ -1,5 +1,7 @@
-"""Parse times that users enter. The time zone is the one in which times are displayed, unless the text names
-another."""
+"""Parse times that users enter.
+
+The time zone is the one in which times are displayed, unless the text names another.
+"""
 
 from __future__ import annotations
 
@@ -8,14 +10,16 @@ from datetime import UTC, datetime, timedelta, timezone
 
 from plasmatui import units
 
-FORMS = "90s, 10m, 2h, 3d ago (also -10m), 14:30, 14:30:05, 14:30Z, 2026-11-21, 2026-11-21 14:30 or 2026-11-21T14:30:00"
+ACCEPTED_TIME_EXAMPLES = (
+    "90s, 10m, 2h, 3d ago (also -10m), 14:30, 14:30:05, 14:30Z, 2026-11-21, 2026-11-21 14:30 or 2026-11-21T14:30:00"
+)
 
-_DATES = ("%Y-%m-%dT%H:%M:%S", "%Y-%m-%d %H:%M:%S", "%Y-%m-%d %H:%M", "%Y-%m-%dT%H:%M", "%Y-%m-%d")
-_TIMES = ("%H:%M:%S", "%H:%M")
-_ZONED = re.compile(r"(.*:\d\d) ?(?:(Z|UTC)|([+-])([01]\d|2[0-3]):?([0-5]\d)?)")
+_DATE_FORMATS = ("%Y-%m-%dT%H:%M:%S", "%Y-%m-%d %H:%M:%S", "%Y-%m-%d %H:%M", "%Y-%m-%dT%H:%M", "%Y-%m-%d")
+_TIME_OF_DAY_FORMATS = ("%H:%M:%S", "%H:%M")
+_TIME_WITH_ZONE_RE = re.compile(r"(.*:\d\d) ?(?:(Z|UTC)|([+-])([01]\d|2[0-3]):?([0-5]\d)?)")
 
 
-def moment(text: str, now: float) -> float:
+def parse_user_time(text: str, now: float) -> float:
     """Return a time in Unix seconds from a duration before `now`, a time of day, or a date with or without a time.
 
     Raises:
@@ -26,17 +30,17 @@ def moment(text: str, now: float) -> float:
         return now - ago
     zone = UTC if units.zone() is units.Zone.UTC else None
     plain = text
-    if zoned := _ZONED.fullmatch(text):
+    if zoned := _TIME_WITH_ZONE_RE.fullmatch(text):
         plain = zoned[1]
         east = timedelta(hours=int(zoned[4] or 0), minutes=int(zoned[5] or 0))
         zone = timezone(-east if zoned[3] == "-" else east)
     today = datetime.fromtimestamp(now, zone)
-    for pattern in (*_DATES, *_TIMES):
+    for pattern in (*_DATE_FORMATS, *_TIME_OF_DAY_FORMATS):
         try:
             found = datetime.strptime(plain, pattern)
-            if pattern in _TIMES:
+            if pattern in _TIME_OF_DAY_FORMATS:
                 found = found.replace(today.year, today.month, today.day)
             return found.replace(tzinfo=zone).timestamp()
         except (ValueError, OverflowError, OSError):
             continue
-    raise ValueError(f"{text[:40]!a} is not a time; write {FORMS}")
+    raise ValueError(f"{text[:40]!a} is not a time; write {ACCEPTED_TIME_EXAMPLES}")

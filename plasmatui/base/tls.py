@@ -11,13 +11,13 @@ import re
 import ssl
 from typing import Final
 
-EXPIRED: Final = 10
+X509_CERTIFICATE_EXPIRED: Final = 10
 """X509_V_ERR_CERT_HAS_EXPIRED of OpenSSL's x509_vfy.h."""
 
 # X509_V_ERR_* of OpenSSL's x509_vfy.h.
-REASONS: Final = {
+REASON_BY_VERIFY_CODE: Final = {
     9: "it is not valid yet (or this host's clock is wrong)",
-    EXPIRED: "it has expired",
+    X509_CERTIFICATE_EXPIRED: "it has expired",
     18: "it is self-signed",
     19: "its chain ends in a self-signed CA that is not trusted",
     20: "its issuer is unknown",
@@ -27,15 +27,18 @@ REASONS: Final = {
 }
 """Messages for untrusted certificates, by the code of an `ssl.SSLCertVerificationError`."""
 
-_PIN: Final = re.compile(r"sha256:([0-9a-f]{64})")
+_FINGERPRINT_RE: Final = re.compile(r"sha256:([0-9a-f]{64})")
 
 
 class FingerprintError(ssl.SSLError):
-    """The peer's certificate is not the pinned one. `found` is the fingerprint of the certificate that it presented."""
+    """The peer's certificate is not the pinned one.
 
-    def __init__(self, found: str) -> None:
+    `presented_fingerprint` is the fingerprint of the certificate that it presented.
+    """
+
+    def __init__(self, presented_fingerprint: str) -> None:
         super().__init__(1, "the certificate's fingerprint differs from the pinned one")
-        self.found = found
+        self.presented_fingerprint = presented_fingerprint
 
 
 def fingerprint(certificate: bytes) -> str:
@@ -43,7 +46,7 @@ def fingerprint(certificate: bytes) -> str:
     return "sha256:" + hashlib.sha256(certificate).hexdigest()
 
 
-def unverified() -> ssl.SSLContext:
+def unverified_context() -> ssl.SSLContext:
     """Return a context that accepts any certificate."""
     context = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
     context.check_hostname = False
@@ -51,7 +54,7 @@ def unverified() -> ssl.SSLContext:
     return context
 
 
-def verified(ca: str | None = None) -> ssl.SSLContext:
+def verifying_context(ca_file: str | None = None) -> ssl.SSLContext:
     """Return a context that trusts the certificates in a file, or else this host's CAs.
 
     Python 3.13 added VERIFY_X509_STRICT, which refuses a CA without `keyUsage`, as plain `openssl req -x509` makes it.
@@ -59,26 +62,29 @@ def verified(ca: str | None = None) -> ssl.SSLContext:
     Raises:
         OSError: the file cannot be read or used.
     """
-    context = ssl.create_default_context(cafile=ca)
+    context = ssl.create_default_context(cafile=ca_file)
     context.verify_flags &= ~ssl.VERIFY_X509_STRICT
     return context
 
 
-def allow_old(context: ssl.SSLContext) -> None:
-    """Allow insecure old protocols in a context: TLS 1.0 and 1.1, short keys, RSA key exchange, and servers without
-    secure renegotiation (RFC 5746). The verification of certificates stays the same."""
+def allow_legacy_protocols(context: ssl.SSLContext) -> None:
+    """Allow insecure old protocols in a context.
+
+    These are TLS 1.0 and 1.1, short keys, RSA key exchange, and servers without secure renegotiation (RFC 5746). The
+    verification of certificates stays the same.
+    """
     context.minimum_version = ssl.TLSVersion.MINIMUM_SUPPORTED
     context.set_ciphers("ALL:!aNULL:!eNULL:@SECLEVEL=0")
     context.options |= getattr(ssl, "OP_LEGACY_SERVER_CONNECT", 0x4)  # named since Python 3.12
 
 
-def pinned(pin: str) -> ssl.SSLContext:
+def pinned_context(pin: str) -> ssl.SSLContext:
     """Return a context that accepts only the certificate `sha256:HEX`.
 
     Raises:
         ValueError: it is not a fingerprint.
     """
-    match = _PIN.fullmatch("sha256:" + pin[len("sha256:") :].replace(":", "").strip().lower())
+    match = _FINGERPRINT_RE.fullmatch("sha256:" + pin[len("sha256:") :].replace(":", "").strip().lower())
     if match is None:
         raise ValueError("a fingerprint is sha256: and 64 hexadecimal digits")
     wanted = match.group()
@@ -92,17 +98,17 @@ def pinned(pin: str) -> ssl.SSLContext:
             if found != wanted:
                 raise FingerprintError(found)
 
-    context = unverified()
+    context = unverified_context()
     context.sslobject_class = Pinned
     return context
 
 
-def is_pin(verify: bool | str) -> bool:
+def is_pinned_fingerprint(verify: bool | str) -> bool:
     """Whether a value of `verify_tls` is a fingerprint rather than a CA file."""
     return isinstance(verify, str) and verify.lower().startswith("sha256:")
 
 
-def causes(error: BaseException | None) -> list[BaseException]:
+def exception_chain(error: BaseException | None) -> list[BaseException]:
     """Return an exception and its causes. Libraries wrap the errors of TLS and of the operating system."""
     found: list[BaseException] = []
     while error is not None and error not in found:

@@ -14,12 +14,12 @@ def user_name() -> str:
         return str(os.getuid())
 
 
-def name_the_user() -> None:
+def export_user_name() -> None:
     """Give libraries a name for the user. asyncssh makes no connection without one, whichever user logs in."""
     os.environ["LOGNAME"] = user_name()
 
 
-def provide_shell() -> None:
+def ensure_usable_shell() -> None:
     """Give ssh a shell for its proxy commands. systemd and sudo set SHELL to nologin for a system user."""
     if os.path.basename(os.environ.get("SHELL", "")) in ("nologin", "false"):
         os.environ["SHELL"] = "/bin/sh"

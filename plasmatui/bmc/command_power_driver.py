@@ -10,7 +10,7 @@ from collections.abc import Callable, Mapping
 from typing import Final
 
 from plasmatui.base import process
-from plasmatui.base.proxies import direct_environment
+from plasmatui.base.proxies import environment_without_proxy
 from plasmatui.bmc.controller import BmcError, BmcTarget, Console, Controller
 from plasmatui.bmc.emulated_power_cycle import switch_off_and_on
 from plasmatui.inventory.inventory import PowerCommands
@@ -39,8 +39,10 @@ _program_slots_by_loop: weakref.WeakKeyDictionary[asyncio.AbstractEventLoop, asy
 
 
 class ProgramPowerController:
-    """A `Controller` that switches the power by running the inventory's `power` commands. Other requests go to the BMC,
-    if the node has one."""
+    """A `Controller` that switches the power by running the inventory's `power` commands.
+
+    Other requests go to the BMC, if the node has one.
+    """
 
     def __init__(self, target: BmcTarget, commands: PowerCommands, bmc: Controller | None = None) -> None:
         self.target = target
@@ -141,12 +143,15 @@ class ProgramPowerController:
         if isinstance(action, PowerAction):
             command = getattr(commands, action) or (commands.cycle if action is PowerAction.RESET else ())
             if command or action is PowerAction.SOFT:
-                return private.command(command) or "(no command for soft)"
-            return f"{private.command(commands.off)}, wait until it is off, {private.command(commands.on)}"
+                return private.format_private_command(command) or "(no command for soft)"
+            return (
+                f"{private.format_private_command(commands.off)}, wait until it is off, "
+                f"{private.format_private_command(commands.on)}"
+            )
         if isinstance(action, BootDevice) and commands.bootdev:
-            return private.command(_fill_in_boot_device(commands.bootdev, action))
+            return private.format_private_command(_fill_in_boot_device(commands.bootdev, action))
         if action == "power":
-            return private.command(commands.status)
+            return private.format_private_command(commands.status)
         return self._bmc.describe(action) if self._bmc is not None else "(there is none to ask)"
 
     def _require_bmc(self, without: str) -> Controller:
@@ -169,24 +174,30 @@ class ProgramPowerController:
         slots = _program_slots_by_loop.setdefault(asyncio.get_running_loop(), asyncio.Semaphore(MAX_PARALLEL_PROGRAMS))
         async with slots:
             try:
-                with traced.local((name,), node=self.target.node, is_private=True) as record:
+                with traced.local_command_record((name,), node=self.target.node, is_private=True) as record:
                     done = await process.run(
-                        command, timeout=timeout, max_bytes=_MAX_OUTPUT_BYTES, merged=True, env=direct_environment()
+                        command,
+                        timeout=timeout,
+                        max_bytes=_MAX_OUTPUT_BYTES,
+                        merge_stderr=True,
+                        env=environment_without_proxy(),
                     )
-                    record.answered(done.code, done.out)
+                    record.set_answer(done.exit_code, done.stdout)
             except TimeoutError:
                 raise self._error("timeout", f"{name} was not done within {timeout:g} s") from None
             except (OSError, ValueError) as error:
                 why = getattr(error, "strerror", "") or error
                 raise self._error("bmc-unusable", f"{name} cannot be started: {why}") from error
-        return done.code, done.out.decode(errors="replace")
+        return done.exit_code, done.stdout.decode(errors="replace")
 
 
 def parse_power_state(commands: PowerCommands, code: int, output: str) -> Power:
-    """Return the power state from the exit code and output of the `status` command. The inventory's `is_on` and
-    `is_off` patterns take precedence. Otherwise look for common words such as "running"; if the command failed, the
-    word must be its whole output, because an error message may contain it too. Without any output, the exit code
-    decides, as with test(1)."""
+    """Return the power state from the exit code and output of the `status` command.
+
+    The inventory's `is_on` and `is_off` patterns take precedence. Otherwise look for common words such as "running"; if
+    the command failed, the word must be its whole output, because an error message may contain it too. Without any
+    output, the exit code decides, as with test(1).
+    """
     if commands.is_on or commands.is_off:
         on = bool(commands.is_on) and re.search(commands.is_on, output, re.MULTILINE) is not None
         off = bool(commands.is_off) and re.search(commands.is_off, output, re.MULTILINE) is not None
@@ -215,4 +226,4 @@ def _describe_exit(code: int, output: str) -> str:
     lines = [line for line in output.splitlines() if line.strip()]
     if not lines:
         return f"code {code}, without any output"
-    return private.quote(f"code {code}, ", clean_line(lines[-1], 200))
+    return private.quote_private_text(f"code {code}, ", clean_line(lines[-1], 200))

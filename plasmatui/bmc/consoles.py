@@ -1,5 +1,7 @@
-"""Keeps the requested serial consoles open, whatever their source. Takes over another client's console only on
-request."""
+"""Keeps the requested serial consoles open, whatever their source.
+
+Takes over another client's console only on request.
+"""
 
 from __future__ import annotations
 
@@ -73,8 +75,10 @@ class BmcConsoleSource:
 
 
 class PowerDependentConsoleSource:
-    """Wraps a console source that may exist only while its machine is on, such as a virtual machine's. While the
-    machine is off, the missing console is not reported as a problem. It is opened as soon as the power is on."""
+    """Wraps a console source that may exist only while its machine is on, such as a virtual machine's.
+
+    While the machine is off, the missing console is not reported as a problem. It is opened as soon as the power is on.
+    """
 
     def __init__(self, source: ConsoleSource, fleet: Fleet, node: str) -> None:
         self._source = source
@@ -102,8 +106,11 @@ class PowerDependentConsoleSource:
 
 
 class ConsoleSupervisor:
-    """Keeps consoles open. `source_of(node)` returns a console's source each time it is opened. `on_data(node, bytes)`
-    receives the output, and `emit` receives `ConsoleChanged`."""
+    """Keeps consoles open.
+
+    `source_of(node)` returns a console's source each time it is opened. `on_data(node, bytes)` receives the output, and
+    `emit` receives `ConsoleChanged`.
+    """
 
     def __init__(
         self,
@@ -151,8 +158,9 @@ class ConsoleSupervisor:
         self._require_supervisor(node).require_open_console().send_break()
 
     async def reopen(self, node: str, *, takeover: bool) -> None:
-        """Start closing and reopening the node's console. With `takeover`, end another client's session. The result is
-        reported later as a `ConsoleChanged` event.
+        """Start closing and reopening the node's console.
+
+        With `takeover`, end another client's session. The result is reported later as a `ConsoleChanged` event.
 
         Raises:
             BmcError: the node was not requested with `set_consoles_to_keep_open`.
@@ -160,8 +168,10 @@ class ConsoleSupervisor:
         self._require_supervisor(node).reopen(takeover)
 
     def on_powered_on(self, node: str) -> None:
-        """Retry the node's console at once if it is not open. Some BMCs, such as pyghmi's virtual BMC, have no console
-        while the machine is off."""
+        """Retry the node's console at once if it is not open.
+
+        Some BMCs, such as pyghmi's virtual BMC, have no console while the machine is off.
+        """
         keeper = self._supervisor_by_node.get(node)
         if keeper is not None and keeper.state.status in (ConsoleStatus.UNAVAILABLE, ConsoleStatus.WAITING):
             keeper.retry_now()

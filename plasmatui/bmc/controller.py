@@ -1,5 +1,7 @@
-"""The `Controller` interface that all BMC drivers implement, and `BmcError`. The drivers are in `ipmi/` and
-`redfish/`."""
+"""The `Controller` interface that all BMC drivers implement, and `BmcError`.
+
+The drivers are in `ipmi/` and `redfish/`.
+"""
 
 from __future__ import annotations
 
@@ -41,8 +43,10 @@ class BmcTarget(BmcEntry, _WithNodeName):
         return not self.keep_session or self.power is not None
 
     def as_ipmi_target(self, port: int | None = None) -> BmcTarget:
-        """Return the settings for reaching this BMC over IPMI when its main driver is another one. `port` is the IPMI
-        port that the BMC reports; a console port in the inventory takes precedence."""
+        """Return the settings for reaching this BMC over IPMI when its main driver is another one.
+
+        `port` is the IPMI port that the BMC reports; a console port in the inventory takes precedence.
+        """
         own = self.console
         return replace(
             self,
@@ -92,8 +96,10 @@ class BmcError(Exception):
 
 
 class InPostError(BmcError):
-    """The BMC refuses a change because the machine is in its power-on self-test (POST). The change can be made after
-    POST, or while the machine is off."""
+    """The BMC refuses a change because the machine is in its power-on self-test (POST).
+
+    The change can be made after POST, or while the machine is off.
+    """
 
 
 class NoVirtualCdError(BmcError):
@@ -105,8 +111,10 @@ class PasswordChangeRequiredError(BmcError):
 
 
 class Console(Protocol):
-    """An open serial console. Its output goes to the `on_data` callback. When it ends, `on_down` is called exactly once
-    with a finding id and a message.
+    """An open serial console.
+
+    Its output goes to the `on_data` callback. When it ends, `on_down` is called exactly once with a finding id and a
+    message.
 
     Attributes:
         notice: a warning to show while the console is open, or "".
@@ -124,8 +132,9 @@ class Console(Protocol):
 
 
 class Controller(Protocol):
-    """The interface to one machine's BMC. Every method may raise `BmcError` and has its own timeout. No method blocks
-    the event loop.
+    """The interface to one machine's BMC.
+
+    Every method may raise `BmcError` and has its own timeout. No method blocks the event loop.
 
     Calls on one controller run one after the other. Cancelling a waiting call leaves the session usable or closes it.
     """
@@ -138,8 +147,9 @@ class Controller(Protocol):
     async def power(self) -> Power: ...
 
     async def request_power_action(self, action: PowerAction) -> str:
-        """Send a power command. Do not wait for its effect, unless a cycle or reset has to be emulated by switching off
-        and on.
+        """Send a power command.
+
+        Do not wait for its effect, unless a cycle or reset has to be emulated by switching off and on.
 
         If the BMC does not support the command, return a description of what was sent instead, otherwise "".
         """
@@ -153,8 +163,10 @@ class Controller(Protocol):
         """Switch the identify light on for `seconds`. 0 switches it off, and -1 leaves it on indefinitely."""
 
     async def bios(self, *, versions: bool = False) -> Bios:
-        """Return the BIOS settings. With `versions`, also read the firmware versions of all components, which takes
-        longer."""
+        """Return the BIOS settings.
+
+        With `versions`, also read the firmware versions of all components, which takes longer.
+        """
 
     async def set_bios(self, settings: Mapping[str, str]) -> None:
         """Store BIOS settings, which take effect at the next boot."""
@@ -170,15 +182,20 @@ class Controller(Protocol):
     async def sel(self) -> tuple[SelEntry, ...]: ...
 
     async def power_report(self, *, gives_way: bool = False) -> PowerReport:
-        """Return the BMC's chassis flags and logged power events. With `gives_way`, the call has low priority: the
-        fleet cancels the calling task as soon as another call needs this BMC."""
+        """Return the BMC's chassis flags and logged power events.
+
+        With `gives_way`, the call has low priority: the fleet cancels the calling task as soon as another call needs
+        this BMC.
+        """
 
     async def restore_policy(self) -> RestorePolicy | None:
         """Return the power restore policy, or None if the BMC does not report it."""
 
     async def identity(self, *, full: bool = False) -> Identity:
-        """Return the identity (UUID) of the BMC's machine, using at most one request. With `full`, also read the serial
-        number and model, even if that takes more requests."""
+        """Return the identity (UUID) of the BMC's machine, using at most one request.
+
+        With `full`, also read the serial number and model, even if that takes more requests.
+        """
 
     async def inventory(self) -> tuple[FruField, ...]: ...
 
@@ -191,14 +208,19 @@ class Controller(Protocol):
         """Close console and session on the BMC, so that their slots are free. Never raises."""
 
     def describe(self, action: PowerAction | BootDevice | str) -> str:
-        """Describe the exact BMC request that `action` sends, for display in a plan: "IPMI chassis control 1 (power up)
-        to 10.0.10.50:623"."""
+        """Describe the exact BMC request that `action` sends, for display in a plan.
+
+        An example is "IPMI chassis control 1 (power up) to 10.0.10.50:623".
+        """
 
 
 @dataclass(frozen=True)
 class Backoff:
-    """Exponential backoff. The delay starts at `first_delay` and doubles up to `max_delay`, plus a random fraction of
-    up to `jitter`. `min_delay_by_error` sets a minimum delay for certain error ids."""
+    """Exponential backoff.
+
+    The delay starts at `first_delay` and doubles up to `max_delay`, plus a random fraction of up to `jitter`.
+    `min_delay_by_error` sets a minimum delay for certain error ids.
+    """
 
     first_delay: float = 1.0
     max_delay: float = 60.0

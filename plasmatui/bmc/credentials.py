@@ -1,5 +1,7 @@
-"""Reads BMC passwords. If several BMCs need the same password command or file at the same time, it is read only
-once."""
+"""Reads BMC passwords.
+
+If several BMCs need the same password command or file at the same time, it is read only once.
+"""
 
 from __future__ import annotations
 
@@ -9,7 +11,7 @@ import weakref
 from dataclasses import dataclass
 from typing import Final
 
-from plasmatui.base.shared_tasks import result_of
+from plasmatui.base.shared_tasks import await_without_cancelling
 from plasmatui.bmc.controller import BmcError, BmcTarget
 from plasmatui.inventory.secrets import Secret, SecretError
 
@@ -54,7 +56,7 @@ async def reveal_secret(secret: Secret) -> str:
         fetch = fetches[secret] = _SecretFetch(task, now)
     # One cancelled caller must not cancel it for the others.
     async with asyncio.timeout(SECRET_READ_TIMEOUT):
-        return await result_of(fetch.task)
+        return await await_without_cancelling(fetch.task)
 
 
 async def read_password(target: BmcTarget, where: str) -> str:
@@ -78,7 +80,9 @@ async def read_login_secret(secret: Secret, what: str) -> str:
 
 
 def _mark_exception_retrieved(task: asyncio.Task[str]) -> None:
-    """Retrieve the task's exception, so that asyncio does not log "exception was never retrieved" if all callers were
-    cancelled."""
+    """Retrieve the task's exception, so that asyncio does not log "exception was never retrieved".
+
+    It would log that if all callers were cancelled.
+    """
     if not task.cancelled():
         task.exception()

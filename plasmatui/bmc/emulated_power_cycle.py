@@ -1,5 +1,7 @@
-"""Emulates a power cycle by switching off and on, for a BMC that has no such command or accepts a setting only while
-the machine is off."""
+"""Emulates a power cycle by switching off and on.
+
+This is for a BMC that has no such command, or that accepts a setting only while the machine is off.
+"""
 
 from __future__ import annotations
 
@@ -52,8 +54,10 @@ async def switch_off_and_on(
 
 
 async def _wait_until_off(switch: PowerSwitch) -> bool:
-    """Wait up to `POWER_OFF_TIMEOUT` seconds for the machine to go off, and return whether it did. Temporary errors are
-    ignored, because many BMCs are busy or unreachable while the power changes."""
+    """Wait up to `POWER_OFF_TIMEOUT` seconds for the machine to go off, and return whether it did.
+
+    Temporary errors are ignored, because many BMCs are busy or unreachable while the power changes.
+    """
     try:
         async with asyncio.timeout(POWER_OFF_TIMEOUT):
             while True:

@@ -22,8 +22,10 @@ password's hash to a server with a wrong certificate."""
 
 
 class TwoDriverController:
-    """A `Controller` with a fallback driver. Each login tries the first driver, then the second. The one that succeeds
-    is used until the next login."""
+    """A `Controller` with a fallback driver.
+
+    Each login tries the first driver, then the second. The one that succeeds is used until the next login.
+    """
 
     def __init__(self, target: BmcTarget, make: Callable[[BmcTarget], Controller]) -> None:
         self.target = target
@@ -67,8 +69,10 @@ class TwoDriverController:
             return self._active_driver
 
     async def _call_with_fallback(self, call: Callable[[Controller], Awaitable[T]]) -> T:
-        """Run `call` on the active driver, or on the other one if the first reports "unsupported". That error
-        guarantees that nothing was done."""
+        """Run `call` on the active driver, or on the other one if the first reports "unsupported".
+
+        That error guarantees that nothing was done.
+        """
         serving = await self._connected_driver()
         try:
             return await call(serving)

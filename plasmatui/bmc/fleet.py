@@ -1,5 +1,7 @@
-"""Manages all BMCs: keeps their sessions, polls their power, and tracks which ones are usable. A dead BMC does not
-delay the others."""
+"""Manages all BMCs: keeps their sessions, polls their power, and tracks which ones are usable.
+
+A dead BMC does not delay the others.
+"""
 
 from __future__ import annotations
 
@@ -66,8 +68,9 @@ class Fleet:
         self._start_members(self._targets)
 
     async def apply_inventory(self, targets: Mapping[str, BmcTarget]) -> None:
-        """Switch to the BMC `targets` of a changed inventory. Sessions with unchanged targets stay open; others are
-        closed or opened.
+        """Switch to the BMC `targets` of a changed inventory.
+
+        Sessions with unchanged targets stay open; others are closed or opened.
 
         BMCs with a permanent login error are tried again, because a file that the inventory names may have been
         corrected. BMCs that refused their password are not retried: an operation changes the inventory once per node,
@@ -124,8 +127,10 @@ class Fleet:
 
     @contextlib.contextmanager
     def pause_polling(self, node: str) -> Iterator[None]:
-        """Suspend polling and logins for the node's BMC within the block, while its password is being changed. If the
-        block raises, stay paused for another `LOCKOUT_WINDOW` seconds."""
+        """Suspend polling and logins for the node's BMC within the block, while its password is being changed.
+
+        If the block raises, stay paused for another `LOCKOUT_WINDOW` seconds.
+        """
         member = self._require_member(node)
         member.paused_until, rest = math.inf, LOCKOUT_WINDOW
         try:
@@ -144,8 +149,10 @@ class Fleet:
             member.note_boot_finished()
 
     def on_console_output(self, node: str) -> None:
-        """Trigger a power poll if a machine that was last seen off produces console output: somebody may have switched
-        it on."""
+        """Trigger a power poll if a machine that was last seen off produces console output.
+
+        Somebody may have switched it on.
+        """
         member = self._members.get(node)
         if member is None or member.power_reading.power is not Power.OFF:
             return
@@ -153,9 +160,11 @@ class Fleet:
             member.start_fast_polling(0.0)
 
     async def query(self, node: str, what: str) -> QueryResult:
-        """Query the node's BMC now. `what` is "power", "bootdev", "sensors", "background-sensors", "sel", "inventory",
-        "bios", "firmware" (BIOS settings with all firmware versions), "restore-policy", or "refresh", which returns the
-        power and also retries a BMC that refused the login.
+        """Query the node's BMC now.
+
+        `what` is "power", "bootdev", "sensors", "background-sensors", "sel", "inventory", "bios", "firmware" (BIOS
+        settings with all firmware versions), "restore-policy", or "refresh", which returns the power and also retries a
+        BMC that refused the login.
 
         Raises:
             BmcError: the query failed. Raised at once while the BMC is known not to work.
@@ -215,8 +224,9 @@ class Fleet:
             member.power_waiter_count -= 1
 
     async def wait_for_power(self, node: str, wanted: Power, timeout: float) -> bool:
-        """Wait up to `timeout` seconds for the power state `wanted`, and return whether the BMC reported it. Readings
-        from before the call do not count.
+        """Wait up to `timeout` seconds for the power state `wanted`, and return whether the BMC reported it.
+
+        Readings from before the call do not count.
 
         Raises:
             BmcError: the BMC refuses the login, or is not responding when the timeout expires.

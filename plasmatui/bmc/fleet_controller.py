@@ -1,5 +1,8 @@
-"""The controller wrapper that `Fleet` gives to callers. It fails fast if the BMC is known not to work, retries requests
-that are safe to repeat (`retries.py`), and reports each result to the fleet."""
+"""The controller wrapper that `Fleet` gives to callers.
+
+It fails fast if the BMC is known not to work, retries requests that are safe to repeat (`retries.py`), and reports each
+result to the fleet.
+"""
 
 from __future__ import annotations
 
@@ -22,8 +25,10 @@ T = TypeVar("T")
 
 
 class FleetController:
-    """A `Controller` that uses the fleet's session. While the BMC is known not to work, every call raises the last
-    error without contacting the BMC."""
+    """A `Controller` that uses the fleet's session.
+
+    While the BMC is known not to work, every call raises the last error without contacting the BMC.
+    """
 
     def __init__(self, member: FleetMember, clock: Clock, by: str) -> None:
         self.target = member.target
@@ -48,8 +53,10 @@ class FleetController:
             raise
 
     async def _run_query(self, query: Callable[[], Awaitable[T]]) -> T:
-        """Run a read-only query, and retry while the BMC is busy. If the session was lost ("bmc-reset"), record that
-        failure and repeat the query once on the new session."""
+        """Run a read-only query, and retry while the BMC is busy.
+
+        If the session was lost ("bmc-reset"), record that failure and repeat the query once on the new session.
+        """
         async with self._tracked_call():
             try:
                 return await retries.retry_while_busy(query)
@@ -77,7 +84,7 @@ class FleetController:
     async def request_power_action(self, action: PowerAction) -> str:
         async with self._tracked_call():
             self._member.record_power_command(action, self._operator)
-            sent_commands.note(self.describe(action))
+            sent_commands.note_sent_command(self.describe(action))
             try:
                 return await retries.send_power_command(self._controller, action)
             except BmcError as error:
@@ -115,8 +122,11 @@ class FleetController:
         return await self._run_query(self._controller.sensors)
 
     async def read_sensors_in_background(self) -> tuple[SensorReading, ...]:
-        """Read the sensors at low priority and without retries. Any other call to this BMC cancels the calling task
-        instead of waiting for it. Return () if the BMC is down or paused."""
+        """Read the sensors at low priority and without retries.
+
+        Any other call to this BMC cancels the calling task instead of waiting for it. Return () if the BMC is down or
+        paused.
+        """
         member = self._member
         if not member.is_up or self._clock.monotonic() < member.paused_until:
             return ()

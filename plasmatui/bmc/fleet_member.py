@@ -158,8 +158,11 @@ class FleetMember:
         return self.state.status is BmcStatus.UP
 
     def start(self, delay: float, phase: float) -> None:
-        """Start the polling task. The first login is made after `delay` seconds. Later polls are aligned to the
-        monotonic time `phase`, which spreads the polls of all BMCs over the interval."""
+        """Start the polling task.
+
+        The first login is made after `delay` seconds. Later polls are aligned to the monotonic time `phase`, which
+        spreads the polls of all BMCs over the interval.
+        """
         self._task = start_supervised(
             BackgroundJob("BMC poll", self.node, is_monitoring=True), lambda: self._run(delay, phase)
         )
@@ -177,8 +180,10 @@ class FleetMember:
     # --- the breaker ---------------------------------------------------------------------------------------------
 
     def why_unusable(self) -> BmcError | None:
-        """Return the error that makes the BMC unusable now, or None if a call is worth trying. A lost session, as after
-        a BMC restart, delays only the polls and does not block other calls."""
+        """Return the error that makes the BMC unusable now, or None if a call is worth trying.
+
+        A lost session, as after a BMC restart, delays only the polls and does not block other calls.
+        """
         error = self._current_error()
         return None if error is None or error.id == "bmc-reset" else error
 
@@ -201,9 +206,11 @@ class FleetMember:
         self._wakeup.set()
 
     def record_failure(self, error: BmcError, *, poll: bool = False) -> None:
-        """Mark the BMC as down after a failed call, login or poll, and schedule the next attempt. Unless `poll` is set,
-        only `BROKEN_BMC_ERRORS` count. Further failures during the backoff are ignored."""
-        unexpected_answers.bmc_failed(self.node, error.message)
+        """Mark the BMC as down after a failed call, login or poll, and schedule the next attempt.
+
+        Unless `poll` is set, only `BROKEN_BMC_ERRORS` count. Further failures during the backoff are ignored.
+        """
+        unexpected_answers.report_bmc_failure(self.node, error.message)
         if self._closed or self._current_error() is not None or not (poll or error.id in BROKEN_BMC_ERRORS):
             return
         now = self._clock.monotonic()
@@ -244,8 +251,10 @@ class FleetMember:
     # --- power ---------------------------------------------------------------------------------------------------
 
     def record_power_command(self, action: PowerAction, by: str) -> None:
-        """Record that a power command is about to be sent, so that the power changes it causes are attributed to
-        `by`."""
+        """Record that a power command is about to be sent.
+
+        The power changes that it causes are then attributed to `by`.
+        """
         self._booting_until = self._clock.monotonic() + self._options.power_attribution_window
         self._pending_power_command = _PowerCommand(by, _EXPECTED_POWER_STATES[action], self._booting_until)
 
@@ -254,8 +263,10 @@ class FleetMember:
         self._pending_power_command = None
 
     def note_boot_finished(self) -> None:
-        """End a pending restart. A reset or a short cycle is never seen as off, and a later power loss is not its
-        effect."""
+        """End a pending restart.
+
+        A reset or a short cycle is never seen as off, and a later power loss is not its effect.
+        """
         command = self._pending_power_command
         if command is not None and command.expected_states[-1] is Power.ON is self.power_reading.power:
             self._pending_power_command = None
@@ -351,7 +362,7 @@ class FleetMember:
 
     def _record_power_unknown(self, error: BmcError) -> None:
         """Record that the BMC answers but does not report its power."""
-        unexpected_answers.bmc_failed(self.node, error.message)
+        unexpected_answers.report_bmc_failure(self.node, error.message)
         self._mark_up(self._latency_ms)
         self._update_state(message=clean_line(error.message))
         self.record_power(Power.UNKNOWN, self._clock.monotonic())

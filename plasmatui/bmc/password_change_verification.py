@@ -1,6 +1,8 @@
-"""Finds out by trial logins whether a BMC has the old or the new password after a change. The BMC's reply to the change
-proves nothing: an iDRAC reports success but refuses the new password for a while, and a retransmitted command is
-refused although its first copy worked."""
+"""Finds out by trial logins whether a BMC has the old or the new password after a change.
+
+The BMC's reply to the change proves nothing: an iDRAC reports success but refuses the new password for a while, and a
+retransmitted command is refused although its first copy worked.
+"""
 
 from __future__ import annotations
 
@@ -70,14 +72,16 @@ TryLogin = Callable[[WhichPassword], Awaitable[BmcError | None]]
 
 
 async def find_working_password(
-    login: TryLogin, answer: PasswordChangeReply, progress: Callable[[str], None]
+    login: TryLogin, reply: PasswordChangeReply, progress: Callable[[str], None]
 ) -> WhichPassword | BmcError:
-    """Try the new and the old password on a schedule that avoids a lockout, and return the one that works. If neither
-    does, return the last login error."""
+    """Try the new and the old password on a schedule that avoids a lockout, and return the one that works.
+
+    If neither does, return the last login error.
+    """
     now = asyncio.get_running_loop().time
     begin, away = now(), 0.0
     error: BmcError | None = None
-    for pause, which in _TRIAL_LOGIN_SCHEDULES[answer]:
+    for pause, which in _TRIAL_LOGIN_SCHEDULES[reply]:
         if error is not None:
             progress(f"refused; the {which.value} password is tried after {pause} s, so that the account is not locked")
         await asyncio.sleep(pause)
@@ -89,9 +93,7 @@ async def find_working_password(
             await asyncio.sleep(UNREACHABLE_RETRY_INTERVAL)
         away += now() - asked
         if failure is None and (
-            which is WhichPassword.NEW
-            or answer is PasswordChangeReply.REFUSED
-            or now() - begin >= CHANGE_SETTLE_SECONDS
+            which is WhichPassword.NEW or reply is PasswordChangeReply.REFUSED or now() - begin >= CHANGE_SETTLE_SECONDS
         ):
             return which
         error = failure or error

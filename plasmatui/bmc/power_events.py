@@ -1,5 +1,7 @@
-"""Classifies the IPMI events that explain why a machine lost power, crashed or started (IPMI 2.0, tables 42-2 and
-42-3)."""
+"""Classifies the IPMI events that explain why a machine lost power, crashed or started.
+
+See IPMI 2.0, tables 42-2 and 42-3.
+"""
 
 from __future__ import annotations
 

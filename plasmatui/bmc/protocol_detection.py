@@ -1,5 +1,7 @@
-"""Probes which protocols a BMC supports, to suggest other inventory settings when the configured ones fail. Does not
-log in."""
+"""Probes which protocols a BMC supports, to suggest other inventory settings when the configured ones fail.
+
+Does not log in.
+"""
 
 from __future__ import annotations
 
@@ -13,11 +15,11 @@ from typing import Final
 import httpx
 import msgspec
 
-from plasmatui.base.tls import allow_old, unverified
+from plasmatui.base.tls import allow_legacy_protocols, unverified_context
 from plasmatui.bmc.controller import BmcTarget
 from plasmatui.inventory.catalogue import DEFAULT_BMC_PORTS, DEFAULT_SSH_PORT
 from plasmatui.trace import traced
-from plasmatui.trace.recording import Keep, Record
+from plasmatui.trace.recording import RecordingLevel, TraceRecord
 
 PROBE_TIMEOUT: Final = 4.0
 """Seconds for one complete request."""
@@ -39,8 +41,10 @@ _NO_TLS_SETTING, _DEFAULT_TLS_SETTING, _LEGACY_TLS_SETTING = "tls: false", "", "
 
 
 async def suggest_driver_settings(target: BmcTarget) -> str:
-    """Return the inventory settings with which the BMC would answer, such as `driver: redfish`, or "" if none is
-    known."""
+    """Return the inventory settings with which the BMC would answer, such as `driver: redfish`.
+
+    Return "" if none is known.
+    """
     if target.driver == "redfish":
         port = target.port or DEFAULT_BMC_PORTS["redfish"]
         if target.tls is True and (found := await probe_redfish(target.address, port)):
@@ -60,8 +64,10 @@ async def suggest_console_setting(host: str) -> str:
 
 
 async def probe_ssh(host: str, port: int) -> bool:
-    """Whether an SSH server answers on this port. Only its banner is read, which the server sends first (RFC 4253,
-    section 4.2)."""
+    """Whether an SSH server answers on this port.
+
+    Only its banner is read, which the server sends first (RFC 4253, section 4.2).
+    """
     try:
         async with asyncio.timeout(PROBE_TIMEOUT):
             reader, writer = await asyncio.open_connection(host, port)
@@ -88,7 +94,7 @@ class RedfishService:
 
 async def probe_redfish(host: str, port: int) -> RedfishService | None:
     """Return the Redfish service, if one answers. Its root can be read without a login (DSP0266, "Resource access")."""
-    with Record("tcp", host, f"connect to port {port}", Keep.ALL) as record:
+    with TraceRecord("tcp", host, f"connect to port {port}", RecordingLevel.ALL) as record:
         try:
             async with asyncio.timeout(PROBE_TIMEOUT):
                 _, writer = await asyncio.open_connection(host, port)
@@ -99,9 +105,9 @@ async def probe_redfish(host: str, port: int) -> RedfishService | None:
     writer.transport.abort()
     place = f"[{host}]:{port}" if ":" in host else f"{host}:{port}"
     for scheme, key in (("https", _DEFAULT_TLS_SETTING), ("https", _LEGACY_TLS_SETTING), ("http", _NO_TLS_SETTING)):
-        context = unverified()
+        context = unverified_context()
         if key == _LEGACY_TLS_SETTING:
-            allow_old(context)
+            allow_legacy_protocols(context)
         try:
             async with (
                 asyncio.timeout(PROBE_TIMEOUT),
@@ -116,19 +122,21 @@ async def probe_redfish(host: str, port: int) -> RedfishService | None:
 
 
 async def _read_service_root(client: httpx.AsyncClient, host: str, origin: str) -> bytes:
-    """Return the body of the Redfish service root. The path is also tried without its trailing slash, which PiKVM
-    needs. Redirects are not followed."""
+    """Return the body of the Redfish service root.
+
+    The path is also tried without its trailing slash, which PiKVM needs. Redirects are not followed.
+    """
     body = b""
     for path in ("/redfish/v1/", "/redfish/v1"):
-        with traced.redfish(host, "GET", path, None) as record:
+        with traced.redfish_record(host, "GET", path, None) as record:
             record.stages = (f"(probe of {origin})",)
             async with client.stream("GET", origin + path) as answer:
-                record.status, record.headers = answer.status_code, traced.headers(answer.headers)
+                record.status, record.headers = answer.status_code, traced.redact_headers(answer.headers)
                 if answer.is_redirect:
                     continue
                 async for part in answer.aiter_raw():
                     body += part
-                    record.answered(answer.status_code, body)
+                    record.set_answer(answer.status_code, body)
                     if len(body) > _MAX_BODY_BYTES:
                         break
         break
@@ -144,9 +152,11 @@ def _parse_json_object(body: bytes) -> Mapping[str, object]:
 
 async def probe_ipmi(host: str, port: int) -> bool:
     """Whether an IPMI service answers on this UDP port. The probe needs no login."""
-    with Record("ipmi", host, f"Get Channel Authentication Capabilities, to UDP port {port}", Keep.ALL) as record:
+    with TraceRecord(
+        "ipmi", host, f"Get Channel Authentication Capabilities, to UDP port {port}", RecordingLevel.ALL
+    ) as record:
         answer = await _udp_exchange(host, port, _IPMI_PROBE_PACKET)
-        record.answered(None, answer)
+        record.set_answer(None, answer)
         record.stages = () if answer else ("(no answer)",)
     return answer.startswith(_RMCP_HEADER)
 

@@ -47,8 +47,10 @@ def attempt_timeout(target: BmcTarget) -> float:
 
 
 def relogin_delay(refusals: int) -> float | None:
-    """Return the seconds to wait before retrying a previously working password after `refusals` refusals, or None to
-    stop retrying automatically."""
+    """Return the seconds to wait before retrying a previously working password after `refusals` refusals.
+
+    Return None to stop retrying automatically.
+    """
     return RELOGIN_DELAYS[refusals - 1] if refusals <= len(RELOGIN_DELAYS) else None
 
 
@@ -110,8 +112,9 @@ async def change_setting(switch: PowerSwitch, change: Callable[[], Awaitable[T]]
 
 
 async def send_power_command(switch: PowerSwitch, action: PowerAction) -> str:
-    """Send a power command, and retry it after a temporary failure. Before each retry, read the power state, because
-    the command may have taken effect meanwhile.
+    """Send a power command, and retry it after a temporary failure.
+
+    Before each retry, read the power state, because the command may have taken effect meanwhile.
 
     A cycle, a reset or a soft shutdown whose answer was lost is never repeated.
 
@@ -136,11 +139,11 @@ async def send_power_command(switch: PowerSwitch, action: PowerAction) -> str:
             raise BmcError("rejected", f"{failed.message}; the machine is off")
 
 
-async def _read_power_with_retries(switch: PowerSwitch, attempts: _RetryBudget, failed: BmcError) -> Power:
+async def _read_power_with_retries(switch: PowerSwitch, attempts: _RetryBudget, first_error: BmcError) -> Power:
     while True:
         try:
             return await switch.power()
         except BmcError as error:
             if not (error.temporary or error.is_answer_lost):
-                raise failed from error
-            await attempts.wait(failed, "the machine's power cannot be read")
+                raise first_error from error
+            await attempts.wait(first_error, "the machine's power cannot be read")

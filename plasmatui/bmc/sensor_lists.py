@@ -13,8 +13,10 @@ _ABSENT_HEALTH = "absent"
 
 
 def number_duplicate_names(readings: Iterable[SensorReading]) -> tuple[SensorReading, ...]:
-    """Append a number to readings with the same name and kind, so that users can tell them apart. Empty bays are
-    numbered too and then dropped, so that removing a power supply does not renumber the others."""
+    """Append a number to readings with the same name and kind, so that users can tell them apart.
+
+    Empty bays are numbered too and then dropped, so that removing a power supply does not renumber the others.
+    """
     found = tuple(readings)
     total = Counter((one.name, one.kind) for one in found)
     count: Counter[tuple[str, str]] = Counter()
@@ -34,6 +36,8 @@ def empty_bay_reading(name: str, kind: str) -> SensorReading:
 
 
 def unreadable_sensor(name: str, why: str, *, single: bool = False) -> SensorReading:
-    """Return a placeholder reading for sensors that could not be read, with the reason `why`. Set `single` if `name` is
-    one sensor rather than a group."""
+    """Return a placeholder reading for sensors that could not be read, with the reason `why`.
+
+    Set `single` if `name` is one sensor rather than a group.
+    """
     return SensorReading(name, UNREADABLE, None, "", "unknown", (why,), present=True if single else None)

@@ -6,8 +6,10 @@ import asyncio
 
 
 class WakeupEvent:
-    """Like `asyncio.Event`, but for a single waiting task. It needs a tenth of the memory, which matters because a
-    fleet has thousands."""
+    """Like `asyncio.Event`, but for a single waiting task.
+
+    It needs a tenth of the memory, which matters because a fleet has thousands.
+    """
 
     __slots__ = ("_future", "_is_set")
 

@@ -14,23 +14,23 @@ def with_key(text: str, old: str, new: str) -> str:
     if has_key(text, new):
         return text
     lines = text.splitlines()
-    at = next((place for place, line in enumerate(lines) if _options(line, old) is not None), None)
+    at = next((place for place, line in enumerate(lines) if _options_of_key_line(line, old) is not None), None)
     if at is None:
-        return _joined([*lines, new])
-    return _joined([*lines[: at + 1], f"{_options(lines[at], old)}{new}", *lines[at + 1 :]])
+        return _join_lines([*lines, new])
+    return _join_lines([*lines[: at + 1], f"{_options_of_key_line(lines[at], old)}{new}", *lines[at + 1 :]])
 
 
 def without_key(text: str, key: str) -> str:
     """Remove the lines of a key."""
-    return _joined([line for line in text.splitlines() if _options(line, key) is None])
+    return _join_lines([line for line in text.splitlines() if _options_of_key_line(line, key) is None])
 
 
 def has_key(text: str, key: str) -> bool:
     """Whether the file contains a key."""
-    return any(_options(line, key) is not None for line in text.splitlines())
+    return any(_options_of_key_line(line, key) is not None for line in text.splitlines())
 
 
-def _options(line: str, key: str) -> str | None:
+def _options_of_key_line(line: str, key: str) -> str | None:
     """Return the options in a key's line; None if the line is a comment or another key's."""
     kind, blob = key.split()[:2]
     found = re.search(rf"(?:^|(?<=[ \t])){re.escape(kind)}[ \t]+{re.escape(blob)}(?=[ \t]|$)", line)
@@ -39,5 +39,5 @@ def _options(line: str, key: str) -> str | None:
     return line[: found.start()]
 
 
-def _joined(lines: list[str]) -> str:
+def _join_lines(lines: list[str]) -> str:
     return "\n".join([*lines, ""]) if lines else ""

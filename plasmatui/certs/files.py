@@ -7,61 +7,71 @@ import stat
 from collections.abc import Iterable
 from pathlib import Path
 
-from plasmatui.certs.issue import AUTHORITY, CA_CERT
-from plasmatui.certs.read import Certificate, CertificateError, read_file
+from plasmatui.certs.issue import CA_CERT_FILE, CA_FOLDER
+from plasmatui.certs.read import Certificate, CertificateError, read_certificates
 from plasmatui.inventory.inventory import Inventory
 from plasmatui.model.checks import CertificateSeen
 
-ENDINGS = (".pem", ".crt", ".cer")
-_MOST = 100
+CERTIFICATE_SUFFIXES = (".pem", ".crt", ".cer")
+_MAX_DIRECTORY_ENTRIES = 100
 """Maximum number of entries to look at in one directory."""
 
 
-def in_secrets(inventory: Inventory, nodes: Iterable[str]) -> tuple[CertificateSeen, ...]:
-    """Return the first certificate of each file: the CAs, and those in the nodes' secrets. A file without a valid
-    certificate is listed with the reason.
+def list_local_certificates(inventory: Inventory, nodes: Iterable[str]) -> tuple[CertificateSeen, ...]:
+    """Return the first certificate of each file: the CAs, and those in the nodes' secrets.
+
+    A file without a valid certificate is listed with the reason.
 
     Copies of the CA in nodes' secrets are not listed again. Never raises.
     """
     found: dict[Path, CertificateSeen] = {}
     known: set[bytes] = set()
     if inventory.ca:
-        _add(found, Path(inventory.ca), "", known)
+        _add_certificate(found, Path(inventory.ca), "", known)
     if inventory.secrets:
         directory = Path(inventory.secrets)
-        if os.path.exists(directory / AUTHORITY / CA_CERT):  # False if another user's directory cannot be entered
-            _add(found, directory / AUTHORITY / CA_CERT, "", known)
+        if os.path.exists(directory / CA_FOLDER / CA_CERT_FILE):  # False if another user's directory cannot be entered
+            _add_certificate(found, directory / CA_FOLDER / CA_CERT_FILE, "", known)
         for node in nodes:
-            for path in _candidates(directory / node):
-                _add(found, path, node, known)
+            for path in _certificate_files_in(directory / node):
+                _add_certificate(found, path, node, known)
     return tuple(found.values())
 
 
-def _candidates(directory: Path) -> list[Path]:
+def _certificate_files_in(directory: Path) -> list[Path]:
     try:
-        entries = sorted(directory.iterdir())[:_MOST]
+        entries = sorted(directory.iterdir())[:_MAX_DIRECTORY_ENTRIES]
     except OSError:
         return []  # reported by the check `secrets-present`
-    return [path for path in entries if path.suffix in ENDINGS and "key" not in path.stem.lower()]
+    return [path for path in entries if path.suffix in CERTIFICATE_SUFFIXES and "key" not in path.stem.lower()]
 
 
-def _add(found: dict[Path, CertificateSeen], path: Path, node: str, known: set[bytes]) -> None:
+def _add_certificate(
+    seen_by_path: dict[Path, CertificateSeen], path: Path, node: str, known_ca_keys: set[bytes]
+) -> None:
     try:
         mode = stat.S_IMODE(path.stat().st_mode)
-        certificates = read_file(path)
+        certificates = read_certificates(path)
     except (OSError, CertificateError) as error:
         problem = (error.strerror if isinstance(error, OSError) else None) or str(error)
-        found[path] = CertificateSeen(str(path), node, problem=problem)
+        seen_by_path[path] = CertificateSeen(str(path), node, problem=problem)
         return
     first = certificates[0]
-    if first.authority and first.public_key in known:
+    if first.is_ca and first.public_key in known_ca_keys:
         return
-    if first.authority:
-        known.add(first.public_key)
-    found[path] = _words(path, node, first, mode)
+    if first.is_ca:
+        known_ca_keys.add(first.public_key)
+    seen_by_path[path] = _to_certificate_seen(path, node, first, mode)
 
 
-def _words(path: Path, node: str, found: Certificate, mode: int) -> CertificateSeen:
+def _to_certificate_seen(path: Path, node: str, certificate: Certificate, mode: int) -> CertificateSeen:
     return CertificateSeen(
-        str(path), node, found.subject, found.issuer, found.names, found.begin, found.end, mode
-    )  # fmt: skip
+        str(path),
+        node,
+        certificate.subject,
+        certificate.issuer,
+        certificate.names,
+        certificate.valid_from,
+        certificate.expires_at,
+        mode,
+    )

@@ -19,14 +19,14 @@ from cryptography.utils import CryptographyDeprecationWarning
 from plasmatui.base.hostnames import canonical_host
 from plasmatui.text import clean_line
 
-LARGEST: Final = 4 * 1024 * 1024
+MAX_CERTIFICATE_FILE_BYTES: Final = 4 * 1024 * 1024
 """Maximum size of a certificate file in bytes. Systems keep all CAs that they trust in one file."""
-SOON: Final = 30 * 86400.0
+EXPIRY_WARNING_SECONDS: Final = 30 * 86400.0
 """Seconds before its end at which a certificate is reported as expiring soon."""
 
 
-_BEGIN: Final = b"-----BEGIN CERTIFICATE"
-_UNREADABLE: Final = (
+_PEM_BEGIN_LINE: Final = b"-----BEGIN CERTIFICATE"
+_PARSE_ERRORS: Final = (
     ValueError,
     TypeError,
     UnsupportedAlgorithm,
@@ -47,41 +47,41 @@ class Certificate:
 
     Attributes:
         names: DNS names and addresses of its subject alternative name; empty if it has none.
-        begin, end: Unix seconds.
-        authority: whether it may sign others.
+        valid_from, expires_at: Unix seconds.
+        is_ca: whether it may sign others.
         public_key: as DER, for comparison.
     """
 
     subject: str
     issuer: str
     names: tuple[str, ...]
-    begin: float
-    end: float
-    authority: bool
+    valid_from: float
+    expires_at: float
+    is_ca: bool
     public_key: bytes
     parsed: x509.Certificate
 
     def days_left(self, now: float) -> int:
         """Return the whole days until it expires; negative if it has expired."""
-        return int((self.end - now) // 86400)
+        return int((self.expires_at - now) // 86400)
 
-    def issued_by(self, other: Certificate) -> bool:
+    def is_issued_by(self, other: Certificate) -> bool:
         """Whether another certificate is a CA and its key signed this one."""
         try:
             self.parsed.verify_directly_issued_by(other.parsed)
         except (ValueError, TypeError, InvalidSignature, UnsupportedAlgorithm):
             return False
-        return other.authority
+        return other.is_ca
 
 
 @contextlib.contextmanager
-def _reading() -> Iterator[None]:
+def _as_certificate_errors() -> Iterator[None]:
     """Turn the exceptions of cryptography into a CertificateError, and hide its warnings."""
     try:
         with warnings.catch_warnings():
             warnings.simplefilter("ignore", CryptographyDeprecationWarning)
             yield
-    except _UNREADABLE as error:
+    except _PARSE_ERRORS as error:
         broken = re.search(r'"([\w:]+)"[^"]*$', str(error))  # the last place that a ParseError names
         why = f"{broken[1]} breaks a rule of X.509" if broken else clean_line(str(error), 120)
         raise CertificateError(f"no certificate that can be read ({why or type(error).__name__})") from None
@@ -89,19 +89,19 @@ def _reading() -> Iterator[None]:
 
 def parse_der(data: bytes) -> Certificate:
     """Read a certificate in DER form. Raises CertificateError."""
-    with _reading():
-        return _words(x509.load_der_x509_certificate(data))
+    with _as_certificate_errors():
+        return _from_x509(x509.load_der_x509_certificate(data))
 
 
 def parse_pem(data: bytes) -> tuple[Certificate, ...]:
     """Return all certificates of a PEM text, at least one. Raises CertificateError."""
-    if _BEGIN not in data and b"-----BEGIN X509 CERTIFICATE" not in data:
-        raise CertificateError(_other_form(data))
-    with _reading():
-        return tuple(_words(each) for each in x509.load_pem_x509_certificates(data))
+    if _PEM_BEGIN_LINE not in data and b"-----BEGIN X509 CERTIFICATE" not in data:
+        raise CertificateError(_describe_non_pem_data(data))
+    with _as_certificate_errors():
+        return tuple(_from_x509(each) for each in x509.load_pem_x509_certificates(data))
 
 
-def _other_form(data: bytes) -> str:
+def _describe_non_pem_data(data: bytes) -> str:
     """Return what is wrong with a file that has no certificate in PEM form."""
     with contextlib.suppress(CertificateError):
         parse_der(data)
@@ -109,23 +109,23 @@ def _other_form(data: bytes) -> str:
     return "no certificate that can be read (no line BEGIN CERTIFICATE)"
 
 
-def read_file(path: Path) -> tuple[Certificate, ...]:
+def read_certificates(path: Path) -> tuple[Certificate, ...]:
     """Return all certificates of a file. Raises CertificateError if it cannot be read, or contains none."""
     try:
         with path.open("rb") as file:
-            data = file.read(LARGEST + 1)
+            data = file.read(MAX_CERTIFICATE_FILE_BYTES + 1)
     except OSError as error:
         raise CertificateError(error.strerror or str(error)) from None
-    if len(data) > LARGEST:
-        raise CertificateError(f"it is larger than {LARGEST >> 20} MiB")
+    if len(data) > MAX_CERTIFICATE_FILE_BYTES:
+        raise CertificateError(f"it is larger than {MAX_CERTIFICATE_FILE_BYTES >> 20} MiB")
     return parse_pem(data)
 
 
-def leads_to(chain: Sequence[Certificate], authorities: Sequence[Certificate]) -> bool:
+def is_chain_trusted(chain: Sequence[Certificate], authorities: Sequence[Certificate]) -> bool:
     """Whether the first certificate was signed by one of the authorities, directly or through others of the chain."""
     current, between = chain[0], list(chain[1:])
-    while not any(current.issued_by(each) for each in authorities):
-        issuer = next((each for each in between if current.issued_by(each)), None)
+    while not any(current.is_issued_by(each) for each in authorities):
+        issuer = next((each for each in between if current.is_issued_by(each)), None)
         if issuer is None:
             return False
         between.remove(issuer)
@@ -133,16 +133,16 @@ def leads_to(chain: Sequence[Certificate], authorities: Sequence[Certificate]) -
     return True
 
 
-def key_fits(certificate: Certificate, key: bytes) -> bool | None:
+def key_matches(certificate: Certificate, key: bytes) -> bool | None:
     """Whether a private key (PEM) belongs to the certificate; None if it is encrypted or cannot be read."""
     try:
         private = serialization.load_pem_private_key(key, None)
     except (TypeError, ValueError, UnsupportedAlgorithm):
         return None
-    return public_der(private.public_key()) == certificate.public_key
+    return public_key_der(private.public_key()) == certificate.public_key
 
 
-def public_der(key: object) -> bytes:
+def public_key_der(key: object) -> bytes:
     """Return a public key as DER."""
     made = key.public_bytes(serialization.Encoding.DER, serialization.PublicFormat.SubjectPublicKeyInfo)  # type: ignore[attr-defined]
     assert isinstance(made, bytes)
@@ -159,25 +159,25 @@ def missing_names(certificate: Certificate, wanted: Iterable[str]) -> tuple[str,
     return tuple(name for name in wanted if not is_covered(canonical_host(name)))
 
 
-def _words(parsed: x509.Certificate) -> Certificate:
+def _from_x509(parsed: x509.Certificate) -> Certificate:
     return Certificate(
-        _name(parsed.subject),
-        _name(parsed.issuer),
-        _alternatives(parsed),
+        _common_name(parsed.subject),
+        _common_name(parsed.issuer),
+        _alternative_names(parsed),
         parsed.not_valid_before_utc.timestamp(),
         parsed.not_valid_after_utc.timestamp(),
-        _authority(parsed),
-        public_der(parsed.public_key()),
+        _is_ca(parsed),
+        public_key_der(parsed.public_key()),
         parsed,
     )
 
 
-def _name(name: x509.Name) -> str:
+def _common_name(name: x509.Name) -> str:
     common = name.get_attributes_for_oid(x509.NameOID.COMMON_NAME)
     return clean_line(str(common[0].value) if common else name.rfc4514_string(), 120)
 
 
-def _alternatives(parsed: x509.Certificate) -> tuple[str, ...]:
+def _alternative_names(parsed: x509.Certificate) -> tuple[str, ...]:
     try:
         found = parsed.extensions.get_extension_for_class(x509.SubjectAlternativeName).value
     except x509.ExtensionNotFound:
@@ -191,7 +191,7 @@ def _alternatives(parsed: x509.Certificate) -> tuple[str, ...]:
     return tuple(clean_line(name, 255) for name in names[:100])
 
 
-def _authority(parsed: x509.Certificate) -> bool:
+def _is_ca(parsed: x509.Certificate) -> bool:
     """Whether a certificate is a CA. Without the extension it is not (RFC 5280, section 4.2.1.9)."""
     try:
         return bool(parsed.extensions.get_extension_for_class(x509.BasicConstraints).value.ca)

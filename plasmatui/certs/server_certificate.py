@@ -6,10 +6,10 @@ import asyncio
 import ssl
 from typing import Final
 
-CONNECT_LIMIT: Final = 5.0
+CONNECT_TIMEOUT: Final = 5.0
 
 
-async def shown_certificate(
+async def fetch_server_certificate(
     address: str, port: int, name: str, context: ssl.SSLContext, tunnel: str | None = None
 ) -> bytes:
     """Return a server's certificate as DER, after a TLS handshake for `name`. `tunnel`: a Unix socket that leads there.
@@ -18,7 +18,7 @@ async def shown_certificate(
         OSError: there is no connection, or the certificate is not trusted (`ssl.SSLError`).
         TimeoutError: no answer within 5 s.
     """
-    async with asyncio.timeout(CONNECT_LIMIT):
+    async with asyncio.timeout(CONNECT_TIMEOUT):
         if tunnel:
             _, writer = await asyncio.open_unix_connection(tunnel, ssl=context, server_hostname=name)
         else:

@@ -23,7 +23,7 @@ from cryptography.hazmat.primitives.serialization import (
     load_ssh_private_key,
 )
 
-from plasmatui.certs.issue import write_new
+from plasmatui.certs.issue import write_without_overwriting
 from plasmatui.inventory.inventory import Inventory
 from plasmatui.paths import is_there
 from plasmatui.text import clean_line
@@ -41,12 +41,12 @@ class ProvisioningKey:
     problem: str = ""
 
 
-def read_key(given: str) -> ProvisioningKey:
+def read_provisioning_key(key_path: str) -> ProvisioningKey:
     """Read the provisioning key from its public file, or from the key itself. Never raises."""
-    path = Path(os.path.expanduser(given))
+    path = Path(os.path.expanduser(key_path))
     try:
         mode = stat.S_IMODE(path.stat().st_mode)
-        public = _public(path)
+        public = _read_public_key(path)
     except OSError as error:
         return ProvisioningKey(str(path), problem=error.strerror or str(error))
     problem = f"it is open to others: chmod 600 {path}" if mode & 0o077 else ""
@@ -60,18 +60,18 @@ def read_key(given: str) -> ProvisioningKey:
     return ProvisioningKey(str(path), clean_line(words[0], 40), f"SHA256:{digest}", comment, mode, problem)
 
 
-def _public(path: Path) -> str:
+def _read_public_key(path: Path) -> str:
     """Return the public key as one line; "" if reading it requires a passphrase. Raises OSError."""
     beside = path.with_name(f"{path.name}.pub")
     if beside.is_file():
         return beside.read_text(encoding="utf-8", errors="replace")[:16384]
     try:
-        return _public_of(path.read_bytes()[:65536])
+        return _public_key_of_private(path.read_bytes()[:65536])
     except (TypeError, ValueError, UnsupportedAlgorithm):
         return ""
 
 
-def _public_of(private: bytes) -> str:
+def _public_key_of_private(private: bytes) -> str:
     """Return the public key of a private one, which is in OpenSSH's form or in PEM, as `ssh-keygen -m PEM` writes it.
 
     Raises:
@@ -85,7 +85,7 @@ class KeyFileError(Exception):
     """A key file cannot be used. The message says which, why, and what to do. It never contains the key."""
 
 
-def next_path(key: str, day: str) -> str:
+def next_key_path(key: str, day: str) -> str:
     """Return the path for the key that replaces `key`: in the same directory, with `day` (YYYYMMDD) in its name."""
     path = Path(os.path.expanduser(key))
     stem = re.sub(r"-\d{8}(-\d+)?$", "", path.name)
@@ -96,34 +96,34 @@ def next_path(key: str, day: str) -> str:
     return str(found)
 
 
-def make_key(given: str, comment: str) -> None:
+def create_key_if_missing(key_path: str, comment: str) -> None:
     """Create a key pair (ed25519, no passphrase) if it does not exist: the private key with mode 0600, and PATH.pub.
 
     Raises:
         KeyFileError: it cannot be written.
     """
-    path = Path(os.path.expanduser(given))
+    path = Path(os.path.expanduser(key_path))
     try:
         if not is_there(path):
             key = Ed25519PrivateKey.generate()
             private = key.private_bytes(Encoding.PEM, PrivateFormat.OpenSSH, NoEncryption())
-            write_new(path, private, 0o600)
+            write_without_overwriting(path, private, 0o600)
         public = path.with_name(f"{path.name}.pub")
         if not is_there(public):  # also if an earlier run was interrupted
-            write_new(public, f"{public_line(given, comment)}\n".encode(), 0o644)
+            write_without_overwriting(public, f"{public_key_line(key_path, comment)}\n".encode(), 0o644)
     except FileExistsError:
         return  # another process created it at the same time
     except OSError as error:
         raise KeyFileError(f"{error.filename}: {error.strerror or error}") from None
 
 
-def public_half(given: str) -> str:
+def public_key_or_empty(key_path: str) -> str:
     """Return "TYPE BASE64" of a private key, or else of the public file beside it; "" if neither can be read."""
     try:
-        return public_line(given)
+        return public_key_line(key_path)
     except KeyFileError:
         try:
-            return " ".join(Path(os.path.expanduser(f"{given}.pub")).read_text("ascii").split()[:2])
+            return " ".join(Path(os.path.expanduser(f"{key_path}.pub")).read_text("ascii").split()[:2])
         except (OSError, UnicodeError):
             return ""
 
@@ -135,25 +135,25 @@ def login_keys(inventory: Inventory) -> tuple[str, ...]:
         KeyFileError: there is none.
     """
     if inventory.ssh.key:
-        return (public_half(inventory.ssh.key) or public_line(inventory.ssh.key),)
-    if keys := default_keys():
+        return (public_key_or_empty(inventory.ssh.key) or public_key_line(inventory.ssh.key),)
+    if keys := default_public_keys():
         return keys
     raise KeyFileError("the inventory has no ssh.key, and ~/.ssh has no key; create one with ssh-keygen")
 
 
-def default_keys() -> tuple[str, ...]:
+def default_public_keys() -> tuple[str, ...]:
     """Return the public halves of the keys that ssh offers by default (IdentityFile in ssh_config(5))."""
     kinds = ("rsa", "ecdsa", "ecdsa_sk", "ed25519", "ed25519_sk")
-    return tuple(filter(None, (public_half(f"~/.ssh/id_{kind}") for kind in kinds)))
+    return tuple(filter(None, (public_key_or_empty(f"~/.ssh/id_{kind}") for kind in kinds)))
 
 
-def public_line(given: str, comment: str = "") -> str:
+def public_key_line(key_path: str, comment: str = "") -> str:
     """Return the public key "TYPE BASE64 COMMENT", read from the private key itself.
 
     Raises:
         KeyFileError: the key cannot be read, is readable by others, or has a passphrase, which the engine cannot enter.
     """
-    path = Path(os.path.expanduser(given))
+    path = Path(os.path.expanduser(key_path))
     try:
         if path.stat().st_mode & 0o077:
             raise KeyFileError(f"{path} is open to others: chmod 600 {path}")
@@ -161,7 +161,7 @@ def public_line(given: str, comment: str = "") -> str:
     except OSError as error:
         raise KeyFileError(f"{path}: {error.strerror or error}") from None
     try:
-        return f"{_public_of(data)} {comment}".strip()
+        return f"{_public_key_of_private(data)} {comment}".strip()
     except (TypeError, ValueError, UnsupportedAlgorithm):
         raise KeyFileError(f"{path} is not a readable private key, or has a passphrase") from None
 
@@ -175,11 +175,11 @@ class RotationStep:
     proof: str = ""
 
 
-def rotation(inventory: Inventory, nodes: Sequence[str], fold: str) -> tuple[RotationStep, ...]:
+def manual_rotation_steps(inventory: Inventory, nodes: Sequence[str], node_set: str) -> tuple[RotationStep, ...]:
     """Return the steps to replace the key. At every moment at least one of the two keys is accepted.
 
     Args:
-        fold: `nodes` as a node set.
+        node_set: `nodes` as a node set.
     """
     named = str(Path(os.path.expanduser(inventory.ssh.key or "~/.ssh/id_ed25519_provisioning")))
     old, new = shlex.quote(named), shlex.quote(f"{named}_new")
@@ -199,7 +199,7 @@ def rotation(inventory: Inventory, nodes: Sequence[str], fold: str) -> tuple[Rot
             (f"$EDITOR {flake}",),
             f"nix flake check {flake}",
         ),
-        RotationStep("Deploy it to the nodes, one after the other.", switch, f"plasmatui sshkeys status {fold}"),
+        RotationStep("Deploy it to the nodes, one after the other.", switch, f"plasmatui sshkeys status {node_set}"),
         RotationStep(
             "Check that every node accepts a login with only the new key.",
             tuple(f"ssh{port} -o IdentitiesOnly=yes -i {new} {host} true" for host in hosts),
@@ -208,7 +208,7 @@ def rotation(inventory: Inventory, nodes: Sequence[str], fold: str) -> tuple[Rot
         RotationStep("Build and publish the netboot images again.", (), "plasmatui check --online --only http-netboot"),
         RotationStep(
             f"Name the new key in the inventory: ssh.key: {new}", (f"$EDITOR {shlex.quote(str(inventory.path))}",),
-            f"plasmatui sshkeys status {fold}",
+            f"plasmatui sshkeys status {node_set}",
         ),
         RotationStep("Remove the old key from the configurations, and deploy them as above.", switch),
         RotationStep(

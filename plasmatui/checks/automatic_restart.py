@@ -10,7 +10,7 @@ from typing import Final
 
 from plasmatui.checks.bmcs import query_bmc
 from plasmatui.checks.context import CheckContext
-from plasmatui.checks.result import OK, WARNING, CheckResult, skipped
+from plasmatui.checks.result import OK, WARNING, SiteCheckResult, skipped
 from plasmatui.inventory.disk_layouts import layout_of
 from plasmatui.inventory.ranges import fold
 from plasmatui.model.command import CommandError
@@ -87,26 +87,26 @@ _VERDICT_BY_RESTORE_POLICY: Final = {
 }
 
 
-def restart_verdict_after_panic(system: AutoRestartSettings) -> AutoRestartAssessment:
-    if system.kernel_settings.has_crash_kernel:
+def restart_verdict_after_panic(settings: AutoRestartSettings) -> AutoRestartAssessment:
+    if settings.kernel_settings.has_crash_kernel:
         return AutoRestartAssessment(WillRestart.NOT_KNOWN, "a crash kernel takes over, and decides what happens next")
     # Nothing feeds it after a panic.
-    is_reset_by_watchdog = any(each.is_armed for each in system.kernel_settings.watchdogs)
-    if system.kernel_settings.panic_timeout or is_reset_by_watchdog:
+    is_reset_by_watchdog = any(each.is_armed for each in settings.kernel_settings.watchdogs)
+    if settings.kernel_settings.panic_timeout or is_reset_by_watchdog:
         return _YES_VERDICT
-    if any(each.is_armed is None for each in system.kernel_settings.watchdogs):
+    if any(each.is_armed is None for each in settings.kernel_settings.watchdogs):
         return AutoRestartAssessment(
             WillRestart.NOT_KNOWN, "kernel.panic is 0, and its watchdog may or may not be armed"
         )
-    if system.is_nixos:
+    if settings.is_nixos:
         fix = 'add `boot.kernelParams = [ "panic=30" ];` to its configuration'
     else:
         fix = "run `echo kernel.panic=30 > /etc/sysctl.d/90-panic.conf; sysctl --system` on the node"
     return AutoRestartAssessment(WillRestart.NO, "kernel.panic is 0", fix)
 
 
-def restart_verdict_after_hang(system: AutoRestartSettings) -> AutoRestartAssessment:
-    watchdogs = system.kernel_settings.watchdogs
+def restart_verdict_after_hang(settings: AutoRestartSettings) -> AutoRestartAssessment:
+    watchdogs = settings.kernel_settings.watchdogs
     if any(each.is_armed for each in watchdogs):
         return _YES_VERDICT
     if any(each.is_armed is None for each in watchdogs):
@@ -115,17 +115,17 @@ def restart_verdict_after_hang(system: AutoRestartSettings) -> AutoRestartAssess
         fix = "enable the watchdog in the firmware's setup, or give a virtual machine one"
         return AutoRestartAssessment(WillRestart.NO, "Linux finds no hardware watchdog that can reset it", fix)
     return AutoRestartAssessment(
-        WillRestart.NO, "its watchdog is not armed", _advice_to_arm_watchdog(watchdogs[0], system)
+        WillRestart.NO, "its watchdog is not armed", _advice_to_arm_watchdog(watchdogs[0], settings)
     )
 
 
-def _advice_to_arm_watchdog(watchdog: Watchdog, system: AutoRestartSettings) -> str:
+def _advice_to_arm_watchdog(watchdog: Watchdog, restart_settings: AutoRestartSettings) -> str:
     # systemd takes the first device by default, and leaves it off if it refuses the time (src/shared/watchdog.c).
     seconds = min(SUGGESTED_WATCHDOG_TIMEOUT, watchdog.max_timeout or SUGGESTED_WATCHDOG_TIMEOUT)
     settings = {"RuntimeWatchdogSec": f"{seconds}s"}
     if watchdog.device_number:
         settings["WatchdogDevice"] = f"/dev/watchdog{watchdog.device_number}"
-    if system.is_nixos:
+    if restart_settings.is_nixos:
         lines = " ".join(f'systemd.settings.Manager.{name} = "{value}";' for name, value in settings.items())
         fix = f'add `{lines} boot.kernelParams = [ "watchdog.stop_on_reboot=1" ];` to its configuration'
     else:
@@ -133,21 +133,21 @@ def _advice_to_arm_watchdog(watchdog: Watchdog, system: AutoRestartSettings) -> 
         fix = (
             f"set {lines} in /etc/systemd/system.conf, add the kernel parameter `watchdog.stop_on_reboot=1`, and reboot"
         )
-    if system.kernel_settings.has_crash_kernel:
+    if restart_settings.kernel_settings.has_crash_kernel:
         fix = f"if a reset may cut a crash dump short, {fix}"
     # Patroni opens the device only on the leader, so an idle device may still be needed.
     return f"{fix}, unless a program such as Patroni needs the watchdog"
 
 
-async def check_after_panic(context: CheckContext) -> CheckResult:
+async def check_after_panic(context: CheckContext) -> SiteCheckResult:
     return await _check_after_crash(context, restart_verdict_after_panic)
 
 
-async def check_after_hang(context: CheckContext) -> CheckResult:
+async def check_after_hang(context: CheckContext) -> SiteCheckResult:
     return await _check_after_crash(context, restart_verdict_after_hang)
 
 
-async def check_after_power_cut(context: CheckContext) -> CheckResult:
+async def check_after_power_cut(context: CheckContext) -> SiteCheckResult:
     async def one(node: str) -> tuple[AutoRestartAssessment, ...]:
         policy = await _restore_policy_verdict(context, node)
         system = await _read_auto_restart_settings(context, node)
@@ -158,7 +158,7 @@ async def check_after_power_cut(context: CheckContext) -> CheckResult:
 
 async def _check_after_crash(
     context: CheckContext, verdict_of: Callable[[AutoRestartSettings], AutoRestartAssessment]
-) -> CheckResult:
+) -> SiteCheckResult:
     async def one(node: str) -> tuple[AutoRestartAssessment, ...]:
         system = await _read_auto_restart_settings(context, node)
         return (
@@ -171,8 +171,10 @@ async def _check_after_crash(
 
 
 def _installed_or_running_nodes(context: CheckContext) -> tuple[str, ...]:
-    """Return the nodes that are installed or running, since a blank machine has nothing to restart. Running nodes are
-    included because they may have a system that has not been detected over SSH yet."""
+    """Return the nodes that are installed or running, since a blank machine has nothing to restart.
+
+    Running nodes are included because they may have a system that has not been detected over SSH yet.
+    """
     return tuple(node for node in context.inventory.nodes if context.is_installed(node) or context.is_running(node))
 
 
@@ -180,14 +182,16 @@ async def _restore_policy_verdict(context: CheckContext, node: str) -> AutoResta
     if node not in context.inventory.bmcs:
         return AutoRestartAssessment(WillRestart.NOT_KNOWN, "it has no BMC to ask")
     answer = await query_bmc(context, node, "restore-policy")
-    if isinstance(answer, CheckResult):
+    if isinstance(answer, SiteCheckResult):
         return AutoRestartAssessment(WillRestart.NOT_KNOWN, "its BMC could not be asked")
     return _VERDICT_BY_RESTORE_POLICY[answer.restore_policy]
 
 
 async def _read_auto_restart_settings(context: CheckContext, node: str) -> AutoRestartSettings | None:
-    """Read the node's panic, watchdog and disk unlock settings over SSH. Return None if no installed system answers;
-    the `ssh-login` check reports why."""
+    """Read the node's panic, watchdog and disk unlock settings over SSH.
+
+    Return None if no installed system answers; the `ssh-login` check reports why.
+    """
 
     async def read() -> AutoRestartSettings | None:
         inventory = context.inventory
@@ -206,9 +210,11 @@ async def _read_auto_restart_settings(context: CheckContext, node: str) -> AutoR
     return await context.run_once(f"coming back {node}", read) if context.is_running(node) else None
 
 
-def summarize_verdicts(verdicts: Mapping[str, Sequence[AutoRestartAssessment]]) -> CheckResult:
-    """Combine the verdicts into one check result. Each node gets its worst verdict, and nodes with the same text are
-    grouped. The check never fails; it only warns."""
+def summarize_verdicts(verdicts: Mapping[str, Sequence[AutoRestartAssessment]]) -> SiteCheckResult:
+    """Combine the verdicts into one check result.
+
+    Each node gets its worst verdict, and nodes with the same text are grouped. The check never fails; it only warns.
+    """
     if all(_UNREADABLE_VERDICT in each for each in verdicts.values()) and WillRestart.NO not in map(
         _worst_answer, verdicts.values()
     ):
@@ -223,8 +229,8 @@ def summarize_verdicts(verdicts: Mapping[str, Sequence[AutoRestartAssessment]]) 
         fixes += [(node, each.fix) for each in decisive if each.fix]
     doubtful = tuple(node for node, _ in (*texts[WillRestart.NO], *texts[WillRestart.NOT_KNOWN]))
     if not doubtful:
-        return CheckResult(OK, f"yes for {len(verdicts)} nodes")
-    return CheckResult(
+        return SiteCheckResult(OK, f"yes for {len(verdicts)} nodes")
+    return SiteCheckResult(
         WARNING,
         _format_grouped_by_nodes(chain.from_iterable(texts.values())),
         _format_grouped_by_nodes(fixes),

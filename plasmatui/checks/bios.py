@@ -9,7 +9,7 @@ from typing import Final
 
 from plasmatui.checks.bmcs import query_bmc
 from plasmatui.checks.context import CheckContext
-from plasmatui.checks.result import FAILED, OK, UNKNOWN, WARNING, CheckResult, combine_results, skipped
+from plasmatui.checks.result import FAILED, OK, UNKNOWN, WARNING, SiteCheckResult, combine_results, skipped
 from plasmatui.inventory.catalogue import SERVICES
 from plasmatui.model.bios import SECURE_BOOT, Bios, same_value
 
@@ -23,8 +23,10 @@ _MIN_REPORTED_MEMORY_FRACTION: Final = 0.95
 
 @dataclass(frozen=True)
 class RequiredFeature:
-    """A BIOS feature that must be enabled. It counts as enabled if any setting that matches `setting_name_pattern` is
-    on."""
+    """A BIOS feature that must be enabled.
+
+    It counts as enabled if any setting that matches `setting_name_pattern` is on.
+    """
 
     description: str
     setting_name_pattern: str
@@ -52,11 +54,11 @@ _BOOT_MODE_SETTING_RE: Final = re.compile(r"(?:\w+_)?(?:System)?BootMode(?:Selec
 
 
 async def _check_each_bios(
-    context: CheckContext, check: Callable[[str, Bios], CheckResult], skip_reason: str = _NO_REDFISH_REASON
-) -> CheckResult:
-    async def one(node: str) -> CheckResult:
+    context: CheckContext, check: Callable[[str, Bios], SiteCheckResult], skip_reason: str = _NO_REDFISH_REASON
+) -> SiteCheckResult:
+    async def one(node: str) -> SiteCheckResult:
         answer = await query_bmc(context, node, "bios")
-        if isinstance(answer, CheckResult):
+        if isinstance(answer, SiteCheckResult):
             return answer
         return skipped(_NO_REDFISH_REASON) if answer.bios is None else check(node, answer.bios)
 
@@ -65,13 +67,15 @@ async def _check_each_bios(
     return combine_results(await context.run_for_each(nodes, one), "{} machines", skip_reason)
 
 
-def _no_settings_result(bios: Bios) -> CheckResult:
-    return CheckResult(UNKNOWN, bios.unread[0]) if bios.unread else skipped("the BMC reports no BIOS settings")
+def _no_settings_result(bios: Bios) -> SiteCheckResult:
+    return SiteCheckResult(UNKNOWN, bios.unread[0]) if bios.unread else skipped("the BMC reports no BIOS settings")
 
 
 def installation_problems(bios: Bios, firmware: str) -> list[str]:
-    """Return a message for each BIOS setting that would hinder an installation. `firmware` is the boot mode set in the
-    inventory, or "" if none is set."""
+    """Return a message for each BIOS setting that would hinder an installation.
+
+    `firmware` is the boot mode set in the inventory, or "" if none is set.
+    """
     found = [problem for need in REQUIRED_FEATURES if (problem := need.problem(bios))]
     if same_value(bios.settings.get(SECURE_BOOT), "Enabled"):
         found.append("Secure Boot is on, and refuses iPXE and NixOS unless you sign them")
@@ -82,23 +86,23 @@ def installation_problems(bios: Bios, firmware: str) -> list[str]:
     return found
 
 
-async def check_required_features(context: CheckContext) -> CheckResult:
-    def check_node(node: str, bios: Bios) -> CheckResult:
+async def check_required_features(context: CheckContext) -> SiteCheckResult:
+    def check_node(node: str, bios: Bios) -> SiteCheckResult:
         found = installation_problems(bios, context.inventory.bmcs[node].firmware) if bios.settings else []
         if not (found or bios.has_settings):
             return _no_settings_result(bios)
         fix = f"plasmatui bios {node}, then plasmatui set-bios {node} --set NAME=VALUE"
-        return CheckResult(WARNING, ", ".join(found), fix) if found else CheckResult(OK)
+        return SiteCheckResult(WARNING, ", ".join(found), fix) if found else SiteCheckResult(OK)
 
     return await _check_each_bios(context, check_node)
 
 
-async def check_profile_settings(context: CheckContext) -> CheckResult:
+async def check_profile_settings(context: CheckContext) -> SiteCheckResult:
     inventory = context.inventory
     if not any(each.bios for each in inventory.profiles.values()):
         return skipped("no profile has bios: settings")
 
-    def check_node(node: str, bios: Bios) -> CheckResult:
+    def check_node(node: str, bios: Bios) -> SiteCheckResult:
         own = inventory.profiles.get(inventory.nodes[node].profile)
         wanted = dict(own.bios) if own else {}
         if not wanted or not (bios.has_settings or wanted.keys() <= bios.settings.keys()):
@@ -106,18 +110,18 @@ async def check_profile_settings(context: CheckContext) -> CheckResult:
         if differing := bios.differing(wanted):
             coming = bios.settings | bios.pending
             listed = ", ".join(f"{name} is {coming.get(name, 'absent')}, not {to}" for name, to in differing.items())
-            return CheckResult(FAILED, listed, f"plasmatui set-bios {node}")
+            return SiteCheckResult(FAILED, listed, f"plasmatui set-bios {node}")
         if pending := sorted(wanted.keys() & bios.pending.keys()):
-            return CheckResult(
+            return SiteCheckResult(
                 WARNING, f"pending until the next boot: {', '.join(pending)}", f"plasmatui reboot {node}"
             )
-        return CheckResult(OK)
+        return SiteCheckResult(OK)
 
     return await _check_each_bios(context, check_node)
 
 
-async def check_hardware_minimum(context: CheckContext) -> CheckResult:
-    def check_node(node: str, bios: Bios) -> CheckResult:
+async def check_hardware_minimum(context: CheckContext) -> SiteCheckResult:
+    def check_node(node: str, bios: Bios) -> SiteCheckResult:
         name = context.inventory.nodes[node].profile
         own = context.inventory.profiles.get(name)
         runs_built_in_services = own is not None and not SERVICES.keys().isdisjoint(own.services)
@@ -129,6 +133,8 @@ async def check_hardware_minimum(context: CheckContext) -> CheckResult:
         lacks = [f"{bios.cores} cores, not {cores}"] if bios.cores and bios.cores < cores else []
         if bios.memory_gib and bios.memory_gib < memory * _MIN_REPORTED_MEMORY_FRACTION:
             lacks.append(f"{bios.memory_gib:g} GiB of memory, not {memory}")
-        return CheckResult(WARNING, f"too small for {name}: {' and '.join(lacks)}") if lacks else CheckResult(OK)
+        return (
+            SiteCheckResult(WARNING, f"too small for {name}: {' and '.join(lacks)}") if lacks else SiteCheckResult(OK)
+        )
 
     return await _check_each_bios(context, check_node)

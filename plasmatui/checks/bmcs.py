@@ -8,7 +8,7 @@ import re
 from plasmatui.bmc.controller import target_of
 from plasmatui.bmc.protocol_detection import suggest_console_setting, suggest_driver_settings
 from plasmatui.checks.context import CheckContext
-from plasmatui.checks.result import FAILED, OK, UNKNOWN, WARNING, CheckResult, combine_results
+from plasmatui.checks.result import FAILED, OK, UNKNOWN, WARNING, SiteCheckResult, combine_results
 from plasmatui.inventory.catalogue import VENDOR_LOGINS
 from plasmatui.inventory.secrets import SecretError
 from plasmatui.model.answers import NodeAnswer
@@ -33,21 +33,23 @@ def _nodes_with_bmc(context: CheckContext) -> tuple[str, ...]:
 
 async def _wait_for_bmc_state(context: CheckContext, node: str) -> None:
     """Wait until the first connection attempt to the node's BMC has finished, since the engine may have just started.
-    Raises `TimeoutError`."""
+
+    Raises `TimeoutError`.
+    """
     async with asyncio.timeout(_FIRST_CONNECTION_TIMEOUT):
         while context.node_states[node].bmc.status in (BmcStatus.UNKNOWN, BmcStatus.CONNECTING):  # noqa: ASYNC110
             await asyncio.sleep(_STATE_POLL_INTERVAL)  # poll: states are plain values without events
 
 
-async def check_reachable(context: CheckContext) -> CheckResult:
-    async def one(node: str) -> CheckResult:
+async def check_reachable(context: CheckContext) -> SiteCheckResult:
+    async def one(node: str) -> SiteCheckResult:
         try:
             await _wait_for_bmc_state(context, node)
         except TimeoutError:
-            return CheckResult(UNKNOWN, "no answer yet", f"plasmatui power status {node}")
+            return SiteCheckResult(UNKNOWN, "no answer yet", f"plasmatui power status {node}")
         bmc = context.node_states[node].bmc
         if bmc.status is BmcStatus.UP:
-            return CheckResult(OK)
+            return SiteCheckResult(OK)
         reason = bmc.message or f"the BMC is {bmc.status.value}"
         entry = context.inventory.bmcs.get(node)
         keys = (
@@ -56,25 +58,29 @@ async def check_reachable(context: CheckContext) -> CheckResult:
             else ""
         )
         if shown := _FINGERPRINT_RE.search(reason):
-            return CheckResult(
+            return SiteCheckResult(
                 FAILED, reason, f"plasmatui pin shows and pins all certificates; for this one: verify_tls: {shown[0]}"
             )
         if keys:
-            return CheckResult(FAILED, f"{reason}; it answers with {keys}", f"add to its bmc in the inventory: {keys}")
+            return SiteCheckResult(
+                FAILED, f"{reason}; it answers with {keys}", f"add to its bmc in the inventory: {keys}"
+            )
         fix = f"plasmatui explain {bmc.finding}" if bmc.finding else f"plasmatui power status {node}"
         direct = entry is not None and entry.driver == "redfish" and not entry.jump
         if direct and context.inventory.ssh.jump and bmc.finding == "bmc-unreachable":
             fix = "if it is behind the jump host, add to its bmc in the inventory: jump: true"
-        return CheckResult(FAILED, reason, fix)
+        return SiteCheckResult(FAILED, reason, fix)
 
     return combine_results(await context.run_for_each(context.inventory.with_power, one), "{} BMCs", _NO_BMC_REASON)
 
 
-async def check_credentials(context: CheckContext) -> CheckResult:
-    """Check that each BMC's password is available and is not a vendor default. Passwords are never stored or printed,
-    and each secret is read once."""
+async def check_credentials(context: CheckContext) -> SiteCheckResult:
+    """Check that each BMC's password is available and is not a vendor default.
+
+    Passwords are never stored or printed, and each secret is read once.
+    """
     read: dict[int, str | SecretError] = {}
-    found: dict[str, CheckResult] = {}
+    found: dict[str, SiteCheckResult] = {}
     for name, entry in context.inventory.bmcs.items():
         if id(entry.password) not in read:
             try:
@@ -83,113 +89,117 @@ async def check_credentials(context: CheckContext) -> CheckResult:
                 read[id(entry.password)] = error
         password = read[id(entry.password)]
         if isinstance(password, SecretError):
-            found[name] = CheckResult(
+            found[name] = SiteCheckResult(
                 FAILED,
                 f"no password: {password}",
                 "give the engine the variable or file that bmc_defaults.password names",
             )
         elif (entry.username.lower(), password) in VENDOR_LOGINS:
             fix = f"plasmatui set-bmc-password {name}"
-            found[name] = CheckResult(FAILED, f"user {entry.username} still has the vendor's default password", fix)
+            found[name] = SiteCheckResult(FAILED, f"user {entry.username} still has the vendor's default password", fix)
         else:
-            found[name] = CheckResult(OK)
+            found[name] = SiteCheckResult(OK)
     return combine_results(found, "{} BMCs", _NO_BMC_REASON)
 
 
-async def query_bmc(context: CheckContext, node: str, what: str) -> NodeAnswer | CheckResult:
-    """Query the node's BMC for `what`, such as "power", once per checklist run. If the BMC does not answer, return an
-    "unknown" `CheckResult` instead; the `bmc-reachable` check reports why."""
+async def query_bmc(context: CheckContext, node: str, what: str) -> NodeAnswer | SiteCheckResult:
+    """Query the node's BMC for `what`, such as "power", once per checklist run.
 
-    async def ask() -> NodeAnswer | CheckResult:
+    If the BMC does not answer, return an "unknown" `SiteCheckResult` instead; the `bmc-reachable` check reports why.
+    """
+
+    async def ask() -> NodeAnswer | SiteCheckResult:
         try:
             await _wait_for_bmc_state(context, node)
         except TimeoutError:
-            return CheckResult(UNKNOWN, "its BMC is not responding", "see bmc-reachable")
+            return SiteCheckResult(UNKNOWN, "its BMC is not responding", "see bmc-reachable")
         if context.node_states[node].bmc.status is not BmcStatus.UP:
-            return CheckResult(UNKNOWN, "its BMC is not responding", "see bmc-reachable")
+            return SiteCheckResult(UNKNOWN, "its BMC is not responding", "see bmc-reachable")
         answer = await context.query_bmc(node, what)
         if answer.problem is not None:
             fix = f"plasmatui explain {answer.problem.id}" if answer.problem.id.startswith("bmc-") else ""
-            return CheckResult(UNKNOWN, answer.problem.message, fix)
+            return SiteCheckResult(UNKNOWN, answer.problem.message, fix)
         return answer
 
     return await context.run_once(f"{what} {node}", ask)
 
 
-async def check_power(context: CheckContext) -> CheckResult:
-    async def one(node: str) -> CheckResult:
+async def check_power(context: CheckContext) -> SiteCheckResult:
+    async def one(node: str) -> SiteCheckResult:
         answer = await query_bmc(context, node, "power")
-        if isinstance(answer, CheckResult):
+        if isinstance(answer, SiteCheckResult):
             return answer
         known = answer.power not in (None, Power.UNKNOWN)
         return (
-            CheckResult(OK)
+            SiteCheckResult(OK)
             if known
-            else CheckResult(UNKNOWN, "the BMC does not report its power state", f"plasmatui power status {node}")
+            else SiteCheckResult(UNKNOWN, "the BMC does not report its power state", f"plasmatui power status {node}")
         )
 
     return combine_results(await context.run_for_each(context.inventory.with_power, one), "{} BMCs", _NO_BMC_REASON)
 
 
-async def check_boot_device(context: CheckContext) -> CheckResult:
-    async def one(node: str) -> CheckResult:
+async def check_boot_device(context: CheckContext) -> SiteCheckResult:
+    async def one(node: str) -> SiteCheckResult:
         answer = await query_bmc(context, node, "bootdev")
-        if isinstance(answer, CheckResult):
+        if isinstance(answer, SiteCheckResult):
             return answer
         if answer.boot is None:
-            return CheckResult(
+            return SiteCheckResult(
                 WARNING,
                 "the BMC does not report its boot device",
                 "check in the firmware's setup that the disk comes first in the boot order",
             )
         entry = context.inventory.bmcs[node]
         if entry.driver != "redfish" and not entry.firmware and not answer.boot.uefi:
-            return CheckResult(
+            return SiteCheckResult(
                 WARNING, _NO_FIRMWARE_MODE_REASON, "add firmware: uefi, or firmware: bios, to bmc_defaults or its bmc"
             )
-        return CheckResult(OK)
+        return SiteCheckResult(OK)
 
     return combine_results(await context.run_for_each(_nodes_with_bmc(context), one), "{} BMCs", _NO_BMC_REASON)
 
 
-async def check_boot_override(context: CheckContext) -> CheckResult:
+async def check_boot_override(context: CheckContext) -> SiteCheckResult:
     """Check for permanent network boot: such a machine is reinstalled at every boot."""
 
-    async def one(node: str) -> CheckResult:
+    async def one(node: str) -> SiteCheckResult:
         answer = await query_bmc(context, node, "bootdev")
-        if isinstance(answer, CheckResult):
+        if isinstance(answer, SiteCheckResult):
             return answer
         if answer.boot is not None and answer.boot.device is Device.PXE and answer.boot.persistent:
-            return CheckResult(FAILED, "it boots from the network every time", f"plasmatui bootdev none {node}")
-        return CheckResult(OK)
+            return SiteCheckResult(FAILED, "it boots from the network every time", f"plasmatui bootdev none {node}")
+        return SiteCheckResult(OK)
 
     return combine_results(await context.run_for_each(_nodes_with_bmc(context), one), "{} BMCs", _NO_BMC_REASON)
 
 
-async def check_console_open(context: CheckContext) -> CheckResult:
+async def check_console_open(context: CheckContext) -> SiteCheckResult:
     if context.inventory.policy.consoles != "always":
-        return CheckResult(OK, "consoles are opened only when a user reads them (policy.consoles)")
+        return SiteCheckResult(OK, "consoles are opened only when a user reads them (policy.consoles)")
 
-    async def one(node: str) -> CheckResult:
+    async def one(node: str) -> SiteCheckResult:
         try:
             if node not in context.inventory.consoles:
                 await _wait_for_bmc_state(context, node)
                 if context.node_states[node].bmc.status is not BmcStatus.UP:
-                    return CheckResult(UNKNOWN, "its BMC is not responding", "see bmc-reachable")
+                    return SiteCheckResult(UNKNOWN, "its BMC is not responding", "see bmc-reachable")
             async with asyncio.timeout(_FIRST_CONNECTION_TIMEOUT):
                 while _is_still_opening(context.node_states[node].console):  # noqa: ASYNC110
                     await asyncio.sleep(_STATE_POLL_INTERVAL)
         except TimeoutError:
-            return CheckResult(UNKNOWN, "it is not open yet", f"plasmatui console {node}")
+            return SiteCheckResult(UNKNOWN, "it is not open yet", f"plasmatui console {node}")
         state = context.node_states[node].console
         if state.status is ConsoleStatus.OPEN:
-            return CheckResult(OK)
+            return SiteCheckResult(OK)
         reason = state.message or f"it is {state.status.value}"
         if state.status is ConsoleStatus.HELD:
-            return CheckResult(FAILED, reason, f"plasmatui console {node} --steal")
+            return SiteCheckResult(FAILED, reason, f"plasmatui console {node} --steal")
         entry = None if node in context.inventory.consoles else context.inventory.bmcs.get(node)
         key = await suggest_console_setting(entry.address) if entry is not None else ""
-        return CheckResult(FAILED, reason, f"add to it in the inventory: {key}" if key else f"plasmatui console {node}")
+        return SiteCheckResult(
+            FAILED, reason, f"add to it in the inventory: {key}" if key else f"plasmatui console {node}"
+        )
 
     return combine_results(
         await context.run_for_each(context.inventory.with_console, one), "{} consoles", _NO_CONSOLE_REASON
@@ -202,12 +212,12 @@ def _is_still_opening(state: ConsoleState) -> bool:
     return closed and not state.message
 
 
-async def check_console_recorded(context: CheckContext) -> CheckResult:
-    async def one(node: str) -> CheckResult:
+async def check_console_recorded(context: CheckContext) -> SiteCheckResult:
+    async def one(node: str) -> SiteCheckResult:
         state = context.node_states[node].console
         if state.status is not ConsoleStatus.OPEN or state.recording:
-            return CheckResult(OK)
-        return CheckResult(FAILED, state.message or "it is not recorded", f"df -h {context.state_dir}")
+            return SiteCheckResult(OK)
+        return SiteCheckResult(FAILED, state.message or "it is not recorded", f"df -h {context.state_dir}")
 
     return combine_results(
         await context.run_for_each(context.inventory.with_console, one), "{} consoles", _NO_CONSOLE_REASON

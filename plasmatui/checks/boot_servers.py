@@ -15,7 +15,7 @@ from typing import Final
 from plasmatui import units
 from plasmatui.checks import http_boot_files, management_host, tftp
 from plasmatui.checks.context import CheckContext
-from plasmatui.checks.result import FAILED, OK, SKIPPED, UNKNOWN, WARNING, CheckResult
+from plasmatui.checks.result import FAILED, OK, SKIPPED, UNKNOWN, WARNING, SiteCheckResult
 from plasmatui.model.pxe import PxeService
 from plasmatui.text import clean_line
 
@@ -31,8 +31,10 @@ _SYSTEMD_RUNTIME_DIR: Final = Path("/run/systemd/system")
 
 
 async def check_services(context: CheckContext) -> tuple[PxeService, ...]:
-    """Check each network boot service that the inventory uses, and return their states in the order in which a boot
-    needs them."""
+    """Check each network boot service that the inventory uses.
+
+    Return their states in the order in which a boot needs them.
+    """
     pxe = context.inventory.pxe
     if pxe.server is None and not pxe.builtin:
         return ()
@@ -58,7 +60,7 @@ async def check_services(context: CheckContext) -> tuple[PxeService, ...]:
             async with asyncio.timeout(SERVICE_CHECK_TIMEOUT):
                 found = await check(context)
         except TimeoutError:
-            found = CheckResult(UNKNOWN, f"no answer within {SERVICE_CHECK_TIMEOUT:g} s")
+            found = SiteCheckResult(UNKNOWN, f"no answer within {SERVICE_CHECK_TIMEOUT:g} s")
         if name in units:
             found = _merge_probe_unit_and_log(
                 found, units[name], states.get(units[name], ""), _result_from_log(context, name)
@@ -70,7 +72,7 @@ async def check_services(context: CheckContext) -> tuple[PxeService, ...]:
     return tuple(await asyncio.gather(*map(one, names)))
 
 
-async def _check_http(context: CheckContext) -> CheckResult:
+async def _check_http(context: CheckContext) -> SiteCheckResult:
     connected = await http_boot_files.check_port(context)
     return await http_boot_files.check_boot_script(context) if connected.state is OK else connected
 
@@ -98,36 +100,44 @@ def parse_unit_states(units: tuple[str, ...], text: str) -> dict[str, str]:
     return found
 
 
-def _result_from_log(context: CheckContext, name: str) -> CheckResult:
-    """Return a check result for the service `name`, based on the age of its last log line. The result is "skipped" if
-    no log is configured for the service."""
+def _result_from_log(context: CheckContext, name: str) -> SiteCheckResult:
+    """Return a check result for the service `name`, based on the age of its last log line.
+
+    The result is "skipped" if no log is configured for the service.
+    """
     kind = "http" if name == "boot-service" else name
     sources = [source for source in context.log_sources.values() if source.kind == kind]
     if not sources:
-        return CheckResult(SKIPPED)
+        return SiteCheckResult(SKIPPED)
     broken = next((source for source in sources if source.status != "running"), None)
     last = max(source.last for source in sources)
     if last:
         age = max(0.0, time.time() - last)
-        found = CheckResult(OK if age <= MAX_LOG_AGE else UNKNOWN, f"last log line {units.age(age)} ago")
+        found = SiteCheckResult(OK if age <= MAX_LOG_AGE else UNKNOWN, f"last log line {units.age(age)} ago")
     else:
-        found = CheckResult(UNKNOWN, "no log lines yet")
+        found = SiteCheckResult(UNKNOWN, "no log lines yet")
     if broken is None:
         return found
-    return CheckResult(found.state if last else UNKNOWN, f"log {broken.name}: {broken.message or broken.status}")
+    return SiteCheckResult(found.state if last else UNKNOWN, f"log {broken.name}: {broken.message or broken.status}")
 
 
-def _merge_probe_unit_and_log(found: CheckResult, unit: str, state: str, from_log: CheckResult) -> CheckResult:
-    """Merge a service's probe result `found`, its systemd unit `state` and its log result. A failed unit takes
-    precedence, then the probe. The log decides only if the probe was skipped."""
-    reasons = [found.reason] if found.reason and found.state is not SKIPPED else []
+def _merge_probe_unit_and_log(
+    result: SiteCheckResult, unit: str, state: str, from_log: SiteCheckResult
+) -> SiteCheckResult:
+    """Merge a service's probe result `result`, its systemd unit `state` and its log result.
+
+    A failed unit takes precedence, then the probe. The log decides only if the probe was skipped.
+    """
+    reasons = [result.reason] if result.reason and result.state is not SKIPPED else []
     if state:
         reasons.append(f"unit {unit} is {state}")
     if state == "failed":
         fix = f"systemctl status {unit}; journalctl -u {unit} -n 50"
-        return CheckResult(FAILED if found.state is not OK else WARNING, "; ".join(reasons), fix)
-    if found.state is not SKIPPED:
-        return replace(found, reason="; ".join([*reasons, *([from_log.reason] if from_log.reason else [])]))
+        return SiteCheckResult(FAILED if result.state is not OK else WARNING, "; ".join(reasons), fix)
+    if result.state is not SKIPPED:
+        return replace(result, reason="; ".join([*reasons, *([from_log.reason] if from_log.reason else [])]))
     if from_log.state is SKIPPED:
-        return CheckResult(UNKNOWN, "; ".join([*reasons, found.reason, "the inventory names no log of it"]), found.fix)
-    return CheckResult(from_log.state, "; ".join([*reasons, from_log.reason]), found.fix)
+        return SiteCheckResult(
+            UNKNOWN, "; ".join([*reasons, result.reason, "the inventory names no log of it"]), result.fix
+        )
+    return SiteCheckResult(from_log.state, "; ".join([*reasons, from_log.reason]), result.fix)

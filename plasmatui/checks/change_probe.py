@@ -1,5 +1,6 @@
-"""The change probe: an unprivileged shell loop on a node that prints failed units, mounts, arrays and free space
-whenever they change.
+"""The change probe, an unprivileged shell loop on a node.
+
+It prints failed units, mounts, arrays and free space whenever they change.
 
 Its output only triggers a full health check of the node. Findings always come from that check.
 """
@@ -95,16 +96,20 @@ _FREE_SPACE_LINE_RE: Final = re.compile(r"^(\d{1,20}) (-?\d{1,20}) (\d{1,20}) (\
 
 
 def probe_script(interval: float, paths: Iterable[str]) -> bytes:
-    """Return the shell script to send to `PROBE_ARGV`. It runs every `interval` seconds, and reads the free space of
-    the mount points in `paths`."""
+    """Return the shell script to send to `PROBE_ARGV`.
+
+    It runs every `interval` seconds, and reads the free space of the mount points in `paths`.
+    """
     call = shlex.join(("probe", f"{interval:g}", str(int(PROBE_LIFETIME / interval)), _SKIPPED_LINES_PATTERN, *paths))
     return f"{_SHELL_FUNCTIONS}{call}; exit\n".encode()
 
 
 class _RestartDetector:
-    """Detects when systemd starts to restart a unit automatically. The probe cannot tell a crash from a CI runner that
-    restarts after each job. So only the first restart is reported, until the unit has run for `STABLE_RUN_SECONDS`
-    seconds."""
+    """Detects when systemd starts to restart a unit automatically.
+
+    The probe cannot tell a crash from a CI runner that restarts after each job. So only the first restart is reported,
+    until the unit has run for `STABLE_RUN_SECONDS` seconds.
+    """
 
     def __init__(self) -> None:
         self._waiting_to_restart: set[str] = set()
@@ -112,8 +117,11 @@ class _RestartDetector:
         self._last_waited_at: dict[str, float] = {}  # monotonic seconds
 
     def update(self, waiting: set[str]) -> bool:
-        """Record the units that are now `waiting` for systemd to restart them. Return True if a unit has entered or
-        left that state for the first time since it last ran stably. Its further restarts are ignored."""
+        """Record the units that are now `waiting` for systemd to restart them.
+
+        Return True if a unit has entered or left that state for the first time since it last ran stably. Its further
+        restarts are ignored.
+        """
         now = time.monotonic()
         # The probe prints nothing while nothing changes.
         self._last_waited_at |= dict.fromkeys(self._waiting_to_restart, now)
@@ -128,8 +136,10 @@ class _RestartDetector:
 
 
 class ProbeSnapshot:
-    """The latest change probe output of one node, reduced to the values that findings depend on. Used to detect
-    changes."""
+    """The latest change probe output of one node, reduced to the values that findings depend on.
+
+    Used to detect changes.
+    """
 
     def __init__(self) -> None:
         self._failed_units: set[str] | None = None
@@ -137,8 +147,11 @@ class ProbeSnapshot:
         self._value_by_subject: dict[str, object] = {}
 
     def update(self, section: bytes, ignored_units: Collection[str]) -> set[str]:
-        """Store one section of probe output, whose last line is its name. Return the subjects that changed: names of
-        failed or recovered units, "restarts", "systemctl", "mounts", "disks", "space" or "access"."""
+        """Store one section of probe output, whose last line is its name.
+
+        Return the subjects that changed: names of failed or recovered units, "restarts", "systemctl", "mounts",
+        "disks", "space" or "access".
+        """
         text, _, name = section.decode(errors="replace").rpartition("\n")
         lines = text.split("\n")
         if name == "units" and text == _NO_ANSWER:
@@ -160,9 +173,11 @@ class ProbeSnapshot:
         return changed
 
     def _update_units(self, lines: Iterable[str], ignored: Collection[str]) -> set[str]:
-        """Update the failed units from systemctl's `lines`. Return the units that failed or recovered, plus "restarts"
-        if automatic restarts changed. A failed unit that is started again counts as recovered only once it is no longer
-        activating."""
+        """Update the failed units from systemctl's `lines`.
+
+        Return the units that failed or recovered, plus "restarts" if automatic restarts changed. A failed unit that is
+        started again counts as recovered only once it is no longer activating.
+        """
         before = self._failed_units
         self._failed_units = set()
         waiting = set()

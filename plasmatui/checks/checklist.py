@@ -26,7 +26,7 @@ from plasmatui.checks import (
     tftp,
 )
 from plasmatui.checks.context import CheckContext
-from plasmatui.checks.result import UNKNOWN, WARNING, CheckResult
+from plasmatui.checks.result import UNKNOWN, WARNING, SiteCheckResult
 from plasmatui.model.checks import CHECKS, INFORMATIVE, ON_REQUEST, Check, CheckAnswer
 from plasmatui.text import clean_line
 
@@ -41,7 +41,7 @@ TIMEOUT_BY_CHECK: Final = {
 }
 MAX_PARALLEL_CHECKS: Final = 16
 
-CHECK_FUNCTIONS: Final[dict[str, Callable[[CheckContext], Awaitable[CheckResult]]]] = {
+CHECK_FUNCTIONS: Final[dict[str, Callable[[CheckContext], Awaitable[SiteCheckResult]]]] = {
     "tftp-loaders": tftp.check_loaders,
     "loader-architecture": tftp.check_loader_architecture,
     "http-port": http_boot_files.check_port,
@@ -113,7 +113,9 @@ async def run_checklist(
     context: CheckContext, only: Collection[str], report: Callable[[CheckAnswer], Awaitable[None]]
 ) -> None:
     """Run the checks whose ids are in `only`, or all default checks if it is empty, and pass each result to `report`.
-    An error in one check does not affect the others."""
+
+    An error in one check does not affect the others.
+    """
     gate = asyncio.Semaphore(MAX_PARALLEL_CHECKS)
 
     async def one(check: Check) -> None:
@@ -134,17 +136,19 @@ async def run_checklist(
         await context.close()
 
 
-async def _run_check(context: CheckContext, check: Check) -> CheckResult:
+async def _run_check(context: CheckContext, check: Check) -> SiteCheckResult:
     timeout = TIMEOUT_BY_CHECK.get(check.id, DEFAULT_CHECK_TIMEOUT)
     unanswered = WARNING if check in INFORMATIVE else UNKNOWN
     try:
         async with asyncio.timeout(timeout):
             found = await CHECK_FUNCTIONS[check.id](context)
     except TimeoutError:
-        return CheckResult(
+        return SiteCheckResult(
             unanswered, f"it did not finish within {timeout:g} s", f"plasmatui check --online --only {check.id}"
         )
     except Exception as error:
         log.exception("check %s failed", check.id)
-        return CheckResult(unanswered, f"this check failed ({type(error).__name__}); the engine's log has the details")
-    return CheckResult(found.state, clean_line(found.reason, 1000), clean_line(found.fix, 1000), found.nodes)
+        return SiteCheckResult(
+            unanswered, f"this check failed ({type(error).__name__}); the engine's log has the details"
+        )
+    return SiteCheckResult(found.state, clean_line(found.reason, 1000), clean_line(found.fix, 1000), found.nodes)

@@ -1,12 +1,14 @@
-"""Checks the running cluster against the inventory: raft members, quorum, service health, the firewall and the IAM
-login."""
+"""Checks the running cluster against the inventory.
+
+The checks cover raft members, quorum, service health, the firewall and the IAM login.
+"""
 
 from __future__ import annotations
 
 import asyncio
 
 from plasmatui.checks.context import CheckContext
-from plasmatui.checks.result import FAILED, OK, UNKNOWN, WARNING, CheckResult, combine_results, skipped
+from plasmatui.checks.result import FAILED, OK, UNKNOWN, WARNING, SiteCheckResult, combine_results, skipped
 from plasmatui.model.words import Health
 
 _NO_RAFT_GROUP_REASON = "no profile runs a raft group"
@@ -15,29 +17,29 @@ _IAM_SERVICE = "iam"
 _MAX_USER_LIST_BYTES = 16 * 1024 * 1024
 
 
-async def check_voter_count(context: CheckContext) -> CheckResult:
+async def check_voter_count(context: CheckContext) -> SiteCheckResult:
     names = [node.name for node in context.nodes if node.voter]
     if not names:
         return skipped("no profile has voters")
     fix = "give another node a profile with voter: true, or remove one voter"
     if len(names) % 2 == 0:
-        return CheckResult(
+        return SiteCheckResult(
             WARNING,
             f"there are {len(names)} voters, which tolerate no more failures than {len(names) - 1}",
             fix,
             tuple(names),
         )
     if len(names) < 3:
-        return CheckResult(
+        return SiteCheckResult(
             WARNING, f"there is only {len(names)} voter. If it fails, the cluster fails", fix, tuple(names)
         )
-    return CheckResult(OK, f"{len(names)} voters")
+    return SiteCheckResult(OK, f"{len(names)} voters")
 
 
 async def _read_raft_groups(context: CheckContext) -> dict[str, object]:
-    from plasmatui.cluster.members import read_groups
+    from plasmatui.cluster.members import read_all_raft_groups
 
-    return {group.name: group for group in await read_groups(context.cluster())}
+    return {group.name: group for group in await read_all_raft_groups(context.cluster())}
 
 
 def _why_skip_raft_checks(context: CheckContext) -> str:
@@ -50,7 +52,7 @@ def _troubleshooting_hint(context: CheckContext, service: str, command: str, whe
     return f"look at {context.inventory.services[service].hint(command)} on {where}"
 
 
-async def check_members(context: CheckContext) -> CheckResult:
+async def check_members(context: CheckContext) -> SiteCheckResult:
     from plasmatui.cluster.raft import RaftGroup
 
     nothing = _why_skip_raft_checks(context)
@@ -60,10 +62,10 @@ async def check_members(context: CheckContext) -> CheckResult:
     found = {}
     for name, group in (await context.run_once("groups", lambda: _read_raft_groups(context))).items():
         assert isinstance(group, RaftGroup)
-        if not group.readable:
-            causes = "; ".join(f"{node}: {cause}" for node, cause in list(group.unknown.items())[:2])
+        if not group.is_readable:
+            causes = "; ".join(f"{node}: {cause}" for node, cause in list(group.error_by_node.items())[:2])
             fix = _troubleshooting_hint(context, name, "systemctl status", "the voters")
-            found[name] = CheckResult(UNKNOWN, f"no member answers ({causes})", fix)
+            found[name] = SiteCheckResult(UNKNOWN, f"no member answers ({causes})", fix)
             continue
         expected = {node for node in context.cluster().nodes_of(name) if node in voting}
         live = {member.node for member in group.voters}
@@ -77,11 +79,11 @@ async def check_members(context: CheckContext) -> CheckResult:
             *(["no leader that a majority agrees on"] if not group.leader else []),
         ]
         fix = _troubleshooting_hint(context, name, "journalctl -u", "the nodes named")
-        found[name] = CheckResult(FAILED, "; ".join(problems), fix) if problems else CheckResult(OK)
+        found[name] = SiteCheckResult(FAILED, "; ".join(problems), fix) if problems else SiteCheckResult(OK)
     return combine_results(found, "{} groups", _NO_RAFT_GROUP_REASON)
 
 
-async def check_quorum_margin(context: CheckContext) -> CheckResult:
+async def check_quorum_margin(context: CheckContext) -> SiteCheckResult:
     from plasmatui.cluster.raft import RaftGroup
 
     nothing = _why_skip_raft_checks(context)
@@ -90,58 +92,62 @@ async def check_quorum_margin(context: CheckContext) -> CheckResult:
     found = {}
     for name, group in (await context.run_once("groups", lambda: _read_raft_groups(context))).items():
         assert isinstance(group, RaftGroup)
-        healthy, count = sum(member.healthy for member in group.voters), len(group.voters)
+        healthy, count = sum(member.is_healthy for member in group.voters), len(group.voters)
         needed = count // 2 + 1
         why = ", ".join(
-            f"{member.node or member.id} {member.condition}" for member in group.voters if not member.healthy
+            f"{member.node or member.id} {member.condition_text}" for member in group.voters if not member.is_healthy
         )
         fix = f"bring back the voters that are down: {_troubleshooting_hint(context, name, 'journalctl -u', 'them')}"
-        if not group.readable:
-            found[name] = CheckResult(
+        if not group.is_readable:
+            found[name] = SiteCheckResult(
                 UNKNOWN, "no member answers", _troubleshooting_hint(context, name, "systemctl status", "the voters")
             )
         elif healthy < needed:
-            found[name] = CheckResult(FAILED, f"it has lost quorum: {healthy} of {count} voters healthy ({why})", fix)
+            found[name] = SiteCheckResult(
+                FAILED, f"it has lost quorum: {healthy} of {count} voters healthy ({why})", fix
+            )
         elif healthy == needed and count > 1:
-            found[name] = CheckResult(
+            found[name] = SiteCheckResult(
                 WARNING, f"it will lose quorum if one more voter fails: {healthy} of {count} healthy ({why})", fix
             )
         else:
-            found[name] = CheckResult(OK)
+            found[name] = SiteCheckResult(OK)
     return combine_results(found, "{} groups", _NO_RAFT_GROUP_REASON)
 
 
-async def check_service_health(context: CheckContext) -> CheckResult:
-    from plasmatui.cluster.health import HealthChecks
-    from plasmatui.workloads.health import health_of
+async def check_service_health(context: CheckContext) -> SiteCheckResult:
+    from plasmatui.cluster.health import ServiceHealthChecker
+    from plasmatui.workloads.health import health_from_workload_facts
 
     running = context.running_nodes
     if not running:
         return skipped("no node with services is on")
     await context.refresh_workloads()
-    checks = HealthChecks(
+    checks = ServiceHealthChecker(
         context.cluster(),
-        of_cluster=lambda node, name: health_of(node, name, context.node_states[node].facts.workload(name)),
+        health_from_cluster=lambda node, name: health_from_workload_facts(
+            node, name, context.node_states[node].facts.workload(name)
+        ),
     )
-    cycle = await checks.cycle(running)
+    cycle = await checks.check_nodes(running)
     found = {}
     for node, services in cycle.items():
-        wrong = [each for each in services if each.askable and each.status is not Health.OK]
+        wrong = [each for each in services if each.can_be_checked and each.status is not Health.OK]
         if not services:
             continue
         if not wrong:
-            found[node] = CheckResult(OK)
+            found[node] = SiteCheckResult(OK)
             continue
         state = FAILED if any(each.status is Health.FAILED for each in wrong) else WARNING
         if all(each.status is Health.UNKNOWN for each in wrong):
             state = FAILED if context.was_put_into_service(node) else UNKNOWN
         text = "; ".join(f"{each.service} {each.status.value}: {each.message}" for each in wrong[:3])
         usual = _troubleshooting_hint(context, wrong[0].service, "journalctl -u", node)
-        found[node] = CheckResult(state, text, next((each.remedy for each in wrong if each.remedy), usual))
+        found[node] = SiteCheckResult(state, text, next((each.remedy for each in wrong if each.remedy), usual))
     return combine_results(found, "{} nodes", "no node with services is on")
 
 
-async def check_firewall(context: CheckContext) -> CheckResult:
+async def check_firewall(context: CheckContext) -> SiteCheckResult:
     from plasmatui.flake.firewall import generated_firewall
     from plasmatui.flake.firewall_warnings import lockout_warnings
     from plasmatui.remote.node_firewall import read_source_addresses
@@ -155,13 +161,15 @@ async def check_firewall(context: CheckContext) -> CheckResult:
     if not sources:
         return skipped("no node with services has reported this host's address")
     if warnings := await asyncio.to_thread(lockout_warnings, rules, sources):
-        return CheckResult(WARNING, " ".join(warnings), "plasmatui help security network isolation")
-    return CheckResult(OK, f"the nodes see {', '.join(map(str, sorted(set(sources.values()))))}")
+        return SiteCheckResult(WARNING, " ".join(warnings), "plasmatui help security network isolation")
+    return SiteCheckResult(OK, f"the nodes see {', '.join(map(str, sorted(set(sources.values()))))}")
 
 
-async def check_iam_login(context: CheckContext) -> CheckResult:
-    """Check that IAM answers an authorised request. IAM's `/health` needs no login, so only this shows that its users
-    can be read (runbook 6.1)."""
+async def check_iam_login(context: CheckContext) -> SiteCheckResult:
+    """Check that IAM answers an authorised request.
+
+    IAM's `/health` needs no login, so only this shows that its users can be read (runbook 6.1).
+    """
     from plasmatui.cluster.errors import ServiceError
 
     clients, service = context.cluster(), context.inventory.services.get(_IAM_SERVICE)
@@ -171,13 +179,13 @@ async def check_iam_login(context: CheckContext) -> CheckResult:
     if not (context.inventory.token.given or service.token.given):
         return skipped("the inventory has no cluster.token")
 
-    async def ask(node: str) -> CheckResult:
+    async def ask(node: str) -> SiteCheckResult:
         try:
-            await clients.call(
-                "GET", node, _IAM_SERVICE, "/api/users", body_limit=_MAX_USER_LIST_BYTES, authorised=True
+            await clients.request_or_raise(
+                "GET", node, _IAM_SERVICE, "/api/users", max_body_bytes=_MAX_USER_LIST_BYTES, with_token=True
             )
         except ServiceError as error:
-            return CheckResult(UNKNOWN if error.unreached else FAILED, error.cause, error.remedy)
-        return CheckResult(OK)
+            return SiteCheckResult(UNKNOWN if error.is_unreachable else FAILED, error.cause, error.remedy)
+        return SiteCheckResult(OK)
 
     return combine_results(dict(zip(nodes, await asyncio.gather(*map(ask, nodes)), strict=True)), "on {} nodes", "")

@@ -1,5 +1,7 @@
-"""The context that every check receives: access to the inventory and the nodes, and a cache so that each query is made
-once per run."""
+"""The context that every check receives.
+
+It gives access to the inventory and the nodes, and has a cache so that each query is made once per run.
+"""
 
 from __future__ import annotations
 
@@ -9,7 +11,7 @@ from dataclasses import dataclass, field
 from pathlib import Path
 from typing import TYPE_CHECKING, Any, TypeVar
 
-from plasmatui.base.shared_tasks import result_of
+from plasmatui.base.shared_tasks import await_without_cancelling
 from plasmatui.inventory.inventory import Inventory
 from plasmatui.model.answers import NodeAnswer
 from plasmatui.model.boot import SourceState
@@ -64,12 +66,14 @@ class CheckContext:
     _task_by_key: dict[str, asyncio.Task[Any]] = field(default_factory=dict)
 
     async def run_once(self, key: str, work: Callable[[], Coroutine[Any, Any, T]]) -> T:
-        """Return the result of `work`. It runs only once for each `key` in a checklist run, and later callers share its
-        result."""
+        """Return the result of `work`.
+
+        It runs only once for each `key` in a checklist run, and later callers share its result.
+        """
         task = self._task_by_key.get(key)
         if task is None:
             task = self._task_by_key[key] = asyncio.create_task(work(), name=f"check {key}")
-        result: T = await result_of(task)
+        result: T = await await_without_cancelling(task)
         return result
 
     async def close(self) -> None:
@@ -94,8 +98,11 @@ class CheckContext:
 
     @property
     def running_nodes(self) -> tuple[str, ...]:
-        """The nodes whose installed system should be reachable: all except those known to be off or waiting in an
-        installer. A node without a BMC is never known to be off."""
+        """The nodes whose installed system should be reachable.
+
+        These are all except those known to be off or waiting in an installer. A node without a BMC is never known to be
+        off.
+        """
         return tuple(node.name for node in self.nodes if self.is_running(node.name))
 
     def is_installed(self, node: str) -> bool:
@@ -108,8 +115,10 @@ class CheckContext:
         return state is not None and state.lifecycle in _IN_SERVICE_LIFECYCLES
 
     def is_running(self, node: str) -> bool:
-        """Whether the node's installed system should be reachable: it is not known to be off or waiting in an
-        installer."""
+        """Whether the node's installed system should be reachable.
+
+        It should be unless the node is known to be off or waiting in an installer.
+        """
         state = self.node_states.get(node)
         if state is None or state.power.value is Power.OFF:
             return False

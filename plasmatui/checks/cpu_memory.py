@@ -58,8 +58,10 @@ def parse_cpu_times(text: str) -> CpuTimes | None:
 
 
 def parse_memory(text: str) -> MemoryUsage | None:
-    """Return the total and available memory, or None if `text` lacks them. ZFS's ARC above `c_min` is added to the
-    available memory: Linux counts it as used, but it shrinks on demand."""
+    """Return the total and available memory, or None if `text` lacks them.
+
+    ZFS's ARC above `c_min` is added to the available memory: Linux counts it as used, but it shrinks on demand.
+    """
     found = _FREE_OUTPUT_RE.search(text) or _MEMINFO_RE.search(text)
     if found is None or not int(found[1]):
         return None

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from plasmatui.base.hostnames import canonical_host
 from plasmatui.checks.context import CheckContext
-from plasmatui.checks.result import FAILED, OK, UNKNOWN, WARNING, CheckResult, combine_results, skipped
+from plasmatui.checks.result import FAILED, OK, UNKNOWN, WARNING, SiteCheckResult, combine_results, skipped
 from plasmatui.cluster import dns
 from plasmatui.text import clean_line
 
@@ -13,8 +13,10 @@ _DNS_SERVICE = "flashdns"
 
 
 def dns_servers(context: CheckContext) -> tuple[tuple[str, int], ...]:
-    """Return the address and port of each DNS server in the inventory's networks. If there is none, use the running
-    nodes that host the cluster's own DNS service."""
+    """Return the address and port of each DNS server in the inventory's networks.
+
+    If there is none, use the running nodes that host the cluster's own DNS service.
+    """
     inventory = context.inventory
     named = [str(each) for network in inventory.networks.values() for each in network.dns]
     if named:
@@ -25,19 +27,19 @@ def dns_servers(context: CheckContext) -> tuple[tuple[str, int], ...]:
     return tuple((each.production_ip, inventory.services[_DNS_SERVICE].port) for each in own)
 
 
-async def _query_dns(context: CheckContext, name: str, kind: str) -> dns.Answer | CheckResult:
+async def _query_dns(context: CheckContext, name: str, kind: str) -> dns.DnsAnswer | SiteCheckResult:
     """Return the answer of the first server that responds."""
     failed = ""
     for address, port in dns_servers(context)[:3]:
         try:
-            return await dns.ask(address, port, name, kind)
+            return await dns.query_dns(address, port, name, kind)
         except TimeoutError:
             failed = failed or f"{address} port {port} does not answer"
         except OSError as error:
             failed = failed or f"{address} port {port}: {error.strerror or error}"
         except ValueError as error:
-            return CheckResult(FAILED, str(error))
-    return CheckResult(FAILED, failed, "check that the DNS server is running: networks.*.dns in the inventory")
+            return SiteCheckResult(FAILED, str(error))
+    return SiteCheckResult(FAILED, failed, "check that the DNS server is running: networks.*.dns in the inventory")
 
 
 def _why_skipped(context: CheckContext) -> str:
@@ -48,40 +50,42 @@ def _why_skipped(context: CheckContext) -> str:
     return ""
 
 
-async def check_forward(context: CheckContext) -> CheckResult:
+async def check_forward(context: CheckContext) -> SiteCheckResult:
     nothing = _why_skipped(context)
     if nothing:
         return skipped(nothing)
     addresses = {node.name: node.production_ip for node in context.nodes if node.production_ip}
 
-    async def one(node: str) -> CheckResult:
+    async def one(node: str) -> SiteCheckResult:
         name = f"{node}.{context.inventory.domain}"
         answer = await _query_dns(context, name, "A")
-        if isinstance(answer, CheckResult):
+        if isinstance(answer, SiteCheckResult):
             return answer
         if answer.values == (addresses[node],):
-            return CheckResult(OK)
-        return CheckResult(FAILED, f"{name} is {_describe_answer(answer)}, not {addresses[node]}", _RENDER_ZONES_HINT)
+            return SiteCheckResult(OK)
+        return SiteCheckResult(
+            FAILED, f"{name} is {_describe_answer(answer)}, not {addresses[node]}", _RENDER_ZONES_HINT
+        )
 
     return combine_results(
         await context.run_for_each(tuple(addresses), one), "{} names", "no node has a production address"
     )
 
 
-async def check_reverse(context: CheckContext) -> CheckResult:
+async def check_reverse(context: CheckContext) -> SiteCheckResult:
     nothing = _why_skipped(context)
     if nothing:
         return skipped(nothing)
     addresses = {node.name: node.production_ip for node in context.nodes if node.production_ip}
 
-    async def one(node: str) -> CheckResult:
+    async def one(node: str) -> SiteCheckResult:
         answer = await _query_dns(context, dns.reverse_name(addresses[node]), "PTR")
-        if isinstance(answer, CheckResult):
-            return CheckResult(UNKNOWN, answer.reason, answer.fix)
+        if isinstance(answer, SiteCheckResult):
+            return SiteCheckResult(UNKNOWN, answer.reason, answer.fix)
         wanted = canonical_host(f"{node}.{context.inventory.domain}")
         if wanted in answer.values:
-            return CheckResult(OK)
-        return CheckResult(
+            return SiteCheckResult(OK)
+        return SiteCheckResult(
             WARNING, f"{addresses[node]} is {_describe_answer(answer)}, not {wanted}", _RENDER_ZONES_HINT
         )
 
@@ -90,5 +94,5 @@ async def check_reverse(context: CheckContext) -> CheckResult:
     )
 
 
-def _describe_answer(answer: dns.Answer) -> str:
-    return clean_line(", ".join(answer.values[:4]), 200) or f"unknown ({answer.code})"
+def _describe_answer(answer: dns.DnsAnswer) -> str:
+    return clean_line(", ".join(answer.values[:4]), 200) or f"unknown ({answer.response_code})"

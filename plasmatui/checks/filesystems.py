@@ -54,9 +54,12 @@ _DF_ROW_RE: Final = re.compile(r"^ *(\d{1,20}) +(-?\d{1,20}) +(\d{1,20}|-) +(\d{
 
 
 @dataclass(frozen=True)
-class Mount:
-    """One line of mountinfo. `device` is "major:minor", and `root` is the folder of the file system that is mounted.
-    `writable` is the mount's own rw flag, whereas `options` are those of the file system."""
+class MountinfoEntry:
+    """One line of mountinfo.
+
+    `device` is "major:minor", and `root` is the folder of the file system that is mounted. `writable` is the mount's
+    own rw flag, whereas `options` are those of the file system.
+    """
 
     device: str
     root: str
@@ -72,8 +75,10 @@ class Mount:
 
     @property
     def pool_or_device(self) -> str:
-        """The mount's ZFS pool, or else its device number. Used for grouping, because if a pool hangs, all of its file
-        systems hang."""
+        """The mount's ZFS pool, or else its device number.
+
+        Used for grouping, because if a pool hangs, all of its file systems hang.
+        """
         return self.source.partition("/")[0] if self.fs_type == "zfs" else self.device
 
     @property
@@ -98,10 +103,10 @@ class MountTable:
         other_sources: the ZFS pools and devices of all other mounts.
     """
 
-    monitored: tuple[Mount, ...]
+    monitored: tuple[MountinfoEntry, ...]
     system_devices: frozenset[str]
     skipped_count: int = 0
-    permanent: frozenset[Mount] = frozenset()
+    permanent: frozenset[MountinfoEntry] = frozenset()
     boot_sources: frozenset[str] = frozenset()
     other_sources: frozenset[str] = frozenset()
 
@@ -109,8 +114,8 @@ class MountTable:
     def zfs_pools(self) -> frozenset[str]:
         return frozenset(mount.pool_or_device for mount in (*self.monitored, *self.permanent) if mount.fs_type == "zfs")
 
-    def by_pool(self) -> dict[str, list[Mount]]:
-        pools: dict[str, list[Mount]] = {}
+    def by_pool(self) -> dict[str, list[MountinfoEntry]]:
+        pools: dict[str, list[MountinfoEntry]] = {}
         for mount in self.monitored:
             pools.setdefault(mount.pool_or_device, []).append(mount)
         return pools
@@ -125,17 +130,19 @@ def parse_mounts(output: str) -> MountTable:
         if kind == "autofs":
             automounts.add(f"{path}/")
         if "\ufffd" not in path:  # a name that is no UTF-8 cannot be given to df
-            visible[path] = Mount(device, root, path, own.startswith("rw"), kind, source, frozenset(options.split(",")))
+            visible[path] = MountinfoEntry(
+                device, root, path, own.startswith("rw"), kind, source, frozenset(options.split(","))
+            )
     of_system = frozenset(mount.device for mount in _mounts_containing(visible.values(), _SYSTEM_PATHS))
     booted_from = frozenset(mount.backing_name for mount in _mounts_containing(visible.values(), _BOOT_PATHS))
     other_sources = frozenset(mount.backing_name for mount in visible.values()) - booted_from
-    by_device: dict[str, list[Mount]] = {}
+    by_device: dict[str, list[MountinfoEntry]] = {}
     for mount in sorted(visible.values(), key=lambda each: (each.path != "/", each.root != "/", len(each.path))):
         if (mount.device in of_system or _is_local(mount)) and not _IGNORED_MOUNT_RE.match(mount.path):
             by_device.setdefault(mount.device, []).append(mount)
     watched = [mount for mount in map(_mount_meant_for_writes, by_device.values()) if mount is not None]
     # The many datasets of one pool must not crowd out another pool or disk.
-    first_of_pool: dict[str, Mount] = {}
+    first_of_pool: dict[str, MountinfoEntry] = {}
     for mount in watched:
         first_of_pool.setdefault(mount.pool_or_device, mount)
     watched.sort(key=lambda mount: (mount.device not in of_system, first_of_pool[mount.pool_or_device] is not mount))
@@ -146,7 +153,7 @@ def parse_mounts(output: str) -> MountTable:
     return MountTable(tuple(watched[:MAX_FILE_SYSTEMS]), of_system, skipped, permanent, booted_from, other_sources)
 
 
-def _mounts_containing(mounts: Iterable[Mount], paths: Iterable[str]) -> Iterator[Mount]:
+def _mounts_containing(mounts: Iterable[MountinfoEntry], paths: Iterable[str]) -> Iterator[MountinfoEntry]:
     deepest_first = sorted(mounts, key=lambda mount: -len(mount.path))
     for path in paths:
         for mount in deepest_first:
@@ -155,16 +162,19 @@ def _mounts_containing(mounts: Iterable[Mount], paths: Iterable[str]) -> Iterato
                 break
 
 
-def _is_local(mount: Mount) -> bool:
+def _is_local(mount: MountinfoEntry) -> bool:
     if mount.fs_type == "zfs":
         return "@" not in mount.source
     return mount.source.startswith("/dev/") and mount.source != "/dev/fuse"
 
 
-def _mount_meant_for_writes(mounts: Sequence[Mount]) -> Mount | None:
-    """Return a mount with the rw flag among the `mounts` of one file system, or None if the file system is read-only on
-    purpose. After an error, the kernel makes the file system read-only but leaves the mount's rw flag, whereas a
-    deliberate remount changes both. ZFS never becomes read-only because of an error."""
+def _mount_meant_for_writes(mounts: Sequence[MountinfoEntry]) -> MountinfoEntry | None:
+    """Return a mount with the rw flag among the `mounts` of one file system.
+
+    Return None if the file system is read-only on purpose. After an error, the kernel makes the file system read-only
+    but leaves the mount's rw flag, whereas a deliberate remount changes both. ZFS never becomes read-only because of an
+    error.
+    """
     first = mounts[0]
     is_read_only_on_purpose = "ro" in first.options and (not first.writable or first.fs_type == "zfs")
     if is_read_only_on_purpose or first.fs_type in _READ_ONLY_IMAGE_TYPES:
@@ -187,7 +197,7 @@ def parse_block_devices(output: str) -> frozenset[str]:
     return frozenset(name for _, _, name in _PARTITION_LINE_RE.findall(output))
 
 
-def df_argv(mounts: Iterable[Mount]) -> tuple[str, ...]:
+def df_argv(mounts: Iterable[MountinfoEntry]) -> tuple[str, ...]:
     return ("env", "LC_ALL=C", "df", "-B1", "--output=size,avail,itotal,iavail", *(mount.path for mount in mounts))
 
 
@@ -199,8 +209,9 @@ def evaluate_file_systems(
     ignored: Collection[str] = (),
     full_before: Collection[str] = (),
 ) -> tuple[Reading, tuple[DiskUsage, ...]]:
-    """Return a `Reading` with the faults of the monitored file systems (full, read-only, I/O errors), and the disk
-    usage of /, /nix/store and /var/lib.
+    """Return a `Reading` with the faults of the monitored file systems (full, read-only, I/O errors).
+
+    It also has the disk usage of /, /nix/store and /var/lib.
 
     Args:
         spaces: the result of `df_argv` for each pool of `mounts`. damaged: see `parse_ext4_errors`.
@@ -249,8 +260,10 @@ def evaluate_file_systems(
 
 
 def _parse_inode_count(text: str) -> int:
-    """Parse an inode count from `df`. It prints "-" for FAT and btrfs, which have no fixed number of inodes; that gives
-    0."""
+    """Parse an inode count from `df`.
+
+    It prints "-" for FAT and btrfs, which have no fixed number of inodes; that gives 0.
+    """
     return 0 if text == "-" else int(text)
 
 
@@ -258,7 +271,7 @@ def _make_fault(finding: str, name: str, level: int, text: str) -> PartFault:
     return PartFault(finding, Part(name, PartKind.FILE_SYSTEM, level), text)
 
 
-def _error_faults(mount: Mount, damaged: set[str]) -> Iterator[PartFault]:
+def _error_faults(mount: MountinfoEntry, damaged: set[str]) -> Iterator[PartFault]:
     subject = f"{mount.display_name} ({clean_line(mount.source, 120)})"
     if mount.options & {"ro", "emergency_ro", "shutdown"}:
         yield _make_fault(FILE_SYSTEM_FAILED, mount.display_name, 2, f"an error has made {subject} read-only")
@@ -279,7 +292,7 @@ class _DfSpaceAndInodes:
     free_inodes: int
 
     @classmethod
-    def parse(cls, mount: Mount, row: Sequence[str]) -> _DfSpaceAndInodes:
+    def parse(cls, mount: MountinfoEntry, row: Sequence[str]) -> _DfSpaceAndInodes:
         size, free, inodes, free_inodes = row
         usage = DiskUsage(mount.display_name, int(size), max(0, int(free)))
         if mount.fs_type == "zfs":  # it only computes its inodes from its free bytes
@@ -300,9 +313,13 @@ class _DfSpaceAndInodes:
         return 2 if is_exhausted else 1
 
 
-def _full_pool_fault(name: str, space: PoolSpace, mounts: Sequence[Mount], ignored: Collection[str]) -> PartFault:
-    """Return the fault for a full ZFS pool. If all its mount points are in `ignored`, the fault is named after the
-    first of them, so that it is ignored too."""
+def _full_pool_fault(
+    name: str, space: PoolSpace, mounts: Sequence[MountinfoEntry], ignored: Collection[str]
+) -> PartFault:
+    """Return the fault for a full ZFS pool.
+
+    If all its mount points are in `ignored`, the fault is named after the first of them, so that it is ignored too.
+    """
     is_silenced = bool(mounts) and all(mount.display_name in ignored for mount in mounts)
     status = ArrayStatus(name, ArrayState.FULL, ArrayRole.ZFS_POOL)
     level = 2 if space.free_bytes == 0 else 1
@@ -312,8 +329,10 @@ def _full_pool_fault(name: str, space: PoolSpace, mounts: Sequence[Mount], ignor
 
 
 def _fuller_of_dataset_and_pool(usage: DiskUsage, pool: PoolSpace | None) -> DiskUsage:
-    """Return the usage of the dataset or of its ZFS pool, whichever has the smaller fraction free. With a quota, a
-    dataset can be fuller than its pool."""
+    """Return the usage of the dataset or of its ZFS pool, whichever has the smaller fraction free.
+
+    With a quota, a dataset can be fuller than its pool.
+    """
     if pool is None or not pool.size_bytes or usage.free / usage.size < pool.free_bytes / pool.size_bytes:
         return usage
     return DiskUsage(usage.mount, pool.size_bytes, pool.free_bytes)

@@ -11,7 +11,7 @@ from typing import Final
 
 import httpx
 
-from plasmatui.base.tls import verified
+from plasmatui.base.tls import verifying_context
 from plasmatui.text import clean_line
 
 HTTP_TIMEOUT: Final = httpx.Timeout(8.0, connect=4.0)
@@ -25,8 +25,10 @@ _CONNECT_ERRORS: Final = (httpx.ConnectError, httpx.ConnectTimeout)
 
 
 class WebError(Exception):
-    """An HTTP request got no response. The message gives the reason in one line. `is_unreachable` is true if no
-    connection was established."""
+    """An HTTP request got no response.
+
+    The message gives the reason in one line. `is_unreachable` is true if no connection was established.
+    """
 
     def __init__(self, message: str, *, is_unreachable: bool) -> None:
         super().__init__(message)
@@ -35,8 +37,11 @@ class WebError(Exception):
 
 @dataclass(frozen=True)
 class HeadResponse:
-    """The response to a HEAD request. `clock_skew` is the seconds by which its Date header is ahead of this host. A
-    field is None if its header is missing."""
+    """The response to a HEAD request.
+
+    `clock_skew` is the seconds by which its Date header is ahead of this host. A field is None if its header is
+    missing.
+    """
 
     status: int
     content_length: int | None
@@ -45,8 +50,11 @@ class HeadResponse:
 
 @dataclass(frozen=True)
 class PartialResponse:
-    """The response to a request for a file's first bytes. `total_size` comes from Content-Range. `is_range_honoured` is
-    true if the server answered 206 with the requested range."""
+    """The response to a request for a file's first bytes.
+
+    `total_size` comes from Content-Range. `is_range_honoured` is true if the server answered 206 with the requested
+    range.
+    """
 
     status: int
     data: bytes
@@ -56,9 +64,11 @@ class PartialResponse:
 
 @cache
 def _system_tls_context() -> ssl.SSLContext:
-    """Return a TLS context with this host's CAs. It is cached, because loading them blocks the event loop while other
-    requests' timeouts are running."""
-    return verified()
+    """Return a TLS context with this host's CAs.
+
+    It is cached, because loading them blocks the event loop while other requests' timeouts are running.
+    """
+    return verifying_context()
 
 
 def make_client() -> httpx.AsyncClient:
@@ -82,8 +92,10 @@ async def fetch_head(client: httpx.AsyncClient, url: str) -> HeadResponse:
 async def fetch_first_bytes(
     client: httpx.AsyncClient, url: str, max_bytes: int = FILE_HEAD_BYTES, *, ranged: bool = True
 ) -> PartialResponse:
-    """Download the first `max_bytes` of `url`, with a Range header if `ranged`. If the server sends more, the
-    connection is closed. Raises `WebError`."""
+    """Download the first `max_bytes` of `url`, with a Range header if `ranged`.
+
+    If the server sends more, the connection is closed. Raises `WebError`.
+    """
     data = bytearray()
     headers = {"Range": f"bytes=0-{max_bytes - 1}"} if ranged else {}
     try:
@@ -106,8 +118,11 @@ def _parse_length(text: str) -> int | None:
 
 
 def _clock_skew(answer: httpx.Response, before: float) -> float | None:
-    """Return the seconds by which the server's Date header is ahead of this host's clock, or None if it is missing or
-    invalid. The header has only whole seconds (RFC 9110, section 6.6.1), so half a second is added."""
+    """Return the seconds by which the server's Date header is ahead of this host's clock.
+
+    Return None if the header is missing or invalid. It has only whole seconds (RFC 9110, section 6.6.1), so half a
+    second is added.
+    """
     try:
         date = email.utils.parsedate_to_datetime(answer.headers.get("date", "")).timestamp()
     except (TypeError, ValueError, OverflowError):

@@ -15,7 +15,7 @@ from pathlib import Path
 from plasmatui import units
 from plasmatui.base import process
 from plasmatui.checks.context import CheckContext
-from plasmatui.checks.result import FAILED, OK, UNKNOWN, WARNING, CheckResult, combine_results, skipped
+from plasmatui.checks.result import FAILED, OK, UNKNOWN, WARNING, SiteCheckResult, combine_results, skipped
 from plasmatui.inventory.inventory import BUILTIN, NO_DHCP, Inventory
 from plasmatui.model.boot import SourceState
 from plasmatui.model.command import CommandError
@@ -32,8 +32,8 @@ from plasmatui.nix.tools import (
     parse_version,
     tool_path,
 )
-from plasmatui.pxe.builtin.status import Status, read_status, surveyed_status
-from plasmatui.pxe.service.neighbours import udp_ports
+from plasmatui.pxe.builtin.status import BootServerStatus, read_status, status_after_survey
+from plasmatui.pxe.service.neighbours import udp_ports_in_use
 from plasmatui.text import clean_line
 
 VERSION_QUERY_TIMEOUT = 20.0
@@ -58,13 +58,15 @@ _STATE_POLL_INTERVAL = 0.1
 
 
 async def run_program(argv: tuple[str, ...], timeout: float, path: str | None = None) -> tuple[int, bytes, bytes]:
-    """Run a local program, and return (exit code, stdout, stderr). `path` replaces PATH for it. Raises `OSError` or
-    `TimeoutError`."""
+    """Run a local program, and return (exit code, stdout, stderr).
+
+    `path` replaces PATH for it. Raises `OSError` or `TimeoutError`.
+    """
     done = await process.run(argv, timeout=timeout, env=None if path is None else {**os.environ, "PATH": path})
-    return done.code, done.out, done.err
+    return done.exit_code, done.stdout, done.stderr
 
 
-async def check_flake(context: CheckContext) -> CheckResult:
+async def check_flake(context: CheckContext) -> SiteCheckResult:
     inventory = context.inventory
     if not inventory.flake:
         return skipped("the inventory names no flake")
@@ -78,30 +80,30 @@ async def check_flake(context: CheckContext) -> CheckResult:
                 if not await finder.find(flakes.configuration_location(inventory, name))
             ]
         if missing and (reason := next(iter(finder.errors.values()), "")):
-            return CheckResult(FAILED, f"it does not evaluate: {reason}", f"nix flake check {inventory.flake}")
+            return SiteCheckResult(FAILED, f"it does not evaluate: {reason}", f"nix flake check {inventory.flake}")
     except CommandError as error:
-        return CheckResult(UNKNOWN, error.message, "see tools")
+        return SiteCheckResult(UNKNOWN, error.message, "see tools")
     except TimeoutError:
-        return CheckResult(
+        return SiteCheckResult(
             UNKNOWN, f"it was not evaluated within {FLAKE_EVAL_TIMEOUT:g} s", f"nix flake check {inventory.flake}"
         )
     except (OSError, ValueError) as error:  # OutputError is a ValueError
-        return CheckResult(FAILED, clean_line(str(error), 200), f"nix flake show {inventory.flake}")
+        return SiteCheckResult(FAILED, clean_line(str(error), 200), f"nix flake show {inventory.flake}")
     if missing:
         fix = (
             "add these nodes to nixosConfigurations, or set their `configuration`. `plasmatui render --only flake -o "
             "DIR` generates a flake"
         )
         return combine_results(
-            {name: CheckResult(FAILED, "the flake has no configuration", fix) for name in missing}, "", ""
+            {name: SiteCheckResult(FAILED, "the flake has no configuration", fix) for name in missing}, "", ""
         )
-    return CheckResult(OK, f"{len(inventory.nodes)} nodes")
+    return SiteCheckResult(OK, f"{len(inventory.nodes)} nodes")
 
 
-async def check_disk_names(context: CheckContext) -> CheckResult:
-    def one(names: tuple[str, ...]) -> CheckResult:
+async def check_disk_names(context: CheckContext) -> SiteCheckResult:
+    def one(names: tuple[str, ...]) -> SiteCheckResult:
         if not names:
-            return CheckResult(
+            return SiteCheckResult(
                 WARNING,
                 "no disk is named, so it cannot be installed",
                 "add `disks:` to the node. `plasmatui setup flake` does that for a node that is running the installer",
@@ -109,71 +111,73 @@ async def check_disk_names(context: CheckContext) -> CheckResult:
         odd = [name for name in names if not re.match(r"/dev/disk/by-(id|path|vdev)/", name)]
         if odd:
             fix = "run `ls -l /dev/disk/by-id` on the installer, and use the disk's name from there"
-            return CheckResult(WARNING, f"{odd[0]} may be a different disk at the next boot", fix)
-        return CheckResult(OK)
+            return SiteCheckResult(WARNING, f"{odd[0]} may be a different disk at the next boot", fix)
+        return SiteCheckResult(OK)
 
     return combine_results({node.name: one(node.disks) for node in context.nodes}, "{} nodes", "there is no node")
 
 
-async def check_tools(context: CheckContext) -> CheckResult:
-    """Check that ssh is installed and, if there is a flake, nixos-anywhere and a recent enough nix. Only nix's version
-    is checked, because the others report theirs slowly or not at all."""
+async def check_tools(context: CheckContext) -> SiteCheckResult:
+    """Check that ssh is installed and, if there is a flake, nixos-anywhere and a recent enough nix.
+
+    Only nix's version is checked, because the others report theirs slowly or not at all.
+    """
     inventory = context.inventory
     wanted = ("ssh", *(("nix", "nixos-anywhere") if inventory.flake else ()))
     versions: list[str] = []
 
-    async def one(name: str) -> CheckResult:
+    async def one(name: str) -> SiteCheckResult:
         try:
             path = str(find_tool(name, inventory))
         except CommandError as error:
-            return CheckResult(FAILED, error.message, f"install {name}, or name its directory as tools")
+            return SiteCheckResult(FAILED, error.message, f"install {name}, or name its directory as tools")
         if name != "nix":
-            return CheckResult(OK)
+            return SiteCheckResult(OK)
         try:
             _, out, _ = await run_program((path, "--version"), VERSION_QUERY_TIMEOUT, tool_path(inventory))
             answer = out.decode("utf-8", "replace")
             version = parse_version(answer)
         except (OSError, OutputError) as error:  # TimeoutError is an OSError
-            return CheckResult(UNKNOWN, f"{path} reports no version: {clean_line(str(error), 80)}", "nix --version")
+            return SiteCheckResult(UNKNOWN, f"{path} reports no version: {clean_line(str(error), 80)}", "nix --version")
         versions.append(describe_version(answer))
         if version < parse_version(MIN_NIX_VERSION):
-            return CheckResult(FAILED, f"{versions[0]} is too old", INSTALL_HINTS["nix"])
+            return SiteCheckResult(FAILED, f"{versions[0]} is too old", INSTALL_HINTS["nix"])
         if version < parse_version(MIN_NIX_VERSION_FOR_NIXPKGS):
-            return CheckResult(WARNING, f"{versions[0]} is too old for NixOS 25.11 and newer", INSTALL_HINTS["nix"])
-        return CheckResult(OK)
+            return SiteCheckResult(WARNING, f"{versions[0]} is too old for NixOS 25.11 and newer", INSTALL_HINTS["nix"])
+        return SiteCheckResult(OK)
 
     result = await context.run_for_each(wanted, one)
     return combine_results(result, ", ".join((*versions, *(name for name in wanted if name != "nix"))), "")
 
 
-def _check_free_space(path: Path, wanted: int, fix: str) -> CheckResult:
+def _check_free_space(path: Path, wanted: int, fix: str) -> SiteCheckResult:
     try:
         free = shutil.disk_usage(path).free
         files = os.statvfs(path)
     except OSError as error:
-        return CheckResult(UNKNOWN, f"{path}: {error.strerror or error}", f"df -h {path}")
+        return SiteCheckResult(UNKNOWN, f"{path}: {error.strerror or error}", f"df -h {path}")
     if files.f_files and files.f_favail < 1000:
-        return CheckResult(FAILED, f"{path}: {files.f_favail} inodes free", fix)
+        return SiteCheckResult(FAILED, f"{path}: {files.f_favail} inodes free", fix)
     if free < wanted // 16:
-        return CheckResult(FAILED, f"{path}: {units.size(free)} free", fix)
+        return SiteCheckResult(FAILED, f"{path}: {units.size(free)} free", fix)
     if free < wanted:
-        return CheckResult(WARNING, f"{path}: {units.size(free)} free", fix)
-    return CheckResult(OK, f"{path}: {units.size(free)} free")
+        return SiteCheckResult(WARNING, f"{path}: {units.size(free)} free", fix)
+    return SiteCheckResult(OK, f"{path}: {units.size(free)} free")
 
 
-async def check_journal_space(context: CheckContext) -> CheckResult:
+async def check_journal_space(context: CheckContext) -> SiteCheckResult:
     fix = f"du -sh {context.state_dir}/*; move it by XDG_STATE_HOME, or free some space"
     return await asyncio.to_thread(_check_free_space, context.state_dir, MIN_FREE_JOURNAL_BYTES, fix)
 
 
-async def check_assets_space(context: CheckContext) -> CheckResult:
+async def check_assets_space(context: CheckContext) -> SiteCheckResult:
     path = Path(context.inventory.pxe.assets)
     if not await asyncio.to_thread(path.is_dir):
         return skipped(f"{path} is not on this host")
     return await asyncio.to_thread(_check_free_space, path, MIN_FREE_ASSETS_BYTES, f"remove old images below {path}")
 
 
-async def check_store_space(context: CheckContext) -> CheckResult:
+async def check_store_space(context: CheckContext) -> SiteCheckResult:
     path = Path("/nix/store")
     if not await asyncio.to_thread(path.is_dir):
         return skipped("this host has no /nix/store")
@@ -182,14 +186,16 @@ async def check_store_space(context: CheckContext) -> CheckResult:
     )
 
 
-async def check_journal_writable(context: CheckContext) -> CheckResult:
+async def check_journal_writable(context: CheckContext) -> SiteCheckResult:
     if context.journal_problem:
-        return CheckResult(FAILED, context.journal_problem, f"df -h {context.state_dir}; ls -ld {context.state_dir}")
+        return SiteCheckResult(
+            FAILED, context.journal_problem, f"df -h {context.state_dir}; ls -ld {context.state_dir}"
+        )
     writable = await asyncio.to_thread(os.access, context.state_dir, os.W_OK)
     return (
-        CheckResult(OK, str(context.state_dir))
+        SiteCheckResult(OK, str(context.state_dir))
         if writable
-        else CheckResult(FAILED, f"{context.state_dir} cannot be written", f"ls -ld {context.state_dir}")
+        else SiteCheckResult(FAILED, f"{context.state_dir} cannot be written", f"ls -ld {context.state_dir}")
     )
 
 
@@ -202,16 +208,18 @@ async def _wait_for_log_sources(context: CheckContext) -> Mapping[str, SourceSta
     return context.log_sources
 
 
-async def check_log_sources(context: CheckContext) -> CheckResult:
+async def check_log_sources(context: CheckContext) -> SiteCheckResult:
     found = {}
     for name, source in (await _wait_for_log_sources(context)).items():
         fix = f"check that {name} on {source.where} exists and can be read"
         is_running = source.status == "running"
-        found[name] = CheckResult(OK) if is_running else CheckResult(FAILED, source.message or source.status, fix)
+        found[name] = (
+            SiteCheckResult(OK) if is_running else SiteCheckResult(FAILED, source.message or source.status, fix)
+        )
     return combine_results(found, "{} sources", _NO_LOGS_REASON)
 
 
-async def check_logs_recent(context: CheckContext) -> CheckResult:
+async def check_logs_recent(context: CheckContext) -> SiteCheckResult:
     """Check for recent log lines. Error logs are skipped, because a healthy server does not write to them."""
     now = time.time()
     found = {}
@@ -220,23 +228,25 @@ async def check_logs_recent(context: CheckContext) -> CheckResult:
         if source.status != "running" or source.format == "nginx-error":
             found[name] = skipped("no source can be read")
         elif not source.last:
-            found[name] = CheckResult(WARNING, "it has no lines yet", fix)
+            found[name] = SiteCheckResult(WARNING, "it has no lines yet", fix)
         elif now - source.last > MAX_LOG_AGE:
-            found[name] = CheckResult(WARNING, f"its last line is {int((now - source.last) / 86400)} days old", fix)
+            found[name] = SiteCheckResult(WARNING, f"its last line is {int((now - source.last) / 86400)} days old", fix)
         else:
-            found[name] = CheckResult(OK)
+            found[name] = SiteCheckResult(OK)
     return combine_results(found, "{} sources", _NO_LOGS_REASON)
 
 
-async def check_dhcp_port_after_scan(context: CheckContext) -> CheckResult:
-    """Check the DHCP port as `check_dhcp_port` does. With the built-in servers, first scan the network again for other
-    DHCP servers."""
+async def check_dhcp_port_after_scan(context: CheckContext) -> SiteCheckResult:
+    """Check the DHCP port as `check_dhcp_port` does.
+
+    With the built-in servers, first scan the network again for other DHCP servers.
+    """
     if context.inventory.pxe.builtin:
-        return _check_builtin_boot_servers(await surveyed_status(context.inventory.pxe, 0.0))
+        return _check_builtin_boot_servers(await status_after_survey(context.inventory.pxe, 0.0))
     return await check_dhcp_port(context)
 
 
-async def check_dhcp_port(context: CheckContext) -> CheckResult:
+async def check_dhcp_port(context: CheckContext) -> SiteCheckResult:
     """Check that something listens on UDP port 67, if this host is the PXE server."""
     if context.inventory.pxe.builtin:
         return _check_builtin_boot_servers(await asyncio.to_thread(read_status, context.inventory.pxe))
@@ -247,25 +257,25 @@ async def check_dhcp_port(context: CheckContext) -> CheckResult:
     if not here:
         return skipped(f"{server} is another host: `plasmatui check --online --dhcp-probe IFACE` asks it")
     if listening:
-        return CheckResult(OK, "UDP port 67 is taken")
+        return SiteCheckResult(OK, "UDP port 67 is taken")
     if server.is_loopback:
         return skipped(
             f"nothing is listening on UDP port 67, and {server} is loopback: a simulated rack has no DHCP server"
         )
-    return CheckResult(
+    return SiteCheckResult(
         FAILED,
         "nothing is listening on UDP port 67",
         f"systemctl status {dhcp_unit(context.inventory.pxe.dhcp)}",
     )
 
 
-def _check_builtin_boot_servers(status: Status) -> CheckResult:
-    if (fault := status.error or next(iter(status.faults), None)) is not None:
-        return CheckResult(WARNING if fault.warning else FAILED, fault.cause, fault.remedy)
+def _check_builtin_boot_servers(status: BootServerStatus) -> SiteCheckResult:
+    if (fault := status.blocking_fault or next(iter(status.faults), None)) is not None:
+        return SiteCheckResult(WARNING if fault.warning else FAILED, fault.cause, fault.remedy)
     return (
-        CheckResult(OK, status.summary)
+        SiteCheckResult(OK, status.summary)
         if status.ready
-        else CheckResult(UNKNOWN, "it is looking for other DHCP servers")
+        else SiteCheckResult(UNKNOWN, "it is looking for other DHCP servers")
     )
 
 
@@ -280,8 +290,11 @@ def dhcp_unit(server: str) -> str:
 
 
 def http_unit(inventory: Inventory) -> str:
-    """Return the systemd unit that listens on `pxe.http_port`: "plasmatui-serve" if the inventory has a log in that
-    format and no separate `pxe.boot_service`, otherwise "nginx"."""
+    """Return the systemd unit that listens on `pxe.http_port`.
+
+    It is "plasmatui-serve" if the inventory has a log in that format and no separate `pxe.boot_service`, and otherwise
+    "nginx".
+    """
     own = not inventory.pxe.boot_service and any(log.format == "plasmatui-serve" for log in inventory.logs)
     return "plasmatui-serve" if own else "nginx"
 
@@ -304,7 +317,7 @@ def _can_bind(address: str) -> bool:
 
 def is_udp_port_in_use(port: int) -> bool:
     """Whether a UDP port is in use on any IPv4 address of this host."""
-    return port in udp_ports()
+    return port in udp_ports_in_use()
 
 
 def _probe_local_dhcp(address: str) -> tuple[bool, bool]:

@@ -7,7 +7,7 @@ import time
 from plasmatui import units
 from plasmatui.base import process
 from plasmatui.checks.context import CheckContext
-from plasmatui.checks.result import FAILED, OK, WARNING, CheckResult, combine_results
+from plasmatui.checks.result import FAILED, OK, WARNING, SiteCheckResult, combine_results
 from plasmatui.model.health import health_of, machine_findings
 from plasmatui.model.judgement import describe
 from plasmatui.model.words import Health
@@ -20,30 +20,39 @@ async def _refresh_findings_once(context: CheckContext) -> None:
     await context.run_once("machines", read)
 
 
-async def check_monitored(context: CheckContext) -> CheckResult:
+async def check_monitored(context: CheckContext) -> SiteCheckResult:
     await _refresh_findings_once(context)
     found = {}
     for node in context.running_nodes:
         reasons = {what: why_not(node) for what, why_not in context.why_not_monitored.items()}
         lines = [f"its {what} is not monitored: {reason}" for what, reason in reasons.items() if reason]
-        found[node] = CheckResult(WARNING, "; ".join(lines), "plasmatui health --systems") if lines else CheckResult(OK)
+        found[node] = (
+            SiteCheckResult(WARNING, "; ".join(lines), "plasmatui health --systems") if lines else SiteCheckResult(OK)
+        )
     return combine_results(found, "{} nodes", "no node is on")
 
 
-async def check_machine_findings(context: CheckContext) -> CheckResult:
+async def check_machine_findings(context: CheckContext) -> SiteCheckResult:
     await _refresh_findings_once(context)
     found = {}
     for node, state in context.node_states.items():
         findings = machine_findings(state)
         result = {Health.OK: OK, Health.FAILED: FAILED}.get(health_of(findings), WARNING)
         reason = "; ".join(f"{each.id}: {describe(each, time.time())}" for each in findings)
-        found[node] = CheckResult(result, reason, "plasmatui health --systems")
+        found[node] = SiteCheckResult(result, reason, "plasmatui health --systems")
     return combine_results(found, "no finding on {} nodes", "the inventory has no nodes")
 
 
-async def check_notify_hook(context: CheckContext) -> CheckResult:
+async def check_notify_hook(context: CheckContext) -> SiteCheckResult:
     if (hook := context.inventory.hooks.get("notify")) is None:
-        return CheckResult(FAILED, "the inventory has no hook `notify`", "add `hooks: {notify: [PROGRAM, ARGUMENT]}`")
-    text = f"plasmatui, cluster {context.inventory.cluster}, {units.dated(time.time())}\n\nThis is a test message.\n"
-    why = await process.failure_of(hook.command, timeout=hook.limit, stdin=text.encode())
-    return CheckResult(FAILED, why, "correct `hooks.notify`") if why else CheckResult(OK, "the message was sent")
+        return SiteCheckResult(
+            FAILED, "the inventory has no hook `notify`", "add `hooks: {notify: [PROGRAM, ARGUMENT]}`"
+        )
+    text = (
+        f"plasmatui, cluster {context.inventory.cluster}, "
+        f"{units.date_and_time(time.time())}\n\nThis is a test message.\n"
+    )
+    why = await process.run_and_describe_failure(hook.command, timeout=hook.limit, stdin=text.encode())
+    return (
+        SiteCheckResult(FAILED, why, "correct `hooks.notify`") if why else SiteCheckResult(OK, "the message was sent")
+    )

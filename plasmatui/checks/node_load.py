@@ -10,7 +10,7 @@ from plasmatui.checks import filesystems
 from plasmatui.checks.context import CheckContext
 from plasmatui.checks.cpu_memory import ARC_STATS_PATH, parse_memory
 from plasmatui.checks.filesystems import MIN_FREE_FRACTION as FULL_DISK  # noqa: F401 - released here
-from plasmatui.checks.result import OK, UNKNOWN, WARNING, CheckResult, combine_results, skipped
+from plasmatui.checks.result import OK, UNKNOWN, WARNING, SiteCheckResult, combine_results, skipped
 from plasmatui.model.command import CommandError
 from plasmatui.model.health import DiskUsage, NodeUsage
 from plasmatui.remote.isolated_queries import output_of, run_isolated_queries
@@ -76,16 +76,20 @@ def shortage_lines(usage: NodeUsage) -> tuple[str, ...]:
     return tuple(found)
 
 
-async def check_load(context: CheckContext) -> CheckResult:
-    async def one(node: str) -> CheckResult:
+async def check_load(context: CheckContext) -> SiteCheckResult:
+    async def one(node: str) -> SiteCheckResult:
         try:
             usage = await read_usage(context.hosts().system(node))
         except CommandError:
             return skipped("no node answers over SSH")  # ssh-login says why
         if usage is None:
-            return CheckResult(UNKNOWN, "it does not report its load and memory", f"ssh {node} 'uptime; free'")
+            return SiteCheckResult(UNKNOWN, "it does not report its load and memory", f"ssh {node} 'uptime; free'")
         short = shortage_lines(usage)
-        return CheckResult(WARNING, "; ".join(short), f"ssh {node} 'top -bn1; df -h'") if short else CheckResult(OK)
+        return (
+            SiteCheckResult(WARNING, "; ".join(short), f"ssh {node} 'top -bn1; df -h'")
+            if short
+            else SiteCheckResult(OK)
+        )
 
     return combine_results(
         await context.run_for_each(context.running_nodes, one), "{} nodes", "no node with an installed system is on"

@@ -1,5 +1,8 @@
-"""Checks that the nodes can reach each other's service ports. The connections are made from the nodes themselves,
-because a port that the management host can reach may still be blocked between nodes."""
+"""Checks that the nodes can reach each other's service ports.
+
+The connections are made from the nodes themselves, because a port that the management host can reach may still be
+blocked between nodes.
+"""
 
 from __future__ import annotations
 
@@ -9,10 +12,10 @@ from dataclasses import dataclass
 from typing import TYPE_CHECKING, Final
 
 from plasmatui.checks.context import CheckContext
-from plasmatui.checks.result import FAILED, OK, CheckResult, combine_results, skipped
+from plasmatui.checks.result import FAILED, OK, SiteCheckResult, combine_results, skipped
 from plasmatui.inventory.inventory import Inventory
 from plasmatui.model.command import CommandError
-from plasmatui.units import first_few
+from plasmatui.units import join_first_few
 
 if TYPE_CHECKING:
     from plasmatui.remote.host import Host
@@ -48,16 +51,20 @@ class PeerPort:
 
 @dataclass(frozen=True)
 class ProbeResult:
-    """The result of one connection attempt. `fault` says why it failed, and is "" on success. `connect_seconds` is the
-    handshake time, or None if it was not measured."""
+    """The result of one connection attempt.
+
+    `fault` says why it failed, and is "" on success. `connect_seconds` is the handshake time, or None if it was not
+    measured.
+    """
 
     fault: str = ""
     connect_seconds: float | None = None
 
 
 async def probe_ports(host: Host, ports: Iterable[PeerPort]) -> dict[PeerPort, ProbeResult]:
-    """Connect from the node `host` to all `ports` in parallel, and return the result for each. A port is omitted if the
-    node lacks the programs to try it.
+    """Connect from the node `host` to all `ports` in parallel, and return the result for each.
+
+    A port is omitted if the node lacks the programs to try it.
 
     Raises:
         CommandError
@@ -98,8 +105,11 @@ def running_voters(inventory: Inventory, running: Collection[str]) -> list[str]:
 
 
 def required_peer_ports(inventory: Inventory, node: str, voters: Iterable[str]) -> list[PeerPort]:
-    """Return the ports on the `voters` that `node` must be able to reach. These are the ports of the services that both
-    nodes run, with the raft ports if `node` is a voter too, and the port of Chainfire, which every node joins."""
+    """Return the ports on the `voters` that `node` must be able to reach.
+
+    These are the ports of the services that both nodes run, with the raft ports if `node` is a voter too, and the port
+    of Chainfire, which every node joins.
+    """
 
     def services(name: str) -> tuple[str, ...]:
         profile = inventory.profiles.get(inventory.nodes[name].profile)
@@ -121,10 +131,10 @@ def unreachable_lines(found: dict[PeerPort, ProbeResult]) -> tuple[str, ...]:
     return tuple(sorted(f"{port}: {each.fault}" for port, each in found.items() if each.fault))
 
 
-async def check_reachability(context: CheckContext) -> CheckResult:
+async def check_reachability(context: CheckContext) -> SiteCheckResult:
     voters = running_voters(context.inventory, set(context.running_nodes))
 
-    async def one(node: str) -> CheckResult:
+    async def one(node: str) -> SiteCheckResult:
         if not (ports := required_peer_ports(context.inventory, node, voters)):
             return skipped("")
         try:
@@ -135,8 +145,8 @@ async def check_reachability(context: CheckContext) -> CheckResult:
             fix = (
                 "start the service if the connection is refused; otherwise check the firewalls and routes of both nodes"
             )
-            return CheckResult(FAILED, f"no connection to {first_few(faults, 4)}", fix)
-        return CheckResult(OK) if found else skipped("the nodes have no bash that opens connections")
+            return SiteCheckResult(FAILED, f"no connection to {join_first_few(faults, 4)}", fix)
+        return SiteCheckResult(OK) if found else skipped("the nodes have no bash that opens connections")
 
     return combine_results(
         await context.run_for_each(context.running_nodes, one), "{} nodes", "no node needs a port of another"

@@ -22,9 +22,11 @@ _MAX_REASON_CHARS: Final = 800
 
 
 @dataclass(frozen=True)
-class CheckResult:
-    """The result of a check: its state, the reason and a suggested fix. `nodes` names the affected nodes, or other
-    subjects such as files."""
+class SiteCheckResult:
+    """The result of a check: its state, the reason and a suggested fix.
+
+    `nodes` names the affected nodes, or other subjects such as files.
+    """
 
     state: CheckState
     reason: str = ""
@@ -32,14 +34,15 @@ class CheckResult:
     nodes: tuple[str, ...] = ()
 
 
-def skipped(why: str) -> CheckResult:
+def skipped(why: str) -> SiteCheckResult:
     """Return a "skipped" check result with the reason `why`."""
-    return CheckResult(SKIPPED, why)
+    return SiteCheckResult(SKIPPED, why)
 
 
-def combine_results(found: Mapping[str, CheckResult], ok_message: str, skip_reason: str) -> CheckResult:
-    """Combine the results for several subjects (nodes, files) into one. It has the worst state, and subjects with the
-    same reason are listed together.
+def combine_results(found: Mapping[str, SiteCheckResult], ok_message: str, skip_reason: str) -> SiteCheckResult:
+    """Combine the results for several subjects (nodes, files) into one.
+
+    It has the worst state, and subjects with the same reason are listed together.
 
     Args:
         found: the check result of each subject. Reasons that differ only in the name of their subject are combined.
@@ -56,7 +59,7 @@ def combine_results(found: Mapping[str, CheckResult], ok_message: str, skip_reas
         if each.state is not OK
     }
     if not wrong:
-        return CheckResult(OK, ok_message.format(len(checked)))
+        return SiteCheckResult(OK, ok_message.format(len(checked)))
     groups = [
         group
         for state in _STATES_WORST_FIRST
@@ -66,7 +69,7 @@ def combine_results(found: Mapping[str, CheckResult], ok_message: str, skip_reas
     more = f"; and {len(parts) - _MAX_LISTED_FINDINGS} more" if len(parts) > _MAX_LISTED_FINDINGS else ""
     first = groups[0].nodes[0]
     fix = wrong[first].fix or next((each.fix for each in wrong.values() if each.fix), "")
-    return CheckResult(
+    return SiteCheckResult(
         wrong[first].state,
         clean_line("; ".join(parts[:_MAX_LISTED_FINDINGS]) + more, _MAX_REASON_CHARS),
         fix,

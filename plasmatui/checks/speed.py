@@ -1,5 +1,7 @@
-"""Smoke tests of latency, bandwidth and write speed. They put load on the cluster, so they run only when requested by
-name."""
+"""Smoke tests of latency, bandwidth and write speed.
+
+They put load on the cluster, so they run only when requested by name.
+"""
 
 from __future__ import annotations
 
@@ -12,7 +14,7 @@ import msgspec
 from plasmatui import units
 from plasmatui.checks.context import CheckContext
 from plasmatui.checks.node_to_node_ports import PeerPort, probe_ports, running_voters
-from plasmatui.checks.result import FAILED, OK, UNKNOWN, WARNING, CheckResult, skipped
+from plasmatui.checks.result import FAILED, OK, UNKNOWN, WARNING, SiteCheckResult, skipped
 from plasmatui.inventory.catalogue import DEFAULT_SSH_PORT
 from plasmatui.model.command import CommandError
 
@@ -54,8 +56,10 @@ class _IperfReport(msgspec.Struct):
 
 
 def _node_pairs(context: CheckContext) -> list[tuple[str, str]]:
-    """Return the (source, target) node pairs to measure. The target is the first voter. Other voters are preferred as
-    sources, then one node of each rack."""
+    """Return the (source, target) node pairs to measure.
+
+    The target is the first voter. Other voters are preferred as sources, then one node of each rack.
+    """
     nodes = context.inventory.nodes
     running = [name for name in context.running_nodes if nodes[name].production_ip]
     racks = {nodes[name].rack: name for name in reversed(running)}
@@ -65,20 +69,24 @@ def _node_pairs(context: CheckContext) -> list[tuple[str, str]]:
     return [(other, first) for other in others[:MAX_NODE_PAIRS]]
 
 
-def _combine_with_measurements(found: dict[str, CheckResult], skip_reason: str) -> CheckResult:
-    """Combine check results into one with the worst state. Unlike `combine_results`, also list the measurements of the
-    results that passed."""
+def _combine_with_measurements(found: dict[str, SiteCheckResult], skip_reason: str) -> SiteCheckResult:
+    """Combine check results into one with the worst state.
+
+    Unlike `combine_results`, also list the measurements of the results that passed.
+    """
     if not found:
         return skipped(skip_reason)
     worst = min(found.values(), key=lambda each: (FAILED, UNKNOWN, WARNING, OK).index(each.state))
-    return CheckResult(worst.state, "; ".join(f"{name}: {each.reason}" for name, each in found.items()), worst.fix)
+    return SiteCheckResult(worst.state, "; ".join(f"{name}: {each.reason}" for name, each in found.items()), worst.fix)
 
 
-async def check_latency(context: CheckContext) -> CheckResult:
-    """Measure the latency between nodes by timing TCP handshakes with sshd, whose port is open even where ping is
-    filtered."""
+async def check_latency(context: CheckContext) -> SiteCheckResult:
+    """Measure the latency between nodes by timing TCP handshakes with sshd.
 
-    async def one(source: str, target: str) -> CheckResult:
+    The port of sshd is open even where ping is filtered.
+    """
+
+    async def one(source: str, target: str) -> SiteCheckResult:
         inventory = context.inventory
         port = PeerPort(target, inventory.nodes[target].production_ip, inventory.ssh.port or DEFAULT_SSH_PORT)
         try:
@@ -86,16 +94,16 @@ async def check_latency(context: CheckContext) -> CheckResult:
                 (await probe_ports(context.hosts().system(source), (port,))).get(port) for _ in range(PROBE_ATTEMPTS)
             ]
         except CommandError as error:
-            return CheckResult(UNKNOWN, error.message)
+            return SiteCheckResult(UNKNOWN, error.message)
         best = min(
             (each.connect_seconds for each in tries if each is not None and each.connect_seconds is not None),
             default=None,
         )
         if best is None:
             why = next((f"port {port.port}: {each.fault}" for each in tries if each and each.fault), "it needs bash 5")
-            return CheckResult(UNKNOWN, why)
+            return SiteCheckResult(UNKNOWN, why)
         slow = best > MAX_LATENCY_SECONDS
-        return CheckResult(
+        return SiteCheckResult(
             WARNING if slow else OK, f"{best * 1000:.2f} ms", "raft groups need a latency below 5 ms" * slow
         )
 
@@ -104,23 +112,23 @@ async def check_latency(context: CheckContext) -> CheckResult:
     )
 
 
-async def check_bandwidth(context: CheckContext) -> CheckResult:
-    async def one(source: str, target: str) -> CheckResult:
+async def check_bandwidth(context: CheckContext) -> SiteCheckResult:
+    async def one(source: str, target: str) -> SiteCheckResult:
         address = context.inventory.nodes[target].production_ip
         try:
             return await _run_iperf(context.hosts().system(source), context.hosts().system(target), address)
         except CommandError as error:
-            return CheckResult(UNKNOWN, error.message)
+            return SiteCheckResult(UNKNOWN, error.message)
 
     return _combine_with_measurements(
         {f"{a} to {b}": await one(a, b) for a, b in _node_pairs(context)}, _NO_PAIR_REASON
     )
 
 
-async def _run_iperf(source: Host, target: Host, address: str) -> CheckResult:
+async def _run_iperf(source: Host, target: Host, address: str) -> SiteCheckResult:
     for host in (source, target):
         if (await host.run(("iperf3", "--version"), timeout=10.0, sudo=False)).status != 0:
-            return CheckResult(UNKNOWN, f"{host.node} has no iperf3", "install iperf3 on the nodes")
+            return SiteCheckResult(UNKNOWN, f"{host.node} has no iperf3", "install iperf3 on the nodes")
     serve = ("iperf3", "--server", "--one-off", f"--bind={address}", f"--port={IPERF_PORT}")
     send = (
         "iperf3",
@@ -142,33 +150,37 @@ async def _run_iperf(source: Host, target: Host, address: str) -> CheckResult:
             if "refused" not in report.error:  # else the server has not started yet
                 break
     except msgspec.MsgspecError:
-        return CheckResult(UNKNOWN, "the output of iperf3 cannot be parsed")
+        return SiteCheckResult(UNKNOWN, "the output of iperf3 cannot be parsed")
     finally:
         server.cancel()
         with contextlib.suppress(CommandError, asyncio.CancelledError):
             await server
     if report.end.sum_received is None:
-        return CheckResult(UNKNOWN, report.error, f"open TCP port {IPERF_PORT} of {target.node} for the test")
+        return SiteCheckResult(UNKNOWN, report.error, f"open TCP port {IPERF_PORT} of {target.node} for the test")
     rate = report.end.sum_received.bits_per_second
     slow = rate < MIN_BITS_PER_SECOND
-    return CheckResult(WARNING if slow else OK, units.rate(rate), "compare the links' speed: ethtool INTERFACE" * slow)
+    return SiteCheckResult(
+        WARNING if slow else OK, units.rate(rate), "compare the links' speed: ethtool INTERFACE" * slow
+    )
 
 
-async def check_write_speed(context: CheckContext) -> CheckResult:
-    from plasmatui.cluster.replication import measure
+async def check_write_speed(context: CheckContext) -> SiteCheckResult:
+    from plasmatui.cluster.replication import measure_write_speed
 
     clients, found = context.cluster(), {}
     for name in (name for name in context.inventory.raft_services if clients.nodes_of(name)):
-        speed = await measure(clients, name, TEST_WRITE_COUNT, WRITE_TEST_SECONDS)
-        slow = speed.writes < TEST_WRITE_COUNT or speed.read > MAX_READ_SECONDS
-        text = f"{speed.writes} writes in {speed.seconds:.1f} s, a read in {speed.read * 1000:.0f} ms"
+        speed = await measure_write_speed(clients, name, TEST_WRITE_COUNT, WRITE_TEST_SECONDS)
+        slow = speed.write_count < TEST_WRITE_COUNT or speed.read_seconds > MAX_READ_SECONDS
+        text = (
+            f"{speed.write_count} writes in {speed.write_seconds:.1f} s, a read in {speed.read_seconds * 1000:.0f} ms"
+        )
         fix = (
             f"{TEST_WRITE_COUNT} writes should take {WRITE_TEST_SECONDS:g} s at most: "
             "look at the voters' disks and at node-load"
         )
         found[name] = (
-            CheckResult(FAILED, speed.problem)
+            SiteCheckResult(FAILED, speed.problem)
             if speed.problem
-            else CheckResult(WARNING if slow else OK, text, fix * slow)
+            else SiteCheckResult(WARNING if slow else OK, text, fix * slow)
         )
     return _combine_with_measurements(found, "no profile runs a raft group")

@@ -6,17 +6,17 @@ import asyncio
 
 from plasmatui.checks.context import CheckContext
 from plasmatui.checks.management_host import is_udp_port_in_use, tftp_unit
-from plasmatui.checks.result import FAILED, OK, SKIPPED, UNKNOWN, WARNING, CheckResult, combine_results, skipped
+from plasmatui.checks.result import FAILED, OK, SKIPPED, UNKNOWN, WARNING, SiteCheckResult, combine_results, skipped
 from plasmatui.pxe.preflight import loader
-from plasmatui.pxe.preflight.tftp import LIMIT, Fetched, TftpError, fetch
+from plasmatui.pxe.preflight.tftp import TRANSFER_TIMEOUT, TftpDownload, TftpError, fetch
 
 NO_SERVER_REASON = "the inventory names no PXE server (pxe.server)"
 HTTP_ONLY_REASON = "the boot servers offer no loader (pxe.dhcp: none)"
 
 
 async def _fetch_loader(
-    context: CheckContext, name: str, timeout: float = LIMIT, *, whole: bool = False
-) -> Fetched | CheckResult:
+    context: CheckContext, name: str, timeout: float = TRANSFER_TIMEOUT, *, whole: bool = False
+) -> TftpDownload | SiteCheckResult:
     pxe = context.inventory.pxe
     if pxe.http_only:
         return skipped(HTTP_ONLY_REASON)
@@ -29,26 +29,26 @@ async def _fetch_loader(
         return skipped(f"nothing is listening on {where}, a loopback address: a simulated rack has no TFTP server")
     root = f"{pxe.tftp.root.rstrip('/')}/{name}"
     try:
-        return await fetch(str(pxe.server), name, port=context.tftp_port, limit=timeout, whole=whole)
+        return await fetch(str(pxe.server), name, port=context.tftp_port, timeout=timeout, read_all=whole)
     except TftpError as error:
-        return CheckResult(
+        return SiteCheckResult(
             FAILED,
             f"{where}: {error}",
             f"run `ls -l {root}` on the PXE server. The file must exist and be readable by everybody",
         )
     except TimeoutError:
-        return CheckResult(
+        return SiteCheckResult(
             FAILED, f"{where} does not answer", f"systemctl status {tftp_unit(context.inventory)} on the PXE server"
         )
     except OSError as error:
-        return CheckResult(
+        return SiteCheckResult(
             FAILED, f"{where}: {error.strerror or error}", "check the route to the PXE server, and its firewall"
         )
     except ValueError as error:
-        return CheckResult(UNKNOWN, str(error), "correct pxe.loaders in the inventory")
+        return SiteCheckResult(UNKNOWN, str(error), "correct pxe.loaders in the inventory")
 
 
-async def _fetch_all_loaders(context: CheckContext) -> dict[str, tuple[str, Fetched | CheckResult]]:
+async def _fetch_all_loaders(context: CheckContext) -> dict[str, tuple[str, TftpDownload | SiteCheckResult]]:
     """Download the boot loaders over TFTP. Return the file name and the download result for each architecture."""
     loaders = context.inventory.pxe.loaders
     names = tuple(dict.fromkeys(loaders.values()))
@@ -56,13 +56,15 @@ async def _fetch_all_loaders(context: CheckContext) -> dict[str, tuple[str, Fetc
     return {arch: (name, got[name]) for arch, name in loaders.items()}
 
 
-async def fetch_loaders_once(context: CheckContext) -> dict[str, tuple[str, Fetched | CheckResult]]:
+async def fetch_loaders_once(context: CheckContext) -> dict[str, tuple[str, TftpDownload | SiteCheckResult]]:
     return await context.run_once("loaders", lambda: _fetch_all_loaders(context))
 
 
-async def check_responds(context: CheckContext, timeout: float) -> CheckResult:
-    """Check that the TFTP server delivers the first boot loader within `timeout` seconds. This is cheap enough to run
-    often."""
+async def check_responds(context: CheckContext, timeout: float) -> SiteCheckResult:
+    """Check that the TFTP server delivers the first boot loader within `timeout` seconds.
+
+    This is cheap enough to run often.
+    """
     pxe = context.inventory.pxe
     if pxe.server is None:
         return skipped(NO_SERVER_REASON)
@@ -70,55 +72,57 @@ async def check_responds(context: CheckContext, timeout: float) -> CheckResult:
     if not name:
         return skipped("the inventory names no loader (pxe.loaders)")
     got = await _fetch_loader(context, name, timeout)
-    return got if isinstance(got, CheckResult) else CheckResult(OK, f"{name} comes from {pxe.server}")
+    return got if isinstance(got, SiteCheckResult) else SiteCheckResult(OK, f"{name} comes from {pxe.server}")
 
 
-async def check_loaders(context: CheckContext) -> CheckResult:
+async def check_loaders(context: CheckContext) -> SiteCheckResult:
     if context.inventory.pxe.server is None:
         return skipped(NO_SERVER_REASON)
     found = {name: _download_result(name, got) for name, got in (await fetch_loaders_once(context)).values()}
     return combine_results(found, "{} loaders downloaded", "the inventory names no loader (pxe.loaders)")
 
 
-def _download_result(name: str, got: Fetched | CheckResult) -> CheckResult:
-    if isinstance(got, CheckResult):
+def _download_result(name: str, got: TftpDownload | SiteCheckResult) -> SiteCheckResult:
+    if isinstance(got, SiteCheckResult):
         return got
     if not got.data:
-        return CheckResult(FAILED, "the file is empty", f"copy {name} of iPXE to the TFTP root again")
+        return SiteCheckResult(FAILED, "the file is empty", f"copy {name} of iPXE to the TFTP root again")
     if got.size is None:
-        return CheckResult(WARNING, "the server does not report the size, and the file is longer than a boot loader")
-    if not got.told:
-        return CheckResult(WARNING, "the server does not report sizes (tsize), which some firmware needs")
-    return CheckResult(OK)
+        return SiteCheckResult(
+            WARNING, "the server does not report the size, and the file is longer than a boot loader"
+        )
+    if not got.was_size_announced:
+        return SiteCheckResult(WARNING, "the server does not report sizes (tsize), which some firmware needs")
+    return SiteCheckResult(OK)
 
 
-async def check_loader_architecture(context: CheckContext) -> CheckResult:
+async def check_loader_architecture(context: CheckContext) -> SiteCheckResult:
     if context.inventory.pxe.server is None:
         return skipped(NO_SERVER_REASON)
     found = {}
     for arch, (name, got) in (await fetch_loaders_once(context)).items():
-        if isinstance(got, CheckResult):
+        if isinstance(got, SiteCheckResult):
             found[arch] = (
                 got
                 if got.state is SKIPPED
-                else CheckResult(UNKNOWN, f"{name} could not be downloaded", "see tftp-loaders")
+                else SiteCheckResult(UNKNOWN, f"{name} could not be downloaded", "see tftp-loaders")
             )
             continue
-        made_for, described = loader.architecture(got.data)
+        made_for, described = loader.detect_architecture(got.data)
         fix = f"put iPXE's build for {arch} as {name} into the TFTP root, or correct pxe.loaders.{arch}"
         if made_for != arch:
-            found[arch] = CheckResult(FAILED, f"{name} is {described}", fix)
+            found[arch] = SiteCheckResult(FAILED, f"{name} is {described}", fix)
         else:
-            found[arch] = CheckResult(OK) if arch == "bios" else await _check_ipxe_exit_hang(context, arch, name)
+            found[arch] = SiteCheckResult(OK) if arch == "bios" else await _check_ipxe_exit_hang(context, arch, name)
     return combine_results(found, "{} loaders match", "the inventory names no loader (pxe.loaders)")
 
 
-async def _check_ipxe_exit_hang(context: CheckContext, arch: str, name: str) -> CheckResult:
+async def _check_ipxe_exit_hang(context: CheckContext, arch: str, name: str) -> SiteCheckResult:
     """Warn if the UEFI loader is an iPXE version that can hang when it hands the boot back to the firmware."""
     got = await _fetch_loader(context, name, whole=True)
-    if isinstance(got, CheckResult):
-        return CheckResult(WARNING, f"the version of {name} could not be read: {got.reason}")
-    if not (version := loader.hanging_ipxe(got.data)):
-        return CheckResult(OK)
+    if isinstance(got, SiteCheckResult):
+        return SiteCheckResult(WARNING, f"the version of {name} could not be read: {got.reason}")
+    if not (version := loader.hanging_ipxe_version(got.data)):
+        return SiteCheckResult(OK)
     reason = f"{name} is iPXE {version}, which can hang when it hands the boot over to the disk"
-    return CheckResult(WARNING, reason, f"serve iPXE 1.21.1 or later, or its snponly.efi (pxe.loaders.{arch})")
+    return SiteCheckResult(WARNING, reason, f"serve iPXE 1.21.1 or later, or its snponly.efi (pxe.loaders.{arch})")

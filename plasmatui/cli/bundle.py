@@ -11,12 +11,12 @@ from typing import Final
 import click
 
 from plasmatui.cli.completion import complete_node
-from plasmatui.cli.engine_link import engine, expect, run_async
-from plasmatui.cli.failure import DONE, REFUSED, Failure, code_of_problem
-from plasmatui.cli.output import LiveLine, clean, note, print_json, result
-from plasmatui.cli.sets import BETWEEN, pick
+from plasmatui.cli.engine_link import engine_connection, expect_reply, run_async
+from plasmatui.cli.failure import EXIT_OK, EXIT_REFUSED, Failure, exit_code_of_problem
+from plasmatui.cli.output import LiveLine, print_json, print_note, print_result, sanitise
+from plasmatui.cli.sets import NODE_SET_SEPARATOR, select_nodes
 from plasmatui.cli.settings import Settings
-from plasmatui.cli.times import moment_of
+from plasmatui.cli.times import parse_time_option
 from plasmatui.client.errors import EngineUnreachableError
 from plasmatui.model import wire
 from plasmatui.model.node import Node
@@ -42,73 +42,81 @@ def bundle(settings: Settings, words: tuple[str, ...], output: Path, since: str 
     masked, and of your own commands only the program's name is included. Consoles, logs and notes can still be private,
     so read its README.txt before you attach it to a bug report. `plasmatui replay DIR` reads it.
     """
-    begin = moment_of("--since", since) if since else 0.0
+    since_at = parse_time_option("--since", since) if since else 0.0
     return run_async(
-        _bundle(settings, BETWEEN.join(words), Path(os.path.expanduser(output)).absolute(), begin, as_json)
+        _make_and_report_bundle(
+            settings, NODE_SET_SEPARATOR.join(words), Path(os.path.expanduser(output)).absolute(), since_at, as_json
+        )
     )
 
 
-def _unpack(reply: wire.BundleReply, directory: Path) -> None:
+def _unpack_bundle(reply: wire.BundleReply, directory: Path) -> None:
     """Write the files that another user's engine sent, as it would write them itself."""
     try:
         directory.mkdir(mode=0o700, parents=True, exist_ok=True)
         if any(directory.iterdir()):
-            raise Failure(REFUSED, f"no bundle in {directory}: the directory is not empty")
+            raise Failure(EXIT_REFUSED, f"no bundle in {directory}: the directory is not empty")
         directory.chmod(0o700)
         for name, packed in zip(reply.files, reply.packed, strict=True):
             with open(os.open(directory / Path(name).name, os.O_WRONLY | os.O_CREAT | os.O_EXCL, 0o600), "wb") as file:
                 file.write(zlib.decompress(packed))
     except OSError as error:
-        raise Failure(REFUSED, f"no bundle in {directory}: {error.strerror or error}") from None
+        raise Failure(EXIT_REFUSED, f"no bundle in {directory}: {error.strerror or error}") from None
 
 
-async def _make(settings: Settings, node_set: str, directory: Path, since: float) -> wire.BundleReply:
-    remote = settings.remote is not None
+async def _make_bundle(settings: Settings, node_set: str, directory: Path, since: float) -> wire.BundleReply:
+    is_remote = settings.remote is not None
 
-    def request(nodes: tuple[Node, ...]) -> wire.MakeBundle:
+    def make_request(nodes: tuple[Node, ...]) -> wire.MakeBundle:
         if node_set.isdecimal() and node_set not in {node.name for node in nodes}:
-            return wire.MakeBundle((), str(directory), since, int(node_set), can_unpack=True, remote=remote)
-        return wire.MakeBundle(pick(node_set, nodes), str(directory), since, can_unpack=True, remote=remote)
+            return wire.MakeBundle((), str(directory), since, int(node_set), can_unpack=True, remote=is_remote)
+        return wire.MakeBundle(select_nodes(node_set, nodes), str(directory), since, can_unpack=True, remote=is_remote)
 
     live = LiveLine()
     try:
-        async with engine(settings, read_only=True) as client:
+        async with engine_connection(settings, read_only=True) as client:
             live.show("collecting logs, and asking the BMCs for their versions")
-            return expect(await client.ask(request(client.welcome.nodes)), wire.BundleReply)
+            return expect_reply(await client.ask(make_request(client.welcome.nodes)), wire.BundleReply)
     except EngineUnreachableError as error:
-        if remote or not (paths := engine_paths(settings.inventory_path())).state.is_dir():
+        if is_remote or not (paths := engine_paths(settings.inventory_path())).state.is_dir():
             raise
-        why = str(error)
+        unreachable_reason = str(error)
     finally:
         live.clear()
     from plasmatui.cli.inventories import load_inventory
-    from plasmatui.offline.bundle import stored_bundle
+    from plasmatui.offline.bundle import write_bundle_without_engine
 
     inventory = load_inventory(settings)
     try:
-        reply = await stored_bundle(request(tuple(inventory.nodes.values())), inventory, paths, why)
+        reply = await write_bundle_without_engine(
+            make_request(tuple(inventory.nodes.values())), inventory, paths, unreachable_reason
+        )
     except OSError as error:
-        raise Failure(REFUSED, f"no bundle in {directory}: {error.strerror or error}") from None
+        raise Failure(EXIT_REFUSED, f"no bundle in {directory}: {error.strerror or error}") from None
     if reply is None:
-        raise Failure(code_of_problem("no-such-operation"), f"there is no operation {node_set}", "name nodes instead")
+        raise Failure(
+            exit_code_of_problem("no-such-operation"), f"there is no operation {node_set}", "name nodes instead"
+        )
     return reply
 
 
-async def _bundle(settings: Settings, node_set: str, directory: Path, since: float, as_json: bool) -> int:
-    reply = await _make(settings, node_set, directory, since)
+async def _make_and_report_bundle(
+    settings: Settings, node_set: str, directory: Path, since: float, as_json: bool
+) -> int:
+    reply = await _make_bundle(settings, node_set, directory, since)
     if reply.packed:
-        _unpack(reply, directory)
+        _unpack_bundle(reply, directory)
     if as_json:
-        told = {"nodes": list(reply.nodes), "files": list(reply.files), "left_out": list(reply.left_out)}
-        print_json({"directory": reply.directory, **told})
+        contents = {"nodes": list(reply.nodes), "files": list(reply.files), "left_out": list(reply.left_out)}
+        print_json({"directory": reply.directory, **contents})
     else:
-        result(reply.directory)
+        print_result(reply.directory)
         for each in reply.left_out:
-            note(clean(f"skipped: {each}"))
+            print_note(sanitise(f"skipped: {each}"))
         can_replay = any(map(_REPLAYABLE_FILE_RE.match, reply.files))
-        replay = f" To see their boots, run: plasmatui replay {reply.directory}" if can_replay else ""
-        note(
+        replay_hint = f" To see their boots, run: plasmatui replay {reply.directory}" if can_replay else ""
+        print_note(
             f"{len(reply.files)} files, which README.txt describes. They include host names, addresses and serial "
-            f"numbers. Check them before you share them.{replay}"
+            f"numbers. Check them before you share them.{replay_hint}"
         )
-    return DONE
+    return EXIT_OK

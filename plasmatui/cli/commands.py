@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from typing import Final
 
-SIM_NODES: Final = 12
+DEFAULT_SIM_NODE_COUNT: Final = 12
 """Default number of nodes of a simulated rack."""
 
 COMMANDS: Final = {
@@ -56,7 +56,7 @@ COMMANDS: Final = {
 """Command -> module of this package, in the order of the manual. Orders that only need their declaration
 (`model/orders/`) are missing here."""
 
-_AFTER_ORDERS: Final = "backup"
+_FIRST_COMMAND_AFTER_OPERATIONS: Final = "backup"
 """The manual lists these orders before this command."""
 
 
@@ -64,7 +64,9 @@ def command_names() -> list[str]:
     """Return the names of all commands in the order of the manual."""
     from plasmatui.model.orders import ORDERS
 
-    orders = [about.words for about in ORDERS.values() if " " not in about.words and about.words not in COMMANDS]
+    operation_commands = [
+        about.words for about in ORDERS.values() if " " not in about.words and about.words not in COMMANDS
+    ]
     names = list(COMMANDS)
-    place = names.index(_AFTER_ORDERS)
-    return [*names[:place], *orders, *names[place:]]
+    index = names.index(_FIRST_COMMAND_AFTER_OPERATIONS)
+    return [*names[:index], *operation_commands, *names[index:]]

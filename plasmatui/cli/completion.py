@@ -16,7 +16,7 @@ from plasmatui.cli.settings import Settings
 from plasmatui.model.node import Node
 
 
-def complete_set(ctx: click.Context, _param: click.Parameter, typed: str) -> list[str]:
+def complete_node_set(ctx: click.Context, _param: click.Parameter, typed: str) -> list[str]:
     """Complete the last operand of a node set, and keep the text before it."""
     nodes = inventory_nodes(ctx)
     if not nodes:
@@ -24,12 +24,12 @@ def complete_set(ctx: click.Context, _param: click.Parameter, typed: str) -> lis
     from plasmatui.inventory.nodesets import groups
 
     names = [node.name for node in nodes] + [f"@{group}" for group in groups(nodes)]
-    given = ctx.find_root().params
-    only_sets = [each.name for each in ctx.command.params if isinstance(each, click.Argument)] == ["node_set"]
-    if only_sets and not given.get("sim"):
-        inventory = given.get("inventory")
-        quick_completion.keep(str(inventory) if inventory else None, ctx.command_path.split()[1:], names)
-    return quick_completion.operands(typed, names)
+    global_options = ctx.find_root().params
+    takes_only_node_set = [each.name for each in ctx.command.params if isinstance(each, click.Argument)] == ["node_set"]
+    if takes_only_node_set and not global_options.get("sim"):
+        inventory = global_options.get("inventory")
+        quick_completion.store_in_cache(str(inventory) if inventory else None, ctx.command_path.split()[1:], names)
+    return quick_completion.complete_last_operand(typed, names)
 
 
 def complete_node(ctx: click.Context, _param: click.Parameter, typed: str) -> list[str]:
@@ -39,8 +39,8 @@ def complete_node(ctx: click.Context, _param: click.Parameter, typed: str) -> li
 
 def inventory_nodes(ctx: click.Context) -> Sequence[Node]:
     """Return the nodes of the inventory selected by the global options, none if it is invalid."""
-    given = ctx.find_root().params
-    settings = Settings(given.get("inventory"), given.get("sim"))
+    global_options = ctx.find_root().params
+    settings = Settings(global_options.get("inventory"), global_options.get("sim"))
     from plasmatui.inventory.inventory import InventoryError
     from plasmatui.inventory.loader import load
 

@@ -1,4 +1,4 @@
-"""Do without the command line what needs none of it: the screen, and `power status` while an engine runs."""
+"""Fast paths that avoid loading click: opening the screen, and `power status` while an engine runs."""
 
 from __future__ import annotations
 
@@ -7,18 +7,18 @@ from collections.abc import Sequence
 from dataclasses import replace
 from pathlib import Path
 
-from plasmatui.cli.quick_completion import VARIABLE
+from plasmatui.cli.quick_completion import COMPLETION_VARIABLE
 from plasmatui.cli.settings import Settings
 from plasmatui.paths import zone
 
 
-def screen_settings(arguments: Sequence[str]) -> Settings | None:
-    """Return the options, None if there is anything else that only the command line can read or explain."""
-    settings, words = _options(arguments)
-    return settings if not words and VARIABLE not in os.environ else None
+def parse_screen_settings(arguments: Sequence[str]) -> Settings | None:
+    """Return the global options, or None if there are arguments that only click can parse or explain."""
+    settings, words = _parse_global_options(arguments)
+    return settings if not words and COMPLETION_VARIABLE not in os.environ else None
 
 
-def _options(arguments: Sequence[str]) -> tuple[Settings, list[str]]:
+def _parse_global_options(arguments: Sequence[str]) -> tuple[Settings, list[str]]:
     """Read the options at the beginning. Return them, and the words after them."""
     settings, words = Settings(), list(arguments)
     while words:
@@ -38,7 +38,7 @@ def _options(arguments: Sequence[str]) -> tuple[Settings, list[str]]:
     return settings, words
 
 
-def open_directly(settings: Settings) -> int:
+def open_screen_directly(settings: Settings) -> int:
     """Open the screen and return the exit code."""
     from plasmatui.cli.screen import open_screen
 
@@ -46,31 +46,31 @@ def open_directly(settings: Settings) -> int:
         zone.use_kept()
         return open_screen(settings)
     except (Exception, KeyboardInterrupt) as error:  # noqa: BLE001 - it is raised again
-        return _explained(settings, error)
+        return _report_failure(settings, error)
 
 
-def power_status(arguments: Sequence[str]) -> int | None:
-    """Answer `power status [SET...] [--json]` and return the exit code. Return None if the command line has to."""
-    settings, words = _options(arguments)
+def try_quick_power_status(arguments: Sequence[str]) -> int | None:
+    """Answer `power status [SET...] [--json]` and return the exit code, or None if click has to do it."""
+    settings, words = _parse_global_options(arguments)
     sets = [word for word in words[2:] if word != "--json"]
     if words[:2] != ["power", "status"] or any(word.startswith("-") for word in sets):
         return None
-    from plasmatui.cli.sets import ALL, BETWEEN
-    from plasmatui.cli.show.power_status import quick
+    from plasmatui.cli.sets import ALL_NODES, NODE_SET_SEPARATOR
+    from plasmatui.cli.show.power_status import print_power_status_quickly
 
     try:
-        return quick(settings, BETWEEN.join(sets or [ALL]), "--json" in words)
+        return print_power_status_quickly(settings, NODE_SET_SEPARATOR.join(sets or [ALL_NODES]), "--json" in words)
     except (Exception, KeyboardInterrupt) as error:  # noqa: BLE001 - it is raised again
-        return _explained(settings, error)
+        return _report_failure(settings, error)
 
 
-def _explained(settings: Settings, failure: BaseException) -> int:
+def _report_failure(settings: Settings, failure: BaseException) -> int:
     """Let the command line explain a failure, as for every command."""
     from plasmatui.cli import hints
-    from plasmatui.cli.main import ended
+    from plasmatui.cli.main import run_to_exit_code
 
-    def again() -> int:
+    def raise_again() -> int:
         raise failure
 
-    hints.use(settings.options)
-    return ended(again)
+    hints.set_global_options(settings.engine_options_text)
+    return run_to_exit_code(raise_again)

@@ -13,11 +13,11 @@ import click
 
 from plasmatui import units
 from plasmatui.base import pidfd
-from plasmatui.cli.engine_link import engine as connected
-from plasmatui.cli.engine_link import expect, require_writable, run_async, running_engine
-from plasmatui.cli.failure import DONE, FAILED, UNREACHABLE, Failure
-from plasmatui.cli.group import Group
-from plasmatui.cli.output import clean, note, print_json, result
+from plasmatui.cli.engine_link import connect_to_running_engine, expect_reply, require_writable, run_async
+from plasmatui.cli.engine_link import engine_connection as connected
+from plasmatui.cli.failure import EXIT_FAILED, EXIT_OK, EXIT_UNREACHABLE, Failure
+from plasmatui.cli.group import SuggestingGroup
+from plasmatui.cli.output import print_json, print_note, print_result, sanitise
 from plasmatui.cli.settings import Settings
 from plasmatui.client.errors import NOBODY, EngineUnreachableError, OtherVersionError
 from plasmatui.model import wire
@@ -27,11 +27,11 @@ from plasmatui.paths import engine_paths
 if TYPE_CHECKING:
     from plasmatui.client import EngineClient
 
-STOP_LIMIT = 30.0
+STOP_TIMEOUT = 30.0
 """Seconds that an engine gets to close its sessions with the BMCs."""
 
 
-@click.group(cls=Group)
+@click.group(cls=SuggestingGroup)
 def engine() -> None:
     """Start, stop, reload or inspect the background process."""
 
@@ -40,16 +40,16 @@ def engine() -> None:
 @click.pass_obj
 def start(settings: Settings) -> int:
     """Start the engine of the inventory if it is not running."""
-    return run_async(_start(settings))
+    return run_async(_start_engine(settings))
 
 
-async def _start(settings: Settings) -> int:
+async def _start_engine(settings: Settings) -> int:
     async with connected(settings, read_only=True) as client:
-        result(
+        print_result(
             f"engine is running: process {client.welcome.pid}, {len(client.welcome.nodes)} nodes of "
-            f"{_inventory(client)}"
+            f"{_inventory_path_text(client)}"
         )
-    return DONE
+    return EXIT_OK
 
 
 @engine.command()
@@ -57,12 +57,12 @@ async def _start(settings: Settings) -> int:
 @click.pass_obj
 def stop(settings: Settings, force: bool) -> int:
     """Stop the engine. It closes all BMC sessions first."""
-    from plasmatui.setup.services import engine_unit
+    from plasmatui.setup.services import find_engine_unit
 
     require_writable(settings)
     code = run_async(stop_engine(settings, force))
-    if settings.remote is None and settings.sim is None and (unit := engine_unit(settings.inventory_path())):
-        note(f"Any command now starts an engine outside systemd. To avoid that, run: sudo systemctl start {unit}")
+    if settings.remote is None and settings.sim is None and (unit := find_engine_unit(settings.inventory_path())):
+        print_note(f"Any command now starts an engine outside systemd. To avoid that, run: sudo systemctl start {unit}")
     return code
 
 
@@ -70,73 +70,73 @@ async def stop_engine(settings: Settings, force: bool) -> int:
     import asyncio
 
     try:
-        connected_client = await running_engine(settings)
+        connected_client = await connect_to_running_engine(settings)
     except OtherVersionError as error:
-        return await _stop_other(error, force)
+        return await _stop_other_version(error, force)
     except EngineUnreachableError as error:
         if isinstance(error.__cause__, NOBODY):
-            note("the engine is not running")
-            return DONE
+            print_note("the engine is not running")
+            return EXIT_OK
         if not error.pid:
             raise
-        await asyncio.to_thread(_end_process, error.pid)
-        result(f"engine stopped: process {error.pid}")
-        return DONE
+        await asyncio.to_thread(_terminate_process, error.pid)
+        print_result(f"engine stopped: process {error.pid}")
+        return EXIT_OK
     ended = asyncio.Event()
     async with connected_client as client:
         pid = client.welcome.pid
         client.on_lost = lambda _reason: ended.set()
         await client.ask(wire.StopEngine(force))
         try:
-            async with asyncio.timeout(STOP_LIMIT):
+            async with asyncio.timeout(STOP_TIMEOUT):
                 await ended.wait()
         except TimeoutError:
-            where = settings.remote
-            log = f"its log on {where.host}" if where else engine_paths(settings.inventory_path(start_rack=False)).log
+            remote = settings.remote
+            log = f"its log on {remote.host}" if remote else engine_paths(settings.inventory_path(start_rack=False)).log
             raise Failure(
-                FAILED, f"the engine (process {pid}) has not exited after {STOP_LIMIT:g} s", f"see {log}"
+                EXIT_FAILED, f"the engine (process {pid}) has not exited after {STOP_TIMEOUT:g} s", f"see {log}"
             ) from None
         if settings.remote is not None and not client.dismissed:
             raise EngineUnreachableError(f"cannot tell whether the engine has stopped: {client.lost}")
-    result(f"engine stopped: process {pid}")
-    return DONE
+    print_result(f"engine stopped: process {pid}")
+    return EXIT_OK
 
 
-async def _stop_other(other: OtherVersionError, force: bool) -> int:
+async def _stop_other_version(version_error: OtherVersionError, force: bool) -> int:
     """Stop an engine of another version, with messages that every version understands."""
     import asyncio
 
     from plasmatui.client import end_other
     from plasmatui.client.handshake import FAILURES, ask
 
-    pid = other.engine.pid
-    if refused := await end_other(other, force=force):
-        raise Failure(FAILED, clean(refused))
-    deadline = time.monotonic() + STOP_LIMIT
+    pid = version_error.engine.pid
+    if refused := await end_other(version_error, force=force):
+        raise Failure(EXIT_FAILED, sanitise(refused))
+    deadline = time.monotonic() + STOP_TIMEOUT
     while time.monotonic() < deadline:
         try:
-            await ask(other.socket, Who())
+            await ask(version_error.socket, Who())
         except FAILURES:
-            result(f"engine stopped: process {pid}, plasmatui {clean(other.engine.version)}")
-            return DONE
+            print_result(f"engine stopped: process {pid}, plasmatui {sanitise(version_error.engine.version)}")
+            return EXIT_OK
         await asyncio.sleep(0.1)
-    raise Failure(FAILED, f"the engine (process {pid}) has not exited after {STOP_LIMIT:g} s")
+    raise Failure(EXIT_FAILED, f"the engine (process {pid}) has not exited after {STOP_TIMEOUT:g} s")
 
 
-def _end_process(pid: int) -> None:
+def _terminate_process(pid: int) -> None:
     """Stop an engine without a socket. SIGTERM makes it close its sessions and exit.
 
     Raises:
         Failure: the engine does not exit.
     """
     try:
-        process = pidfd.open_process(pid)
+        process = pidfd.open_pidfd(pid)
     except ProcessLookupError:
         return
     try:
         pidfd.send_signal(process, signal.SIGTERM)
-        if not select.select([process], [], [], STOP_LIMIT)[0]:
-            raise Failure(FAILED, f"the engine (process {pid}) has not exited after {STOP_LIMIT:g} s")
+        if not select.select([process], [], [], STOP_TIMEOUT)[0]:
+            raise Failure(EXIT_FAILED, f"the engine (process {pid}) has not exited after {STOP_TIMEOUT:g} s")
     finally:
         os.close(process)
 
@@ -146,7 +146,7 @@ def _end_process(pid: int) -> None:
 def reload(settings: Settings) -> int:
     """Make the running engine reload the inventory. It refuses an invalid one and lists every error."""
     require_writable(settings)
-    return run_async(_reload(settings))
+    return run_async(_reload_inventory(settings))
 
 
 @engine.command()
@@ -154,30 +154,34 @@ def reload(settings: Settings) -> int:
 def acknowledge(settings: Settings) -> int:
     """Dismiss the notice that the journal was lost. First repeat the locks and drains that were in effect."""
     require_writable(settings)
-    return run_async(_acknowledge(settings))
+    return run_async(_acknowledge_journal_loss(settings))
 
 
-async def _acknowledge(settings: Settings) -> int:
+async def _acknowledge_journal_loss(settings: Settings) -> int:
     async with connected(settings, notices=False) as client:
-        notes = expect(await client.ask(wire.AcknowledgeLoss()), wire.Done).notes
-    result(f"acknowledged: {clean(notes[0])}" if notes else "the journal was not lost; there is nothing to acknowledge")
-    return DONE
+        notes = expect_reply(await client.ask(wire.AcknowledgeLoss()), wire.Done).notes
+    print_result(
+        f"acknowledged: {sanitise(notes[0])}" if notes else "the journal was not lost; there is nothing to acknowledge"
+    )
+    return EXIT_OK
 
 
-async def _reload(settings: Settings) -> int:
+async def _reload_inventory(settings: Settings) -> int:
     try:
-        running = await running_engine(settings)
+        running = await connect_to_running_engine(settings)
     except EngineUnreachableError as error:
         if isinstance(error.__cause__, NOBODY):
-            note("plasmatui: To move the folders of renamed nodes, run `plasmatui engine start`, and reload again.")
+            print_note(
+                "plasmatui: To move the folders of renamed nodes, run `plasmatui engine start`, and reload again."
+            )
         raise
     async with running as client:
-        read = expect(await client.ask(wire.Reload()), wire.Snapshot)
-        result(f"engine reloaded {_inventory(client)}: {len(read.nodes)} nodes")
-        for notice in (*read.files, *read.notices):
+        snapshot = expect_reply(await client.ask(wire.Reload()), wire.Snapshot)
+        print_result(f"engine reloaded {_inventory_path_text(client)}: {len(snapshot.nodes)} nodes")
+        for notice in (*snapshot.files, *snapshot.notices):
             if notice not in client.welcome.notices:
-                note(f"plasmatui: {clean(notice)}")
-    return DONE
+                print_note(f"plasmatui: {sanitise(notice)}")
+    return EXIT_OK
 
 
 @engine.command()
@@ -185,90 +189,97 @@ async def _reload(settings: Settings) -> int:
 @click.pass_obj
 def status(settings: Settings, as_json: bool) -> int:
     """Show whether the engine is running, and its activity. Exit code 5 if it is not running or has another version."""
-    return run_async(_status(settings, as_json))
+    return run_async(_print_status(settings, as_json))
 
 
-async def _status(settings: Settings, as_json: bool) -> int:
-    status_ = await ask_status(settings)
-    if isinstance(status_, EngineUnreachableError):
+async def _print_status(settings: Settings, as_json: bool) -> int:
+    engine_status = await query_engine_status(settings)
+    if isinstance(engine_status, EngineUnreachableError):
         if as_json:
-            print_json({"engine": absent_json(status_)})
+            print_json({"engine": absent_engine_json(engine_status)})
         else:
-            result(absent_line(status_))
-        return UNREACHABLE
+            print_result(absent_engine_line(engine_status))
+        return EXIT_UNREACHABLE
     if as_json:
-        print_json({"engine": {"running": True, **status_json(status_)}})
+        print_json({"engine": {"running": True, **engine_status_json(engine_status)}})
     else:
-        result("\n".join(status_lines(status_)))
-    return DONE
+        print_result("\n".join(engine_status_lines(engine_status)))
+    return EXIT_OK
 
 
-async def ask_status(settings: Settings) -> wire.EngineStatus | EngineUnreachableError:
+async def query_engine_status(settings: Settings) -> wire.EngineStatus | EngineUnreachableError:
     """Return the engine's status, or why no usable engine runs. Never starts one."""
     try:
-        async with await running_engine(settings, read_only=True) as client:
-            return expect(await client.ask(wire.AskEngine()), wire.EngineStatus)
+        async with await connect_to_running_engine(settings, read_only=True) as client:
+            return expect_reply(await client.ask(wire.AskEngine()), wire.EngineStatus)
     except EngineUnreachableError as error:
         return error
 
 
-def absent_json(why: EngineUnreachableError) -> dict[str, Any]:
+def absent_engine_json(error: EngineUnreachableError) -> dict[str, Any]:
     """Return JSON values for a missing engine."""
-    if isinstance(why, OtherVersionError):
-        other = why.engine
+    if isinstance(error, OtherVersionError):
+        other = error.engine
         return {
-            "running": True, "version": other.version, "protocol": other.protocol, "pid": other.pid, "reason": str(why),
-        }  # fmt: skip
-    return {"running": False, "reason": str(why)}
+            "running": True,
+            "version": other.version,
+            "protocol": other.protocol,
+            "pid": other.pid,
+            "reason": str(error),
+        }
+    return {"running": False, "reason": str(error)}
 
 
-def absent_line(why: EngineUnreachableError) -> str:
+def absent_engine_line(error: EngineUnreachableError) -> str:
     """Return a line of text for a missing engine."""
-    if isinstance(why, OtherVersionError):
-        return f"engine: different version ({why})"
-    return f"engine: {'not running' if isinstance(why.__cause__, NOBODY) else 'cannot be queried'} ({why})"
+    if isinstance(error, OtherVersionError):
+        return f"engine: different version ({error})"
+    return f"engine: {'not running' if isinstance(error.__cause__, NOBODY) else 'cannot be queried'} ({error})"
 
 
-def status_json(status_: wire.EngineStatus) -> dict[str, Any]:
+def engine_status_json(engine_status: wire.EngineStatus) -> dict[str, Any]:
     """Return the engine's status as JSON values."""
     import msgspec
 
-    values = msgspec.to_builtins(status_)
+    values = msgspec.to_builtins(engine_status)
     assert isinstance(values, dict)
     values.pop("type", None)
     values["operations"] = values.pop("running")
     return values
 
 
-def status_lines(status_: wire.EngineStatus) -> list[str]:
+def engine_status_lines(engine_status: wire.EngineStatus) -> list[str]:
     """Return the engine's status as lines of text."""
-    bmcs = ", ".join(f"{count} {word}" for word, count in sorted(status_.counts.items())) or "none"
-    numbers = ", ".join(str(number) for number in status_.running)
-    running = f"{len(status_.running)} (number{'s' * bool(status_.running[1:])} {numbers})" if numbers else "none"
-    up = units.age(time.time() - status_.started)
+    bmcs = ", ".join(f"{count} {word}" for word, count in sorted(engine_status.counts.items())) or "none"
+    numbers = ", ".join(str(number) for number in engine_status.running)
+    running = (
+        f"{len(engine_status.running)} (number{'s' * bool(engine_status.running[1:])} {numbers})" if numbers else "none"
+    )
+    up = units.age(time.time() - engine_status.started)
     lines = [
-        f"engine: process {status_.pid}, version {clean(status_.version)}, up {up}",
-        f"inventory: {clean(status_.inventory)}",
-        f"BMCs: {bmcs}; consoles open: {status_.consoles_open}; operations running: {running}",
-        f"load: {status_.cpu_percent:.0f} % of a core, event loop late by {status_.lag_p99_ms:.1f} ms (p99)",
-        f"journal: {clean(status_.journal) or 'kept'}",
+        f"engine: process {engine_status.pid}, version {sanitise(engine_status.version)}, up {up}",
+        f"inventory: {sanitise(engine_status.inventory)}",
+        f"BMCs: {bmcs}; consoles open: {engine_status.consoles_open}; operations running: {running}",
+        f"load: {engine_status.cpu_percent:.0f} % of a core, "
+        f"event loop late by {engine_status.lag_p99_ms:.1f} ms (p99)",
+        f"journal: {sanitise(engine_status.journal) or 'kept'}",
     ]
-    lines += [f"HELD: {clean(text)}" for text in status_.held]
-    if status_.other_engine:
-        lines.append(f"WARNING: {clean(status_.other_engine)}")
-    if status_.shared:
-        lines.append(f"WARNING: the shared store cannot be used: {clean(status_.shared)}")
+    lines += [f"HELD: {sanitise(text)}" for text in engine_status.held]
+    if engine_status.other_engine:
+        lines.append(f"WARNING: {sanitise(engine_status.other_engine)}")
+    if engine_status.shared:
+        lines.append(f"WARNING: the shared store cannot be used: {sanitise(engine_status.shared)}")
     lines += [
-        f"other engine: on {clean(other.host)}, process {other.pid} of {clean(other.user)}, version "
-        f"{clean(other.version)}, up {units.age(time.time() - other.started)}"
-        for other in status_.engines
+        f"other engine: on {sanitise(other.host)}, process {other.pid} of {sanitise(other.user)}, version "
+        f"{sanitise(other.version)}, up {units.age(time.time() - other.started)}"
+        for other in engine_status.engines
     ]
-    if status_.idle_exit:
-        lines.append(f"the engine exits after {units.duration(status_.idle_exit)} without clients or work")
-    for client in status_.clients:
+    if engine_status.idle_exit:
+        lines.append(f"the engine exits after {units.duration(engine_status.idle_exit)} without clients or work")
+    for client in engine_status.clients:
         mode = ", read-only" if client.read_only else ""
         lines.append(
-            f"client {client.client}: {client.kind}, {clean(client.user)} on {clean(client.terminal)}, "
+            f"client {client.client}: {client.kind}, {sanitise(client.user)} on {sanitise(client.terminal)}, "
             f"since {units.age(time.time() - client.since)}{mode}"
         )
     return lines
@@ -295,17 +306,17 @@ def pipe(settings: Settings, start: bool) -> int:
     if os.isatty(0):
         raise click.UsageError("this command is for programs; on another host, run: plasmatui -i ssh://HOST/PATH")
     settings.inventory_path()  # refuses an inventory that is on yet another host
-    serve(run_async(_socket(settings, start)))
-    return DONE
+    serve(run_async(_find_engine_socket(settings, start)))
+    return EXIT_OK
 
 
-async def _socket(settings: Settings, start: bool) -> Path | None:
+async def _find_engine_socket(settings: Settings, start: bool) -> Path | None:
     """Return the socket on which the engine answers, None if it does not run."""
     try:
         async with (
             connected(settings, read_only=True, notices=False)
             if start
-            else await running_engine(settings, read_only=True)
+            else await connect_to_running_engine(settings, read_only=True)
         ) as client:
             return client.socket
     except OtherVersionError as error:
@@ -316,5 +327,5 @@ async def _socket(settings: Settings, start: bool) -> Path | None:
         raise
 
 
-def _inventory(client: EngineClient) -> str:
-    return clean(client.welcome.inventory)
+def _inventory_path_text(client: EngineClient) -> str:
+    return sanitise(client.welcome.inventory)

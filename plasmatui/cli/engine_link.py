@@ -9,8 +9,8 @@ from dataclasses import dataclass
 from functools import partial
 from typing import TYPE_CHECKING, Any, TypeVar
 
-from plasmatui.cli.failure import REFUSED, Failure
-from plasmatui.cli.output import clean, note
+from plasmatui.cli.failure import EXIT_REFUSED, Failure
+from plasmatui.cli.output import print_note, sanitise
 from plasmatui.cli.settings import Settings
 from plasmatui.client.errors import NOBODY, EngineError, EngineUnreachableError
 from plasmatui.model import wire
@@ -23,13 +23,13 @@ if TYPE_CHECKING:
     from plasmatui.client import EngineClient
     from plasmatui.model.failed import FailedOperation
     from plasmatui.model.health import GroupState
-    from plasmatui.offline.records import StoredRecords
+    from plasmatui.offline.records import OfflineJournalReader
     from plasmatui.report.next_steps import NextStepAdvisor
 
 T = TypeVar("T")
 Reply = TypeVar("Reply")
 
-FIRST_ANSWER_LIMIT = 6.0
+FIRST_BMC_ANSWER_TIMEOUT = 6.0
 """Seconds that a command waits for BMCs that the engine has not queried yet."""
 
 
@@ -41,7 +41,9 @@ def run_async(main: Coroutine[Any, Any, T]) -> T:
 
 
 @contextlib.asynccontextmanager
-async def engine(settings: Settings, *, read_only: bool = False, notices: bool = True) -> AsyncIterator[EngineClient]:
+async def engine_connection(
+    settings: Settings, *, read_only: bool = False, notices: bool = True
+) -> AsyncIterator[EngineClient]:
     """Connect to the inventory's engine. Start it if it does not run.
 
     Args:
@@ -57,26 +59,28 @@ async def engine(settings: Settings, *, read_only: bool = False, notices: bool =
         from plasmatui.client.pipe import connect_remote
 
         client = await connect_remote(remote, kind="cli", read_only=settings.read_only or read_only, start=True)
-        async with _greeted(client, notices=notices, verbose=settings.verbose):
+        async with _client_session(client, notices=notices, verbose=settings.verbose):
             yield client
         return
-    path = settings.engine_inventory()
+    path = settings.inventory_path_for_engine()
     try:
         client = await connect_or_start(
-            path, kind="cli", read_only=settings.read_only or read_only, idle=settings.engine_idle
+            path, kind="cli", read_only=settings.read_only or read_only, idle=settings.engine_idle_seconds
         )
     except EngineUnreachableError:
-        from plasmatui.cli.inventories import refuse_wrong_inventory
+        from plasmatui.cli.inventories import load_valid_inventory
 
-        refuse_wrong_inventory(path)  # if this is why no engine runs, it is the better message
+        load_valid_inventory(path)  # if this is why no engine runs, it is the better message
         raise
     if notices and (current := engine_paths(path).current()) != path:
-        note(f"plasmatui: the link to {clean(str(path))} has changed, and the engine reads {clean(str(current))}")
-    async with _greeted(client, notices=notices, verbose=settings.verbose):
+        print_note(
+            f"plasmatui: the link to {sanitise(str(path))} has changed, and the engine reads {sanitise(str(current))}"
+        )
+    async with _client_session(client, notices=notices, verbose=settings.verbose):
         yield client
 
 
-async def running_engine(settings: Settings, *, read_only: bool = False) -> EngineClient:
+async def connect_to_running_engine(settings: Settings, *, read_only: bool = False) -> EngineClient:
     """Connect to the inventory's engine. None is started.
 
     Raises:
@@ -92,11 +96,13 @@ async def running_engine(settings: Settings, *, read_only: bool = False) -> Engi
 
 
 @contextlib.asynccontextmanager
-async def _greeted(client: EngineClient, *, notices: bool = True, verbose: bool = False) -> AsyncIterator[EngineClient]:
+async def _client_session(
+    client: EngineClient, *, notices: bool = True, verbose: bool = False
+) -> AsyncIterator[EngineClient]:
     """Print the engine's notices, and close the connection at the end."""
     async with client:
         for notice in client.welcome.notices if notices else ():
-            note(f"plasmatui: {clean(notice)}")
+            print_note(f"plasmatui: {sanitise(notice)}")
         if verbose:
             from plasmatui.cli.verbose import follow_trace
 
@@ -113,39 +119,42 @@ async def refresh_running_engine(settings: Settings) -> None:
             await client.ask(wire.RefreshInventory())
     except (EngineError, EngineUnreachableError) as error:
         if not isinstance(error.__cause__, NOBODY):
-            note(
-                f"plasmatui: the engine has not read the change: {clean(str(error))}. Correct it, then run `plasmatui "
+            print_note(
+                "plasmatui: the engine has not read the change: "
+                f"{sanitise(str(error))}. Correct it, then run `plasmatui "
                 "engine reload`."
             )
 
 
 @dataclass(frozen=True)
-class Records:
-    """Answers requests for operations, their output and the audit log.
+class RecordSource:
+    """A source of operations, their output and the audit log: the running engine, or its journal.
 
     Attributes:
-        nodes: returns the nodes of the inventory.
-        notes: returns the notes of a node.
-        engines: returns the engines on other hosts (`policy.shared`).
+        get_nodes: returns the nodes of the inventory.
+        read_notes: returns the notes of a node.
+        list_engines: returns the engines on other hosts (`policy.shared`).
         client: the running engine, or None if its journal is read.
     """
 
     ask: Callable[[wire.ListOperations | wire.AskOperationLog | wire.ListAudit | AskTrace], Awaitable[wire.ReplyBody]]
-    nodes: Callable[[], tuple[Node, ...]]
-    notes: Callable[[str], Awaitable[tuple[NodeNote, ...]]]
-    engines: Callable[[], Awaitable[tuple[wire.EngineInfo, ...]]]
+    get_nodes: Callable[[], tuple[Node, ...]]
+    read_notes: Callable[[str], Awaitable[tuple[NodeNote, ...]]]
+    list_engines: Callable[[], Awaitable[tuple[wire.EngineInfo, ...]]]
     client: EngineClient | None = None
 
 
 @contextlib.asynccontextmanager
-async def records(settings: Settings, *, resume: bool = False, shared: bool = False) -> AsyncIterator[Records]:
-    """Ask the inventory's engine for what was done, or read its journal if it does not run.
+async def open_record_source(
+    settings: Settings, *, resume: bool = False, shared: bool = False
+) -> AsyncIterator[RecordSource]:
+    """Open the running engine as a source of past operations, or its journal if it is not running.
 
     Args:
         resume: start the engine if it has unfinished operations, since it continues them.
         shared: start the engine if others share their changes with it (`policy.shared`), since it has to fetch them.
 
-    Raises: as `engine`.
+    Raises: as `engine_connection`.
     """
     import asyncio
 
@@ -159,40 +168,44 @@ async def records(settings: Settings, *, resume: bool = False, shared: bool = Fa
             client = await connect(paths, kind="cli", read_only=True)
         except EngineUnreachableError as error:
             if isinstance(error.__cause__, NOBODY) and not await asyncio.to_thread(is_anothers, paths):
-                stored = await _stored(paths, resume)
+                stored = await _open_stored_records(paths, resume)
         if shared and stored is not None and load_inventory(settings).policy.shared is not None:
             stored = None
     if stored is not None:
-        yield Records(stored.ask, lambda: tuple(load_inventory(settings).nodes.values()), stored.notes, stored.engines)
+        yield RecordSource(
+            stored.ask, lambda: tuple(load_inventory(settings).nodes.values()), stored.notes, stored.engines
+        )
         return
-    async with engine(settings, read_only=True) if client is None else _greeted(client) as running:
+    async with engine_connection(settings, read_only=True) if client is None else _client_session(client) as running:
 
         async def engines() -> tuple[wire.EngineInfo, ...]:
-            return expect(await running.ask(wire.AskEngine()), wire.EngineStatus).engines
+            return expect_reply(await running.ask(wire.AskEngine()), wire.EngineStatus).engines
 
-        yield Records(running.ask, lambda: running.welcome.nodes, partial(notes_of, running), engines, running)
+        yield RecordSource(
+            running.ask, lambda: running.welcome.nodes, partial(read_node_notes, running), engines, running
+        )
 
 
-async def notes_of(client: EngineClient, node: str) -> tuple[NodeNote, ...]:
+async def read_node_notes(client: EngineClient, node: str) -> tuple[NodeNote, ...]:
     """Return the notes of a node."""
-    watcher = Watcher(client)
-    await watcher.begin()
+    watcher = EngineStateWatcher(client)
+    await watcher.start()
     return watcher.states[node].notes if node in watcher.states else ()
 
 
-async def _stored(paths: EnginePaths, resume: bool) -> StoredRecords | None:
+async def _open_stored_records(paths: EnginePaths, resume: bool) -> OfflineJournalReader | None:
     """Return the journal of a stopped engine, or None if the engine has to start."""
     import asyncio
 
-    from plasmatui.offline.records import StoredRecords, is_readable
+    from plasmatui.offline.records import OfflineJournalReader, is_journal_readable
 
-    if not await asyncio.to_thread(is_readable, paths.journal):
+    if not await asyncio.to_thread(is_journal_readable, paths.journal):
         return None
-    found = StoredRecords(paths)
-    return None if resume and await found.unfinished() else found
+    stored = OfflineJournalReader(paths)
+    return None if resume and await stored.has_unfinished_operations() else stored
 
 
-async def restarted(settings: Settings, *, read_only: bool = True) -> EngineClient:
+async def connect_after_restart(settings: Settings, *, read_only: bool = True) -> EngineClient:
     """Connect to the next engine after an orderly shutdown. Does not start one, because a user may have stopped it.
 
     Raises:
@@ -205,14 +218,14 @@ async def restarted(settings: Settings, *, read_only: bool = True) -> EngineClie
     deadline = time.monotonic() + RESTART
     while True:
         try:
-            return await running_engine(settings, read_only=read_only)
+            return await connect_to_running_engine(settings, read_only=read_only)
         except EngineUnreachableError:
             if time.monotonic() > deadline:
                 raise
         await asyncio.sleep(0.1)
 
 
-def expect(reply: wire.ReplyBody, kind: type[Reply]) -> Reply:
+def expect_reply(reply: wire.ReplyBody, kind: type[Reply]) -> Reply:
     """Return `reply` after checking that it is a `kind`.
 
     Raises:
@@ -227,11 +240,11 @@ def expect(reply: wire.ReplyBody, kind: type[Reply]) -> Reply:
 
 
 PLANNER_TIMEOUT = 3.0
-READING_TIMEOUT = 6.0
+NODE_READING_TIMEOUT = 6.0
 """Seconds for monitoring's next tick, which is 2 s away at most, and for one login."""
 
 
-class Watcher:
+class EngineStateWatcher:
     """The engine's state as received by this client. `changed` is set at every change and when the connection ends."""
 
     def __init__(self, client: EngineClient) -> None:
@@ -241,49 +254,56 @@ class Watcher:
         self.states: dict[str, NodeState] = {}
         self.operations: dict[int, OperationRecord] = {}
         self.groups: tuple[GroupState, ...] = ()
-        self.failed: tuple[FailedOperation, ...] = ()
+        self.failed_operations: tuple[FailedOperation, ...] = ()
         self.changed = asyncio.Event()
         self.on_events: Callable[[wire.Changes], None] | None = None
 
-    async def begin(self) -> wire.Snapshot:
+    async def start(self) -> wire.Snapshot:
         """Start receiving changes. Return the first snapshot."""
-        self.client.on_changes = self._apply
-        self.client.on_lost = self._lost
-        snapshot = expect(await self.client.ask(wire.Watch(summaries=True)), wire.Snapshot)
+        self.client.on_changes = self._apply_changes
+        self.client.on_lost = self._on_connection_lost
+        snapshot = expect_reply(await self.client.ask(wire.Watch(summaries=True)), wire.Snapshot)
         for state in snapshot.states:
             self.states.setdefault(state.name, state)
         for operation in snapshot.operations:
             if not operation.state.ended:
                 self.operations.setdefault(operation.number, operation)
         self.groups = snapshot.groups
-        self.failed = snapshot.failed
+        self.failed_operations = snapshot.failed
         return snapshot
 
-    def situation(self) -> NextStepAdvisor:
-        """Return the whole site as it is now, from which the next steps follow."""
+    def next_step_advisor(self) -> NextStepAdvisor:
+        """Return an advisor that derives the next steps from the current state of the whole site."""
         from plasmatui.report.next_steps import NextStepAdvisor
 
         running = {number: record for number, record in self.operations.items() if not record.state.ended}
         welcome = self.client.welcome
         nodes = {node.name: node for node in welcome.nodes}
-        return NextStepAdvisor(self.states, self.groups, running, self.failed, time.time(), nodes, welcome.cluster)
+        return NextStepAdvisor(
+            self.states, self.groups, running, self.failed_operations, time.time(), nodes, welcome.cluster
+        )
 
-    async def checked_situation(self, just_failed: Collection[str] = ()) -> NextStepAdvisor:
-        """The same, once monitoring has read the nodes on which an operation has `just_failed`, and the planner has
-        checked the commands of the steps. Neither a slow node nor a slow guard is waited for."""
+    async def checked_next_step_advisor(self, just_failed: Collection[str] = ()) -> NextStepAdvisor:
+        """Return the advisor once the failed nodes were read and the planner has checked the next steps.
+
+        `just_failed` are the nodes on which an operation has just failed. Neither a slow node nor a slow guard is
+        waited for.
+        """
         known = [node for node in just_failed if node in self.states]
-        await self._wait_while(lambda: any(self.states[node].signs.awaits_reading for node in known), READING_TIMEOUT)
-        await self._wait_while(lambda: self.situation().awaits_planner(), PLANNER_TIMEOUT)
-        return self.situation()
+        await self._wait_while(
+            lambda: any(self.states[node].signs.awaits_reading for node in known), NODE_READING_TIMEOUT
+        )
+        await self._wait_while(lambda: self.next_step_advisor().awaits_planner(), PLANNER_TIMEOUT)
+        return self.next_step_advisor()
 
-    async def _wait_while(self, is_pending: Callable[[], bool], limit: float) -> None:
-        end = time.monotonic() + limit
+    async def _wait_while(self, is_pending: Callable[[], bool], timeout: float) -> None:
+        deadline = time.monotonic() + timeout
         with contextlib.suppress(EngineUnreachableError):  # the result that the caller has is still worth showing
-            while is_pending() and (left := end - time.monotonic()) > 0:
-                await self.wait(left)
+            while is_pending() and (left := deadline - time.monotonic()) > 0:
+                await self.wait_for_change(left)
 
-    async def wait(self, limit: float | None = None) -> None:
-        """Wait for the next change, at most `limit` seconds.
+    async def wait_for_change(self, timeout: float | None = None) -> None:
+        """Wait for the next change, at most `timeout` seconds.
 
         Raises:
             EngineUnreachableError: the connection ended.
@@ -291,24 +311,24 @@ class Watcher:
         import asyncio
 
         with contextlib.suppress(TimeoutError):
-            async with asyncio.timeout(limit):
+            async with asyncio.timeout(timeout):
                 await self.changed.wait()
         self.changed.clear()
         if self.client.lost is not None:
             raise EngineUnreachableError(f"the connection to the engine ended: {self.client.lost}")
 
-    def _apply(self, changes: wire.Changes) -> None:
+    def _apply_changes(self, changes: wire.Changes) -> None:
         self.states.update((state.name, state) for state in changes.states)
         self.operations.update((operation.number, operation) for operation in changes.operations)
         if changes.groups is not None:
             self.groups = changes.groups
         if changes.failed is not None:
-            self.failed = changes.failed
+            self.failed_operations = changes.failed
         if self.on_events is not None:
             self.on_events(changes)
         self.changed.set()
 
-    def _lost(self, _: str) -> None:
+    def _on_connection_lost(self, _: str) -> None:
         self.changed.set()
 
 
@@ -319,4 +339,4 @@ def require_writable(settings: Settings) -> None:
         Failure: `--read-only` was given.
     """
     if settings.read_only:
-        raise Failure(REFUSED, "this command changes machines, but --read-only was given", "omit --read-only")
+        raise Failure(EXIT_REFUSED, "this command changes machines, but --read-only was given", "omit --read-only")

@@ -8,24 +8,24 @@ from pathlib import Path
 
 from plasmatui import units
 
-DONE = 0
-FAILED = 1
-USAGE = 2
-SOME_FAILED = 3
-REFUSED = 4
-UNREACHABLE = 5
-INTERRUPTED = 130
+EXIT_OK = 0
+EXIT_FAILED = 1
+EXIT_USAGE = 2
+EXIT_SOME_FAILED = 3
+EXIT_REFUSED = 4
+EXIT_UNREACHABLE = 5
+EXIT_INTERRUPTED = 130
 
-_BY_PROBLEM = {
-    "refused": REFUSED,
-    "read-only": REFUSED,
-    "role": REFUSED,
-    "locked": REFUSED,
-    "unknown-node": USAGE,
-    "no-such-operation": USAGE,
-    "inventory": USAGE,
-    "too-large": USAGE,
-    "cancelled": INTERRUPTED,
+_EXIT_CODE_BY_PROBLEM = {
+    "refused": EXIT_REFUSED,
+    "read-only": EXIT_REFUSED,
+    "role": EXIT_REFUSED,
+    "locked": EXIT_REFUSED,
+    "unknown-node": EXIT_USAGE,
+    "no-such-operation": EXIT_USAGE,
+    "inventory": EXIT_USAGE,
+    "too-large": EXIT_USAGE,
+    "cancelled": EXIT_INTERRUPTED,
 }
 
 
@@ -39,16 +39,16 @@ class Failure(Exception):  # noqa: N818 - it is how a command ends, not always a
         self.hint = hint
 
 
-def code_of_problem(problem_id: str) -> int:
+def exit_code_of_problem(problem_id: str) -> int:
     """Return the exit code for a problem reported by the engine."""
-    return _BY_PROBLEM.get(problem_id, FAILED)
+    return _EXIT_CODE_BY_PROBLEM.get(problem_id, EXIT_FAILED)
 
 
-def code_of_results(failed: int, total: int) -> int:
+def exit_code_of_results(failed: int, total: int) -> int:
     """Return 0 if no node failed, 1 if all did, 3 if some did."""
     if failed == 0:
-        return DONE
-    return FAILED if failed == total else SOME_FAILED
+        return EXIT_OK
+    return EXIT_FAILED if failed == total else EXIT_SOME_FAILED
 
 
 def write_crash_file(error: BaseException) -> Path | None:
@@ -61,17 +61,17 @@ def write_crash_file(error: BaseException) -> Path | None:
 
     try:
         directory = make_private(crash_dir())
-        path = directory / f"cli-{units.stamp()}-{os.getpid()}.txt"
+        path = directory / f"cli-{units.file_timestamp()}-{os.getpid()}.txt"
         descriptor = os.open(path, os.O_WRONLY | os.O_CREAT | os.O_EXCL, 0o600)
         with os.fdopen(descriptor, "w", encoding="utf-8", errors="backslashreplace") as file:
             file.write(f"plasmatui {__version__}, Python {sys.version.split()[0]}\n\n")
-            file.write(_redacted(error))
+            file.write(_redacted_traceback(error))
     except (OSError, UnsafeDirectoryError):
         return None
     return path
 
 
-def _redacted(error: BaseException) -> str:
+def _redacted_traceback(error: BaseException) -> str:
     """Return the traceback without messages and local variables. Both may contain data from files or machines."""
     import traceback  # every command loads this module
 

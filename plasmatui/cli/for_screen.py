@@ -1,4 +1,4 @@
-"""The commands as the screen's `:` line sees them. All that it knows comes from their own declarations."""
+"""Parse and complete commands for the TUI's `:` line, using only their click declarations."""
 
 from __future__ import annotations
 
@@ -12,27 +12,30 @@ import click
 from plasmatui.cli.commands import command_names
 from plasmatui.cli.root import root_group
 from plasmatui.cli.sets import fold
-from plasmatui.cli.spellings import ALIASES
+from plasmatui.cli.spellings import COMMAND_ALIASES
 from plasmatui.client.orders import SET, kind_named, parameters
 from plasmatui.model.orders import ORDERS
-from plasmatui.ui.commands.cli_interface import Call
+from plasmatui.ui.commands.cli_interface import CliInvocation
 from plasmatui.ui.shell_text import with_home_expanded
 
-_ROOT: Final = root_group()
+_ROOT_COMMAND: Final = root_group()
 _NODE_ARGUMENTS: Final = (SET, "node", "words")
 """Names of the arguments that take nodes."""
-_OTHER_RACK: Final = frozenset(("-i", "--inventory", "--sim"))
-_UNASKED: Final = frozenset(("-y", "--yes", "--confirm"))
+_CLUSTER_SELECTING_FLAGS: Final = frozenset(("-i", "--inventory", "--sim"))
+_SKIP_CONFIRMATION_FLAGS: Final = frozenset(("-y", "--yes", "--confirm"))
 
 
 @dataclass
-class _Line:
-    """The parts of a line. `end`: the index behind the command's name and its arguments, where one more belongs."""
+class _PartialCommandLine:
+    """A command line that may be incomplete.
+
+    `end_index`: the index after the command's name and its arguments, where one more belongs.
+    """
 
     command: click.Command
     arguments: list[str] = field(default_factory=list)
-    options: set[str] = field(default_factory=set)
-    end: int = 0
+    given_flags: set[str] = field(default_factory=set)
+    end_index: int = 0
 
     @property
     def next_argument(self) -> click.Argument | None:
@@ -44,50 +47,55 @@ class _Line:
         return self.next_argument is not None and self.next_argument.name in _NODE_ARGUMENTS
 
     @property
-    def flags(self) -> dict[str, click.Option]:
+    def option_by_flag(self) -> dict[str, click.Option]:
         options = (each for each in self.command.params if isinstance(each, click.Option) and not each.hidden)
         return {flag: option for option in options for flag in (*option.opts, *option.secondary_opts)}
 
 
-def _read(words: Sequence[str]) -> _Line:
-    """Unlike click's parser, this takes incomplete lines, and neither prints nor opens anything."""
-    line = _Line(_ROOT)
+def _parse_partial_line(words: Sequence[str]) -> _PartialCommandLine:
+    """Parse a line that may be incomplete. Unlike click's parser, this neither prints nor opens anything."""
+    line = _PartialCommandLine(_ROOT_COMMAND)
     rest = iter(enumerate(words, 1))
     for end, word in rest:
         if word == "--":
             break
         if word.startswith("-") and word != "-":
             flag = word.partition("=")[0] if word.startswith("--") else word[:2]
-            line.options.add(flag)
-            if word in line.flags and not line.flags[word].is_flag:
+            line.given_flags.add(flag)
+            if word in line.option_by_flag and not line.option_by_flag[word].is_flag:
                 next(rest, None)
             continue
-        line.end = end
-        below = None if line.arguments else _below(line.command, word)
-        if below is not None:
-            line.command = below
+        line.end_index = end
+        subcommand = None if line.arguments else _find_subcommand(line.command, word)
+        if subcommand is not None:
+            line.command = subcommand
             continue
         line.arguments.append(word)
-        if _runs_on_nodes(line.command):
+        if _takes_remote_command(line.command):
             break
-    if not _runs_on_nodes(line.command):
+    if not _takes_remote_command(line.command):
         line.arguments += [word for _, word in rest]
     return line
 
 
-def _below(command: click.Command, word: str) -> click.Command | None:
+def _find_subcommand(command: click.Command, word: str) -> click.Command | None:
     if not isinstance(command, click.Group):
         return None
-    return command.get_command(click.Context(command), ALIASES.get(word, word) if command is _ROOT else word)
+    return command.get_command(
+        click.Context(command), COMMAND_ALIASES.get(word, word) if command is _ROOT_COMMAND else word
+    )
 
 
-def _runs_on_nodes(command: click.Command) -> bool:
+def _takes_remote_command(command: click.Command) -> bool:
     """Whether the words after its nodes are a command for them, as those of `ssh` are."""
     return command.context_settings.get("allow_interspersed_args") is False
 
 
-def _is_declared_form(line: _Line, words: Sequence[str]) -> bool:
-    """Whether an order is written as the screen's parser takes it. `backup make` is not, since `make` is no node."""
+def _is_declared_form(line: _PartialCommandLine, words: Sequence[str]) -> bool:
+    """Whether an operation is written in the form that the TUI's parser accepts.
+
+    `backup make` is not, since `make` is no node.
+    """
     kind = kind_named(words)
     if kind is None:
         return False
@@ -96,71 +104,77 @@ def _is_declared_form(line: _Line, words: Sequence[str]) -> bool:
 
 
 class ScreenCommands:
-    """Implements `RealCommands`."""
+    """Gives the TUI the names, completions and calls of the command line's commands."""
 
-    def names(self) -> list[str]:
-        return [*command_names(), *ALIASES]
+    def command_names(self) -> list[str]:
+        return [*command_names(), *COMMAND_ALIASES]
 
-    def following(self, words: Sequence[str], nodes: Sequence[str]) -> list[str]:
-        line = _read(words)
-        if line.command is _ROOT or (_runs_on_nodes(line.command) and line.arguments):
+    def completions_after(self, words: Sequence[str], nodes: Sequence[str]) -> list[str]:
+        line = _parse_partial_line(words)
+        if line.command is _ROOT_COMMAND or (_takes_remote_command(line.command) and line.arguments):
             return []
         if line.next_argument is not None and isinstance(line.next_argument.type, click.Choice):
             return [str(choice) for choice in line.next_argument.type.choices]
-        found: list[str] = []
+        candidates: list[str] = []
         if isinstance(line.command, click.Group) and not line.arguments:
-            found += [name for name, each in line.command.commands.items() if not each.hidden]
+            candidates += [name for name, each in line.command.commands.items() if not each.hidden]
         if any(each.name in _NODE_ARGUMENTS for each in line.command.params):
-            found += nodes
-        unused = (flag for flag in line.flags if flag not in line.options | _UNASKED)
-        return found + [flag for flag in unused if flag.startswith("--")]
+            candidates += nodes
+        unused = (flag for flag in line.option_by_flag if flag not in line.given_flags | _SKIP_CONFIRMATION_FLAGS)
+        return candidates + [flag for flag in unused if flag.startswith("--")]
 
-    def call(self, words: Sequence[str], marked: Sequence[str], cursor: str = "") -> Call:
-        line = _read(words)
-        if other := (line.options & _OTHER_RACK).difference(line.flags):
+    def prepare_invocation(
+        self, words: Sequence[str], marked_nodes: Sequence[str], cursor_node: str = ""
+    ) -> CliInvocation:
+        line = _parse_partial_line(words)
+        if cluster_flags := (line.given_flags & _CLUSTER_SELECTING_FLAGS).difference(line.option_by_flag):
             raise ValueError(
-                f"Omit {min(other)}: a command in the TUI is for the open cluster. :clusters opens another."
+                f"Omit {min(cluster_flags)}: a command in the TUI is for the open cluster. :clusters opens another."
             )
         is_default_order = isinstance(line.command, click.Group) and kind_named(words) is not None
-        is_order = is_default_order or "--detach" in line.flags
-        unasked = line.options & _UNASKED
-        if is_order and unasked:
-            raise ValueError(f"Omit {min(unasked)}: in the TUI, an operation always shows its plan and asks.")
+        is_order = is_default_order or "--detach" in line.option_by_flag
+        skip_flags = line.given_flags & _SKIP_CONFIRMATION_FLAGS
+        if is_order and skip_flags:
+            raise ValueError(f"Omit {min(skip_flags)}: in the TUI, an operation always shows its plan and asks.")
 
         has_dialog = is_order and _is_declared_form(line, words)
-        is_for_nodes = _runs_on_nodes(line.command)
-        whole = list(words) if is_for_nodes else [with_home_expanded(word) for word in words]
-        if "--no-screen" in line.flags:
-            whole.append("--no-screen")
+        takes_remote_command = _takes_remote_command(line.command)
+        full_words = list(words) if takes_remote_command else [with_home_expanded(word) for word in words]
+        if "--no-screen" in line.option_by_flag:
+            full_words.append("--no-screen")
         # A command that needs no nodes is about the whole site, such as `recover-cluster`. Only marks narrow it.
         needs_nodes = line.next_argument is not None and line.next_argument.required
-        if not marked and cursor and needs_nodes:
-            marked = (cursor,)
+        if not marked_nodes and cursor_node and needs_nodes:
+            marked_nodes = (cursor_node,)
         # The nodes of `ops` are those of an operation, and `enrol` names a new one.
         takes_selection = line.lacks_nodes and words[0] not in ("ops", "enrol")
-        if not marked or not takes_selection:
-            if is_for_nodes:
-                return _asked_by_screen(whole)
-            return Call(tuple(whole), has_dialog, is_site_wide=takes_selection and not needs_nodes)
-        if is_for_nodes:  # its own options must stay before the nodes
-            whole.insert(whole.index("--") if "--" in whole else len(whole), fold(marked))
-            asks = line.options.isdisjoint(("--show", "--help"))
-            return Call(_asked_by_screen(whole).words, needs_question=asks, selected=tuple(marked))
-        whole.insert(line.end, fold(marked))
-        return Call(tuple(whole), has_dialog, needs_question=bool(unasked), selected=tuple(marked))
+        if not marked_nodes or not takes_selection:
+            if takes_remote_command:
+                return _call_with_tui_confirmation(full_words)
+            return CliInvocation(tuple(full_words), has_dialog, is_site_wide=takes_selection and not needs_nodes)
+        if takes_remote_command:  # its own options must stay before the nodes
+            full_words.insert(full_words.index("--") if "--" in full_words else len(full_words), fold(marked_nodes))
+            asks = line.given_flags.isdisjoint(("--show", "--help"))
+            return CliInvocation(
+                _call_with_tui_confirmation(full_words).words, needs_question=asks, selected=tuple(marked_nodes)
+            )
+        full_words.insert(line.end_index, fold(marked_nodes))
+        return CliInvocation(
+            tuple(full_words), has_dialog, needs_question=bool(skip_flags), selected=tuple(marked_nodes)
+        )
 
 
-def _asked_by_screen(words: Sequence[str]) -> Call:
-    """If `ssh` would ask before it runs a command on a set, the screen asks instead, with the keys of its dialogs."""
-    line = _read(words)
-    has_command = bool(line.arguments) and bool(words[line.end :])
+def _call_with_tui_confirmation(words: Sequence[str]) -> CliInvocation:
+    """Return a call of `ssh` that the TUI confirms in a dialog, if `ssh` itself would ask."""
+    line = _parse_partial_line(words)
+    has_command = bool(line.arguments) and bool(words[line.end_index :])
     if (
         not has_command
-        or line.options & {*_UNASKED, "--show", "--help"}
-        or _UNASKED.intersection(words[line.end :][:1])
+        or line.given_flags & {*_SKIP_CONFIRMATION_FLAGS, "--show", "--help"}
+        or _SKIP_CONFIRMATION_FLAGS.intersection(words[line.end_index :][:1])
     ):
-        return Call(tuple(words))
+        return CliInvocation(tuple(words))
     is_set = re.search(r"[@,*?\[]", line.arguments[0]) is not None
-    if not is_set and not line.options:  # plain ssh, which does not ask
-        return Call(tuple(words))
-    return Call((words[0], "-y", *words[1:]), needs_question=True)
+    if not is_set and not line.given_flags:  # plain ssh, which does not ask
+        return CliInvocation(tuple(words))
+    return CliInvocation((words[0], "-y", *words[1:]), needs_question=True)

@@ -4,15 +4,15 @@ from __future__ import annotations
 
 from typing import Final
 
-from plasmatui.cli.commands import SIM_NODES, command_names
+from plasmatui.cli.commands import DEFAULT_SIM_NODE_COUNT, command_names
 
-ABOUT: Final = "Mission control for bare metal. Without a command, it opens the TUI."
+PROGRAM_SUMMARY: Final = "Mission control for bare metal. Without a command, it opens the TUI."
 
-ABOUT_SETS: Final = "A SET is node04, node[01-03,07], @worker, @rack:r1 or @all; several may follow."
+NODE_SET_HELP: Final = "A SET is node04, node[01-03,07], @worker, @rack:r1 or @all; several may follow."
 
-OPTIONS: Final = {
+GLOBAL_OPTION_HELP: Final = {
     "-i, --inventory FILE": "The inventory to use, or ssh://HOST/PATH.",
-    "--sim [N]": f"Use a simulated rack of N nodes ({SIM_NODES} without a number).",
+    "--sim [N]": f"Use a simulated rack of N nodes ({DEFAULT_SIM_NODE_COUNT} without a number).",
     "--read-only": "View only. This client cannot change anything.",
     "-v, --verbose": "Print requests and their answers on stderr.",
     "--theme NAME": "Theme of the TUI.",
@@ -22,7 +22,7 @@ OPTIONS: Final = {
     "-h, --help": "Show this message and exit.",
 }
 
-GROUPS: Final = {
+COMMAND_SUMMARIES_BY_GROUP: Final = {
     "Everyday use": {
         "nodes": "Show power, boot stage, health and findings (also: status).",
         "health": "Show the health of services and raft groups.",
@@ -114,14 +114,14 @@ EXAMPLES: Final = {
     "plasmatui help drain": "The options of a command.",
 }
 
-MANUAL: Final = {
+MANUAL_EXAMPLES: Final = {
     "plasmatui help --list": "List its pages.",
     "plasmatui help how-it-works": "Networks, the site, and the node lifecycle.",
     "plasmatui help symptoms": "Start here when something is wrong.",
     "plasmatui help --search mirror": "Search it for a word.",
 }
 
-PAGES: Final = {
+COMMANDS_BY_MANUAL_PAGE: Final = {
     "real-rack": ("setup",),
     "start/import": ("import", "discover"),
     "tasks/install": ("provision", "add", "install"),
@@ -153,19 +153,22 @@ PAGES: Final = {
 
 def epilog(command: str) -> str:
     """Return the end of a command's help. click does not wrap a paragraph that begins with a backspace."""
-    topics = [page for page, commands in PAGES.items() if command in commands]
+    topics = [page for page, commands in COMMANDS_BY_MANUAL_PAGE.items() if command in commands]
     topics.append(f"commands plasmatui-{command}")
     return "\n".join(("\b", "In the manual:", *(f"  plasmatui help {topic}" for topic in topics)))
 
 
-def groups() -> dict[str, dict[str, str]]:
-    """Return the commands with their summaries, by group. One that `GROUPS` lacks, such as a new order, comes last."""
+def grouped_command_summaries() -> dict[str, dict[str, str]]:
+    """Return the commands with their summaries, by group.
+
+    One that `COMMAND_SUMMARIES_BY_GROUP` lacks, such as a new operation, comes last.
+    """
     from plasmatui.model.orders import ORDERS
 
-    listed = {name for group in GROUPS.values() for name in group}
-    orders = {about.words: (kind.__doc__ or "").partition("\n")[0] for kind, about in ORDERS.items()}
-    more = {name: orders.get(name, "") for name in command_names() if name not in listed}
-    all_groups = {**GROUPS, "More": more} if more else GROUPS
+    listed = {name for group in COMMAND_SUMMARIES_BY_GROUP.values() for name in group}
+    operation_summaries = {about.words: (kind.__doc__ or "").partition("\n")[0] for kind, about in ORDERS.items()}
+    unlisted = {name: operation_summaries.get(name, "") for name in command_names() if name not in listed}
+    all_groups = {**COMMAND_SUMMARIES_BY_GROUP, "More": unlisted} if unlisted else COMMAND_SUMMARIES_BY_GROUP
     losses = {about.words: about.loss for about in ORDERS.values()}
     return {
         title: {name: f"{summary} {losses.get(name, '')}".rstrip() for name, summary in commands.items()}
@@ -173,18 +176,18 @@ def groups() -> dict[str, dict[str, str]]:
     }
 
 
-def text() -> str:
+def main_help_text() -> str:
     """Return the help, without a final line end."""
-    parts = ["Usage: plasmatui [OPTIONS] [COMMAND] [ARGS]...", f"  {ABOUT}"]
+    parts = ["Usage: plasmatui [OPTIONS] [COMMAND] [ARGS]...", f"  {PROGRAM_SUMMARY}"]
     width = max(map(len, command_names()))
-    parts += [_section(title, commands, width) for title, commands in groups().items()]
-    parts.append(_section("Options (-i, --sim and --read-only may also follow the command)", OPTIONS))
-    parts.append(_section("The manual", MANUAL))
-    parts.append(_section("Examples", EXAMPLES))  # the end of a long text is what stays on the screen
-    parts.append(ABOUT_SETS)
+    parts += [_format_section(title, commands, width) for title, commands in grouped_command_summaries().items()]
+    parts.append(_format_section("Options (-i, --sim and --read-only may also follow the command)", GLOBAL_OPTION_HELP))
+    parts.append(_format_section("The manual", MANUAL_EXAMPLES))
+    parts.append(_format_section("Examples", EXAMPLES))  # the end of a long text is what stays on the screen
+    parts.append(NODE_SET_HELP)
     return "\n\n".join(parts)
 
 
-def _section(title: str, rows: dict[str, str], width: int = 0) -> str:
+def _format_section(title: str, rows: dict[str, str], width: int = 0) -> str:
     width = width or max(map(len, rows))
     return "\n".join((f"{title}:", *(f"  {name:<{width}}  {summary}" for name, summary in rows.items())))

@@ -9,10 +9,16 @@ from typing import Any
 
 import click
 
-from plasmatui.cli.engine import absent_json, absent_line, ask_status, status_json, status_lines
+from plasmatui.cli.engine import (
+    absent_engine_json,
+    absent_engine_line,
+    engine_status_json,
+    engine_status_lines,
+    query_engine_status,
+)
 from plasmatui.cli.engine_link import run_async
-from plasmatui.cli.failure import DONE, Failure
-from plasmatui.cli.output import print_json, result
+from plasmatui.cli.failure import EXIT_OK, Failure
+from plasmatui.cli.output import print_json, print_result
 from plasmatui.cli.settings import Settings
 from plasmatui.client.errors import EngineUnreachableError
 from plasmatui.model import wire
@@ -36,14 +42,14 @@ def info(settings: Settings, as_json: bool) -> int:
     status: wire.EngineStatus | EngineUnreachableError = EngineUnreachableError("no inventory")
     try:
         paths |= _engine_paths(settings)
-        status = run_async(ask_status(settings))
+        status = run_async(query_engine_status(settings))
     except Failure as failure:
         problem = failure.message
     if as_json:
         print_json({"versions": versions, "paths": paths, "engine": _engine_json(status), "problem": problem or None})
     else:
-        result("\n".join(_lines(versions, paths, status, problem)))
-    return DONE
+        print_result("\n".join(_info_lines(versions, paths, status, problem)))
+    return EXIT_OK
 
 
 def _engine_paths(settings: Settings) -> dict[str, str]:
@@ -72,11 +78,11 @@ def _engine_paths(settings: Settings) -> dict[str, str]:
 
 def _engine_json(status: wire.EngineStatus | EngineUnreachableError) -> dict[str, Any]:
     if isinstance(status, EngineUnreachableError):
-        return absent_json(status)
-    return {"running": True, **status_json(status)}
+        return absent_engine_json(status)
+    return {"running": True, **engine_status_json(status)}
 
 
-def _lines(
+def _info_lines(
     versions: dict[str, str], paths: dict[str, str], status: wire.EngineStatus | EngineUnreachableError, problem: str
 ) -> list[str]:
     lines = [f"{name}: {value}" for name, value in versions.items()]
@@ -86,7 +92,7 @@ def _lines(
     if problem:
         lines.append(f"inventory: {problem}")
     elif isinstance(status, EngineUnreachableError):
-        lines.append(absent_line(status))
+        lines.append(absent_engine_line(status))
     else:
-        lines += [line for line in status_lines(status) if line not in lines]  # both name the inventory
+        lines += [line for line in engine_status_lines(status) if line not in lines]  # both name the inventory
     return lines

@@ -6,7 +6,7 @@ import shlex
 from pathlib import Path
 from typing import TYPE_CHECKING
 
-from plasmatui.cli.failure import USAGE, Failure
+from plasmatui.cli.failure import EXIT_USAGE, Failure
 from plasmatui.cli.settings import Settings
 from plasmatui.text import clean_line
 
@@ -14,25 +14,25 @@ if TYPE_CHECKING:
     from plasmatui.inventory.inventory import Diagnostic, Inventory
 
 
-class WrongInventoryError(Failure):
+class InvalidInventoryFailure(Failure):
     """The inventory is invalid.
 
     Attributes:
         diagnostics: every error and warning in the file's order.
-        importable: what to do if the file is a list of another tool, "" for an inventory.
+        import_hint: what to do if the file is a list of another tool, "" for an inventory.
     """
 
     def __init__(self, diagnostics: tuple[Diagnostic, ...]) -> None:
         lines = "\n".join(clean_line(str(diagnostic)) for diagnostic in diagnostics)
-        hint = importable(Path(diagnostics[0].place.file)) if diagnostics else ""
+        hint = import_hint_for(Path(diagnostics[0].place.file)) if diagnostics else ""
         super().__init__(
-            USAGE, f"the inventory is invalid:\n{lines}", hint or "correct the file, then run `plasmatui check`"
+            EXIT_USAGE, f"the inventory is invalid:\n{lines}", hint or "correct the file, then run `plasmatui check`"
         )
         self.diagnostics = diagnostics
-        self.importable = hint
+        self.import_hint = hint
 
 
-def refuse_wrong_inventory(path: Path) -> Inventory:
+def load_valid_inventory(path: Path) -> Inventory:
     """Return the inventory at `path` if it is valid.
 
     Raises:
@@ -44,14 +44,14 @@ def refuse_wrong_inventory(path: Path) -> Inventory:
     try:
         return load(path)
     except InventoryError as error:
-        raise WrongInventoryError(error.diagnostics) from None
+        raise InvalidInventoryFailure(error.diagnostics) from None
 
 
-def importable(path: Path) -> str:
+def import_hint_for(path: Path) -> str:
     """Return what to do with a machine list of another tool, "" for any other file."""
-    from plasmatui.importing.formats import form_of
+    from plasmatui.importing.formats import detect_format
 
-    title = form_of(path)
+    title = detect_format(path)
     return (
         f"this is not an inventory but a list ({title}): `plasmatui import {shlex.quote(str(path))}`" if title else ""
     )
@@ -63,4 +63,4 @@ def load_inventory(settings: Settings) -> Inventory:
     Raises:
         Failure: there is no inventory, or it is invalid.
     """
-    return refuse_wrong_inventory(settings.inventory_path())
+    return load_valid_inventory(settings.inventory_path())

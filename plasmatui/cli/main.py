@@ -12,12 +12,20 @@ from typing import NoReturn
 import click
 
 from plasmatui.cli import hints
-from plasmatui.cli.failure import DONE, FAILED, INTERRUPTED, UNREACHABLE, USAGE, Failure, write_crash_file
+from plasmatui.cli.failure import (
+    EXIT_FAILED,
+    EXIT_INTERRUPTED,
+    EXIT_OK,
+    EXIT_UNREACHABLE,
+    EXIT_USAGE,
+    Failure,
+    write_crash_file,
+)
 from plasmatui.cli.root import root_group
 from plasmatui.cli.settings import Settings
 from plasmatui.paths import zone
 
-_OUTPUT_FAILED = (errno.ENOSPC, errno.EDQUOT, errno.EIO)
+_OUTPUT_ERRNOS = (errno.ENOSPC, errno.EDQUOT, errno.EIO)
 
 
 @root_group
@@ -34,7 +42,7 @@ def cli(
 ) -> None:
     zone.use_kept()
     ctx.obj = Settings(inventory, sim, read_only, theme, ascii_only, not no_mouse, verbose)
-    hints.use(ctx.obj.options)
+    hints.set_global_options(ctx.obj.engine_options_text)
     if ctx.invoked_subcommand is None:
         if verbose:
             raise click.UsageError(
@@ -47,10 +55,10 @@ def cli(
 
 def run(arguments: Sequence[str]) -> int:
     """Run one command line and return its exit code. Never raises for an `Exception`."""
-    return ended(lambda: cli.main(list(arguments), prog_name="plasmatui", standalone_mode=False))
+    return run_to_exit_code(lambda: cli.main(list(arguments), prog_name="plasmatui", standalone_mode=False))
 
 
-def ended(work: Callable[[], object]) -> int:
+def run_to_exit_code(work: Callable[[], object]) -> int:
     """Do the work of a command and return its exit code. A failure is explained on stderr."""
     try:
         code = work()
@@ -58,28 +66,28 @@ def ended(work: Callable[[], object]) -> int:
     except click.exceptions.Exit as stop:
         return stop.exit_code
     except click.MissingParameter as error:
-        from plasmatui.cli.set_examples import with_examples
+        from plasmatui.cli.set_examples import with_node_examples
 
-        with_examples(error).show()
-        return USAGE
+        with_node_examples(error).show()
+        return EXIT_USAGE
     except click.ClickException as error:
         error.show()
-        return USAGE
+        return EXIT_USAGE
     except (click.Abort, KeyboardInterrupt):
-        return INTERRUPTED
+        return EXIT_INTERRUPTED
     except Failure as failure:
-        _say(failure.message, failure.hint)
+        _print_error(failure.message, failure.hint)
         return failure.code
     except BrokenPipeError:
-        return FAILED
+        return EXIT_FAILED
     except OSError as error:
-        if error.errno not in _OUTPUT_FAILED or error.filename is not None:
-            return _unexpected(error)
-        _say(f"the output cannot be written: {error.strerror}")
-        return FAILED
+        if error.errno not in _OUTPUT_ERRNOS or error.filename is not None:
+            return _report_exception(error)
+        _print_error(f"the output cannot be written: {error.strerror}")
+        return EXIT_FAILED
     except Exception as error:  # noqa: BLE001 - the boundary: whatever was not foreseen ends here, without a traceback
-        return _unexpected(error)
-    return code if isinstance(code, int) else DONE
+        return _report_exception(error)
+    return code if isinstance(code, int) else EXIT_OK
 
 
 def main() -> NoReturn:
@@ -87,40 +95,42 @@ def main() -> NoReturn:
     sys.exit(run(sys.argv[1:]))
 
 
-def _say(message: str, hint: str = "") -> None:
-    from plasmatui.cli.output import note
+def _print_error(message: str, hint: str = "") -> None:
+    from plasmatui.cli.output import print_note
     from plasmatui.text import clean_text
 
-    note(clean_text(f"plasmatui: {message}"))
+    print_note(clean_text(f"plasmatui: {message}"))
     if hint:
-        note(clean_text(f"next: {hint}"))
+        print_note(clean_text(f"next: {hint}"))
 
 
-def _unexpected(error: Exception) -> int:
+def _report_exception(error: Exception) -> int:
     from plasmatui.client import EngineError, EngineUnreachableError, OtherVersionError
     from plasmatui.paths import NoHomeError
 
     if isinstance(error, OtherVersionError):
-        _say(str(error))
-        return UNREACHABLE
+        _print_error(str(error))
+        return EXIT_UNREACHABLE
     if isinstance(error, EngineUnreachableError):
-        _say(str(error), "run `plasmatui engine status`. `plasmatui info` names the engine's log.")
-        return UNREACHABLE
+        _print_error(str(error), "run `plasmatui engine status`. `plasmatui info` names the engine's log.")
+        return EXIT_UNREACHABLE
     if isinstance(error, EngineError):
-        from plasmatui.cli.failure import code_of_problem
+        from plasmatui.cli.failure import exit_code_of_problem
 
-        _say(error.problem.message)
-        return code_of_problem(error.problem.id)
+        _print_error(error.problem.message)
+        return exit_code_of_problem(error.problem.id)
     if isinstance(error, NoHomeError):
-        _say(str(error))
-        return USAGE
+        _print_error(str(error))
+        return EXIT_USAGE
     if isinstance(error, PermissionError) and error.filename is not None:
-        _say(f"{os.fsdecode(error.filename)}: {error.strerror}", "run this as the user that the file belongs to")
-        return USAGE
+        _print_error(
+            f"{os.fsdecode(error.filename)}: {error.strerror}", "run this as the user that the file belongs to"
+        )
+        return EXIT_USAGE
     path = write_crash_file(error)
-    place = str(path) if path is not None else "not saved, because the crash file cannot be written"
-    _say(
+    crash_file_text = str(path) if path is not None else "not saved, because the crash file cannot be written"
+    _print_error(
         f"unexpected error ({type(error).__name__}); the engine and its operations are not affected",
-        f"report it with {place}",
+        f"report it with {crash_file_text}",
     )
-    return FAILED
+    return EXIT_FAILED

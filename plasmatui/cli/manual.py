@@ -1,7 +1,7 @@
 """Generate the reference of all commands: run `python -m plasmatui.cli.manual` in the root of the sources.
 
 Writes the page `commands` with the notes of `plasmatui/cli/manual.md`, the manual page `docs/plasmatui.1`
-(man-pages(7), groff_man(7)), and the page `troubleshooting` from the catalogue of findings.
+(man-pages(7), groff_man(7)), and the page `troubleshooting_markdown` from the catalogue of findings.
 """
 
 from __future__ import annotations
@@ -15,15 +15,15 @@ from pathlib import Path
 import click
 
 from plasmatui import __version__
-from plasmatui.cli.help import MANUAL
+from plasmatui.cli.help import MANUAL_EXAMPLES
 from plasmatui.cli.main import cli
 from plasmatui.cli.orders.options import order_options
-from plasmatui.cli.troubleshooting_page import troubleshooting
+from plasmatui.cli.troubleshooting_page import troubleshooting_markdown
 
-NOTES = Path(__file__).with_name("manual.md")
+NOTES_FILE = Path(__file__).with_name("manual.md")
 """The text written by hand: the head of the page, and a note for each command that needs one."""
 
-REVISED = "2027-01-03"
+MAN_PAGE_DATE = "2027-01-03"
 """Date of the manual page."""
 
 EXIT_CODES = (
@@ -36,7 +36,7 @@ EXIT_CODES = (
     ("75", "engine run: another engine is already serving this inventory"),
     ("130", "interrupted; operations continue in the engine, but a command of `ssh SET` is stopped"),
 )
-ENVIRONMENT = (
+ENVIRONMENT_VARIABLES = (
     ("PLASMATUI_INVENTORY", "the inventory when there is no -i"),
     ("PLASMATUI_SHARED", "the directory for the sockets of shared engines. Default: /run/plasmatui"),
     (
@@ -50,7 +50,7 @@ ENVIRONMENT = (
     ("XDG_STATE_HOME", "its directory plasmatui/ has journals, recordings and crash files. Default: ~/.local/state"),
     ("NO_COLOR", "no colours, when it is set"),
 )
-FILES = (
+INVENTORY_LOCATIONS = (
     (
         "./inventory.yaml",
         (
@@ -64,49 +64,49 @@ FILES = (
 
 
 @dataclass(frozen=True)
-class Entry:
+class CommandDoc:
     """A command: its words, usage, description in paragraphs, and its own options with their help."""
 
     path: str
     usage: str
-    about: tuple[str, ...]
+    paragraphs: tuple[str, ...]
     options: tuple[tuple[str, str], ...]
-    operation: bool
+    is_operation: bool
     """It has the options of operations, too."""
 
 
 def operation_options() -> tuple[tuple[str, str], ...]:
-    """What every operation takes; said once in each document."""
+    """Return the options that every operation takes. Each document lists them once."""
     command = click.command()(order_options(lambda options: options))
-    return tuple(_options(command, click.Context(command, click.Context(cli))))
+    return tuple(_option_help_rows(command, click.Context(command, click.Context(cli))))
 
 
-def entries() -> list[Entry]:
+def command_docs() -> list[CommandDoc]:
     """Return every command in the order of the help. Groups are included only if they do something themselves."""
-    return list(_entries(cli, click.Context(cli, info_name="plasmatui", **cli.context_settings)))
+    return list(_walk_command_docs(cli, click.Context(cli, info_name="plasmatui", **cli.context_settings)))
 
 
-def _entries(command: click.Command, context: click.Context) -> Iterator[Entry]:
+def _walk_command_docs(command: click.Command, context: click.Context) -> Iterator[CommandDoc]:
     path = context.command_path
     pieces = " ".join(command.collect_usage_pieces(context))
-    options, shared = tuple(_options(command, context)), operation_options()
+    options, shared = tuple(_option_help_rows(command, context)), operation_options()
     operation = set(shared) <= set(options)
     if operation:
         options = tuple(option for option in options if option not in shared)
-    yield Entry(path, f"{path} {pieces}".strip(), _about(command), options, operation)
+    yield CommandDoc(path, f"{path} {pieces}".strip(), _help_paragraphs(command), options, operation)
     if isinstance(command, click.Group):
         for name in command.list_commands(context):
             child = command.get_command(context, name)
             if child is not None and not child.hidden:
-                yield from _entries(child, click.Context(child, context, info_name=name))
+                yield from _walk_command_docs(child, click.Context(child, context, info_name=name))
 
 
-def _about(command: click.Command) -> tuple[str, ...]:
+def _help_paragraphs(command: click.Command) -> tuple[str, ...]:
     text = inspect.cleandoc(command.help or "").replace("\b", "")
     return tuple(" ".join(part.split()) for part in re.split(r"\n\s*\n", text) if part.strip())
 
 
-def _options(command: click.Command, context: click.Context) -> Iterator[tuple[str, str]]:
+def _option_help_rows(command: click.Command, context: click.Context) -> Iterator[tuple[str, str]]:
     for parameter in command.get_params(context):
         record = parameter.get_help_record(context)
         if record is not None and record[1] and ("--help" not in parameter.opts or context.parent is None):
@@ -116,75 +116,79 @@ def _options(command: click.Command, context: click.Context) -> Iterator[tuple[s
 # Markdown
 
 
-def markdown() -> str:
+def commands_markdown() -> str:
     """Return `docs/reference/commands.md`: the head of the notes, then each command with its note."""
-    head, *sections = re.split(r"(?m)^## (?=plasmatui\b)", NOTES.read_text(encoding="utf-8"))
+    head, *sections = re.split(r"(?m)^## (?=plasmatui\b)", NOTES_FILE.read_text(encoding="utf-8"))
     notes = {path: text.strip("\n") for path, _, text in (section.partition("\n") for section in sections)}
-    head = head.replace("EXIT_CODES\n", _table("Code", EXIT_CODES))
-    parts = [head.replace("OPERATION_OPTIONS\n", _table("Option", operation_options())).rstrip() + "\n"]
-    for entry in entries():
+    head = head.replace("EXIT_CODES\n", _markdown_table("Code", EXIT_CODES))
+    parts = [head.replace("OPERATION_OPTIONS\n", _markdown_table("Option", operation_options())).rstrip() + "\n"]
+    for entry in command_docs():
         parts.append(f"\n## {entry.path}\n\n```text\n{entry.usage}\n```\n")
-        parts += [f"\n{_cells(paragraph)}\n" for paragraph in entry.about]
+        parts += [f"\n{_escape_pipes(paragraph)}\n" for paragraph in entry.paragraphs]
         if entry.options:
-            parts.append("\n" + _table("Option", entry.options))
-        if entry.operation:
+            parts.append("\n" + _markdown_table("Option", entry.options))
+        if entry.is_operation:
             parts.append("\nAlso takes the [options of operations](#operations).\n")
         if entry.path in notes:
             parts.append(f"\n{notes.pop(entry.path)}\n")
     if notes:
-        raise ValueError(f"{NOTES.name} has notes of commands that are not there: {', '.join(notes)}")
+        raise ValueError(f"{NOTES_FILE.name} has notes of commands that are not there: {', '.join(notes)}")
     return "".join(parts)
 
 
-def _table(title: str, rows: tuple[tuple[str, str], ...]) -> str:
-    lines = (f"| `{_cells(name)}` | {_cells(text)} |\n" for name, text in rows)
+def _markdown_table(title: str, rows: tuple[tuple[str, str], ...]) -> str:
+    lines = (f"| `{_escape_pipes(name)}` | {_escape_pipes(text)} |\n" for name, text in rows)
     return "".join((f"| {title} | |\n|---|---|\n", *lines))
 
 
-def _cells(text: str) -> str:
+def _escape_pipes(text: str) -> str:
     return text.replace("|", "\\|")
 
 
 # The manual page
 
 
-def manual_page() -> str:
+def man_page() -> str:
     """Return `plasmatui.1`, in the macros of man(7)."""
-    first, *others = entries()
+    first, *others = command_docs()
     lines = [
         '.\\" Generated by python -m plasmatui.cli.manual; do not edit.',
-        f'.TH PLASMATUI 1 {REVISED} "plasmatui {__version__}" "User Commands"',
+        f'.TH PLASMATUI 1 {MAN_PAGE_DATE} "plasmatui {__version__}" "User Commands"',
         ".SH NAME",
         "plasmatui \\- mission control for bare metal, in a terminal",
         ".SH SYNOPSIS",
         ".B plasmatui",
-        _roff(first.usage.removeprefix("plasmatui ")),
+        _roff_escape(first.usage.removeprefix("plasmatui ")),
         ".SH DESCRIPTION",
-        *_paragraphs(first.about),
+        *_roff_paragraphs(first.paragraphs),
         ".PP",
-        _roff(
+        _roff_escape(
             "Commands and the TUI talk to an engine, which is started on demand, holds all sessions with machines, "
             "and keeps running after they exit. SET is an expression in ClusterShell's syntax: node[01-03,07], "
             "@worker, @rack:r1; all nodes are @all."
         ),
         ".SH OPTIONS",
-        _roff("These go before the command; -i, --sim and --read-only may also follow it."),
-        *_tagged(first.options),
+        _roff_escape("These go before the command; -i, --sim and --read-only may also follow it."),
+        *_roff_tagged_list(first.options),
         ".SH OPTIONS OF OPERATIONS",
-        _roff("Commands that change machines also take these."),
-        *_tagged(operation_options()),
+        _roff_escape("Commands that change machines also take these."),
+        *_roff_tagged_list(operation_options()),
         ".SH COMMANDS",
     ]
     for entry in others:
-        lines += [f".SS {_quoted(entry.path.removeprefix('plasmatui '))}", f".B {_roff(entry.usage)}"]
-        lines += _paragraphs(entry.about, ".PP")
-        lines += _tagged(entry.options)
-        lines += [".PP", "Also takes the options of operations."] if entry.operation else []
-    for title, table in (("EXIT STATUS", EXIT_CODES), ("ENVIRONMENT", ENVIRONMENT), ("FILES", FILES)):
-        lines += [f".SH {_quoted(title)}", *_tagged(table)]
+        lines += [f".SS {_roff_quoted(entry.path.removeprefix('plasmatui '))}", f".B {_roff_escape(entry.usage)}"]
+        lines += _roff_paragraphs(entry.paragraphs, ".PP")
+        lines += _roff_tagged_list(entry.options)
+        lines += [".PP", "Also takes the options of operations."] if entry.is_operation else []
+    for title, table in (
+        ("EXIT STATUS", EXIT_CODES),
+        ("ENVIRONMENT", ENVIRONMENT_VARIABLES),
+        ("FILES", INVENTORY_LOCATIONS),
+    ):
+        lines += [f".SH {_roff_quoted(title)}", *_roff_tagged_list(table)]
     lines += [
         ".SH EXAMPLES",
-        *_tagged(
+        *_roff_tagged_list(
             (
                 ("plasmatui --sim", "the TUI on a simulated rack"),
                 ("plasmatui -i inventory.yaml check", "list every error in an inventory, with its location"),
@@ -194,46 +198,46 @@ def manual_page() -> str:
         ),
         '.SH "SEE ALSO"',
         "The whole manual is installed with the program.",
-        *_tagged(tuple(MANUAL.items())),
+        *_roff_tagged_list(tuple(MANUAL_EXAMPLES.items())),
     ]
     return "\n".join(lines) + "\n"
 
 
-def _paragraphs(texts: tuple[str, ...], before_first: str = "") -> list[str]:
+def _roff_paragraphs(texts: tuple[str, ...], before_first: str = "") -> list[str]:
     lines: list[str] = []
     for text in texts:
-        lines += [before_first or ".PP", _roff(text)] if lines or before_first else [_roff(text)]
+        lines += [before_first or ".PP", _roff_escape(text)] if lines or before_first else [_roff_escape(text)]
     return lines
 
 
-def _tagged(pairs: tuple[tuple[str, str], ...]) -> list[str]:
+def _roff_tagged_list(pairs: tuple[tuple[str, str], ...]) -> list[str]:
     lines: list[str] = []
     for name, text in pairs:
-        lines += [".TP", f".B {_roff(name)}", _roff(text) or "\\&"]
+        lines += [".TP", f".B {_roff_escape(name)}", _roff_escape(text) or "\\&"]
     return lines
 
 
-def _quoted(text: str) -> str:
-    return '"' + _roff(text).replace('"', "\\(dq") + '"'
+def _roff_quoted(text: str) -> str:
+    return '"' + _roff_escape(text).replace('"', "\\(dq") + '"'
 
 
-def _roff(text: str) -> str:
+def _roff_escape(text: str) -> str:
     """Escape text for roff, with hyphens that can be copied into a shell."""
     text = text.replace("\\", "\\e").replace("-", "\\-").replace("'", "\\(aq").replace("`", "\\(ga")
     return f"\\&{text}" if text.startswith(".") else text
 
 
-DOCUMENTS: dict[str, Callable[[], str]] = {
-    "reference/commands.md": markdown,
-    "plasmatui.1": manual_page,
-    "reference/troubleshooting.md": troubleshooting,
+GENERATOR_BY_DOCUMENT: dict[str, Callable[[], str]] = {
+    "reference/commands.md": commands_markdown,
+    "plasmatui.1": man_page,
+    "reference/troubleshooting.md": troubleshooting_markdown,
 }
 """File in `docs/` -> function that generates it."""
 
 
 def main() -> None:
     """Write the documents."""
-    for name, make in DOCUMENTS.items():
+    for name, make in GENERATOR_BY_DOCUMENT.items():
         (Path("docs") / name).write_text(make(), encoding="utf-8")
 
 

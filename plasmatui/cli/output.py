@@ -8,17 +8,17 @@ from collections.abc import Iterable, Mapping, Sequence
 from functools import cache
 from typing import TYPE_CHECKING, Any
 
-from plasmatui.cli.hints import pasteable
+from plasmatui.cli.hints import with_global_options
 from plasmatui.text import clean_line
 
 if TYPE_CHECKING:
     from plasmatui.report.lines import TextLine, TextPart
 
-SCHEMA = 1
+JSON_SCHEMA_VERSION = 1
 """Version of the `--json` output. Increase it when a key is removed or changes its meaning."""
 
 
-_CODES = {
+_SGR_CODE_BY_STYLE = {
     "bold": "1",
     "reverse": "7",
     "role-ok": "32",
@@ -34,7 +34,7 @@ _CODES = {
 }
 """Codes of the terminal's own colours, which its user can read, by style. Others stay plain."""
 
-_STATES = {
+_STYLE_BY_STATE_WORD = {
     **dict.fromkeys(("failed", "error", "refused", "lost", "expired", "invalid"), "role-error"),
     **dict.fromkeys(("degraded", "held", "waiting", "warning", "uncertain", "usual"), "role-warning"),
     **dict.fromkeys(("running", "connecting"), "role-busy"),
@@ -43,54 +43,62 @@ _STATES = {
 """Words in tables that are coloured. What is well stays plain."""
 
 
-def painted(parts: Iterable[TextPart]) -> str:
-    """Return clean parts with colour codes. `result` and `note` remove these when they do not print to a terminal."""
-    return _joined(parts, plain=_is_plain())
+def colour_parts(parts: Iterable[TextPart]) -> str:
+    """Return clean parts with colour codes.
+
+    `print_result` and `print_note` remove these when they do not print to a terminal.
+    """
+    return _join_parts(parts, plain=_is_colour_disabled())
 
 
-def coloured(lines: Iterable[TextLine]) -> str:
+def colour_lines(lines: Iterable[TextLine]) -> str:
     """Return lines with colour codes, without trailing blanks."""
-    plain = _is_plain()
-    return "\n".join([_joined(line.parts, plain=plain).rstrip() for line in lines])
+    plain = _is_colour_disabled()
+    return "\n".join([_join_parts(line.parts, plain=plain).rstrip() for line in lines])
 
 
-def _is_plain() -> bool:
+def _is_colour_disabled() -> bool:
     return bool(os.environ.get("NO_COLOR"))
 
 
-def _joined(parts: Iterable[TextPart], *, plain: bool) -> str:
+def _join_parts(parts: Iterable[TextPart], *, plain: bool) -> str:
     if plain:
         return "".join([text for text, _ in parts])
-    return "".join([_paint(text, begin) if (begin := _codes(style)) else text for text, style in parts])
+    return "".join(
+        [
+            _wrap_in_colour(text, sgr_sequence) if (sgr_sequence := _sgr_sequence_of(style)) else text
+            for text, style in parts
+        ]
+    )
 
 
 @cache
-def _codes(style: str) -> str:
-    codes = ";".join(filter(None, map(_CODES.get, style.split())))
+def _sgr_sequence_of(style: str) -> str:
+    codes = ";".join(filter(None, map(_SGR_CODE_BY_STYLE.get, style.split())))
     return f"\x1b[{codes}m" if codes else ""
 
 
-def _paint(text: str, begin: str) -> str:
+def _wrap_in_colour(text: str, sgr_sequence: str) -> str:
     words = text.rstrip()
-    return f"{begin}{words}\x1b[0m{text[len(words) :]}" if words else text
+    return f"{sgr_sequence}{words}\x1b[0m{text[len(words) :]}" if words else text
 
 
-def result(text: str) -> None:
+def print_result(text: str) -> None:
     """Print a line (or lines) of results. Commands in it get the global options in use."""
-    _echo(pasteable(text))
+    _echo(with_global_options(text))
 
 
-def verbatim(text: str) -> None:
-    """Print a text that is not ours to change: a file, a script, lines of a log."""
+def print_verbatim(text: str) -> None:
+    """Print a text unchanged, such as a file, a script or lines of a log."""
     _echo(text)
 
 
-def note(text: str) -> None:
+def print_note(text: str) -> None:
     """Print a message for users: warnings, progress, failures. Commands in it get the global options in use."""
-    _echo(pasteable(text), err=True)
+    _echo(with_global_options(text), err=True)
 
 
-def clean(text: str) -> str:
+def sanitise(text: str) -> str:
     """Sanitise text from machines and files for a terminal, as one line."""
     return clean_line(text)
 
@@ -104,11 +112,11 @@ def json_text(value: Mapping[str, Any]) -> str:
     """Return what `print_json` prints."""
     import json
 
-    return json.dumps({"schema": SCHEMA, **value}, indent=2, ensure_ascii=True)
+    return json.dumps({"schema": JSON_SCHEMA_VERSION, **value}, indent=2, ensure_ascii=True)
 
 
 def _echo(text: str, *, err: bool = False) -> None:
-    import click  # `power_status.quick` uses this module without it
+    import click  # `power_status.print_power_status_quickly` uses this module without it
 
     click.echo(text, err=err)
 
@@ -118,64 +126,67 @@ def json_error(problem_id: str, message: str) -> dict[str, str] | None:
     return {"id": problem_id, "message": message} if problem_id else None
 
 
-def table(header: Sequence[str], rows: Iterable[Sequence[str]]) -> str:
-    """Format left-aligned columns, two spaces apart, without trailing blanks. Colour the states that need a look."""
-    lines = [tuple(header), *(tuple(clean(cell) for cell in row) for row in rows)]
+def format_table(header: Sequence[str], rows: Iterable[Sequence[str]]) -> str:
+    """Format left-aligned columns, two spaces apart, without trailing blanks.
+
+    States that need attention are coloured.
+    """
+    lines = [tuple(header), *(tuple(sanitise(cell) for cell in row) for row in rows)]
     widths = [max(len(line[column]) for line in lines) for column in range(len(header))]
-    styles = [["bold"] * len(header), *([_style(cell) for cell in line] for line in lines[1:])]
+    styles = [["bold"] * len(header), *([_cell_style(cell) for cell in line] for line in lines[1:])]
     return "\n".join(
-        painted(
+        colour_parts(
             part
-            for cell, width, style in zip(line, widths, own, strict=True)
+            for cell, width, style in zip(line, widths, row_styles, strict=True)
             for part in ((cell, style), (" " * (width - len(cell) + 2), ""))
         ).rstrip()
-        for line, own in zip(lines, styles, strict=True)
+        for line, row_styles in zip(lines, styles, strict=True)
     )
 
 
-def _style(cell: str) -> str:
+def _cell_style(cell: str) -> str:
     """Return the colour of a cell from the word that needs most attention; long texts have none."""
     words = cell.split()
     if len(words) > 3:
         return ""
-    found = {_STATES.get(word, "") for word in words}
+    found = {_STYLE_BY_STATE_WORD.get(word, "") for word in words}
     return next((role for role in ("role-error", "role-warning", "role-busy", "role-muted") if role in found), "")
 
 
-def collated(results: Mapping[str, str]) -> str:
+def collate_results(results: Mapping[str, str]) -> str:
     """Return one line per distinct result, with its nodes as folded ranges: `node[01-03]: off -> on`."""
     from plasmatui.cli.sets import fold
 
-    return "\n".join(f"{fold(nodes)}: {text}" for nodes, text in grouped(results))
+    return "\n".join(f"{fold(nodes)}: {text}" for nodes, text in group_results(results))
 
 
-def grouped(results: Mapping[str, str]) -> list[tuple[list[str], str]]:
+def group_results(results: Mapping[str, str]) -> list[tuple[list[str], str]]:
     """Return the distinct results, each with its nodes. Results may differ in the node's own name and address."""
     from plasmatui.model.messages import group_messages
 
-    return [(group.nodes, clean(group.text)) for group in group_messages(results.items(), addresses=True)]
+    return [(group.nodes, sanitise(group.text)) for group in group_messages(results.items(), addresses=True)]
 
 
 class LiveLine:
     """One line on stderr that is rewritten in place. Prints nothing if stderr is no terminal."""
 
     def __init__(self) -> None:
-        self._on = sys.stderr.isatty()
-        self._shown = ""
+        self._is_terminal = sys.stderr.isatty()
+        self._shown_text = ""
 
     def show(self, text: str) -> None:
         """Replace the line, if the text changed."""
-        if self._on and text != self._shown:
+        if self._is_terminal and text != self._shown_text:
             import shutil
 
             width = shutil.get_terminal_size().columns
-            sys.stderr.write(f"\r\x1b[K{clean(text)[: max(10, width - 1)]}")
+            sys.stderr.write(f"\r\x1b[K{sanitise(text)[: max(10, width - 1)]}")
             sys.stderr.flush()
-            self._shown = text
+            self._shown_text = text
 
     def clear(self) -> None:
         """Remove the line before other output."""
-        if self._on and self._shown:
+        if self._is_terminal and self._shown_text:
             sys.stderr.write("\r\x1b[K")
             sys.stderr.flush()
-            self._shown = ""
+            self._shown_text = ""

@@ -16,72 +16,84 @@ from typing import Final
 
 from plasmatui import __version__
 
-VARIABLE: Final = "_PLASMATUI_COMPLETE"
+COMPLETION_VARIABLE: Final = "_PLASMATUI_COMPLETE"
 """Set by a shell that asks for completions."""
 
-_FORMATS: Final = {"bash_complete": "plain,{0}", "fish_complete": "plain,{0}\t{1}", "zsh_complete": "plain\n{0}\n{1}"}
+_FORMAT_BY_SHELL: Final = {
+    "bash_complete": "plain,{0}",
+    "fish_complete": "plain,{0}\t{1}",
+    "zsh_complete": "plain\n{0}\n{1}",
+}
 """A completion with its description, as the scripts of `plasmatui completions` read it."""
 
 
-def answer() -> bool:
+def try_print_completions() -> bool:
     """Print the completions that a shell asks for. Return False, with nothing printed, if click has to."""
-    shell, line = os.environ[VARIABLE], os.environ.get("COMP_WORDS", "")
-    if shell not in _FORMATS or re.search(r"[\"'\\$~]", line):
+    shell, line = os.environ[COMPLETION_VARIABLE], os.environ.get("COMP_WORDS", "")
+    if shell not in _FORMAT_BY_SHELL or re.search(r"[\"'\\$~]", line):
         return False
-    words, place = line.split(), os.environ.get("COMP_CWORD", "")
+    words, word_index = line.split(), os.environ.get("COMP_CWORD", "")
     if shell == "fish_complete":  # it gives the word, not its index
-        place = str(len(words) - bool(place))
-    if not place.isdecimal():
+        word_index = str(len(words) - bool(word_index))
+    if not word_index.isdecimal():
         return False
-    before, typed = words[1 : int(place)], "".join(words[int(place) :][:1])
+    before, typed = words[1 : int(word_index)], "".join(words[int(word_index) :][:1])
     inventory = None
     if before[:1] in (["-i"], ["--inventory"]) and len(before) > 1:
         inventory, before = before[1], before[2:]
     if any(word.startswith("-") for word in (*before, typed)):
         return False
     if not before:
-        from plasmatui.cli.help import groups
+        from plasmatui.cli.help import grouped_command_summaries
 
-        found = {name: about for group in groups().values() for name, about in group.items() if name.startswith(typed)}
+        description_by_word = {
+            name: description
+            for group in grouped_command_summaries().values()
+            for name, description in group.items()
+            if name.startswith(typed)
+        }
     else:
-        commands, names = _recall(inventory)
+        commands, names = _load_cache(inventory)
         if not any(before[: len(command)] == command for command in commands):
             return False
-        found = dict.fromkeys(operands(typed, names), "")
+        description_by_word = dict.fromkeys(complete_last_operand(typed, names), "")
     blank = "_" if shell == "zsh_complete" else ""
-    lines = (_FORMATS[shell].format(word, about or blank).rstrip("\t") for word, about in found.items())
+    lines = (
+        _FORMAT_BY_SHELL[shell].format(word, description or blank).rstrip("\t")
+        for word, description in description_by_word.items()
+    )
     sys.stdout.write("\n".join(lines) + "\n")
     return True
 
 
-def operands(typed: str, names: Sequence[str]) -> list[str]:
+def complete_last_operand(typed: str, names: Sequence[str]) -> list[str]:
     """Complete the last operand of a node set, and keep the text before it."""
     last = re.split(r"[,!&^]", typed)[-1]
     return [typed.removesuffix(last) + name for name in names if name.startswith(last)]
 
 
-def keep(inventory: str | None, command: list[str], names: list[str]) -> None:
+def store_in_cache(inventory: str | None, command: list[str], names: list[str]) -> None:
     """Remember that node sets follow the words `command`, and the names of an inventory's nodes and groups."""
     from plasmatui.base.files import write_atomic
     from plasmatui.paths import NoHomeError, UnsafeDirectoryError, cache_root, make_private
 
-    commands = [each for each in _recall(inventory)[0] if each != command]
+    commands = [each for each in _load_cache(inventory)[0] if each != command]
     with contextlib.suppress(OSError, NoHomeError, UnsafeDirectoryError):
-        data = marshal.dumps((_signature(inventory), [*commands, command], names))
+        data = marshal.dumps((_inventory_signature(inventory), [*commands, command], names))
         write_atomic(make_private(cache_root()) / "completion", data, durable=False)
 
 
-def _recall(inventory: str | None) -> tuple[list[list[str]], list[str]]:
+def _load_cache(inventory: str | None) -> tuple[list[list[str]], list[str]]:
     from plasmatui.paths import NoHomeError, cache_root
 
     with contextlib.suppress(OSError, NoHomeError, ValueError, EOFError, TypeError):
         signature, commands, names = marshal.loads((cache_root() / "completion").read_bytes())  # noqa: S302 - our own
-        if signature and signature == _signature(inventory):
+        if signature and signature == _inventory_signature(inventory):
             return commands, names
     return [], []
 
 
-def _signature(inventory: str | None) -> tuple[str | int, ...]:
+def _inventory_signature(inventory: str | None) -> tuple[str | int, ...]:
     from pathlib import Path
 
     from plasmatui.cli.failure import Failure

@@ -10,31 +10,31 @@ import textwrap
 import click
 
 from plasmatui.base.manual_pages import (
-    FOLDERS,
-    Page,
-    Section,
+    TITLE_BY_FOLDER,
+    ManualPage,
+    ManualSection,
     all_pages,
     anchor_of,
     docs_dir,
     find_page,
     help_command,
-    search,
+    search_manual,
 )
 from plasmatui.cli.commands import command_names
-from plasmatui.cli.failure import DONE, FAILED, USAGE, Failure
-from plasmatui.cli.output import painted, verbatim
-from plasmatui.cli.page_text import page_text, topic_of
+from plasmatui.cli.failure import EXIT_FAILED, EXIT_OK, EXIT_USAGE, Failure
+from plasmatui.cli.output import colour_parts, print_verbatim
+from plasmatui.cli.page_text import help_topic_of, page_text
 from plasmatui.cli.suggestions import similar_word
 
-_NARROWEST = 40
-_WIDEST = 120
+_MIN_TEXT_WIDTH = 40
+_MAX_TEXT_WIDTH = 120
 
 
 def _topics() -> list[str]:
-    return [*command_names(), *map(topic_of, all_pages())]
+    return [*command_names(), *map(help_topic_of, all_pages())]
 
 
-def _complete(context: click.Context, _parameter: click.Parameter, typed: str) -> list[str]:
+def _complete_topic(context: click.Context, _parameter: click.Parameter, typed: str) -> list[str]:
     given = context.params.get("topic")
     page = find_page(given[0]) if given else None
     words = [section.anchor for section in page.sections()[1:]] if page else _topics()
@@ -42,7 +42,7 @@ def _complete(context: click.Context, _parameter: click.Parameter, typed: str) -
 
 
 @click.command("help")
-@click.argument("topic", metavar="[COMMAND | PAGE [HEADING]]", nargs=-1, shell_complete=_complete)
+@click.argument("topic", metavar="[COMMAND | PAGE [HEADING]]", nargs=-1, shell_complete=_complete_topic)
 @click.option("-l", "--list", "lists", is_flag=True, help="List the pages, or the headings of PAGE.")
 @click.option("-k", "--search", "searches", is_flag=True, help="Search the manual, with the best sections first.")
 def help_(topic: tuple[str, ...], lists: bool, searches: bool) -> int:
@@ -52,11 +52,11 @@ def help_(topic: tuple[str, ...], lists: bool, searches: bool) -> int:
     folder too, as in tasks/update. In a terminal, a long text goes to $PAGER.
     """
     if find_page("index") is None:
-        raise Failure(FAILED, f"the manual is not installed in {docs_dir()}", "install plasmatui again")
+        raise Failure(EXIT_FAILED, f"the manual is not installed in {docs_dir()}", "install plasmatui again")
     if lists and searches:
         raise click.UsageError("--list and --search cannot be used together")
     terminal = shutil.get_terminal_size()
-    width = max(_NARROWEST, min(terminal.columns, _WIDEST))
+    width = max(_MIN_TEXT_WIDTH, min(terminal.columns, _MAX_TEXT_WIDTH))
     if searches:
         text = _search_results(" ".join(topic), width)
     elif not topic:
@@ -65,74 +65,74 @@ def help_(topic: tuple[str, ...], lists: bool, searches: bool) -> int:
         name, _, anchor = topic[0].partition("#")
         page = _page_named(name)
         heading = " ".join((anchor, *topic[1:])).strip()
-        text = _heading_list(page) if lists else _text_under(page, heading, width)
+        text = _heading_list(page) if lists else _text_under_heading(page, heading, width)
     if sys.stdout.isatty() and len(text.splitlines()) >= terminal.lines:
         click.echo_via_pager(text)
     else:
-        verbatim(text)
-    return DONE
+        print_verbatim(text)
+    return EXIT_OK
 
 
-def _page_named(name: str) -> Page:
+def _page_named(name: str) -> ManualPage:
     page = find_page(name)
     if page is None:
         similar = similar_word(name, _topics())
         guess = f" Did you mean {similar!r}?" if similar else ""
         hint = f"`plasmatui help --search {shlex.quote(name)}` searches the manual, and --list lists its pages"
-        raise Failure(USAGE, f"there is no command or page {name!r}.{guess}", hint)
+        raise Failure(EXIT_USAGE, f"there is no command or page {name!r}.{guess}", hint)
     return page
 
 
-def _text_under(page: Page, heading: str, width: int) -> str:
+def _text_under_heading(page: ManualPage, heading: str, width: int) -> str:
     if not heading:
         return page_text(page, page.text(), width)
     return "\n\n".join(page_text(section.page, section.text, width) for section in _sections_named(page, heading))
 
 
-def _sections_named(page: Page, heading: str) -> list[Section]:
+def _sections_named(page: ManualPage, heading: str) -> list[ManualSection]:
     """Return the section with this heading, or else all sections whose present or former headings have its words."""
-    exact = page.section(heading)
+    exact = page.find_section(heading)
     if exact is not None:
         return [exact]
     words = anchor_of(heading).split("-")
-    found: list[Section] = []
+    found: list[ManualSection] = []
     present = [(section.anchor, section) for section in page.sections()[1:]]
     for anchor, section in (*present, *page.moved_sections().items()):
         is_included = any(section.text in earlier.text for earlier in found)
         if not is_included and all(word in anchor for word in words):
             found.append(section)
     if not found:
-        hint = f"`{help_command(topic_of(page))} --list` lists its headings"
-        raise Failure(USAGE, f"the page {page.name} has no heading with {heading!r}", hint)
+        hint = f"`{help_command(help_topic_of(page))} --list` lists its headings"
+        raise Failure(EXIT_USAGE, f"the page {page.name} has no heading with {heading!r}", hint)
     return found
 
 
 def _page_list() -> str:
     pages = all_pages()
-    name_width = max(len(topic_of(page)) for page in pages)
+    name_width = max(len(help_topic_of(page)) for page in pages)
     parts = ["`plasmatui help PAGE` shows a page. `plasmatui help index` finds one by task."]
-    for folder, title in {**FOLDERS, "": "Also"}.items():
-        rows = [f"  {topic_of(page):<{name_width}}  {page.title()}" for page in pages if page.folder == folder]
-        parts.append("\n".join((painted([(f"{title}:", "bold")]), *rows)))
+    for folder, title in {**TITLE_BY_FOLDER, "": "Also"}.items():
+        rows = [f"  {help_topic_of(page):<{name_width}}  {page.title()}" for page in pages if page.folder == folder]
+        parts.append("\n".join((colour_parts([(f"{title}:", "bold")]), *rows)))
     return "\n\n".join(parts)
 
 
-def _heading_list(page: Page) -> str:
-    return "\n".join(map(_command_for, page.sections()))
+def _heading_list(page: ManualPage) -> str:
+    return "\n".join(map(_help_command_for, page.sections()))
 
 
-def _command_for(section: Section) -> str:
-    return help_command(topic_of(section.page), section.anchor if section.level > 1 else "")
+def _help_command_for(section: ManualSection) -> str:
+    return help_command(help_topic_of(section.page), section.anchor if section.level > 1 else "")
 
 
 def _search_results(query: str, width: int) -> str:
     if not query.strip():
         raise click.UsageError("--search needs at least one word")
-    hits = search(query)
+    hits = search_manual(query)
     if not hits:
-        raise Failure(FAILED, f"no section of the manual matches {query!r}", "try other words")
+        raise Failure(EXIT_FAILED, f"no section of the manual matches {query!r}", "try other words")
     lines = []
     for hit in hits:
-        lines.append(painted([(_command_for(hit.section), "bold")]))
+        lines.append(colour_parts([(_help_command_for(hit.section), "bold")]))
         lines += textwrap.wrap(hit.excerpt, width, initial_indent="    ", subsequent_indent="    ", max_lines=2)
     return "\n".join(lines)

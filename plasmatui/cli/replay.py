@@ -11,9 +11,9 @@ from typing import TYPE_CHECKING, Any
 
 import click
 
-from plasmatui.cli.explain import own_findings
-from plasmatui.cli.failure import DONE, USAGE, Failure
-from plasmatui.cli.output import LiveLine, clean, coloured, note, print_json, result
+from plasmatui.cli.explain import load_site_findings
+from plasmatui.cli.failure import EXIT_OK, EXIT_USAGE, Failure
+from plasmatui.cli.output import LiveLine, colour_lines, print_json, print_note, print_result, sanitise
 from plasmatui.cli.settings import Settings
 from plasmatui.model.boot import BootTimeline, Evidence, StageSpan
 from plasmatui.model.node import Finding
@@ -31,8 +31,8 @@ from plasmatui.report.lines import TextLine, text_line, to_plain_text
 if TYPE_CHECKING:
     from plasmatui.watch.identity import NodeIdentity
 
-_PLACE = re.compile(r"(.+?):(\d+): ?(.*)", re.DOTALL)
-_FIRST = 10
+_EVIDENCE_LOCATION_RE = re.compile(r"(.+?):(\d+): ?(.*)", re.DOTALL)
+_MAX_PREVIEW_BOOTS = 10
 """Boots shown before all logs are read."""
 
 
@@ -57,48 +57,50 @@ def replay(
     in directories or archives. Without a FILE, or with "-", it reads standard input, such as a pasted console. Needs no
     engine and no inventory. With `-i`, machines have the names of the inventory.
     """
-    from plasmatui.offline.logs import examine
+    from plasmatui.offline.logs import read_boots_from_files
     from plasmatui.watch.bundle.bundle import BundleError
-    from plasmatui.watch.bundle.cache import NO_CACHE, user_cache
+    from plasmatui.watch.bundle.cache import NO_CACHE, user_replay_cache
 
     if not files and sys.stdin.isatty():
-        note("Paste a log or a console, then press enter and ctrl+d.")
+        print_note("Paste a log or a console, then press enter and ctrl+d.")
     warnings: list[str] = []
-    wait = _Wait()
+    progress = _ReplayProgress()
     gc.disable()  # hundreds of thousands of objects are made, and no cycles of them
     try:
-        boots = examine(
+        boots = read_boots_from_files(
             files or (Path("-"),),
             sys.stdin.buffer,
-            wait.say,
+            progress.print_message,
             warnings.append,
-            _identities(settings),
-            wait if sys.stderr.isatty() else None,
-            NO_CACHE if no_cache else user_cache(),
+            _node_identities(settings),
+            progress if sys.stderr.isatty() else None,
+            NO_CACHE if no_cache else user_replay_cache(),
             good,
-            own_findings(settings),
+            load_site_findings(settings),
         )
     except BundleError as error:
-        raise Failure(USAGE, str(error)) from error
+        raise Failure(EXIT_USAGE, str(error)) from error
     finally:
         gc.enable()
-        wait.line.clear()
+        progress.line.clear()
     for warning in warnings:
-        note(f"plasmatui: warning: {clean(warning)}")
+        print_note(f"plasmatui: warning: {sanitise(warning)}")
     if as_json:
-        print_json({"nodes": {node: as_data(timelines[-1]) for node, timelines in boots.items()}})
+        print_json({"nodes": {node: boot_json(timelines[-1]) for node, timelines in boots.items()}})
     else:
-        write = coloured if sys.stdout.isatty() else to_plain_text
+        render = colour_lines if sys.stdout.isatty() else to_plain_text
         texts = [
-            _as_text(boot, write, last=boot is timelines[-1]) for timelines in boots.values() for boot in timelines
+            _boot_text(boot, render, is_last=boot is timelines[-1])
+            for timelines in boots.values()
+            for boot in timelines
         ]
-        result("\n\n".join(texts) or "Nothing seen.")
-    return DONE
+        print_result("\n\n".join(texts) or "Nothing seen.")
+    return EXIT_OK
 
 
-def _as_text(boot: BootTimeline, write: Callable[[Iterable[TextLine]], str], *, last: bool) -> str:
+def _boot_text(boot: BootTimeline, render: Callable[[Iterable[TextLine]], str], *, is_last: bool) -> str:
     """Return a boot with all its evidence: there is no other view that would show the rest."""
-    lines = [text_line(*report.replayed_boot_headline(boot, last=last))]
+    lines = [text_line(*report.replayed_boot_headline(boot, last=is_last))]
     for finding in boot.findings:
         width = label_column_width(
             (f"{finding.id}:", *(log_name_and_message(line)[0] for line in finding.evidence[:SHORT_EVIDENCE_LINES]))
@@ -112,31 +114,31 @@ def _as_text(boot: BootTimeline, write: Callable[[Iterable[TextLine]], str], *, 
                 if line not in first
             ),
         ]
-    return f"{clean(boot.node)}{write([*lines, *report.stage_lines(PLAIN_GLYPHS, None, boot, evidence=False)])}"
+    return f"{sanitise(boot.node)}{render([*lines, *report.stage_lines(PLAIN_GLYPHS, None, boot, evidence=False)])}"
 
 
-class _Wait:
+class _ReplayProgress:
     """Shows the newest boots and the progress while large logs are read."""
 
     def __init__(self) -> None:
         self.line = LiveLine()
-        self.progress = self.line.show
+        self.show_progress = self.line.show
 
-    def say(self, text: str) -> None:
+    def print_message(self, text: str) -> None:
         self.line.clear()
-        note(clean(text))
+        print_note(sanitise(text))
 
-    def first(self, boots: Mapping[str, BootTimeline]) -> None:
+    def show_newest_boots(self, boots: Mapping[str, BootTimeline]) -> None:
         ordered = sorted(boots.values(), key=lambda boot: (not boot.findings, -(boot.begin or 0.0)))
-        note("The newest boots, while the rest is read:")
-        for boot in ordered[:_FIRST]:
+        print_note("The newest boots, while the rest is read:")
+        for boot in ordered[:_MAX_PREVIEW_BOOTS]:
             why = f": {boot.findings[0].cause}" if boot.findings else ""
-            note(f"  {clean(boot.node)}: {boot.outcome}, reached {boot.reached or 'nothing'}{clean(why)}")
-        if len(ordered) > _FIRST:
-            note(f"  and {len(ordered) - _FIRST} more")
+            print_note(f"  {sanitise(boot.node)}: {boot.outcome}, reached {boot.reached or 'nothing'}{sanitise(why)}")
+        if len(ordered) > _MAX_PREVIEW_BOOTS:
+            print_note(f"  and {len(ordered) - _MAX_PREVIEW_BOOTS} more")
 
 
-def _identities(settings: Settings) -> tuple[NodeIdentity, ...]:
+def _node_identities(settings: Settings) -> tuple[NodeIdentity, ...]:
     """Return the machines of the inventory given with `-i`."""
     if settings.inventory is None:
         return ()
@@ -146,19 +148,19 @@ def _identities(settings: Settings) -> tuple[NodeIdentity, ...]:
     return tuple(identity_of(node) for node in load_inventory(settings).nodes.values())
 
 
-def as_data(boot: BootTimeline) -> dict[str, Any]:
+def boot_json(boot: BootTimeline) -> dict[str, Any]:
     """Return a boot for `--json`."""
     return {
         "reached": boot.reached,
         "outcome": boot.outcome,
         "finished": boot.finished,
         "boot": boot.number,
-        "stages": [_stage_data(span) for span in boot.stages],
-        "findings": [_finding_data(finding) for finding in boot.findings],
+        "stages": [_stage_json(span) for span in boot.stages],
+        "findings": [_finding_json(finding) for finding in boot.findings],
     }
 
 
-def _stage_data(span: StageSpan) -> dict[str, Any]:
+def _stage_json(span: StageSpan) -> dict[str, Any]:
     return {
         "stage": span.stage,
         "state": span.state,
@@ -168,18 +170,18 @@ def _stage_data(span: StageSpan) -> dict[str, Any]:
         "percent": span.percent,
         "tries": span.tries,
         "inferred": span.inferred,
-        "evidence": [_place(evidence) for evidence in span.evidence],
+        "evidence": [_evidence_json(evidence) for evidence in span.evidence],
     }
 
 
-def _place(evidence: Evidence) -> dict[str, Any]:
+def _evidence_json(evidence: Evidence) -> dict[str, Any]:
     return {"file": evidence.file, "line": evidence.line, "text": evidence.text}
 
 
-def _finding_data(finding: Finding) -> dict[str, Any]:
+def _finding_json(finding: Finding) -> dict[str, Any]:
     evidence = []
     for text in finding.evidence:
-        found = _PLACE.match(text)
+        found = _EVIDENCE_LOCATION_RE.match(text)
         if found is not None:
             evidence.append({"file": found[1], "line": int(found[2]), "text": found[3]})
     return {

@@ -13,66 +13,70 @@ from plasmatui import __version__
 from plasmatui.cli import help as help_
 from plasmatui.cli import spellings
 from plasmatui.cli.commands import COMMANDS, command_names
-from plasmatui.cli.group import Group
+from plasmatui.cli.group import SuggestingGroup
 
-_PYTHONS_OWN = ("import", "help")
+_NAMES_RESERVED_BY_PYTHON = ("import", "help")
 
 
-class _Commands(Group):
+class _LazyCommandGroup(SuggestingGroup):
     """Imports a command's module on first use, so that `--version` stays fast."""
 
     def list_commands(self, ctx: click.Context) -> list[str]:
         return command_names()
 
     def get_command(self, ctx: click.Context, cmd_name: str) -> click.Command | None:
-        command = _declared_command(cmd_name) if cmd_name in COMMANDS else _order_named(cmd_name)
+        command = _declared_command(cmd_name) if cmd_name in COMMANDS else _operation_command(cmd_name)
         if command is not None:
             command.epilog = help_.epilog(cmd_name)
         return command
 
     def parse_args(self, ctx: click.Context, args: list[str]) -> list[str]:
-        return super().parse_args(ctx, spellings.usual(self, ctx, args))
+        return super().parse_args(ctx, spellings.normalise_arguments(self, ctx, args))
 
     def get_help(self, ctx: click.Context) -> str:
-        return help_.text()
+        return help_.main_help_text()
 
 
 def _declared_command(name: str) -> click.Command:
     module = importlib.import_module(f"plasmatui.cli.{COMMANDS[name]}")
-    function = name.replace("-", "_")
-    command = getattr(module, f"{function}_" if name in _PYTHONS_OWN else function)
+    function_name = name.replace("-", "_")
+    command = getattr(module, f"{function_name}_" if name in _NAMES_RESERVED_BY_PYTHON else function_name)
     assert isinstance(command, click.Command)
     return spellings.with_several_sets(command)
 
 
 @cache
-def _order_named(name: str) -> click.Command | None:
-    from plasmatui.cli.orders.command_builder import order_command
+def _operation_command(name: str) -> click.Command | None:
+    from plasmatui.cli.orders.command_builder import build_order_command
     from plasmatui.client.orders import kind_named
 
     kind = kind_named([name])
-    return spellings.with_several_sets(order_command(kind)) if kind is not None else None
+    return spellings.with_several_sets(build_order_command(kind)) if kind is not None else None
 
 
 def root_group(action: Callable[..., None] | None = None) -> click.Group:
     """Return the group of all commands. `action` gets the global options; the screen only reads the declarations."""
 
     @click.group(
-        cls=_Commands,
-        help=help_.ABOUT,
+        cls=_LazyCommandGroup,
+        help=help_.PROGRAM_SUMMARY,
         invoke_without_command=True,
         subcommand_metavar="[COMMAND] [ARGS]...",  # older versions of click call it required
         context_settings={"help_option_names": ["-h", "--help"]},
     )
     @click.option(
-        "-i", "--inventory", type=click.Path(path_type=Path), metavar="FILE", help=help_.OPTIONS["-i, --inventory FILE"]
+        "-i",
+        "--inventory",
+        type=click.Path(path_type=Path),
+        metavar="FILE",
+        help=help_.GLOBAL_OPTION_HELP["-i, --inventory FILE"],
     )
-    @click.option("--sim", type=click.IntRange(1, 5000), metavar="[N]", help=help_.OPTIONS["--sim [N]"])
-    @click.option("--read-only", is_flag=True, help=help_.OPTIONS["--read-only"])
-    @click.option("-v", "--verbose", is_flag=True, help=help_.OPTIONS["-v, --verbose"])
-    @click.option("--theme", metavar="NAME", help=help_.OPTIONS["--theme NAME"])
-    @click.option("--ascii", "ascii_only", is_flag=True, help=help_.OPTIONS["--ascii"])
-    @click.option("--no-mouse", is_flag=True, help=help_.OPTIONS["--no-mouse"])
+    @click.option("--sim", type=click.IntRange(1, 5000), metavar="[N]", help=help_.GLOBAL_OPTION_HELP["--sim [N]"])
+    @click.option("--read-only", is_flag=True, help=help_.GLOBAL_OPTION_HELP["--read-only"])
+    @click.option("-v", "--verbose", is_flag=True, help=help_.GLOBAL_OPTION_HELP["-v, --verbose"])
+    @click.option("--theme", metavar="NAME", help=help_.GLOBAL_OPTION_HELP["--theme NAME"])
+    @click.option("--ascii", "ascii_only", is_flag=True, help=help_.GLOBAL_OPTION_HELP["--ascii"])
+    @click.option("--no-mouse", is_flag=True, help=help_.GLOBAL_OPTION_HELP["--no-mouse"])
     @click.version_option(__version__, prog_name="plasmatui", message="%(prog)s %(version)s")
     def cli(**options: object) -> None:
         if action is not None:

@@ -1,4 +1,4 @@
-"""`plasmatui` without a command: open the screen, or show why it cannot open."""
+"""`plasmatui` without a command: open the TUI, or show why it cannot open."""
 
 from __future__ import annotations
 
@@ -9,17 +9,17 @@ import re
 from pathlib import Path
 from typing import TYPE_CHECKING
 
-from plasmatui.cli.failure import USAGE, Failure
-from plasmatui.cli.inventories import WrongInventoryError, refuse_wrong_inventory
-from plasmatui.cli.settings import SIM_NODES, NoInventoryError, Settings, found_everywhere
+from plasmatui.cli.failure import EXIT_USAGE, Failure
+from plasmatui.cli.inventories import InvalidInventoryFailure, load_valid_inventory
+from plasmatui.cli.settings import DEFAULT_SIM_NODE_COUNT, NoInventoryError, Settings, global_inventory_paths
 
 if TYPE_CHECKING:
     from plasmatui.inventory.inventory import Diagnostic
-    from plasmatui.ui.commands.cli_interface import RealCommands
-    from plasmatui.ui.options import Connect, Engine
-    from plasmatui.ui.welcome import Trouble
+    from plasmatui.ui.commands.cli_interface import CliCommands
+    from plasmatui.ui.options import EngineClientProtocol, EngineConnector
+    from plasmatui.ui.welcome import StartupProblem
 
-_SECRET = re.compile(r"passw|token|secret|passphrase", re.I)
+_SECRET_WORD_RE = re.compile(r"passw|token|secret|passphrase", re.I)
 
 
 def open_screen(settings: Settings) -> int:
@@ -29,14 +29,14 @@ def open_screen(settings: Settings) -> int:
         Failure: this is no terminal, or there is no valid inventory and the user quit.
     """
     from plasmatui.paths import engine_paths
-    from plasmatui.ui.start import NoTerminalError, check_terminal, only_ascii, start
+    from plasmatui.ui.start import NoTerminalError, check_terminal, is_ascii_only_locale, start
 
     try:
         check_terminal()
     except NoTerminalError as error:
-        raise Failure(USAGE, str(error)) from error
+        raise Failure(EXIT_USAGE, str(error)) from error
     remote = settings.remote
-    settings, path = _usable(settings) if remote is None else (settings, Path(str(remote)))
+    settings, path = _find_usable_inventory(settings) if remote is None else (settings, Path(str(remote)))
     gc.disable()  # saves a tenth of the time to the first frame; `OpeningScreen` turns it on again
     from plasmatui.ui.options import TuiOptions
 
@@ -46,36 +46,38 @@ def open_screen(settings: Settings) -> int:
             real_commands=real_commands,
             read_only=settings.read_only,
             theme=settings.theme or "",
-            ascii=settings.ascii or only_ascii(os.environ),
+            ascii=settings.ascii or is_ascii_only_locale(os.environ),
             mouse=settings.mouse,
-            connect=_connector(path, settings) if settings.sim is not None else None,
-            command=_command(path, settings),
+            connect=_sim_connector(path, settings) if settings.sim is not None else None,
+            command=_command_prefix(path, settings),
             keep=engine_paths(path).screen if remote is None else remote.screen,
-            tour=_tour(path, settings),
+            tour=_tour_nodes(path, settings),
             guide=settings.sim is None and remote is None and not settings.read_only,
         )
     )
 
 
-def real_commands() -> RealCommands:
+def real_commands() -> CliCommands:
     from plasmatui.cli.for_screen import ScreenCommands
 
     return ScreenCommands()
 
 
-def _usable(settings: Settings) -> tuple[Settings, Path]:
+def _find_usable_inventory(settings: Settings) -> tuple[Settings, Path]:
     """Return a valid inventory and its settings. The user may have chosen another one."""
     while True:
         try:
-            path = settings.engine_inventory()
+            path = settings.inventory_path_for_engine()
             _check_before_start(path)
-        except (NoInventoryError, WrongInventoryError) as failure:
-            settings = _instead(settings, failure)
+        except (NoInventoryError, InvalidInventoryFailure) as failure:
+            settings = _show_problem_and_choose_settings(settings, failure)
         else:
             return settings, path
 
 
-def _instead(settings: Settings, failure: NoInventoryError | WrongInventoryError) -> Settings:
+def _show_problem_and_choose_settings(
+    settings: Settings, failure: NoInventoryError | InvalidInventoryFailure
+) -> Settings:
     """Show the problem, and return the settings to try next.
 
     Raises:
@@ -84,77 +86,88 @@ def _instead(settings: Settings, failure: NoInventoryError | WrongInventoryError
     from plasmatui.ui.start import prepare_environment
 
     prepare_environment()
-    from plasmatui.ui.welcome import Wish, welcome
+    from plasmatui.ui.welcome import WelcomeChoice, run_welcome_screen
 
-    wish = welcome(_trouble(failure), theme=settings.theme or "", ascii_only=settings.ascii, mouse=settings.mouse)
-    if wish is Wish.LEAVE:
+    wish = run_welcome_screen(
+        _describe_inventory_problem(failure),
+        theme=settings.theme or "",
+        ascii_only=settings.ascii,
+        mouse=settings.mouse,
+    )
+    if wish is WelcomeChoice.LEAVE:
         raise failure
-    if wish is Wish.SETUP:
-        return _set_up(settings)
-    return dataclasses.replace(settings, inventory=None, sim=SIM_NODES) if wish is Wish.SIM else settings
+    if wish is WelcomeChoice.SETUP:
+        return _run_setup(settings)
+    return (
+        dataclasses.replace(settings, inventory=None, sim=DEFAULT_SIM_NODE_COUNT)
+        if wish is WelcomeChoice.SIM
+        else settings
+    )
 
 
-def _set_up(settings: Settings) -> Settings:
+def _run_setup(settings: Settings) -> Settings:
     from plasmatui.cli.engine_link import require_writable
-    from plasmatui.cli.images.images import SOURCE_VARIABLE
+    from plasmatui.cli.images.images import INSTALLER_SOURCE_VARIABLE
     from plasmatui.cli.setup.questions import Answers, Questions
-    from plasmatui.cli.setup.steps import set_up
+    from plasmatui.cli.setup.steps import set_up_site
 
     require_writable(settings)
     questions = Questions()
-    settings, _ = set_up(settings, Answers(installer=os.environ.get(SOURCE_VARIABLE)), questions)
+    settings, _ = set_up_site(settings, Answers(installer=os.environ.get(INSTALLER_SOURCE_VARIABLE)), questions)
     questions.pause()
     return settings
 
 
-def _trouble(failure: NoInventoryError | WrongInventoryError) -> Trouble:
-    from plasmatui.ui.welcome import Trouble
+def _describe_inventory_problem(failure: NoInventoryError | InvalidInventoryFailure) -> StartupProblem:
+    from plasmatui.ui.welcome import StartupProblem
 
     if isinstance(failure, NoInventoryError):
         first, *rest = failure.message.splitlines()
-        return Trouble("There is no rack to show yet", (first, *rest), failure.starter)
-    if failure.importable:
-        return Trouble("There is no rack to show: the file is not an inventory", (failure.importable,))
+        return StartupProblem("There is no rack to show yet", (first, *rest), failure.suggested_path)
+    if failure.import_hint:
+        return StartupProblem("There is no rack to show: the file is not an inventory", (failure.import_hint,))
     errors = [each for each in failure.diagnostics if each.severity == "error"]
     count = "an error" if len(errors) == 1 else f"{len(errors)} errors"
-    lines = [line for diagnostic in failure.diagnostics for line in (*_excerpt(diagnostic), "")]
-    return Trouble(f"There is no rack to show: the inventory has {count}", tuple(lines[:-1]))
+    lines = [line for diagnostic in failure.diagnostics for line in (*_diagnostic_excerpt(diagnostic), "")]
+    return StartupProblem(f"There is no rack to show: the inventory has {count}", tuple(lines[:-1]))
 
 
-def _excerpt(diagnostic: Diagnostic) -> list[str]:
-    """Return an error with its location, and the line of the file with a mark below it. Lines that may contain a
-    secret are left out."""
+def _diagnostic_excerpt(diagnostic: Diagnostic) -> list[str]:
+    """Return an error with its location, and the line of the file with a mark below it.
+
+    Lines that may contain a secret are omitted.
+    """
     place = diagnostic.place
     lines = [str(diagnostic)]
-    if _SECRET.search(diagnostic.message):
+    if _SECRET_WORD_RE.search(diagnostic.message):
         return lines
     try:
         with open(place.file, encoding="utf-8") as file:
             text = next((line for number, line in enumerate(file, 1) if number == place.line), "").rstrip("\n")
     except (OSError, UnicodeDecodeError):
         return lines
-    if text and not _SECRET.search(text) and len(text) < 200:
+    if text and not _SECRET_WORD_RE.search(text) and len(text) < 200:
         lines += [f"{place.line:>6} | {text}", f"{'':>6} | {' ' * (place.column - 1)}^"]
     return lines
 
 
-def _tour(path: Path, settings: Settings) -> tuple[str, ...]:
+def _tour_nodes(path: Path, settings: Settings) -> tuple[str, ...]:
     """Return the machines for the introduction on a new simulated rack. Old racks and read-only screens have none."""
     if settings.sim is None or settings.read_only:
         return ()
-    from plasmatui.cli.rack.control import tell
+    from plasmatui.cli.rack.control import send_rack_commands
 
     try:
-        return tuple(tell(path.parent, ("opening",))[0].split())
+        return tuple(send_rack_commands(path.parent, ("opening",))[0].split())
     except Failure:  # a rack of another version: it has none
         return ()
 
 
-def _command(path: Path, settings: Settings) -> tuple[str, ...]:
+def _command_prefix(path: Path, settings: Settings) -> tuple[str, ...]:
     """Return the beginning of a command line for this rack that works in any directory."""
     if settings.sim is not None:
         return ("plasmatui", "--sim", str(settings.sim))
-    return ("plasmatui",) if path in found_everywhere() else ("plasmatui", "-i", str(settings.remote or path))
+    return ("plasmatui",) if path in global_inventory_paths() else ("plasmatui", "-i", str(settings.remote or path))
 
 
 def _check_before_start(path: Path) -> None:
@@ -163,18 +176,20 @@ def _check_before_start(path: Path) -> None:
 
     paths = engine_paths(path)
     if not any(socket.exists() for socket in (paths.socket, paths.state_socket, paths.shared)):
-        refuse_wrong_inventory(path)
+        load_valid_inventory(path)
 
 
-def _connector(path: Path, settings: Settings) -> Connect:
+def _sim_connector(path: Path, settings: Settings) -> EngineConnector:
     """Return the function that connects to a simulated rack's engine, which stops when no client is connected."""
     from plasmatui.client import connect as connect_only
     from plasmatui.client import connect_or_start
     from plasmatui.paths import engine_paths
 
-    async def connect(start: bool) -> Engine:
+    async def connect(start: bool) -> EngineClientProtocol:
         if start:
-            return await connect_or_start(path, kind="tui", read_only=settings.read_only, idle=settings.engine_idle)
+            return await connect_or_start(
+                path, kind="tui", read_only=settings.read_only, idle=settings.engine_idle_seconds
+            )
         return await connect_only(engine_paths(path), kind="tui", read_only=settings.read_only)
 
     return connect

@@ -6,19 +6,19 @@ import re
 from collections.abc import Iterable, Sequence
 from typing import TYPE_CHECKING
 
-from plasmatui.cli.failure import USAGE, Failure
+from plasmatui.cli.failure import EXIT_USAGE, Failure
 
 if TYPE_CHECKING:
     from plasmatui.model.node import Node
 
-ALL = "@all"
+ALL_NODES = "@all"
 
-BETWEEN = "\0"
+NODE_SET_SEPARATOR = "\0"
 """Joins the node sets of several arguments, none of which can contain it. Joined by a comma, the `!` and `&` of one set
 would also apply to those before it."""
 
 
-def pick(text: str, nodes: Sequence[Node]) -> tuple[str, ...]:
+def select_nodes(text: str, nodes: Sequence[Node]) -> tuple[str, ...]:
     """Return the names from `nodes` that the set `text` selects, in the order of the inventory.
 
     Raises:
@@ -26,26 +26,28 @@ def pick(text: str, nodes: Sequence[Node]) -> tuple[str, ...]:
     """
     from plasmatui.inventory.nodesets import NodeSetError, resolve
 
-    if BETWEEN in text:
-        chosen = {name for each in dict.fromkeys(text.split(BETWEEN)) for name in pick(each, nodes)}
+    if NODE_SET_SEPARATOR in text:
+        chosen = {name for each in dict.fromkeys(text.split(NODE_SET_SEPARATOR)) for name in select_nodes(each, nodes)}
         return tuple(node.name for node in nodes if node.name in chosen)
     try:
         return resolve(text, nodes)
     except NodeSetError as error:
         raise Failure(
-            USAGE,
+            EXIT_USAGE,
             str(error) if str(error).startswith("the node set") else f"node set {text!r}: {error}",
             "`plasmatui nodes` lists the nodes. If you changed the inventory, run `plasmatui engine reload`. A set "
             "looks like node[01-03,07], @worker or @all.",
         ) from error
 
 
-def plain_names(text: str) -> tuple[str, ...]:
+def expand_plain_names(text: str) -> tuple[str, ...]:
     """Return the names of a set without groups, even if they are not in the inventory: `node05,old[01-03]`."""
     from plasmatui.inventory.ranges import MOST_NODES, expand, size
 
     parts = [
-        part.strip() for part in re.findall(r"(?:[^,\[]|\[[^\[\]]*\]?)+", text.replace(BETWEEN, ",")) if part.strip()
+        part.strip()
+        for part in re.findall(r"(?:[^,\[]|\[[^\[\]]*\]?)+", text.replace(NODE_SET_SEPARATOR, ","))
+        if part.strip()
     ]
     try:
         return tuple(name for part in parts for name in expand(part)) if sum(map(size, parts)) <= MOST_NODES else ()
@@ -53,15 +55,15 @@ def plain_names(text: str) -> tuple[str, ...]:
         return ()
 
 
-def pick_one(name: str, nodes: Sequence[Node]) -> str:
+def select_one_node(name: str, nodes: Sequence[Node]) -> str:
     """Return the single node that `name` selects.
 
     Raises:
         Failure: it selects none, or more than one.
     """
-    names = pick(name, nodes)
+    names = select_nodes(name, nodes)
     if len(names) != 1:
-        raise Failure(USAGE, f"{name!r} means {len(names)} nodes ({fold(names)}), but this command takes only one")
+        raise Failure(EXIT_USAGE, f"{name!r} means {len(names)} nodes ({fold(names)}), but this command takes only one")
     return names[0]
 
 

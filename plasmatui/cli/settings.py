@@ -8,8 +8,8 @@ import shlex
 from dataclasses import dataclass
 from pathlib import Path
 
-from plasmatui.cli.commands import SIM_NODES as SIM_NODES
-from plasmatui.cli.failure import USAGE, Failure
+from plasmatui.cli.commands import DEFAULT_SIM_NODE_COUNT as DEFAULT_SIM_NODE_COUNT
+from plasmatui.cli.failure import EXIT_USAGE, Failure
 from plasmatui.paths import config_dir, engine_paths, is_there
 from plasmatui.paths.remote import Remote
 
@@ -17,18 +17,18 @@ SYSTEM_INVENTORY = Path("/etc/plasmatui/inventory.yaml")
 
 
 class NoInventoryError(Failure):
-    """There is no inventory. `starter`: path for a first one, None if it would not be found there."""
+    """There is no inventory. `suggested_path`: path for a first one, None if it would not be found there."""
 
-    def __init__(self, message: str, hint: str, starter: Path | None) -> None:
-        super().__init__(USAGE, message, hint)
-        self.starter = starter
+    def __init__(self, message: str, hint: str, suggested_path: Path | None) -> None:
+        super().__init__(EXIT_USAGE, message, hint)
+        self.suggested_path = suggested_path
 
 
 class RemoteInventoryError(Failure):
     """The command needs the inventory's file, which is on another host."""
 
     def __init__(self, remote: Remote) -> None:
-        super().__init__(USAGE, remote.needs_files("this command"))
+        super().__init__(EXIT_USAGE, remote.needs_files("this command"))
 
 
 @dataclass(frozen=True)
@@ -49,12 +49,12 @@ class Settings:
     mouse: bool = True
     verbose: bool = False
 
-    def options(self) -> str:
+    def engine_options_text(self) -> str:
         """Return the options that choose the engine and its rights as they were given, "" for the default inventory."""
         words = ["--read-only"] if self.read_only else []
         if self.sim is not None:
-            words += ["--sim"] if self.sim == SIM_NODES else ["--sim", str(self.sim)]
-        elif self.inventory is not None and not self._usual:
+            words += ["--sim"] if self.sim == DEFAULT_SIM_NODE_COUNT else ["--sim", str(self.sim)]
+        elif self.inventory is not None and not self._is_default_inventory:
             words += ["-i", re.sub("^ssh:/", "ssh://", str(self.inventory))]
         return shlex.join(words)
 
@@ -65,10 +65,10 @@ class Settings:
         Raises:
             Failure: its address is not valid.
         """
-        return None if self.sim is not None else _remote(self.inventory)
+        return None if self.sim is not None else _parse_remote(self.inventory)
 
     @property
-    def _usual(self) -> bool:
+    def _is_default_inventory(self) -> bool:
         """Return whether the inventory is the one that is used without options."""
         try:
             return self.sim is None and find_inventory(None) == find_inventory(self.inventory)
@@ -76,13 +76,13 @@ class Settings:
             return False
 
     @property
-    def engine_idle(self) -> float | None:
+    def engine_idle_seconds(self) -> float | None:
         """Return the seconds without clients after which an engine that we start stops, None for its own default."""
         if self.sim is None:
             return None
-        from plasmatui.cli.rack.rack import ENGINE_IDLE
+        from plasmatui.cli.rack.rack import ENGINE_IDLE_SECONDS
 
-        return ENGINE_IDLE
+        return ENGINE_IDLE_SECONDS
 
     def inventory_path(self, *, start_rack: bool = True) -> Path:
         """Return the inventory to use. With `--sim` and `start_rack`, start the simulated rack if it does not run.
@@ -93,14 +93,16 @@ class Settings:
         """
         if self.sim is not None:
             if self.inventory is not None:
-                raise Failure(USAGE, "-i and --sim cannot be used together: a simulated rack brings its own inventory")
+                raise Failure(
+                    EXIT_USAGE, "-i and --sim cannot be used together: a simulated rack brings its own inventory"
+                )
             from plasmatui.cli.rack.rack import ensure_rack, rack_directory
 
             return ensure_rack(self.sim) if start_rack else rack_directory(self.sim) / "inventory.yaml"
         return find_inventory(self.inventory)
 
-    def engine_inventory(self) -> Path:
-        """As `inventory_path`, for an engine, which contacts every address in it.
+    def inventory_path_for_engine(self) -> Path:
+        """Return the inventory for an engine, which contacts every address in it; see `inventory_path`.
 
         Raises:
             NoInventoryError: also if only the example of the sources was found, and nobody named it.
@@ -115,38 +117,39 @@ class Settings:
         return path
 
 
-def _remote(given: Path | None) -> Remote | None:
+def _parse_remote(given: Path | None) -> Remote | None:
     try:
         return Remote.of(given or os.environ.get("PLASMATUI_INVENTORY"))
     except ValueError as error:
-        raise Failure(USAGE, f"no inventory: {error}") from None
+        raise Failure(EXIT_USAGE, f"no inventory: {error}") from None
 
 
 def find_inventory(given: Path | None) -> Path:
     """Return `given`, else the first inventory that exists: $PLASMATUI_INVENTORY, here, the user's, the system's.
+
     The example in a clone of the sources comes last.
 
     Raises:
         NoInventoryError: a named one does not exist, or none was found.
         RemoteInventoryError: the named one is on another host.
     """
-    if (remote := _remote(given)) is not None:
+    if (remote := _parse_remote(given)) is not None:
         raise RemoteInventoryError(remote)
     if given is not None:
-        return _existing(given, "-i")
+        return _require_existing_file(given, "-i")
     variable = os.environ.get("PLASMATUI_INVENTORY", "")
     if variable:
-        return _existing(Path(variable), "$PLASMATUI_INVENTORY")
-    places = (Path("inventory.yaml"), config_dir() / "inventory.yaml", SYSTEM_INVENTORY)
-    for place in sorted(places, key=_is_example):
+        return _require_existing_file(Path(variable), "$PLASMATUI_INVENTORY")
+    candidates = (Path("inventory.yaml"), config_dir() / "inventory.yaml", SYSTEM_INVENTORY)
+    for place in sorted(candidates, key=_is_example):
         if place.exists():
-            return _real(place)
-    looked = "\n".join(f"  {place.absolute()}" for place in places)
+            return _real_inventory_path(place)
+    searched = "\n".join(f"  {place.absolute()}" for place in candidates)
     raise NoInventoryError(
-        f"no inventory found; $PLASMATUI_INVENTORY is not set, and none of these exists:\n{looked}",
+        f"no inventory found; $PLASMATUI_INVENTORY is not set, and none of these exists:\n{searched}",
         "run `plasmatui setup` for your own machines, or name an inventory with -i FILE. To try a simulated rack, "
         "run `plasmatui --sim`.",
-        places[1],
+        candidates[1],
     )
 
 
@@ -159,20 +162,20 @@ def _is_example(path: Path) -> bool:
         return False
 
 
-def found_everywhere() -> tuple[Path, ...]:
+def global_inventory_paths() -> tuple[Path, ...]:
     """Return inventories that are found from any working directory."""
     return tuple(place.resolve() for place in (config_dir() / "inventory.yaml", SYSTEM_INVENTORY))
 
 
-def _existing(path: Path, source: str) -> Path:
+def _require_existing_file(path: Path, source: str) -> Path:
     path = Path(os.path.expanduser(path))
     if not is_there(path):
         raise NoInventoryError(f"no inventory: {path} (from {source}) does not exist", "check the path", path)
     if path.is_dir():
         raise NoInventoryError(f"no inventory: {path} (from {source}) is a directory", "name the YAML file in it", None)
-    return _real(path)
+    return _real_inventory_path(path)
 
 
-def _real(path: Path) -> Path:
+def _real_inventory_path(path: Path) -> Path:
     """Return the real path. Asking `engine_paths` for it records a link on the way, so that the state follows it."""
     return engine_paths(path).inventory

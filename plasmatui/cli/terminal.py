@@ -7,10 +7,10 @@ import sys
 
 import click
 
-from plasmatui.cli.failure import DONE
-from plasmatui.cli.output import verbatim
+from plasmatui.cli.failure import EXIT_OK
+from plasmatui.cli.output import print_verbatim
 
-RESET = (
+TERMINAL_RESET_SEQUENCE = (
     "\x1b[!p"  # soft reset: margins, insert mode, cursor keys, character sets (DECSTR)
     "\x1b[?1000l\x1b[?1002l\x1b[?1003l\x1b[?1006l\x1b[?1015l"  # mouse reports
     "\x1b[?1004l\x1b[?2004l\x1b[?2026l"  # focus reports, bracketed paste, synchronised output
@@ -20,7 +20,7 @@ RESET = (
 )
 """Turns off every mode that a full-screen program may have left on. Keeps the scrollback and the screen content."""
 
-_BASH = """\
+_BASH_COMPLETION_SCRIPT = """\
 # bash hands over a word in pieces, cut at @ and : as it does for user@host:path. So the line is cut here, and of each
 # answer only what stands behind the last cut ($2) is given back.
 _plasmatui_completion() {
@@ -48,14 +48,14 @@ def reset_terminal() -> int:
 
     Keeps the scrollback and the screen content.
     """
-    sys.stdout.write(RESET)  # as it is: click would take the sequences out when stdout is no terminal
+    sys.stdout.write(TERMINAL_RESET_SEQUENCE)  # as it is: click would take the sequences out when stdout is no terminal
     sys.stdout.flush()
     if sys.stdin.isatty():
         import subprocess
 
         with contextlib.suppress(OSError):  # without stty the modes above are still reset
             subprocess.run(["stty", "sane"], check=False)
-    return DONE
+    return EXIT_OK
 
 
 @click.command()
@@ -69,11 +69,11 @@ def completions(ctx: click.Context, shell: str) -> int:
     ~/.config/fish/completions/plasmatui.fish (fish).
     """
     if shell == "bash":
-        verbatim(_BASH.rstrip())
-        return DONE
+        print_verbatim(_BASH_COMPLETION_SCRIPT.rstrip())
+        return EXIT_OK
     from click.shell_completion import get_completion_class
 
     kind = get_completion_class(shell)
     assert kind is not None
-    verbatim(kind(ctx.find_root().command, {}, "plasmatui", "_PLASMATUI_COMPLETE").source())
-    return DONE
+    print_verbatim(kind(ctx.find_root().command, {}, "plasmatui", "_PLASMATUI_COMPLETE").source())
+    return EXIT_OK

@@ -7,9 +7,9 @@ import time
 import click
 
 from plasmatui import units
-from plasmatui.base.times import moment
-from plasmatui.cli.failure import USAGE, Failure
-from plasmatui.cli.output import note
+from plasmatui.base.times import parse_user_time
+from plasmatui.cli.failure import EXIT_USAGE, Failure
+from plasmatui.cli.output import print_note
 from plasmatui.model import wire
 
 at_option = click.option(
@@ -19,32 +19,34 @@ at_option = click.option(
 )
 
 
-def moment_of(option: str, text: str) -> float:
+def parse_time_option(option: str, text: str) -> float:
     """Convert an option to Unix seconds.
 
     Raises:
         Failure: it is not a valid time.
     """
     try:
-        return moment(text, time.time())
+        return parse_user_time(text, time.time())
     except ValueError as error:
-        raise Failure(USAGE, f"{option}: {error}") from None
+        raise Failure(EXIT_USAGE, f"{option}: {error}") from None
 
 
-def past_of(text: str) -> float:
+def parse_at_option(text: str) -> float:
     """Return the moment of `--at`.
 
     Raises:
         Failure: it is not a valid time, or is in the future.
     """
-    at = moment_of("--at", text)
+    at = parse_time_option("--at", text)
     if at > time.time():
-        raise Failure(USAGE, f"--at {text}: that is in the future", "name a time in the past")
+        raise Failure(EXIT_USAGE, f"--at {text}: that is in the future", "name a time in the past")
     return at
 
 
-def note_of(past: wire.Past) -> None:
-    """Say which moment is shown, and if no data is stored for it."""
-    note(f"plasmatui: as known at {units.moment(past.at)}, {units.age(time.time() - past.at)} ago")
+def report_shown_time(past: wire.Past) -> None:
+    """Report which time is shown, and whether no data is stored for it."""
+    print_note(f"plasmatui: as known at {units.time_or_date(past.at)}, {units.age(time.time() - past.at)} ago")
     if past.silent:
-        note(f"plasmatui: no engine was running at that time, so this is the state at {units.moment(past.silent)}")
+        print_note(
+            f"plasmatui: no engine was running at that time, so this is the state at {units.time_or_date(past.silent)}"
+        )

@@ -7,12 +7,12 @@ from typing import TYPE_CHECKING, Any, TypeVar
 
 import click
 
-from plasmatui.cli.output import clean, note
+from plasmatui.cli.output import print_note, sanitise
 from plasmatui.cli.settings import Settings
 from plasmatui.client.errors import EngineError
 from plasmatui.model.access import role_of_request
 from plasmatui.model.exchange import AskTrace, Exchange, Exchanges, FollowTrace
-from plasmatui.trace.transcript import Transcript
+from plasmatui.trace.transcript import ExchangeFormatter
 
 if TYPE_CHECKING:
     from collections.abc import Awaitable, Callable, Coroutine
@@ -25,12 +25,12 @@ T = TypeVar("T")
 
 def exchange_printer() -> Callable[[Exchange], None]:
     """Return a function that prints exchanges as one transcript."""
-    transcript = Transcript()
+    transcript = ExchangeFormatter()
 
     def print_exchange(exchange: Exchange) -> None:
         if sys.stderr.isatty():
             sys.stderr.write("\r\x1b[K")  # removes a line of progress
-        click.echo(transcript.text(exchange), err=True)
+        click.echo(transcript.format_exchange(exchange), err=True)
 
     return print_exchange
 
@@ -42,12 +42,12 @@ def is_verbose() -> bool:
 
 
 def run_traced(work: Coroutine[Any, Any, T]) -> T:
-    """Run work that meets machines without an engine. With -v, print its exchanges."""
+    """Run work that contacts machines without an engine. With -v, print its exchanges."""
     import asyncio
 
     from plasmatui.trace import unexpected_answers
 
-    with unexpected_answers.without_bundles():
+    with unexpected_answers.advising_verbose_flag():
         if not is_verbose():
             return asyncio.run(work)
         from plasmatui.offline.tracing import with_trace
@@ -55,7 +55,7 @@ def run_traced(work: Coroutine[Any, Any, T]) -> T:
         return asyncio.run(with_trace(work, exchange_printer()))
 
 
-def advise_verbose(hint: str = "") -> str:
+def with_verbose_hint(hint: str = "") -> str:
     """Return the hint of an error that `run_traced` has led to, with the advice to add -v unless it was given."""
     if is_verbose():
         return hint
@@ -63,16 +63,18 @@ def advise_verbose(hint: str = "") -> str:
     return f"{hint}, or {advice}" if hint else advice
 
 
-async def failed_exchanges(ask: Callable[[AskTrace], Awaitable[ReplyBody]], number: int) -> tuple[Exchange, ...]:
+async def failed_exchanges(
+    send_request: Callable[[AskTrace], Awaitable[ReplyBody]], number: int
+) -> tuple[Exchange, ...]:
     """Return the exchanges of an operation's failed steps, or say why there are none."""
     try:
-        reply = await ask(AskTrace(number))
+        reply = await send_request(AskTrace(number))
     except EngineError as error:
-        note(clean(f"plasmatui: -v is ignored: {error.problem.message}"))
+        print_note(sanitise(f"plasmatui: -v is ignored: {error.problem.message}"))
         return ()
     assert isinstance(reply, Exchanges)
     if not reply.exchanges:
-        note(f"plasmatui: operation {number} has no failed step with stored requests")
+        print_note(f"plasmatui: operation {number} has no failed step with stored requests")
     return reply.exchanges
 
 
@@ -80,7 +82,7 @@ async def follow_trace(client: EngineClient) -> None:
     """Print the exchanges that this client causes from now on. Without the role for it, the command still runs."""
     needed = role_of_request(FollowTrace())
     if not client.welcome.role.covers(needed):
-        note(f"plasmatui: -v is ignored, because it needs the role {needed}")
+        print_note(f"plasmatui: -v is ignored, because it needs the role {needed}")
         return
     client.on_exchange = exchange_printer()
     await client.ask(FollowTrace())

@@ -1,4 +1,4 @@
-"""What the screen, the commands and scripts need to talk to an engine.
+"""The client library with which the TUI, the commands and scripts talk to an engine.
 
 The names load on first use, so that the help of a command, which needs `errors` and `orders`, loads no asyncio.
 """

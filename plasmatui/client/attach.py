@@ -8,7 +8,7 @@ import subprocess
 import time
 from pathlib import Path
 
-from plasmatui.base.launch import own_command
+from plasmatui.base.launch import python_module_argv
 from plasmatui.base.users import user_name
 from plasmatui.client.connection import HANDSHAKE_LIMIT as HANDSHAKE_LIMIT
 from plasmatui.client.connection import EngineClient as EngineClient
@@ -32,47 +32,54 @@ ANOTHER_RUNS = 75
 
 
 async def connect(paths: EnginePaths, *, kind: str, read_only: bool = False) -> EngineClient:
-    """Connect to the engine of an inventory: the user's own, else one that another user shares. If an engine is
-    starting or ending, wait for it.
+    """Connect to the engine of an inventory: the user's own, else one that another user shares.
+
+    If an engine is starting or ending, wait for it.
 
     Raises:
         EngineUnreachableError: there is none (its cause is one of `NOBODY`), it runs on another host, or it refuses the
             connection.
     """
-    return await _attach(paths, kind, read_only, time.monotonic() + START_LIMIT, look_around=True)
+    return await _connect_when_ready(paths, kind, read_only, time.monotonic() + START_LIMIT, search_processes=True)
 
 
 async def end_other(other: OtherVersionError, *, force: bool) -> str:
-    """Ask an engine of another version to end. Return "" once it is ending, else why it does not. Raises one of
-    `FAILURES`."""
+    """Ask an engine of another version to stop. Return "" once it is stopping, else why it does not.
+
+    Raises one of `FAILURES`.
+    """
     return (await ask(other.socket, End(force, user_name()))).refused
 
 
-async def _attach(
-    paths: EnginePaths, kind: str, read_only: bool, deadline: float, *, look_around: bool
+async def _connect_when_ready(
+    paths: EnginePaths, kind: str, read_only: bool, deadline: float, *, search_processes: bool
 ) -> EngineClient:
-    """As `connect`. `look_around`: also search the processes for an engine without a usable lock or socket."""
-    other: Holder | None = None
+    """Connect to the engine, and wait for one that is starting or ending. Raises like `connect`.
+
+    `search_processes`: also search the processes for an engine without a usable lock or socket.
+    """
+    lock_holder: Holder | None = None
     while True:
         try:
             agents.offer(paths.agents)
-            return await _connect_now(paths, kind, read_only, other)
+            return await _try_sockets(paths, kind, read_only, lock_holder)
         except EngineUnreachableError as error:
             if not isinstance(error.__cause__, NOBODY):
                 raise
-            before, other = other, await asyncio.to_thread(holder, paths)
-            if other is None and look_around:
-                other = await asyncio.to_thread(stray, paths)
-            if other is None:
+            previous_holder, lock_holder = lock_holder, await asyncio.to_thread(holder, paths)
+            if lock_holder is None and search_processes:
+                lock_holder = await asyncio.to_thread(stray, paths)
+            if lock_holder is None:
                 raise
             if (
-                not other.here and other == before
+                not lock_holder.here and lock_holder == previous_holder
             ):  # check twice: a starting engine locks the file before it writes its identity
-                raise EngineUnreachableError(runs_already(other, paths.state_lock)) from None
-            if not other.socket or time.monotonic() >= deadline:
+                raise EngineUnreachableError(runs_already(lock_holder, paths.state_lock)) from None
+            if not lock_holder.socket or time.monotonic() >= deadline:
                 found = await asyncio.to_thread(stray, paths)
                 raise EngineUnreachableError(
-                    f"an engine for this inventory is running ({other}), but its socket does not answer. If this host "
+                    f"an engine for this inventory is running ({lock_holder}), "
+                    "but its socket does not answer. If this host "
                     f"is busy, it may still be starting: try again. Otherwise see {paths.log}, or run plasmatui "
                     "engine stop",
                     found.pid if found is not None else 0,
@@ -80,24 +87,24 @@ async def _attach(
         await asyncio.sleep(0.02)
 
 
-async def _connect_now(paths: EnginePaths, kind: str, read_only: bool, other: Holder | None) -> EngineClient:
+async def _try_sockets(paths: EnginePaths, kind: str, read_only: bool, lock_holder: Holder | None) -> EngineClient:
     """Try each socket of the engine once. Raises as `connect`."""
-    nobody = EngineUnreachableError(f"no engine answers on {paths.socket}: no such socket")
-    nobody.__cause__ = FileNotFoundError()
-    named = (Path(other.socket),) if other is not None and other.socket else ()
+    no_engine_error = EngineUnreachableError(f"no engine answers on {paths.socket}: no such socket")
+    no_engine_error.__cause__ = FileNotFoundError()
+    named = (Path(lock_holder.socket),) if lock_holder is not None and lock_holder.socket else ()
     for socket in (paths.socket, paths.state_socket, paths.shared, *named):
-        if not _is_seen(socket) or (socket == paths.socket and socket.parent.stat().st_uid != os.getuid()):
+        if not _socket_exists(socket) or (socket == paths.socket and socket.parent.stat().st_uid != os.getuid()):
             continue  # any user can create files in the temporary directory
         try:
             return await EngineClient.connect(socket, kind=kind, read_only=read_only)
         except EngineUnreachableError as error:
             if not isinstance(error.__cause__, NOBODY):
                 raise
-            nobody = error
-    raise nobody
+            no_engine_error = error
+    raise no_engine_error
 
 
-def _is_seen(socket: Path) -> bool:
+def _socket_exists(socket: Path) -> bool:
     """Whether a socket exists, even if it cannot be opened."""
     try:
         return socket.exists()
@@ -118,36 +125,36 @@ async def connect_or_start(
     """
     paths = engine_paths(inventory)
     process: subprocess.Popen[bytes] | None = None
-    begun = time.monotonic()
-    deadline = begun + START_LIMIT
+    started_at = time.monotonic()
+    deadline = started_at + START_LIMIT
     while True:
         code = None if process is None else process.poll()
-        waits = process is not None and code is None
+        is_starting = process is not None and code is None
         try:
-            return await _attach(paths, kind, read_only, deadline, look_around=not waits)
+            return await _connect_when_ready(paths, kind, read_only, deadline, search_processes=not is_starting)
         except EngineUnreachableError as error:
             if not isinstance(error.__cause__, (*NOBODY, BrokenPipeError, ConnectionResetError)):  # it just ended
                 raise
         if code not in (None, 0, ANOTHER_RUNS):
-            raise EngineUnreachableError(_why_not(paths, code))
+            raise EngineUnreachableError(_why_start_failed(paths, code))
         if process is not None and time.monotonic() >= deadline:
             raise EngineUnreachableError(
                 f"the engine (process {process.pid}) did not start within {START_LIMIT:g} s; see {paths.log}"
             )
-        if process is None and time.monotonic() < begun + RESTART and await asyncio.to_thread(is_anothers, paths):
+        if process is None and time.monotonic() < started_at + RESTART and await asyncio.to_thread(is_anothers, paths):
             await asyncio.sleep(0.1)
             continue
-        if not waits:
+        if not is_starting:
             # No engine yet, or it ended at once, or an ending one still held the lock: start one.
             process = start_engine(paths, idle=idle)
-            await _until_socket(paths, process, deadline)
+            await _wait_for_socket(paths, process, deadline)
         await asyncio.sleep(0.02)
 
 
-async def _until_socket(paths: EnginePaths, process: subprocess.Popen[bytes], deadline: float) -> None:
+async def _wait_for_socket(paths: EnginePaths, process: subprocess.Popen[bytes], deadline: float) -> None:
     """Wait while a new engine has no socket. A search for it every 20 ms would take a tenth of a core from it."""
     while process.poll() is None and time.monotonic() < deadline:
-        if _is_seen(paths.socket) or _is_seen(paths.state_socket):
+        if _socket_exists(paths.socket) or _socket_exists(paths.state_socket):
             return
         await asyncio.sleep(0.02)
 
@@ -168,12 +175,12 @@ def start_engine(paths: EnginePaths, *, idle: float | None = None) -> subprocess
     Raises:
         EngineUnreachableError: its directories cannot be created.
     """
-    command = [*own_command("plasmatui", "-i", str(paths.inventory), "engine", "run")]
+    command = [*python_module_argv("plasmatui", "-i", str(paths.inventory), "engine", "run")]
     if idle is not None:
         command += ["--idle", f"{idle:g}"]
     try:
         make_private(paths.socket.parent)
-        with open(_start_file(paths), "wb", opener=_private_opener) as output:
+        with open(_startup_output_file(paths), "wb", opener=_private_opener) as output:
             return subprocess.Popen(
                 command,
                 stdin=subprocess.DEVNULL,
@@ -190,13 +197,13 @@ def _private_opener(path: str, flags: int) -> int:
     return os.open(path, flags, 0o600)
 
 
-def _start_file(paths: EnginePaths) -> Path:
+def _startup_output_file(paths: EnginePaths) -> Path:
     return paths.socket.with_suffix(".start")
 
 
-def _why_not(paths: EnginePaths, code: int) -> str:
+def _why_start_failed(paths: EnginePaths, code: int) -> str:
     try:
-        printed = _start_file(paths).read_text(errors="replace").strip()
+        printed = _startup_output_file(paths).read_text(errors="replace").strip()
     except OSError:
         printed = ""
     return printed or f"the engine exited with code {code} before it answered; see {paths.log}"

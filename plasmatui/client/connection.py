@@ -38,7 +38,7 @@ HANDSHAKE_LIMIT = 10.0
 
 LOGIN_UID = Path("/proc/self/loginuid")
 
-_UCRED = struct.Struct("3i")  # pid, uid, gid
+_UCRED_STRUCT = struct.Struct("3i")  # pid, uid, gid
 
 
 def _terminal_name() -> str:
@@ -50,7 +50,7 @@ def _terminal_name() -> str:
     return "no terminal"
 
 
-def _address() -> str:
+def _ssh_client_address() -> str:
     """Return the client address of the SSH session (ssh(1), SSH_CONNECTION), "" for none."""
     words = (os.environ.get("SSH_CONNECTION") or os.environ.get("SSH_CLIENT") or "").split()
     return words[0] if words else ""
@@ -70,13 +70,13 @@ def login_name() -> str:
 
 
 def hello_of(kind: str, read_only: bool) -> wire.Hello:
-    """Return the greeting of this process."""
+    """Return the `Hello` message with which this process opens a connection."""
     return wire.Hello(
-        wire.PROTOCOL, __version__, kind, user_name(), _terminal_name(), read_only, _address(), login_name()
+        wire.PROTOCOL, __version__, kind, user_name(), _terminal_name(), read_only, _ssh_client_address(), login_name()
     )
 
 
-def _nix_path() -> str:
+def _absolute_nix_path() -> str:
     """Return NIX_PATH for an engine on this host, which has another working directory."""
     return re.sub(r"(?<![^:=])\.", lambda _: f"{os.getcwd()}/.", os.environ.get("NIX_PATH", ""))
 
@@ -106,7 +106,7 @@ class EngineClient:
     ) -> None:
         self.welcome = welcome
         self.socket = socket
-        self._closed = closed
+        self._end_of_stream_reason = closed
         self.on_changes: Callable[[wire.Changes], None] | None = None
         self.on_console: Callable[[wire.ConsoleData], None] | None = None
         self.on_logs: Callable[[wire.LogLines], None] | None = None
@@ -115,13 +115,13 @@ class EngineClient:
         self.dismissed = False
         self._reader = reader
         self._writer = writer
-        self._ids = itertools.count(1)
-        self._replies: dict[int, asyncio.Future[wire.ReplyBody | None]] = {}
-        self._items: dict[int, Callable[[wire.ItemBody], None]] = {}
-        self._running = Rows()
-        self._lost: str | None = None
-        self._closing = False
-        self._task = asyncio.create_task(self._read(), name="engine-reader")
+        self._request_ids = itertools.count(1)
+        self._reply_future_by_id: dict[int, asyncio.Future[wire.ReplyBody | None]] = {}
+        self._item_callback_by_id: dict[int, Callable[[wire.ItemBody], None]] = {}
+        self._running_operations = Rows()
+        self._lost_reason: str | None = None
+        self._is_closing = False
+        self._reader_task = asyncio.create_task(self._read_messages(), name="engine-reader")
 
     @classmethod
     async def connect(cls, socket: Path, *, kind: str, read_only: bool = False) -> EngineClient:
@@ -136,7 +136,7 @@ class EngineClient:
         except OSError as error:
             raise EngineUnreachableError(f"no engine answers on {socket}: {error.strerror or error}") from error
         try:
-            writer.write(wire.encode(msgspec.structs.replace(hello_of(kind, read_only), nix_path=_nix_path())))
+            writer.write(wire.encode(msgspec.structs.replace(hello_of(kind, read_only), nix_path=_absolute_nix_path())))
             async with asyncio.timeout(HANDSHAKE_LIMIT):
                 answer = wire.HELLO_ANSWER.decode(await read_frame(reader))
         except TimeoutError as error:
@@ -166,41 +166,44 @@ class EngineClient:
     @property
     def lost(self) -> str | None:
         """Why the connection ended, None while it is open."""
-        return self._lost
+        return self._lost_reason
 
     async def close(self) -> None:
         """Close the connection. Operations continue in the engine."""
-        self._closing = True
-        self._task.cancel()
+        self._is_closing = True
+        self._reader_task.cancel()
         try:
-            await asyncio.wait({self._task})  # awaiting the task itself would hide that the caller is cancelled
-            if not self._task.cancelled():
-                self._task.result()
+            await asyncio.wait({self._reader_task})  # awaiting the task itself would hide that the caller is cancelled
+            if not self._reader_task.cancelled():
+                self._reader_task.result()
         finally:
-            self._fail("closed")
+            self._fail_pending_requests("closed")
             self._writer.close()
         with contextlib.suppress(OSError):
             await self._writer.wait_closed()
 
     async def ask(self, body: wire.RequestBody) -> wire.ReplyBody:
-        """Send a request and wait for its reply. If the waiting task is cancelled, the request is cancelled in the
-        engine.
+        """Send a request and wait for its reply.
+
+        If the waiting task is cancelled, the request is cancelled in the engine.
 
         Raises:
             EngineError: the engine answered with an error.
             EngineUnreachableError: the connection was lost.
         """
-        number = next(self._ids)
-        return await self._reply(number, self._send(number, body))
+        request_id = next(self._request_ids)
+        return await self._await_reply(request_id, self._send_request(request_id, body))
 
     async def plan(self, body: wire.PlanOrder, on_progress: Callable[[str], None]) -> Plan:
-        """As `ask`, for a plan. `on_progress` gets what the engine waits for meanwhile."""
-        number = next(self._ids)
-        self._items[number] = lambda item: on_progress(item.text) if isinstance(item, wire.PlanProgress) else None
+        """Request a plan and return it; see `ask`. `on_progress` gets what the engine waits for meanwhile."""
+        request_id = next(self._request_ids)
+        self._item_callback_by_id[request_id] = lambda item: (
+            on_progress(item.text) if isinstance(item, wire.PlanProgress) else None
+        )
         try:
-            reply = await self._reply(number, self._send(number, body))
+            reply = await self._await_reply(request_id, self._send_request(request_id, body))
         finally:
-            self._items.pop(number, None)
+            self._item_callback_by_id.pop(request_id, None)
         assert isinstance(reply, wire.PlanReply)
         return reply.plan
 
@@ -223,10 +226,10 @@ class EngineClient:
 
         Raises: as `ask`.
         """
-        number = next(self._ids)
+        request_id = next(self._request_ids)
         queue: asyncio.Queue[wire.ItemBody] = asyncio.Queue()
-        self._items[number] = queue.put_nowait
-        future = self._send(number, body)
+        self._item_callback_by_id[request_id] = queue.put_nowait
+        future = self._send_request(request_id, body)
         getter: asyncio.Future[wire.ItemBody] | None = None
         try:
             while not future.done():
@@ -238,42 +241,42 @@ class EngineClient:
                 getter.cancel()
             while not queue.empty():
                 yield queue.get_nowait()
-            await self._reply(number, future)
+            await self._await_reply(request_id, future)
         finally:
             if getter is not None:
                 getter.cancel()
-            self._items.pop(number, None)
+            self._item_callback_by_id.pop(request_id, None)
             if not future.done():
-                self._abandon(number)
+                self._cancel_request(request_id)
 
     # --- inside ---------------------------------------------------------------------------------------------------
 
-    def _send(self, number: int, body: wire.RequestBody) -> asyncio.Future[wire.ReplyBody | None]:
-        if self._lost is not None:
-            raise EngineUnreachableError(f"the connection to the engine was lost: {self._lost}")
+    def _send_request(self, request_id: int, body: wire.RequestBody) -> asyncio.Future[wire.ReplyBody | None]:
+        if self._lost_reason is not None:
+            raise EngineUnreachableError(f"the connection to the engine was lost: {self._lost_reason}")
         try:
-            frame = wire.encode(wire.Request(number, body))
+            frame = wire.encode(wire.Request(request_id, body))
         except OverflowError:
             raise EngineError(wire.Problem("too-large", "a number that was given is too large")) from None
         future: asyncio.Future[wire.ReplyBody | None] = asyncio.get_running_loop().create_future()
-        self._replies[number] = future
+        self._reply_future_by_id[request_id] = future
         self._writer.write(frame)
         return future
 
-    async def _reply(self, number: int, future: asyncio.Future[wire.ReplyBody | None]) -> wire.ReplyBody:
+    async def _await_reply(self, request_id: int, future: asyncio.Future[wire.ReplyBody | None]) -> wire.ReplyBody:
         try:
             body = await future
         except asyncio.CancelledError:
-            self._abandon(number)
+            self._cancel_request(request_id)
             raise
         return wire.Done() if body is None else body
 
-    def _abandon(self, number: int) -> None:
-        self._replies.pop(number, None)
-        if self._lost is None and not self._closing:
-            self._writer.write(wire.encode(wire.Cancel(number)))
+    def _cancel_request(self, request_id: int) -> None:
+        self._reply_future_by_id.pop(request_id, None)
+        if self._lost_reason is None and not self._is_closing:
+            self._writer.write(wire.encode(wire.Cancel(request_id)))
 
-    async def _read(self) -> None:
+    async def _read_messages(self) -> None:
         reason = "this program could not process a message from the engine"
         try:
             while True:
@@ -284,13 +287,13 @@ class EngineClient:
                     break
                 self._dispatch(message)
         except EOFError:
-            reason = self._closed
+            reason = self._end_of_stream_reason
         except (OSError, ValueError, RecursionError) as error:
             reason = f"{type(error).__name__}: {error}"
         finally:
             # Also after a failed callback: otherwise callers would wait for ever for replies.
-            if not self._closing:
-                self._fail(reason)
+            if not self._is_closing:
+                self._fail_pending_requests(reason)
                 self._writer.close()
                 if self.on_lost is not None:
                     self.on_lost(reason)
@@ -302,7 +305,7 @@ class EngineClient:
             if self.on_console is not None:
                 self.on_console(message)
         elif isinstance(message, wire.Changes):
-            changes = self._completed(message)
+            changes = self._with_whole_operations(message)
             if self.on_changes is not None:
                 self.on_changes(changes)
         elif isinstance(message, wire.LogLines):
@@ -312,54 +315,54 @@ class EngineClient:
             if self.on_exchange is not None:
                 self.on_exchange(message)
         elif isinstance(message, wire.Item):
-            if (take := self._items.get(message.id)) is not None:
-                take(message.body)
+            if (on_item := self._item_callback_by_id.get(message.id)) is not None:
+                on_item(message.body)
         else:
-            self._take_operations(message.body)
-            future = self._replies.pop(message.id, None)
+            self._track_running_operations(message.body)
+            future = self._reply_future_by_id.pop(message.id, None)
             if future is not None and not future.done():
                 if message.problem is not None:
                     future.set_exception(EngineError(message.problem))
                 else:
                     future.set_result(message.body)
 
-    def _take_operations(self, body: wire.ReplyBody | None) -> None:
+    def _track_running_operations(self, body: wire.ReplyBody | None) -> None:
         """Note the running operations that later changes build on. This cannot wait for the task that asked."""
         if isinstance(body, wire.Snapshot):
-            self._running = Rows(record for record in body.operations if not record.state.ended)
+            self._running_operations = Rows(record for record in body.operations if not record.state.ended)
         elif isinstance(body, wire.Operations):
             for record in body.operations:
-                if record.number in self._running:
-                    self._running.fill(record)
+                if record.number in self._running_operations:
+                    self._running_operations.fill(record)
 
-    def _completed(self, changes: wire.Changes) -> wire.Changes:
+    def _with_whole_operations(self, changes: wire.Changes) -> wire.Changes:
         """Return the changes with each changed operation put together."""
         if not changes.operations and not changes.rows:
             return changes
         for record in changes.operations:
-            self._running.put(record)
-        rows = [row for row in changes.rows if row.number in self._running]
+            self._running_operations.put(record)
+        rows = [row for row in changes.rows if row.number in self._running_operations]
         for row in rows:
-            self._running.put_row(row.number, row.node)
+            self._running_operations.put_row(row.number, row.node)
         numbers = dict.fromkeys(each.number for part in (changes.operations, rows) for each in part)
-        records = tuple(self._running[number] for number in numbers)
+        records = tuple(self._running_operations[number] for number in numbers)
         for record in records:
             if record.state.ended:
-                self._running.remove(record.number)
+                self._running_operations.remove(record.number)
         return msgspec.structs.replace(changes, operations=records)
 
-    def _fail(self, reason: str) -> None:
-        if self._lost is None:
-            self._lost = reason
-        for future in self._replies.values():
+    def _fail_pending_requests(self, reason: str) -> None:
+        if self._lost_reason is None:
+            self._lost_reason = reason
+        for future in self._reply_future_by_id.values():
             if not future.done():
                 future.set_exception(EngineUnreachableError(f"the connection to the engine was lost: {reason}"))
                 future.exception()  # mark it as retrieved: asyncio would log it if no caller awaits it
-        self._replies.clear()
+        self._reply_future_by_id.clear()
 
 
 def _peer_pid(writer: asyncio.StreamWriter) -> int:
     """Return the process id of the peer: Linux, unix(7), SO_PEERCRED."""
-    credentials = writer.get_extra_info("socket").getsockopt(SOL_SOCKET, SO_PEERCRED, _UCRED.size)
-    pid: int = _UCRED.unpack(credentials)[0]
+    credentials = writer.get_extra_info("socket").getsockopt(SOL_SOCKET, SO_PEERCRED, _UCRED_STRUCT.size)
+    pid: int = _UCRED_STRUCT.unpack(credentials)[0]
     return pid

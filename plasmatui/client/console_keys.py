@@ -6,7 +6,7 @@ from collections.abc import Mapping
 from enum import StrEnum
 
 PREFIX = 0x05  # ctrl-e
-_COMMAND = ord("c")
+_COMMAND_KEY = ord("c")
 
 HELP = (
     "ctrl-e c .   leave (also ctrl-e .)",
@@ -30,7 +30,7 @@ class Command(StrEnum):
     SAVE = "save"
 
 
-_COMMANDS = {ord("."): Command.LEAVE, ord("b"): Command.BREAK, ord("o"): Command.REOPEN, ord("?"): Command.HELP}
+_COMMAND_BY_KEY = {ord("."): Command.LEAVE, ord("b"): Command.BREAK, ord("o"): Command.REOPEN, ord("?"): Command.HELP}
 
 
 class PrefixParser:
@@ -44,45 +44,45 @@ class PrefixParser:
     """
 
     def __init__(self, short: Mapping[str, Command] | None = None) -> None:
-        self._short = short or {".": Command.LEAVE}
-        self._held = b""
+        self._short_commands = short or {".": Command.LEAVE}
+        self._pending_prefix = b""
 
     @property
     def armed(self) -> bool:
         """Return whether the next key may be a command."""
-        return bool(self._held)
+        return bool(self._pending_prefix)
 
     def feed(self, data: bytes) -> list[bytes | Command]:
         """Return bytes to send and commands, in the order typed."""
-        done: list[bytes | Command] = []
-        send = bytearray()
+        items: list[bytes | Command] = []
+        to_send = bytearray()
         for byte in data:
-            command = self._step(byte, send)
+            command = self._feed_byte(byte, to_send)
             if command is not None:
-                if send:
-                    done.append(bytes(send))
-                    send.clear()
-                done.append(command)
-        if send:
-            done.append(bytes(send))
-        return done
+                if to_send:
+                    items.append(bytes(to_send))
+                    to_send.clear()
+                items.append(command)
+        if to_send:
+            items.append(bytes(to_send))
+        return items
 
-    def _step(self, byte: int, send: bytearray) -> Command | None:
-        held, self._held = self._held, b""
+    def _feed_byte(self, byte: int, to_send: bytearray) -> Command | None:
+        held, self._pending_prefix = self._pending_prefix, b""
         if not held:
             if byte == PREFIX:
-                self._held = b"\x05"
+                self._pending_prefix = b"\x05"
             else:
-                send.append(byte)
+                to_send.append(byte)
             return None
         if len(held) == 2:
-            return _COMMANDS.get(byte, Command.HELP)
-        if chr(byte) in self._short:
-            return self._short[chr(byte)]
-        if byte == _COMMAND:
-            self._held = b"\x05c"
+            return _COMMAND_BY_KEY.get(byte, Command.HELP)
+        if chr(byte) in self._short_commands:
+            return self._short_commands[chr(byte)]
+        if byte == _COMMAND_KEY:
+            self._pending_prefix = b"\x05c"
         elif byte == PREFIX:
-            send.append(PREFIX)
+            to_send.append(PREFIX)
         else:
-            send += bytes((PREFIX, byte))
+            to_send += bytes((PREFIX, byte))
         return None

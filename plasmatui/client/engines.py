@@ -1,5 +1,7 @@
-"""List clusters, each with its problems, for the command line and the screen: those with a running engine on this host,
-and those on other hosts that the user's file names."""
+"""List clusters with their problems, for the command line and the TUI.
+
+These are those with a running engine on this host, and those on other hosts that the user's file names.
+"""
 
 from __future__ import annotations
 
@@ -52,16 +54,18 @@ class ClusterLine:
 
 
 async def all_clusters() -> tuple[ClusterLine, ...]:
-    """Return the clusters whose engine runs here, including shared ones, and those of the file `clusters`, sorted by
-    name. A mistake in that file is a line, too."""
-    found = await asyncio.to_thread(_sockets)
-    remotes, mistakes = await asyncio.to_thread(_remotes)
-    lines = await asyncio.gather(*map(_ask, found), *map(_ask_remote, remotes))
+    """Return the clusters whose engine runs here and those of the file `clusters`, sorted by name.
+
+    Shared engines are included. A mistake in that file is a line, too.
+    """
+    found = await asyncio.to_thread(_find_engine_sockets)
+    remotes, mistakes = await asyncio.to_thread(_read_clusters_file)
+    lines = await asyncio.gather(*map(_read_engine_summary, found), *map(_read_remote_engine_summary, remotes))
     known = {line.inventory: line for line in lines if line is not None}
     return (*sorted(known.values(), key=lambda line: (line.name, line.inventory)), *mistakes)
 
 
-def _remotes() -> tuple[list[Remote], list[ClusterLine]]:
+def _read_clusters_file() -> tuple[list[Remote], list[ClusterLine]]:
     """Return the engines that the user's file names, one on each line, and its mistakes."""
     try:
         path = config_dir() / "clusters"
@@ -89,31 +93,31 @@ def _remotes() -> tuple[list[Remote], list[ClusterLine]]:
     return remotes, mistakes
 
 
-async def _ask_remote(remote: Remote) -> ClusterLine:
+async def _read_remote_engine_summary(remote: Remote) -> ClusterLine:
     """Ask the engine of another host for its summary. None is started."""
     from plasmatui.client.pipe import connect_remote
 
     try:
         async with asyncio.timeout(REMOTE_LIMIT), await connect_remote(remote, kind="cli", read_only=True) as client:
-            return await _summary(client, str(remote))
+            return await _summarise_cluster(client, str(remote))
     except TimeoutError:
         return ClusterLine(str(remote), remote.host, lost=f"it did not answer within {REMOTE_LIMIT:g} s")
     except (EngineUnreachableError, EngineError) as error:
         return ClusterLine(str(remote), remote.host, lost=str(error))
 
 
-def _sockets() -> list[Path]:
+def _find_engine_sockets() -> list[Path]:
     return [path for root in (shared_root(), runtime_root()) if root.is_dir() for path in sorted(root.glob("*.sock"))]
 
 
-async def _ask(socket: Path) -> ClusterLine | None:
+async def _read_engine_summary(socket: Path) -> ClusterLine | None:
     """Ask an engine for its summary. Return None if its socket is stale, or this user has no access."""
     try:
         async with (
             asyncio.timeout(LIMIT),
             await EngineClient.connect(socket, kind="cli", read_only=True) as client,
         ):
-            return await _summary(client, client.welcome.inventory)
+            return await _summarise_cluster(client, client.welcome.inventory)
     except TimeoutError:
         return ClusterLine(socket.stem, lost=f"its engine did not answer within {LIMIT:g} s")
     except EngineUnreachableError as error:
@@ -122,18 +126,20 @@ async def _ask(socket: Path) -> ClusterLine | None:
         return ClusterLine(socket.stem, lost=str(error))
 
 
-async def _summary(client: EngineClient, inventory: str) -> ClusterLine:
-    seen = await client.ask(wire.Watch(summaries=True))
-    assert isinstance(seen, wire.Snapshot)
+async def _summarise_cluster(client: EngineClient, inventory: str) -> ClusterLine:
+    snapshot = await client.ask(wire.Watch(summaries=True))
+    assert isinstance(snapshot, wire.Snapshot)
     welcome = client.welcome
-    running = sum(not record.state.ended for record in seen.operations)
-    nodes = len(seen.nodes)
-    return ClusterLine(inventory, welcome.cluster, welcome.environment, nodes, running, what_is_wrong(seen))
+    running = sum(not record.state.ended for record in snapshot.operations)
+    nodes = len(snapshot.nodes)
+    return ClusterLine(inventory, welcome.cluster, welcome.environment, nodes, running, what_is_wrong(snapshot))
 
 
 def what_is_wrong(seen: wire.Snapshot) -> tuple[str, ...]:
-    """Return the problems: first unhealthy raft groups, then findings by their number of nodes, then the engine's
-    own problems."""
+    """Return a cluster's problems, the worst first.
+
+    First come unhealthy raft groups, then findings by their number of nodes, then the engine's own problems.
+    """
     groups = [
         f"{group.name}: {group.healthy} of {group.voters} voters healthy"
         for group in seen.groups

@@ -1,4 +1,4 @@
-"""Why a request to an engine fails. A module of its own, so that the help of a command loads no asyncio."""
+"""Errors of requests to an engine. They have their own module, so that a command's help loads no asyncio."""
 
 from __future__ import annotations
 

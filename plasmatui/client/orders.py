@@ -21,57 +21,61 @@ SET = "node_set"
 
 
 def parameters(kind: type[BaseOrder]) -> tuple[list[click.Parameter], list[click.Parameter]]:
-    """Return the parameters before the node set, and the options."""
+    """Return an order's click parameters: those before the node set, and the options."""
     before: list[click.Parameter] = []
     options: list[click.Parameter] = []
     for setting in settings(kind):
         for number, option in enumerate(setting.options):
-            (options if option.flags else before).append(_parameter(setting, option, _name(setting, number)))
+            (options if option.flags else before).append(
+                _build_parameter(setting, option, _parameter_name(setting, number))
+            )
     return before, options
 
 
-def _name(setting: Setting, number: int) -> str:
+def _parameter_name(setting: Setting, number: int) -> str:
     return name_of(*setting.path) + f"_{number}" * bool(number)
 
 
 def name_of(*path: str) -> str:
-    """Return the parameter name for a field. It must differ from the options that every order has, such as
-    --confirm."""
+    """Return the parameter name for a field.
+
+    It must differ from the options that every order has, such as --confirm.
+    """
     return "_".join(("order", *path))
 
 
-def _parameter(setting: Setting, option: Option, name: str) -> click.Parameter:
-    more: dict[str, Any] = {"callback": _FORMS.get(option.form)}
+def _build_parameter(setting: Setting, option: Option, name: str) -> click.Parameter:
+    keywords: dict[str, Any] = {"callback": _CALLBACK_BY_FORM.get(option.form)}
     if "|" in option.value:
-        more["type"] = click.Choice(option.value.split("|"))
+        keywords["type"] = click.Choice(option.value.split("|"))
     if not option.flags:
-        return click.Argument([name], metavar=option.value, **more)
-    usual = setting.usual
+        return click.Argument([name], metavar=option.value, **keywords)
+    default = setting.usual
     if "/" in option.flags:
-        more |= {"default": None}
-    elif isinstance(usual, bool) or option.sets is not True:
-        more |= {"is_flag": True}
+        keywords |= {"default": None}
+    elif isinstance(default, bool) or option.sets is not True:
+        keywords |= {"is_flag": True}
     else:
-        if isinstance(usual, int):
-            more["type"] = click.IntRange(option.least, option.most or None)
-        more |= {"multiple": usual == (), "metavar": None if "|" in option.value else option.value}
-        if usual:
-            more |= {"default": usual.value if isinstance(usual, Enum) else usual, "show_default": True}
+        if isinstance(default, int):
+            keywords["type"] = click.IntRange(option.least, option.most or None)
+        keywords |= {"multiple": default == (), "metavar": None if "|" in option.value else option.value}
+        if default:
+            keywords |= {"default": default.value if isinstance(default, Enum) else default, "show_default": True}
     flags = option.flags.split(",") if "," in option.flags else [option.flags]
-    return click.Option([*flags, name], help=option.help, **more)
+    return click.Option([*flags, name], help=option.help, **keywords)
 
 
 def made(kind: type[BaseOrder], given: dict[str, Any]) -> BaseOrder:
-    """Return the order for the parameters' values.
+    """Build an order from the values of its click parameters.
 
     Raises:
         click.UsageError: the values cannot be combined.
     """
-    found: dict[tuple[str, ...], Any] = {}
+    value_by_path: dict[tuple[str, ...], Any] = {}
     for setting in settings(kind):
         first, *others = setting.options
-        value = given.get(_name(setting, 0))
-        set_by = [option for number, option in enumerate(others, 1) if given.get(_name(setting, number))]
+        value = given.get(_parameter_name(setting, 0))
+        set_by = [option for number, option in enumerate(others, 1) if given.get(_parameter_name(setting, number))]
         if len(set_by) > 1:
             raise click.UsageError(f"{' and '.join(option.flags for option in set_by)} cannot be used together")
         if set_by:
@@ -79,8 +83,8 @@ def made(kind: type[BaseOrder], given: dict[str, Any]) -> BaseOrder:
         elif first.flags.startswith("--no-"):
             value = not value
         if value is not None:
-            found[setting.path] = value
-    order = filled(kind, found)
+            value_by_path[setting.path] = value
+    order = filled(kind, value_by_path)
     if problem := order.wrong():
         raise click.UsageError(problem)
     return order
@@ -96,8 +100,9 @@ def kind_named(words: Sequence[str]) -> type[BaseOrder] | None:
 
 
 def parse(kind: type[BaseOrder], words: Sequence[str], *, screen: object = None) -> tuple[BaseOrder, str]:
-    """Return the order and the node set from the words after the command, as on the `:` line. `screen`: its options,
-    which say whether the engine is on another host.
+    """Return the order and the node set from the words after the command, as on the `:` line.
+
+    `screen`: its options, which say whether the engine is on another host.
 
     Raises:
         ValueError: the words are not valid.
@@ -143,20 +148,20 @@ def following(words: Sequence[str], nodes: Sequence[str]) -> list[str]:
     return [*nodes, *(flag for flag in flags if flag.startswith("--") and flag not in words)]
 
 
-def _path(ctx: click.Context, _param: click.Parameter, text: str | None) -> str | None:
+def _parse_path_option(ctx: click.Context, _param: click.Parameter, text: str | None) -> str | None:
     """Return an absolute path, since the engine has another working directory."""
     if text and not os.path.isabs(text) and (remote := getattr(ctx.obj, "remote", None)) is not None:
         raise click.BadParameter(f"found {text!r}, expected an absolute path, since it is one on {remote.host}")
     return str(Path(os.path.expanduser(text)).absolute()) if text else None
 
 
-def _image(_ctx: click.Context, _param: click.Parameter, text: str | None) -> str | None:
+def _parse_image_option(_ctx: click.Context, _param: click.Parameter, text: str | None) -> str | None:
     if text and not re.fullmatch(r"https?://[^\s/@]+/\S+", text):
         raise click.BadParameter(f"found {text!r}, expected http://HOST/NAME.iso, without user and password")
     return text or None
 
 
-def _secret(_ctx: click.Context, _param: click.Parameter, text: str | None) -> str | None:
+def _parse_secret_option(_ctx: click.Context, _param: click.Parameter, text: str | None) -> str | None:
     from plasmatui.inventory.secrets import reference
 
     try:
@@ -166,8 +171,11 @@ def _secret(_ctx: click.Context, _param: click.Parameter, text: str | None) -> s
     return text
 
 
-def _command(_ctx: click.Context, _param: click.Parameter, text: str | None) -> str | None:
-    """An empty command mostly comes from a variable that is not set. It must not become a plain reboot."""
+def _parse_command_option(_ctx: click.Context, _param: click.Parameter, text: str | None) -> str | None:
+    """Refuse a command that is empty or not UTF-8.
+
+    An empty one mostly comes from a variable that is not set. It must not become a plain reboot.
+    """
     if text is not None and not text.strip():
         raise click.BadParameter("the command is empty")
     if text is not None and any("\ud800" <= each <= "\udfff" for each in text):
@@ -175,5 +183,10 @@ def _command(_ctx: click.Context, _param: click.Parameter, text: str | None) -> 
     return text
 
 
-_FORMS = {"path": _path, "image": _image, "secret": _secret, "command": _command}
+_CALLBACK_BY_FORM = {
+    "path": _parse_path_option,
+    "image": _parse_image_option,
+    "secret": _parse_secret_option,
+    "command": _parse_command_option,
+}
 """Parameter types by `Option.form`."""

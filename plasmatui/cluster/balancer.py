@@ -13,16 +13,16 @@ from urllib.parse import quote
 
 from plasmatui.cluster.clients import ClusterClients
 from plasmatui.cluster.errors import ServiceError
-from plasmatui.cluster.raft import node_of
-from plasmatui.cluster.untrusted_json import mapping, records, text
+from plasmatui.cluster.raft import node_of_member
+from plasmatui.cluster.untrusted_json import as_object, list_of_objects, text_field
 
-SERVICE: Final = "fiberlb"
-Wanted = Literal["drain", "active"]
-_SAME: Final = {
+BALANCER_SERVICE: Final = "fiberlb"
+BackendState = Literal["drain", "active"]
+_EQUIVALENT_STATES: Final = {
     "drain": frozenset({"drain", "draining", "drained"}),
     "active": frozenset({"active", "healthy", "up", "enabled"}),
 }
-_NO_BACKEND: Final = 404
+_HTTP_NO_SUCH_BACKEND: Final = 404
 
 
 @dataclass(frozen=True)
@@ -30,64 +30,82 @@ class BackendChange:
     """Result of the change on one FiberLB.
 
     Attributes:
-        instance: the node that it runs on.
-        accepted: it accepted the change, or has no such backend and so sends it no traffic.
-        confirmed: state read back: True: as wanted; False: different; None: it cannot be read.
-        uncertain: no answer came, but the change may have taken effect.
+        balancer_node: the node that it runs on.
+        is_accepted: it accepted the change, or has no such backend and so sends it no traffic.
+        is_confirmed: state read back: True: as wanted; False: different; None: it cannot be read.
+        is_uncertain: no answer came, but the change may have taken effect.
         has_backend: it knows the node.
     """
 
-    instance: str
+    balancer_node: str
     backend: str
-    wanted: str
-    accepted: bool
-    confirmed: bool | None
+    wanted_state: str
+    is_accepted: bool
+    is_confirmed: bool | None
     message: str
-    uncertain: bool = False
+    is_uncertain: bool = False
     has_backend: bool = True
-    verified: bool = True
+    is_tls_verified: bool = True
 
     @property
-    def done(self) -> bool:
-        return self.accepted and self.confirmed is not False
+    def has_succeeded(self) -> bool:
+        return self.is_accepted and self.is_confirmed is not False
 
 
-async def set_backend(clients: ClusterClients, backend: str, wanted: Wanted) -> tuple[BackendChange, ...]:
+async def set_backend_state(
+    clients: ClusterClients, backend: str, wanted_state: BackendState
+) -> tuple[BackendChange, ...]:
     """Set a node's state on every FiberLB at once. Raises nothing: each instance's answer is in the result."""
-    instances = clients.nodes_of(SERVICE)
-    return tuple(await asyncio.gather(*(_set_one(clients, instance, backend, wanted) for instance in instances)))
+    instances = clients.nodes_of(BALANCER_SERVICE)
+    return tuple(
+        await asyncio.gather(
+            *(_set_on_one_balancer(clients, balancer_node, backend, wanted_state) for balancer_node in instances)
+        )
+    )
 
 
-async def read_backend(clients: ClusterClients, instance: str, backend: str) -> str | None:
+async def read_backend_state(clients: ClusterClients, balancer_node: str, backend: str) -> str | None:
     """Return a node's state on an instance, or None if the instance does not report it."""
     for path in ("/api/backends", f"/api/backend/{quote(backend, safe='')}"):
         try:
-            answer = await clients.get(instance, SERVICE, path)
+            answer = await clients.get(balancer_node, BALANCER_SERVICE, path)
         except ServiceError:
             continue
-        found = records(answer.body, "backends", "items")
+        found = list_of_objects(answer.body, "backends", "items")
         if found is None:
-            return text(mapping(answer.body), "status", "state") or None
+            return text_field(as_object(answer.body), "status", "state") or None
         for record in found:
-            if node_of(clients.inventory, text(record, "id", "name", "node"), text(record, "node")) == backend:
-                return text(record, "status", "state") or None
+            if (
+                node_of_member(clients.inventory, text_field(record, "id", "name", "node"), text_field(record, "node"))
+                == backend
+            ):
+                return text_field(record, "status", "state") or None
     return None
 
 
-async def _set_one(clients: ClusterClients, instance: str, backend: str, wanted: Wanted) -> BackendChange:
+async def _set_on_one_balancer(
+    clients: ClusterClients, balancer_node: str, backend: str, wanted_state: BackendState
+) -> BackendChange:
     path = f"/api/backend/{quote(backend, safe='')}"
     try:
-        answer = await clients.call("POST", instance, SERVICE, path, {"status": wanted})
+        answer = await clients.request_or_raise("POST", balancer_node, BALANCER_SERVICE, path, {"status": wanted_state})
     except ServiceError as error:
-        if error.status == _NO_BACKEND:
-            told = f"FiberLB on {instance} knows no backend {backend}"
-            return BackendChange(instance, backend, wanted, True, None, told, has_backend=False)
-        told = f"FiberLB on {instance}: {error.cause}"
-        return BackendChange(instance, backend, wanted, False, None, told, uncertain=error.uncertain)
-    state = await read_backend(clients, instance, backend)
+        if error.http_status == _HTTP_NO_SUCH_BACKEND:
+            message = f"FiberLB on {balancer_node} knows no backend {backend}"
+            return BackendChange(balancer_node, backend, wanted_state, True, None, message, has_backend=False)
+        message = f"FiberLB on {balancer_node}: {error.cause}"
+        return BackendChange(
+            balancer_node, backend, wanted_state, False, None, message, is_uncertain=error.may_have_taken_effect
+        )
+    state = await read_backend_state(clients, balancer_node, backend)
     if state is None:
-        told, confirmed = f"FiberLB on {instance} accepted the state {wanted}, but the state cannot be read back", None
+        message, confirmed = (
+            f"FiberLB on {balancer_node} accepted the state {wanted_state}, but the state cannot be read back",
+            None,
+        )
     else:
-        confirmed = state.lower() in _SAME[wanted]
-        told = f"FiberLB on {instance}: {backend} is {state}"
-    return BackendChange(instance, backend, wanted, True, confirmed, told, verified=answer.verified)
+        confirmed = state.lower() in _EQUIVALENT_STATES[wanted_state]
+        message = f"FiberLB on {balancer_node}: {backend} is {state}"
+    return BackendChange(
+        balancer_node, backend, wanted_state, True, confirmed, message, is_tls_verified=answer.is_tls_verified
+    )

@@ -6,7 +6,7 @@ import ssl
 from typing import Any
 
 
-def end(connection: Any) -> float:
+def peer_certificate_expiry(connection: Any) -> float:
     """Return the expiry time of the peer's certificate in Unix seconds, 0 if it cannot be read.
 
     Args:
@@ -15,9 +15,9 @@ def end(connection: Any) -> float:
     if connection is None:
         return 0.0
     try:
-        words = connection.getpeercert()
-        if words:
-            return float(ssl.cert_time_to_seconds(words["notAfter"]))
+        parsed = connection.getpeercert()
+        if parsed:
+            return float(ssl.cert_time_to_seconds(parsed["notAfter"]))
         data = connection.getpeercert(binary_form=True)  # the parsed form is empty if it was not verified
     except (ValueError, KeyError):
         return 0.0
@@ -26,6 +26,6 @@ def end(connection: Any) -> float:
     from plasmatui.certs.read import CertificateError, parse_der
 
     try:
-        return parse_der(data).end
+        return parse_der(data).expires_at
     except CertificateError:
         return 0.0

@@ -1,5 +1,8 @@
-"""Limits how many connections are established at once. Each blocks the event loop for two milliseconds, mostly in
-the TLS handshake, and the first check of a cluster opens thousands."""
+"""Limits how many connections are established at once.
+
+Each blocks the event loop for two milliseconds, mostly in the TLS handshake, and the first check of a cluster opens
+thousands.
+"""
 
 from __future__ import annotations
 
@@ -8,54 +11,57 @@ import contextlib
 from collections.abc import Awaitable, Callable, Mapping
 from typing import Any, Final
 
-AT_ONCE: Final = 8
+MAX_CONCURRENT_CONNECTS: Final = 8
 
-PATIENCE: Final = 0.2
+SLOT_RELEASE_DELAY: Final = 0.2
 """Seconds after which a connection that only waits for the other side gives up its slot."""
 
-LONGEST_WAIT: Final = 1.0
+SLOT_WAIT_TIMEOUT: Final = 1.0
 """Maximum seconds to wait for a slot. After that, the connection is established without one. The request's own time
 limit keeps running meanwhile."""
 
-Trace = Callable[[str, Mapping[str, Any]], Awaitable[None]]
+HttpcoreTraceHook = Callable[[str, Mapping[str, Any]], Awaitable[None]]
 
-_ENDS: Final = frozenset(
+_CONNECT_END_EVENTS: Final = frozenset(
     ("connection.connect_tcp.failed", "connection.start_tls.complete", "connection.start_tls.failed")
 )
 
 
-class Connecting:
-    """Counts the connections that are being established."""
+class ConnectLimiter:
+    """Limits the number of connections that are being established."""
 
     def __init__(self) -> None:
-        self._gate = asyncio.Semaphore(AT_ONCE)
+        self._slots = asyncio.Semaphore(MAX_CONCURRENT_CONNECTS)
 
-    async def enter(self) -> Callable[[], None]:
+    async def acquire_slot(self) -> Callable[[], None]:
         """Wait for a slot. Return a function that gives it back, which may be called more than once."""
-        place: asyncio.TimerHandle | None = None
+        release_timer: asyncio.TimerHandle | None = None
 
-        def leave() -> None:
-            nonlocal place
-            if place is not None:
-                place.cancel()
-                place = None
-                self._gate.release()
+        def release() -> None:
+            nonlocal release_timer
+            if release_timer is not None:
+                release_timer.cancel()
+                release_timer = None
+                self._slots.release()
 
         with contextlib.suppress(TimeoutError):
-            async with asyncio.timeout(LONGEST_WAIT):
-                await self._gate.acquire()
-            place = asyncio.get_running_loop().call_later(PATIENCE, leave)
-        return leave
+            async with asyncio.timeout(SLOT_WAIT_TIMEOUT):
+                await self._slots.acquire()
+            release_timer = asyncio.get_running_loop().call_later(SLOT_RELEASE_DELAY, release)
+        return release
 
-    def trace(self) -> Trace:
-        """Return httpcore's `trace` extension for one request. httpcore calls and awaits it at each of its steps."""
-        leave: Callable[[], None] = lambda: None  # noqa: E731
+    def make_trace_hook(self) -> HttpcoreTraceHook:
+        """Return httpcore's `make_trace_hook` extension for one request.
 
-        async def step(name: str, _: Mapping[str, Any]) -> None:
-            nonlocal leave
+        httpcore calls and awaits it at each of its steps.
+        """
+        release: Callable[[], None] = lambda: None  # noqa: E731
+
+        async def on_event(name: str, _: Mapping[str, Any]) -> None:
+            nonlocal release
             if name == "connection.connect_tcp.started":
-                leave = await self.enter()
-            elif name in _ENDS:
-                leave()
+                release = await self.acquire_slot()
+            elif name in _CONNECT_END_EVENTS:
+                release()
 
-        return step
+        return on_event

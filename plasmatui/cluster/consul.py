@@ -11,29 +11,36 @@ from collections.abc import Mapping
 from dataclasses import replace
 from typing import Final
 
-from plasmatui.cluster.clients import ClusterClients, refusal
-from plasmatui.cluster.errors import REJECTED, ServiceError, sorted_out
-from plasmatui.cluster.raft import Member, RaftGroup, View, agreed, compared, node_of
-from plasmatui.cluster.untrusted_json import Json, flag, records, text
+from plasmatui.cluster.clients import ClusterClients, error_for_response
+from plasmatui.cluster.errors import REQUEST_REJECTED, ServiceError, split_results
+from plasmatui.cluster.raft import (
+    MemberView,
+    RaftGroup,
+    RaftGroupMember,
+    combine_views,
+    node_of_member,
+    with_missing_voters,
+)
+from plasmatui.cluster.untrusted_json import Json, boolean_field, list_of_objects, text_field
 
-LEADER: Final = "/v1/status/leader"
-CONFIGURATION: Final = "/v1/operator/raft/configuration?stale"
-HEALTH: Final = "/v1/operator/autopilot/health"
-ASKED_LIMIT: Final = 9
+LEADER_PATH: Final = "/v1/status/leader"
+RAFT_CONFIGURATION_PATH: Final = "/v1/operator/raft/configuration?stale"
+AUTOPILOT_HEALTH_PATH: Final = "/v1/operator/autopilot/health"
+MAX_QUERIED_SERVERS: Final = 9
 
 
-async def read_consul(clients: ClusterClients, name: str) -> RaftGroup:
+async def read_consul_group(clients: ClusterClients, service: str) -> RaftGroup:
     """Query all servers at once and combine their answers. Raises nothing."""
-    nodes = clients.nodes_of(name)[:ASKED_LIMIT]
-    told = await asyncio.gather(*(_read_server(clients, node, name) for node in nodes), return_exceptions=True)
-    answers, unknown, down = sorted_out(nodes, told)
+    nodes = clients.nodes_of(service)[:MAX_QUERIED_SERVERS]
+    results = await asyncio.gather(*(_read_server(clients, node, service) for node in nodes), return_exceptions=True)
+    answers, unknown, down = split_results(nodes, results)
     health = {key: status for _, each in answers for key, status in each.items()}
-    group = agreed(name, [view for view, _ in answers], unknown)
+    group = combine_views(service, [view for view, _ in answers], unknown)
     # The autopilot takes seconds to miss a server. One that cannot pass our question on is cut off now.
-    cut_off = {node for node, each in zip(nodes, told, strict=True) if isinstance(each, tuple) and not each[1]}
+    cut_off = {node for node, each in zip(nodes, results, strict=True) if isinstance(each, tuple) and not each[1]}
 
-    def status(member: Member) -> str:
-        reported = health.get(member.key, "its health is not reported")
+    def status(member: RaftGroupMember) -> str:
+        reported = health.get(member.api_id, "its health is not reported")
         return (
             "not healthy, because it cannot reach the leader"
             if reported == "healthy" and member.node in cut_off
@@ -41,63 +48,75 @@ async def read_consul(clients: ClusterClients, name: str) -> RaftGroup:
         )
 
     members = tuple(replace(member, status=status(member)) for member in group.members)
-    settling = sum(bool(member.answers) for member in group.voters) * 2 > len(group.voters)
-    group = replace(group, members=members, nodes=frozenset(nodes), down=down, shrinks=True, settling=settling)
-    return compared(group, clients.inventory)
+    settling = sum(bool(member.has_answered) for member in group.voters) * 2 > len(group.voters)
+    group = replace(
+        group,
+        members=members,
+        service_nodes=frozenset(nodes),
+        down_nodes=down,
+        removes_dead_members=True,
+        is_settling=settling,
+    )
+    return with_missing_voters(group, clients.inventory)
 
 
-async def _read_server(clients: ClusterClients, node: str, name: str) -> tuple[View, Mapping[str, str]]:
+async def _read_server(clients: ClusterClients, node: str, service: str) -> tuple[MemberView, Mapping[str, str]]:
     """Return the group as one server lists it, and the members' health as the leader reports it, by member id.
 
     Raises:
         ServiceError: it does not answer, or its token has no permission for this.
     """
-    leader = await clients.get(node, name, LEADER)
+    leader = await clients.get(node, service, LEADER_PATH)
     address = leader.body if isinstance(leader.body, str) else ""
     try:
-        listed = await clients.get(node, name, CONFIGURATION)
+        listed = await clients.get(node, service, RAFT_CONFIGURATION_PATH)
     except ServiceError as error:
         if address:
             raise
         # Without a leader it cannot check a token that it has not used lately.
-        raise ServiceError(REJECTED, node, name, "it knows no leader", down=True) from error
-    servers = records(listed.body, "Servers")
+        raise ServiceError(REQUEST_REJECTED, node, service, "it knows no leader", is_down=True) from error
+    servers = list_of_objects(listed.body, "Servers")
     if servers is None:
-        raise ServiceError(REJECTED, node, name, f"its answer to {CONFIGURATION} lists no servers")
+        raise ServiceError(REQUEST_REJECTED, node, service, f"its answer to {RAFT_CONFIGURATION_PATH} lists no servers")
     members = tuple(
-        Member(
-            id=text(server, "Node", "ID"),
-            node=node_of(clients.inventory, "", text(server, "Node"), text(server, "Address")),
-            raft_addr=text(server, "Address"),
+        RaftGroupMember(
+            id=text_field(server, "Node", "ID"),
+            node=node_of_member(clients.inventory, "", text_field(server, "Node"), text_field(server, "Address")),
+            raft_addr=text_field(server, "Address"),
             status="healthy",
-            role="leader" if address and text(server, "Address") == address else "follower",
-            voter=flag(server, "Voter") is not False,
-            key=text(server, "ID"),
+            role="leader" if address and text_field(server, "Address") == address else "follower",
+            is_voter=boolean_field(server, "Voter") is not False,
+            api_id=text_field(server, "ID"),
         )
         for server in servers
     )
-    leads = next((member.id for member in members if member.role == "leader"), "")
-    return View(node, members, leads, listed.verified), await _health(clients, node, name) if address else {}
+    leader_id = next((member.id for member in members if member.role == "leader"), "")
+    return MemberView(node, members, leader_id, listed.is_tls_verified), await _read_member_health(
+        clients, node, service
+    ) if address else {}
 
 
-async def _health(clients: ClusterClients, node: str, name: str) -> dict[str, str]:
-    """Return the members' health. Status 429 means that a server is unhealthy, and has the same body. Any other
-    error means that no health is available: a server passes the request on, and waits long for a dead leader."""
+async def _read_member_health(clients: ClusterClients, node: str, service: str) -> dict[str, str]:
+    """Return the members' health.
+
+    Status 429 means that a server is unhealthy, and has the same body. Any other error means that no health is
+    available: a server passes the request on, and waits long for a dead leader.
+    """
     try:
-        answer = await clients.ask("GET", node, name, HEALTH)
+        answer = await clients.request("GET", node, service, AUTOPILOT_HEALTH_PATH)
     except ServiceError:
         return {}
     if answer.status not in (200, 429):
         if answer.status == 403:
-            raise refusal(answer, f"GET {HEALTH}")
+            raise error_for_response(answer, f"GET {AUTOPILOT_HEALTH_PATH}")
         return {}
-    found = records(answer.body, "Servers") or []
-    return {text(server, "ID"): _condition(server) for server in found}
+    found = list_of_objects(answer.body, "Servers") or []
+    return {text_field(server, "ID"): _describe_server_health(server) for server in found}
 
 
-def _condition(server: Mapping[str, Json]) -> str:
-    if flag(server, "Healthy"):
+def _describe_server_health(server: Mapping[str, Json]) -> str:
+    if boolean_field(server, "Healthy"):
         return "healthy"
-    serf, contact = text(server, "SerfStatus"), text(server, "LastContact")
+    serf, contact = text_field(server, "SerfStatus"), text_field(server, "LastContact")
     known = contact and not contact.startswith("-")  # "-1ns": its statistics could not be read
     return f"not healthy: {serf or 'unknown'}" + (f", last contact {contact} ago" if known else "")

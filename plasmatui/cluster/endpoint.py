@@ -17,21 +17,21 @@ from typing import Final, Protocol, TypeVar
 
 import httpx
 
-from plasmatui.base.routing import source_towards
-from plasmatui.base.tls import causes
+from plasmatui.base.routing import source_ipv4_towards
+from plasmatui.base.tls import exception_chain
 
 log = logging.getLogger(__name__)
 
 T = TypeVar("T")
 
-SEARCH_WAIT: Final = 6.0
+FIRST_ROUTE_SEARCH_TIMEOUT: Final = 6.0
 """Seconds that requests wait for the first search of a route. Later searches delay no request."""
-RETRY_INTERVAL: Final = 5.0
+ROUTE_SEARCH_INTERVAL: Final = 5.0
 """Seconds between searches while requests fail."""
-TUNNEL_INTERVAL: Final = 60.0
+TUNNEL_RECHECK_INTERVAL: Final = 60.0
 """Seconds between the searches that show whether a tunnel is still needed."""
 
-_NOT_CONNECTED: Final = (httpx.ConnectError, httpx.ConnectTimeout)
+_CONNECT_ERRORS: Final = (httpx.ConnectError, httpx.ConnectTimeout)
 
 
 class Tunnel(Protocol):
@@ -42,19 +42,19 @@ class Tunnel(Protocol):
 
 
 @dataclass(frozen=True)
-class Route:
+class ServiceRoute:
     address: str
     tunnel: Tunnel | None = None
 
     @property
-    def socket(self) -> str | None:
+    def socket_path(self) -> str | None:
         return self.tunnel.socket_path if self.tunnel else None
 
 
-FindRoute = Callable[["Endpoint"], Awaitable[Route]]
+RouteFinder = Callable[["ServiceEndpoint"], Awaitable[ServiceRoute]]
 
 
-class Endpoint:
+class ServiceEndpoint:
     """Chooses the route of each request.
 
     Attributes:
@@ -62,71 +62,75 @@ class Endpoint:
         reset_at: the time of the last `reset`, on the monotonic clock.
     """
 
-    def __init__(self, node: str, service: str, address: str, port: int, find: FindRoute | None) -> None:
+    def __init__(self, node: str, service: str, address: str, port: int, route_finder: RouteFinder | None) -> None:
         self.node = node
         self.service = service
         self.address = address
         self.port = port
-        self.route = Route(address)
+        self.route = ServiceRoute(address)
         self.reset_at = -math.inf
-        self._find = find
-        self._search: asyncio.Task[None] | None = None
+        self._route_finder = route_finder
+        self._search_task: asyncio.Task[None] | None = None
         self._searched_at = -math.inf
-        self._wait_until: float | None = None
-        self._working: Route | None = None
-        self._direct_path: tuple[str, IPv4Address | None] | None = None
+        self._search_wait_deadline: float | None = None
+        self._working_route: ServiceRoute | None = None
+        self._last_direct_path: tuple[str, IPv4Address | None] | None = None
 
     @property
     def has_answered_directly(self) -> bool:
         """Whether it has answered without a tunnel, and this host has had the same address since."""
-        return self._direct_path == self._present_path()
+        return self._last_direct_path == self._current_path()
 
-    async def send(self, request: Callable[[Route], Awaitable[T]], *, changing: bool = False) -> T:
+    async def send(self, request: Callable[[ServiceRoute], Awaitable[T]], *, is_mutating: bool = False) -> T:
         """Call `request` with the route. It is repeated only on another route, and only if it got no connection."""
         route = self.route
         if route.tunnel is not None:
-            self._start_search(TUNNEL_INTERVAL)
+            self._start_search(TUNNEL_RECHECK_INTERVAL)
         try:
-            return await self._attempt(request, route, changing=changing)
+            return await self._send_on_route(request, route, is_mutating=is_mutating)
         except (httpx.TransportError, OSError) as error:
-            self._working = None
+            self._working_route = None
             if route.tunnel is not None:
-                self._start_search(RETRY_INTERVAL)
+                self._start_search(ROUTE_SEARCH_INTERVAL)
                 raise
-            if not isinstance(error, _NOT_CONNECTED) or any(isinstance(each, ssl.SSLError) for each in causes(error)):
+            if not isinstance(error, _CONNECT_ERRORS) or any(
+                isinstance(each, ssl.SSLError) for each in exception_chain(error)
+            ):
                 raise
             if await self.find_route() == route:
                 raise
-        return await self._attempt(request, self.route, changing=changing)
+        return await self._send_on_route(request, self.route, is_mutating=is_mutating)
 
-    async def find_route(self) -> Route:
+    async def find_route(self) -> ServiceRoute:
         """Return the route, after a search unless it is known to work."""
-        if self._working == self.route:
+        if self._working_route == self.route:
             return self.route
-        self._start_search(RETRY_INTERVAL)
-        if self._search is not None and not self._search.done() and not self.has_answered_directly:
-            if self._wait_until is None:
-                self._wait_until = time.monotonic() + SEARCH_WAIT
-            await asyncio.wait([self._search], timeout=max(0.0, self._wait_until - time.monotonic()))
+        self._start_search(ROUTE_SEARCH_INTERVAL)
+        if self._search_task is not None and not self._search_task.done() and not self.has_answered_directly:
+            if self._search_wait_deadline is None:
+                self._search_wait_deadline = time.monotonic() + FIRST_ROUTE_SEARCH_TIMEOUT
+            await asyncio.wait([self._search_task], timeout=max(0.0, self._search_wait_deadline - time.monotonic()))
         return self.route
 
     def reset(self) -> None:
         """Give up any tunnel, because the node may have another firewall now."""
         self.cancel_search()
-        self.route = Route(self.route.address)
+        self.route = ServiceRoute(self.route.address)
         self.reset_at = time.monotonic()
         self._searched_at = -math.inf
-        self._wait_until = None
+        self._search_wait_deadline = None
 
     def cancel_search(self) -> None:
-        if self._search is not None:
-            self._search.cancel()
-            self._search = None
+        if self._search_task is not None:
+            self._search_task.cancel()
+            self._search_task = None
 
-    def _present_path(self) -> tuple[str, IPv4Address | None]:
-        return self.route.address, source_towards(self.route.address)
+    def _current_path(self) -> tuple[str, IPv4Address | None]:
+        return self.route.address, source_ipv4_towards(self.route.address)
 
-    async def _attempt(self, request: Callable[[Route], Awaitable[T]], route: Route, *, changing: bool) -> T:
+    async def _send_on_route(
+        self, request: Callable[[ServiceRoute], Awaitable[T]], route: ServiceRoute, *, is_mutating: bool
+    ) -> T:
         earlier_failure = route.tunnel.last_error if route.tunnel else None
         try:
             answer = await request(route)
@@ -134,28 +138,28 @@ class Endpoint:
             # A tunnel accepts every connection, and closes it if the port cannot be reached. Its failure may be that
             # of another connection, so it does not prove that a change was never sent.
             failure = route.tunnel.last_error if route.tunnel else None
-            may_have_changed = changing and not isinstance(error, _NOT_CONNECTED)
+            may_have_changed = is_mutating and not isinstance(error, _CONNECT_ERRORS)
             if failure is earlier_failure or may_have_changed:
                 raise
             raise httpx.ConnectError(str(failure)) from failure
-        if route == self.route and route != self._working:
-            self._working = route
-            self._wait_until = None
+        if route == self.route and route != self._working_route:
+            self._working_route = route
+            self._search_wait_deadline = None
             if route.tunnel is None:
                 self.cancel_search()
-                self._direct_path = self._present_path()
+                self._last_direct_path = self._current_path()
         return answer
 
     def _start_search(self, interval: float) -> None:
-        is_running = self._search is not None and not self._search.done()
-        if self._find is not None and not is_running and time.monotonic() >= self._searched_at + interval:
+        is_running = self._search_task is not None and not self._search_task.done()
+        if self._route_finder is not None and not is_running and time.monotonic() >= self._searched_at + interval:
             name = f"find a route to {self.service} on {self.node}"
-            self._search = asyncio.create_task(self._update_route(self._find), name=name)
+            self._search_task = asyncio.create_task(self._update_route(self._route_finder), name=name)
 
-    async def _update_route(self, find: FindRoute) -> None:
+    async def _update_route(self, route_finder: RouteFinder) -> None:
         try:
-            self.route = await find(self)
+            self.route = await route_finder(self)
         except Exception:  # the requests go on, and report the service as unreachable
             log.exception("the search for a route to %s on %s has failed", self.service, self.node)
-            self.route = Route(self.address)
+            self.route = ServiceRoute(self.address)
         self._searched_at = time.monotonic()

@@ -10,17 +10,23 @@ from typing import Final, TypeVar
 
 import httpx
 
-from plasmatui.base.tls import EXPIRED, REASONS, FingerprintError, causes
+from plasmatui.base.tls import REASON_BY_VERIFY_CODE, X509_CERTIFICATE_EXPIRED, FingerprintError, exception_chain
 from plasmatui.text import clean_line
 
 T = TypeVar("T")
 
-SILENT: Final = "service-silent"
-EXPIRED_CERTIFICATE: Final = "certificate-expired"
-UNTRUSTED: Final = "certificate-untrusted"
-REJECTED: Final = "rejected"
+SERVICE_NOT_RESPONDING: Final = "service-silent"
+CERTIFICATE_EXPIRED: Final = "certificate-expired"
+CERTIFICATE_UNTRUSTED: Final = "certificate-untrusted"
+REQUEST_REJECTED: Final = "rejected"
 
-_NOT_SENT: Final = (httpx.ConnectError, httpx.ConnectTimeout, httpx.PoolTimeout, httpx.InvalidURL, UnicodeError)
+_ERRORS_BEFORE_SENDING: Final = (
+    httpx.ConnectError,
+    httpx.ConnectTimeout,
+    httpx.PoolTimeout,
+    httpx.InvalidURL,
+    UnicodeError,
+)
 
 
 class ServiceError(Exception):
@@ -30,10 +36,10 @@ class ServiceError(Exception):
         id: "certificate-expired", "certificate-untrusted", "service-silent" (no answer: nothing is known),
             "rejected" (it refused the request, or its answer cannot be parsed).
         cause: why, in one clean line. remedy: what to do next.
-        status: HTTP status, 0 without an answer.
-        uncertain: no answer came, but the request may have taken effect.
-        unreached: no connection was established within the limit; the host itself may be down.
-        down: the service certainly does not work: nothing listens at its port, or it says so itself.
+        http_status: HTTP status, 0 without an answer.
+        may_have_taken_effect: no answer came, but the request may have taken effect.
+        is_unreachable: no connection was established within the limit; the host itself may be down.
+        is_down: the service certainly does not work: nothing listens at its port, or it says so itself.
     """
 
     def __init__(
@@ -44,10 +50,10 @@ class ServiceError(Exception):
         cause: str,
         remedy: str = "",
         *,
-        status: int = 0,
-        uncertain: bool = False,
-        unreached: bool = False,
-        down: bool = False,
+        http_status: int = 0,
+        may_have_taken_effect: bool = False,
+        is_unreachable: bool = False,
+        is_down: bool = False,
     ) -> None:
         super().__init__(f"{node}: {service}: {cause}")
         self.id = id
@@ -55,10 +61,10 @@ class ServiceError(Exception):
         self.service = service
         self.cause = cause
         self.remedy = remedy
-        self.status = status
-        self.uncertain = uncertain
-        self.unreached = unreached
-        self.down = down
+        self.http_status = http_status
+        self.may_have_taken_effect = may_have_taken_effect
+        self.is_unreachable = is_unreachable
+        self.is_down = is_down
 
     @property
     def message(self) -> str:
@@ -66,49 +72,55 @@ class ServiceError(Exception):
         return str(self)
 
 
-def from_network(
-    error: Exception, node: str, service: str, *, name: str, port: int, changing: bool, status: str
+def explain_network_error(
+    error: Exception, node: str, service: str, *, host_name: str, port: int, is_mutating: bool, status_hint: str
 ) -> ServiceError:
     """Return the error for a request that failed in the network.
 
     Args:
-        name: the requested host name. changing: not a GET. status: where to look for it; see `Service.hint`.
+        host_name: the requested host name. is_mutating: not a GET. status_hint: where to look for it; see
+            `Service.hint`.
     """
-    for cause in causes(error):
+    for cause in exception_chain(error):
         if isinstance(cause, ssl.SSLCertVerificationError | FingerprintError):
-            return _distrust(cause, node, service, name)
+            return _explain_certificate_error(cause, node, service, host_name)
         if isinstance(cause, ssl.SSLError) and isinstance(error, httpx.ConnectError):
             reason = clean_line(cause.reason or cause.strerror or "handshake ended", 80)
             return ServiceError(
-                SILENT, node, service, f"TLS fails at port {port}: {reason}",
+                SERVICE_NOT_RESPONDING, node, service, f"TLS fails at port {port}: {reason}",
                 f"Check that the service speaks HTTPS at port {port}. The port is set under `services` in the "
 "inventory.",
             )  # fmt: skip
-    remedy = f"Look at {status} on {node}, at its firewall and at `services.{service}` in the inventory."
+    remedy = f"Look at {status_hint} on {node}, at its firewall and at `services.{service}` in the inventory."
     if isinstance(error, httpx.ConnectTimeout | httpx.PoolTimeout):
         cause_text = f"no connection to port {port} in time"
-        return ServiceError(SILENT, node, service, cause_text, remedy, unreached=True)
-    uncertain = changing and not isinstance(error, _NOT_SENT)
+        return ServiceError(SERVICE_NOT_RESPONDING, node, service, cause_text, remedy, is_unreachable=True)
+    uncertain = is_mutating and not isinstance(error, _ERRORS_BEFORE_SENDING)
     if isinstance(error, httpx.ConnectError | UnicodeError | httpx.InvalidURL):
-        told = f"no connection to port {port}: {_reason(error)}"
+        message = f"no connection to port {port}: {_os_error_text(error)}"
     elif isinstance(error, httpx.TimeoutException | TimeoutError):
-        told = "timed out"
+        message = "timed out"
     elif isinstance(error, httpx.NetworkError) or "isconnected" in str(error) or "peer closed" in str(error):
-        told = "it closed the connection before the answer was complete"
+        message = "it closed the connection before the answer was complete"
     else:
-        told = f"its answer is not valid HTTP: {clean_line(str(error), 120)}"
-        return ServiceError(REJECTED, node, service, told, remedy, uncertain=uncertain)
+        message = f"its answer is not valid HTTP: {clean_line(str(error), 120)}"
+        return ServiceError(REQUEST_REJECTED, node, service, message, remedy, may_have_taken_effect=uncertain)
     if uncertain:
-        told += "; whether it took effect is unknown"
-    refused = any(isinstance(cause, ConnectionRefusedError) for cause in causes(error))
-    return ServiceError(SILENT, node, service, told, remedy, uncertain=uncertain, down=refused)
+        message += "; whether it took effect is unknown"
+    refused = any(isinstance(cause, ConnectionRefusedError) for cause in exception_chain(error))
+    return ServiceError(
+        SERVICE_NOT_RESPONDING, node, service, message, remedy, may_have_taken_effect=uncertain, is_down=refused
+    )
 
 
-def sorted_out(
+def split_results(
     nodes: Sequence[str], results: Sequence[T | BaseException]
 ) -> tuple[list[T], dict[str, str], frozenset[str]]:
-    """Sort what `asyncio.gather` returned for these nodes: the answers, the cause of each `ServiceError`, and the nodes
-    on which the service is down. Other errors are raised."""
+    """Split what `asyncio.gather` returned for these nodes into answers and failures.
+
+    Return the answers, the cause of each `ServiceError`, and the nodes on which the service is down. Other errors are
+    raised.
+    """
     answers: list[T] = []
     errors: dict[str, ServiceError] = {}
     for node, each in zip(nodes, results, strict=True):
@@ -118,36 +130,43 @@ def sorted_out(
             raise each
         else:
             answers.append(each)
-    down = frozenset(node for node, error in errors.items() if error.down)
+    down = frozenset(node for node, error in errors.items() if error.is_down)
     return answers, {node: error.cause for node, error in errors.items()}, down
 
 
-def _distrust(error: ssl.SSLError, node: str, service: str, name: str) -> ServiceError:
+def _explain_certificate_error(error: ssl.SSLError, node: str, service: str, host_name: str) -> ServiceError:
     """Return why a certificate is not trusted: expired, wrong CA, or another name."""
     if isinstance(error, FingerprintError):
-        told = f"its certificate is not the pinned one: it shows {error.found}"
+        cause = f"its certificate is not the pinned one: it shows {error.presented_fingerprint}"
         remedy = f"If it was given a new certificate, compare and correct `services.{service}.verify_tls`."
-        return ServiceError(UNTRUSTED, node, service, told, remedy)
+        return ServiceError(CERTIFICATE_UNTRUSTED, node, service, cause, remedy)
     code = error.verify_code if isinstance(error, ssl.SSLCertVerificationError) else 0
     message = error.verify_message if isinstance(error, ssl.SSLCertVerificationError) else str(error)
-    reason = REASONS.get(code, clean_line(message, 120))
-    if code == EXPIRED:
-        told = f"its certificate cannot be used: {reason}"
+    reason = REASON_BY_VERIFY_CODE.get(code, clean_line(message, 120))
+    if code == X509_CERTIFICATE_EXPIRED:
+        cause = f"its certificate cannot be used: {reason}"
         remedy = (
-            f"Issue a new certificate for {name} and restart {service}. Also compare {node}'s clock with this host's."
+            f"Issue a new certificate for {host_name} and restart {service}. "
+            f"Also compare {node}'s clock with this host's."
         )
-        return ServiceError(EXPIRED_CERTIFICATE, node, service, told, remedy)
+        return ServiceError(CERTIFICATE_EXPIRED, node, service, cause, remedy)
     if code in (62, 64):  # OpenSSL: another host name, another IP address
-        remedy = f"Issue a certificate for {name}. Also check that the inventory has the right address for this node."
-        return ServiceError(UNTRUSTED, node, service, f"its certificate is not trusted: {reason}, not {name}", remedy)
+        remedy = (
+            f"Issue a certificate for {host_name}. Also check that the inventory has the right address for this node."
+        )
+        return ServiceError(
+            CERTIFICATE_UNTRUSTED, node, service, f"its certificate is not trusted: {reason}, not {host_name}", remedy
+        )
     remedy = "Give the CA that signed it as `cluster.ca` in the inventory, or install a certificate of that CA."
-    return ServiceError(UNTRUSTED, node, service, f"its certificate is not trusted: {reason}", remedy)
+    return ServiceError(CERTIFICATE_UNTRUSTED, node, service, f"its certificate is not trusted: {reason}", remedy)
 
 
-def _reason(error: BaseException) -> str:
-    """Return the system's error text ("Connection refused") instead of the library's ("All connection attempts
-    failed")."""
-    for cause in reversed(causes(error)):
+def _os_error_text(error: BaseException) -> str:
+    """Return the system's error text instead of the library's.
+
+    That is "Connection refused" instead of "All connection attempts failed".
+    """
+    for cause in reversed(exception_chain(error)):
         if isinstance(cause, OSError) and cause.errno and cause.errno > 0:
             return os.strerror(cause.errno)
         if isinstance(cause, socket.gaierror):

@@ -15,16 +15,16 @@ from typing import Final
 import msgspec
 
 from plasmatui.cluster.raft import RaftGroup
-from plasmatui.cluster.services import joined
-from plasmatui.cluster.untrusted_json import cleaned, mapping, text
+from plasmatui.cluster.services import check_node_has_joined
+from plasmatui.cluster.untrusted_json import as_object, clean_json, text_field
 from plasmatui.text import clean_line
 
-UNITS: Final = {group: f"{group}-cluster-join.service" for group in ("chainfire", "flaredb")}
-LINE_LIMIT: Final = 64 * 1024
-_UNIT: Final = re.compile(r"(chainfire|flaredb)-cluster-join")
-_OWNERS: Final = ("UNIT", "_SYSTEMD_UNIT", "SYSLOG_IDENTIFIER")
-_STAMP: Final = "__REALTIME_TIMESTAMP"
-_ERRORS: Final = frozenset({"error", "fatal", "critical"})
+JOIN_UNIT_BY_GROUP: Final = {group: f"{group}-cluster-join.service" for group in ("chainfire", "flaredb")}
+MAX_LINE_CHARS: Final = 64 * 1024
+_JOIN_UNIT_RE: Final = re.compile(r"(chainfire|flaredb)-cluster-join")
+_UNIT_NAME_FIELDS: Final = ("UNIT", "_SYSTEMD_UNIT", "SYSLOG_IDENTIFIER")
+_TIMESTAMP_FIELD: Final = "__REALTIME_TIMESTAMP"
+_ERROR_LEVELS: Final = frozenset({"error", "fatal", "critical"})
 
 
 class JoinState(StrEnum):
@@ -40,12 +40,15 @@ class JoinState(StrEnum):
 
 @dataclass(frozen=True)
 class JoinLine:
-    """One line of a join unit. `group`: "" if the line does not name it; `at`: Unix seconds, None without a time."""
+    """One line of a join unit.
+
+    `group`: "" if the line does not name it; `logged_at`: Unix seconds, None without a time.
+    """
 
     message: str
     level: str = ""
     group: str = ""
-    at: float | None = None
+    logged_at: float | None = None
 
 
 @dataclass(frozen=True)
@@ -54,8 +57,8 @@ class JoinProgress:
 
     Attributes:
         message: the newest line with this state. reason, remedy: of a refusal.
-        finding: "join-refused" or "first-boot-timeout" for a refusal, else "".
-        bootstrap: it was one of the nodes that formed the cluster.
+        finding_id: "join-refused" or "first-boot-timeout" for a refusal, else "".
+        is_bootstrap_node: it was one of the nodes that formed the cluster.
     """
 
     group: str
@@ -63,24 +66,27 @@ class JoinProgress:
     message: str = ""
     reason: str = ""
     remedy: str = ""
-    finding: str = ""
-    bootstrap: bool = False
-    at: float | None = None
+    finding_id: str = ""
+    is_bootstrap_node: bool = False
+    logged_at: float | None = None
 
 
 @dataclass(frozen=True)
 class _Refusal:
-    """A reason for a refusal. `documented`: its text means a refusal at any log level, not only in an error."""
+    """A reason for a refusal.
+
+    `applies_at_any_level`: its text means a refusal at any log level, not only in an error.
+    """
 
     pattern: re.Pattern[str]
-    finding: str
+    finding_id: str
     reason: str
     remedy: str
-    documented: bool = True
+    applies_at_any_level: bool = True
 
 
 # Errors of the join units, and their causes.
-_REFUSALS: Final = (
+_KNOWN_REFUSALS: Final = (
     _Refusal(
         re.compile(r"health check timeout", re.IGNORECASE),
         "first-boot-timeout",
@@ -100,14 +106,14 @@ _REFUSALS: Final = (
         "join-refused",
         "a TLS certificate is not accepted",
         "Check that the node and the leader have valid certificates from the same CA. Also check the node's clock.",
-        documented=False,
+        applies_at_any_level=False,
     ),
     _Refusal(
         re.compile(r"already (?:a )?member|already exists|duplicate", re.IGNORECASE),
         "join-refused",
         "the cluster already has a member of this name",
         "Remove the old member first, then restart {group}-cluster-join.service on the node.",
-        documented=False,
+        applies_at_any_level=False,
     ),
     _Refusal(
         re.compile(r"join request failed", re.IGNORECASE),
@@ -117,50 +123,50 @@ _REFUSALS: Final = (
         "blocks it. Then restart {group}-cluster-join.service on the node.",
     ),
 )
-_COMPLETE: Final = re.compile(r"cluster join complete", re.IGNORECASE)
-_FORMED: Final = re.compile(r"cluster initialized|bootstrap", re.IGNORECASE)
-_LOCAL: Final = re.compile(r"local \w+ healthy", re.IGNORECASE)
-_WAITING: Final = re.compile(r"waiting for", re.IGNORECASE)
+_JOIN_COMPLETE_RE: Final = re.compile(r"cluster join complete", re.IGNORECASE)
+_CLUSTER_FORMED_RE: Final = re.compile(r"cluster initialized|bootstrap", re.IGNORECASE)
+_LOCAL_SERVICE_HEALTHY_RE: Final = re.compile(r"local \w+ healthy", re.IGNORECASE)
+_WAITING_RE: Final = re.compile(r"waiting for", re.IGNORECASE)
 
 
-def parse_line(line: str) -> JoinLine | None:
+def parse_join_line(line: str) -> JoinLine | None:
     """Parse a line of a join unit, cleaned. Return None for any other line. Never raises."""
-    if len(line) > LINE_LIMIT or "{" not in line:
+    if len(line) > MAX_LINE_CHARS or "{" not in line:
         return None
     prefix, _, rest = line.partition("{")
-    record = _json("{" + rest)
+    record = _parse_json_object("{" + rest)
     if "MESSAGE" in record:
-        return _from_journal(record)
-    named = _UNIT.search(prefix)
+        return _parse_journal_entry(record)
+    named = _JOIN_UNIT_RE.search(prefix)
     if prefix.strip() and named is None:
         return None
-    return _told(record, named.group(1) if named else "")
+    return _line_from_record(record, named.group(1) if named else "")
 
 
-def _from_journal(record: Mapping[str, object]) -> JoinLine | None:
+def _parse_journal_entry(record: Mapping[str, object]) -> JoinLine | None:
     """Parse an entry of `journalctl -o json`. `__REALTIME_TIMESTAMP` is in microseconds (systemd.journal-fields(7))."""
-    fields = mapping(cleaned({key: record.get(key) for key in (*_OWNERS, _STAMP)}))
-    named = next(filter(None, (_UNIT.match(text(fields, owner)) for owner in _OWNERS)), None)
+    fields = as_object(clean_json({key: record.get(key) for key in (*_UNIT_NAME_FIELDS, _TIMESTAMP_FIELD)}))
+    named = next(filter(None, (_JOIN_UNIT_RE.match(text_field(fields, owner)) for owner in _UNIT_NAME_FIELDS)), None)
     message = record["MESSAGE"]
     if isinstance(message, list):  # bytes that are not UTF-8, or contain control characters
         data = bytes(byte for byte in message if isinstance(byte, int) and 0 <= byte < 256)
         message = data.decode("utf-8", "replace")
     if named is None or not isinstance(message, str):
         return None
-    stamp = text(fields, _STAMP)
-    at = int(stamp) / 1e6 if stamp.isascii() and stamp.isdecimal() and len(stamp) < 19 else None
-    told = _told(_json(message), named.group(1), at)
+    stamp = text_field(fields, _TIMESTAMP_FIELD)
+    logged_at = int(stamp) / 1e6 if stamp.isascii() and stamp.isdecimal() and len(stamp) < 19 else None
+    parsed_line = _line_from_record(_parse_json_object(message), named.group(1), logged_at)
     shown = clean_line(message)
-    return told or (JoinLine(shown, "", named.group(1), at) if shown else None)
+    return parsed_line or (JoinLine(shown, "", named.group(1), logged_at) if shown else None)
 
 
-def _told(record: Mapping[str, object], group: str, at: float | None = None) -> JoinLine | None:
-    fields = mapping(cleaned(record))
-    message = text(fields, "message", "msg")
-    return JoinLine(message, text(fields, "level").lower(), group, at) if message else None
+def _line_from_record(record: Mapping[str, object], group: str, logged_at: float | None = None) -> JoinLine | None:
+    fields = as_object(clean_json(record))
+    message = text_field(fields, "message", "msg")
+    return JoinLine(message, text_field(fields, "level").lower(), group, logged_at) if message else None
 
 
-def _json(line: str) -> Mapping[str, object]:
+def _parse_json_object(line: str) -> Mapping[str, object]:
     """Return the JSON object in a text, or an empty one for anything else."""
     try:
         found: object = msgspec.json.decode(line)
@@ -169,51 +175,53 @@ def _json(line: str) -> Mapping[str, object]:
     return found if isinstance(found, dict) else {}
 
 
-def follow(progress: JoinProgress, line: JoinLine) -> JoinProgress:
+def apply_join_line(progress: JoinProgress, line: JoinLine) -> JoinProgress:
     """Return the progress after one more line. Lines of other groups change nothing. Pure."""
     if line.group and line.group != progress.group:
         return progress
-    base = replace(progress, message=line.message, at=line.at if line.at is not None else progress.at)
-    said = line.message
-    for refusal in _REFUSALS:
-        if (refusal.documented or line.level in _ERRORS) and refusal.pattern.search(said):
+    base = replace(
+        progress, message=line.message, logged_at=line.logged_at if line.logged_at is not None else progress.logged_at
+    )
+    message = line.message
+    for refusal in _KNOWN_REFUSALS:
+        if (refusal.applies_at_any_level or line.level in _ERROR_LEVELS) and refusal.pattern.search(message):
             reason, remedy = (each.format(group=progress.group) for each in (refusal.reason, refusal.remedy))
-            return replace(base, state=JoinState.REFUSED, reason=reason, remedy=remedy, finding=refusal.finding)
-    if line.level in _ERRORS:
-        return replace(base, state=JoinState.REFUSED, reason=said, remedy="", finding="join-refused")
-    quiet = replace(base, reason="", remedy="", finding="")
-    if _COMPLETE.search(said):
-        return replace(quiet, state=JoinState.JOINED)
-    if _LOCAL.search(said):
-        return replace(quiet, state=JoinState.JOINING)
-    if _FORMED.search(said):
-        return replace(quiet, state=JoinState.JOINING, bootstrap=True)
-    if _WAITING.search(said):
-        return replace(quiet, state=JoinState.WAITING)
+            return replace(base, state=JoinState.REFUSED, reason=reason, remedy=remedy, finding_id=refusal.finding_id)
+    if line.level in _ERROR_LEVELS:
+        return replace(base, state=JoinState.REFUSED, reason=message, remedy="", finding_id="join-refused")
+    without_refusal = replace(base, reason="", remedy="", finding_id="")
+    if _JOIN_COMPLETE_RE.search(message):
+        return replace(without_refusal, state=JoinState.JOINED)
+    if _LOCAL_SERVICE_HEALTHY_RE.search(message):
+        return replace(without_refusal, state=JoinState.JOINING)
+    if _CLUSTER_FORMED_RE.search(message):
+        return replace(without_refusal, state=JoinState.JOINING, is_bootstrap_node=True)
+    if _WAITING_RE.search(message):
+        return replace(without_refusal, state=JoinState.WAITING)
     return replace(base, state=JoinState.JOINING) if base.state is JoinState.UNKNOWN else base
 
 
-def progress(group: str, lines: Iterable[str]) -> JoinProgress:
+def join_progress_from_lines(group: str, lines: Iterable[str]) -> JoinProgress:
     """Return a node's progress in joining a group from its journal lines, oldest first."""
     found = JoinProgress(group)
     for line in lines:
-        parsed = parse_line(line)
+        parsed = parse_join_line(line)
         if parsed is not None:
-            found = follow(found, parsed)
+            found = apply_join_line(found, parsed)
     return found
 
 
-def confirmed(found: JoinProgress, group: RaftGroup, node: str) -> JoinProgress:
+def confirm_with_member_list(join_progress: JoinProgress, group: RaftGroup, node: str) -> JoinProgress:
     """Compare the progress with the group's member list, which alone proves that a node is a voter.
 
     If a node logs that it has joined but a readable group does not list it, it is still joining. If the group lists it
     as healthy, an earlier refusal no longer counts.
     """
-    shown = joined(group, node)
-    member = group.member(node)
-    if shown.ok and member is not None:
-        state = JoinState.VOTER if member.voter else JoinState.JOINED
-        return replace(found, state=state, message=shown.message, reason="", remedy="", finding="")
-    if found.state is JoinState.JOINED and group.readable:
-        return replace(found, state=JoinState.JOINING, message=shown.message)
-    return found
+    confirmation = check_node_has_joined(group, node)
+    member = group.member_on_node(node)
+    if confirmation.is_confirmed and member is not None:
+        state = JoinState.VOTER if member.is_voter else JoinState.JOINED
+        return replace(join_progress, state=state, message=confirmation.message, reason="", remedy="", finding_id="")
+    if join_progress.state is JoinState.JOINED and group.is_readable:
+        return replace(join_progress, state=JoinState.JOINING, message=confirmation.message)
+    return join_progress

@@ -18,96 +18,99 @@ from typing import Final, cast
 import httpx
 
 from plasmatui.cluster import certificate
-from plasmatui.cluster.connect_limiter import Connecting
+from plasmatui.cluster.connect_limiter import ConnectLimiter
 
-_HEAD_LIMIT: Final = 16 * 1024
-_RACE: Final = 0.25
+_MAX_HEADER_BYTES: Final = 16 * 1024
+_HAPPY_EYEBALLS_DELAY: Final = 0.25
 """Seconds after which the next address of a name is tried too (RFC 8305)."""
-_PIECE: Final = 64 * 1024
-_FEED: Final = 512
+_TLS_READ_BYTES: Final = 64 * 1024
+_HANDSHAKE_FEED_BYTES: Final = 512
 """Most bytes of a handshake that OpenSSL gets at once: it keeps that much memory until the connection ends."""
-_UNREAD: Final = 256 * 1024
+_MAX_UNREAD_BYTES: Final = 256 * 1024
 """Bytes that may wait to be read. Above this, the service must wait."""
 
 
 @dataclass(frozen=True)
-class Reply:
+class HttpReply:
     """An answer: HTTP status, `Date` header ("" without), body, and when the certificate expires in Unix seconds."""
 
     status: int
     date: str
     body: bytes
-    ends: float
+    certificate_expires_at: float
 
 
-class Line:
+class KeepAliveConnection:
     """Sends GET requests to one service of a node, over one connection. It is opened on first use and when it was lost.
 
     Args:
-        name: host name of the node, which its certificate must show. context: None without TLS.
-        limit: seconds for a connection, and for its handshake. tunnel: a Unix socket that leads to the service.
+        host_name: host name of the node, which its certificate must show. tls_context: None without TLS.
+        connect_timeout: seconds for a connection, and for its handshake. tunnel_socket: a Unix socket that leads to the
+            service.
     """
 
     def __init__(
         self,
         address: str,
-        name: str,
-        context: ssl.SSLContext | None,
-        connecting: Connecting,
-        limit: float,
-        tunnel: str | None = None,
+        host_name: str,
+        tls_context: ssl.SSLContext | None,
+        connect_limiter: ConnectLimiter,
+        connect_timeout: float,
+        tunnel_socket: str | None = None,
     ) -> None:
-        self._tunnel = tunnel
+        self._tunnel_socket = tunnel_socket
         self._address = address
-        self._race = None if _is_ip(address) else _RACE
-        self._name = name
-        self._context = context
-        self._connecting = connecting
-        self._limit = limit
+        self._happy_eyeballs_delay = None if _is_ip(address) else _HAPPY_EYEBALLS_DELAY
+        self._host_name = host_name
+        self._tls_context = tls_context
+        self._connect_limiter = connect_limiter
+        self._connect_timeout = connect_timeout
         self.port = 0  # of the open connection
-        self._stream: _Stream | None = None
-        self._ends = 0.0
-        self._left: frozenset[tuple[int, str]] = frozenset()  # requests whose answers are not of the simplest form
+        self._stream: _TlsStream | None = None
+        self._certificate_expires_at = 0.0
+        self._requests_left_to_httpx: frozenset[tuple[int, str]] = (
+            frozenset()
+        )  # requests whose answers are not of the simplest form
 
-    async def get(self, port: int, path: str, headers: str, limit: int) -> Reply | None:
+    async def get(self, port: int, path: str, headers: str, max_body_bytes: int) -> HttpReply | None:
         """Return the answer, or None if httpx must send the request. One call at a time.
 
         Args:
-            headers: lines of the request after `Host`. limit: most bytes of a body.
+            headers: lines of the request after `Host`. max_body_bytes: most bytes of a body.
 
         Raises:
             httpx.HTTPError: no connection, or no whole answer.
         """
-        if (port, path) in self._left:
+        if (port, path) in self._requests_left_to_httpx:
             return None
-        words = f"GET {_raw_path(path)} HTTP/1.1\r\nHost: {self._name}:{port}\r\n{headers}\r\n".encode()
+        request_bytes = f"GET {_encode_path(path)} HTTP/1.1\r\nHost: {self._host_name}:{port}\r\n{headers}\r\n".encode()
         stream = self._stream
         self._stream = None  # only one that was read to its end is used again
-        kept = stream is not None and not stream.lost and port == self.port
-        if not kept:
+        is_reused = stream is not None and not stream.is_closed and port == self.port
+        if not is_reused:
             if stream is not None:
                 stream.close()
-            stream = await self._open(port)
+            stream = await self._connect(port)
         assert stream is not None
         try:
             try:
-                stream.write(words)
+                stream.write(request_bytes)
                 data = await stream.read()
             except OSError as error:
-                if not kept:
+                if not is_reused:
                     raise httpx.ReadError(str(error)) from error
                 data = b""
-            if not data and kept:  # the service had closed the connection
+            if not data and is_reused:  # the service had closed the connection
                 stream.close()
-                stream = await self._open(port)
-                stream.write(words)
+                stream = await self._connect(port)
+                stream.write(request_bytes)
                 data = await stream.read()
-            reply, stays = await self._answer(stream, data, limit)
+            reply, stays_open = await self._read_reply(stream, data, max_body_bytes)
             if reply is None:
-                self._left |= {(port, path)}
-            elif stays:
-                if not kept:
-                    stream.release()
+                self._requests_left_to_httpx |= {(port, path)}
+            elif stays_open:
+                if not is_reused:
+                    stream.free_write_buffer()
                 self._stream, stream = stream, None
             return reply
         except OSError as error:
@@ -121,10 +124,10 @@ class Line:
             self._stream.close()
             self._stream = None
 
-    async def _answer(self, stream: _Stream, data: bytes, limit: int) -> tuple[Reply | None, bool]:
+    async def _read_reply(self, stream: _TlsStream, data: bytes, max_body_bytes: int) -> tuple[HttpReply | None, bool]:
         """Return the answer that begins with `data`, and whether the connection stays open."""
         while b"\r\n\r\n" not in data:
-            if len(data) > _HEAD_LIMIT:
+            if len(data) > _MAX_HEADER_BYTES:
                 return None, False
             if not (piece := await stream.read()):
                 raise httpx.RemoteProtocolError("it disconnected")
@@ -133,35 +136,39 @@ class Line:
         first, *lines = head.decode("latin-1").split("\r\n")
         fields = {name.lower(): value.strip() for name, _, value in (line.partition(":") for line in lines)}
         length = fields.get("content-length", "")
-        plain = (
+        is_simple_head = (
             first.startswith("HTTP/1.1 ") and first[9:12].isdecimal() and first[9] != "1" and len(fields) == len(lines)
         )
-        known = length.isascii() and length.isdecimal() and len(length) < 9 and "transfer-encoding" not in fields
-        if not plain or not known or int(length) > limit or "content-encoding" in fields:
+        has_length = length.isascii() and length.isdecimal() and len(length) < 9 and "transfer-encoding" not in fields
+        if not is_simple_head or not has_length or int(length) > max_body_bytes or "content-encoding" in fields:
             return None, False
         size = int(length)
         while len(body) < size:
             if not (piece := await stream.read()):
                 raise httpx.RemoteProtocolError("peer closed connection without sending complete message body")
             body += piece
-        stays = len(body) == size and fields.get("connection", "").lower() != "close"
-        return Reply(int(first[9:12]), fields.get("date", ""), body[:size], self._ends), stays
+        stays_open = len(body) == size and fields.get("connection", "").lower() != "close"
+        return HttpReply(
+            int(first[9:12]), fields.get("date", ""), body[:size], self._certificate_expires_at
+        ), stays_open
 
-    async def _open(self, port: int) -> _Stream:
+    async def _connect(self, port: int) -> _TlsStream:
         try:
-            stream = _Stream(self._context, self._name)
+            stream = _TlsStream(self._tls_context, self._host_name)
         except ValueError as error:  # the name cannot be one of a host
             raise httpx.ConnectError(str(error)) from error
         loop = asyncio.get_running_loop()
-        leave = await self._connecting.enter()
+        release_slot = await self._connect_limiter.acquire_slot()
         try:
-            async with asyncio.timeout(self._limit):
-                if self._tunnel:
-                    await loop.create_unix_connection(lambda: stream, self._tunnel)
+            async with asyncio.timeout(self._connect_timeout):
+                if self._tunnel_socket:
+                    await loop.create_unix_connection(lambda: stream, self._tunnel_socket)
                 else:
-                    await loop.create_connection(lambda: stream, self._address, port, happy_eyeballs_delay=self._race)
-            async with asyncio.timeout(self._limit):
-                await stream.opened()
+                    await loop.create_connection(
+                        lambda: stream, self._address, port, happy_eyeballs_delay=self._happy_eyeballs_delay
+                    )
+            async with asyncio.timeout(self._connect_timeout):
+                await stream.wait_for_handshake()
         except TimeoutError as error:
             stream.close()
             raise httpx.ConnectTimeout(str(error)) from error
@@ -172,9 +179,9 @@ class Line:
             stream.close()
             raise
         finally:
-            leave()
+            release_slot()
         self.port = port
-        self._ends = certificate.end(stream.tls)
+        self._certificate_expires_at = certificate.peer_certificate_expiry(stream.tls_object)
         return stream
 
 
@@ -187,58 +194,58 @@ def _is_ip(address: str) -> bool:
 
 
 @lru_cache(maxsize=256)
-def _raw_path(path: str) -> str:
+def _encode_path(path: str) -> str:
     """Return a path as a request names it. Raises `httpx.InvalidURL`."""
     return httpx.URL(f"http://host{path}").raw_path.decode("ascii")
 
 
-class _Stream(asyncio.Protocol):
+class _TlsStream(asyncio.Protocol):
     """A TCP connection with or without TLS. asyncio's own streams keep a buffer of 256 kB for each TLS connection."""
 
     def __init__(self, context: ssl.SSLContext | None, name: str) -> None:
-        self.lost = False
-        self.tls: ssl.SSLObject | None = None
-        self._in, self._out = ssl.MemoryBIO(), ssl.MemoryBIO()
+        self.is_closed = False
+        self.tls_object: ssl.SSLObject | None = None
+        self._incoming_bio, self._outgoing_bio = ssl.MemoryBIO(), ssl.MemoryBIO()
         if context is not None:
-            self.tls = context.wrap_bio(self._in, self._out, server_hostname=name)
-        self._ready = context is None
+            self.tls_object = context.wrap_bio(self._incoming_bio, self._outgoing_bio, server_hostname=name)
+        self._is_handshake_done = context is None
         self._transport: asyncio.Transport | None = None
-        self._data = b""
+        self._unread_data = b""
         self._error: Exception | None = None
         self._waiter: asyncio.Future[None] | None = None
 
-    async def opened(self) -> None:
+    async def wait_for_handshake(self) -> None:
         """Wait for the end of the handshake. Raises `OSError`."""
-        await self._until(lambda: self._ready)
-        if not self._ready:
+        await self._wait_until(lambda: self._is_handshake_done)
+        if not self._is_handshake_done:
             raise self._error or ConnectionResetError("it ended the connection during the handshake")
 
     def write(self, data: bytes) -> None:
         assert self._transport is not None
-        if self.tls is None:
+        if self.tls_object is None:
             self._transport.write(data)
         else:
-            self.tls.write(data)
-            self._flush()
+            self.tls_object.write(data)
+            self._send_pending_tls()
 
     async def read(self) -> bytes:
         """Return bytes as soon as some came, b"" at the end. Raises `OSError`."""
-        await self._until(lambda: bool(self._data))
-        data, self._data = self._data, b""
+        await self._wait_until(lambda: bool(self._unread_data))
+        data, self._unread_data = self._unread_data, b""
         if not data and self._error is not None:
             raise self._error
-        if len(data) > _UNREAD and self._transport is not None:
+        if len(data) > _MAX_UNREAD_BYTES and self._transport is not None:
             self._transport.resume_reading()
         return data
 
-    def release(self) -> None:
+    def free_write_buffer(self) -> None:
         """Free OpenSSL's buffer for writing, 16 kB. Session tickets (TLS 1.3) allocate it, the next write frees it."""
-        if self.tls is not None:
+        if self.tls_object is not None:
             with contextlib.suppress(ssl.SSLError):
-                self.tls.write(b"")  # sends nothing
+                self.tls_object.write(b"")  # sends nothing
 
     def close(self) -> None:
-        self.lost = True
+        self.is_closed = True
         if self._transport is not None:
             self._transport.abort()
 
@@ -246,56 +253,56 @@ class _Stream(asyncio.Protocol):
 
     def connection_made(self, transport: asyncio.BaseTransport) -> None:
         self._transport = cast(asyncio.Transport, transport)
-        if self.tls is not None:
-            self._take()
+        if self.tls_object is not None:
+            self._process_incoming_tls()
 
     def data_received(self, data: bytes) -> None:
-        if self.tls is None:
-            self._data += data
+        if self.tls_object is None:
+            self._unread_data += data
         else:
-            step = len(data) if self._ready else _FEED
+            step = len(data) if self._is_handshake_done else _HANDSHAKE_FEED_BYTES
             for place in range(0, len(data), step):
-                if not self.lost:
-                    self._in.write(data[place : place + step])
-                    self._take()
-        if len(self._data) > _UNREAD and self._transport is not None:
+                if not self.is_closed:
+                    self._incoming_bio.write(data[place : place + step])
+                    self._process_incoming_tls()
+        if len(self._unread_data) > _MAX_UNREAD_BYTES and self._transport is not None:
             self._transport.pause_reading()
-        self._wake()
+        self._wake_waiter()
 
     def connection_lost(self, exc: Exception | None) -> None:
-        self.lost = True
+        self.is_closed = True
         self._error = self._error or exc
-        self._wake()
+        self._wake_waiter()
 
     # --- inside ---
 
-    def _take(self) -> None:
-        """Decrypt what came, or go on with the handshake."""
-        assert self.tls is not None
+    def _process_incoming_tls(self) -> None:
+        """Decrypt what has arrived, or continue the handshake."""
+        assert self.tls_object is not None
         try:
-            if not self._ready:
-                self.tls.do_handshake()
-                self._ready = True
-            while piece := self.tls.read(_PIECE):
-                self._data += piece
-            self.lost = True  # the other side ended TLS
+            if not self._is_handshake_done:
+                self.tls_object.do_handshake()
+                self._is_handshake_done = True
+            while piece := self.tls_object.read(_TLS_READ_BYTES):
+                self._unread_data += piece
+            self.is_closed = True  # the other side ended TLS
         except ssl.SSLWantReadError:
             pass
         except ssl.SSLError as error:
-            self._error, self.lost = error, True
-        self._flush()
-        if self.lost and self._transport is not None:
+            self._error, self.is_closed = error, True
+        self._send_pending_tls()
+        if self.is_closed and self._transport is not None:
             self._transport.close()
 
-    def _flush(self) -> None:
-        if self._out.pending and self._transport is not None:
-            self._transport.write(self._out.read())
+    def _send_pending_tls(self) -> None:
+        if self._outgoing_bio.pending and self._transport is not None:
+            self._transport.write(self._outgoing_bio.read())
 
-    async def _until(self, holds: Callable[[], bool]) -> None:
-        while not holds() and not self.lost:
+    async def _wait_until(self, condition: Callable[[], bool]) -> None:
+        while not condition() and not self.is_closed:
             self._waiter = asyncio.get_running_loop().create_future()
             await self._waiter
 
-    def _wake(self) -> None:
+    def _wake_waiter(self) -> None:
         if self._waiter is not None and not self._waiter.done():
             self._waiter.set_result(None)

@@ -14,28 +14,28 @@ from typing import Final
 from plasmatui.base.hostnames import canonical_host, is_same_host
 from plasmatui.inventory.inventory import Inventory
 
-NEVER_STARTED: Final = "never started"
+STATUS_NEVER_STARTED: Final = "never started"
 """Status of an etcd member that was added and counts for the majority, but has never started."""
 
-NOT_IN_INVENTORY: Final = "not in the inventory"
+STATUS_NOT_IN_INVENTORY: Final = "not in the inventory"
 """Status of an etcd member on a machine that the inventory does not have: nobody can ask whether it runs."""
 
-NOT_LISTED: Final = "is a voter in the inventory, but not a member of the group"
+NOT_A_MEMBER_TEXT: Final = "is a voter in the inventory, but not a member of the group"
 
-HEALTHY_WORDS: Final = frozenset({"healthy", "ok", "up", "alive", "active", "online"})
+HEALTHY_STATUS_WORDS: Final = frozenset({"healthy", "ok", "up", "alive", "active", "online"})
 
 
 @dataclass(frozen=True)
-class Member:
+class RaftGroupMember:
     """One member of a raft group.
 
     Attributes:
         node: its name in the inventory, "" if none matches.
         status: as the group reports it ("healthy" ...), "" if it reports none.
         role: "leader", "follower" or another role that the group reports.
-        answers: whether its own API answered; None if it was not queried.
-        key: its name in the group's API, if that is not `id`.
-        lag: log entries that it is behind the leader. database, used: size in bytes. None: unknown.
+        has_answered: whether its own API answered; None if it was not queried.
+        api_id: its name in the group's API, if that is not `id`.
+        lag_entries: log entries that it is behind the leader. database_bytes, used_bytes: size in bytes. None: unknown.
     """
 
     id: str
@@ -43,24 +43,26 @@ class Member:
     raft_addr: str = ""
     status: str = ""
     role: str = ""
-    voter: bool = True
-    answers: bool | None = None
-    key: str = ""
-    lag: int | None = None
-    database: int | None = None
-    used: int | None = None
+    is_voter: bool = True
+    has_answered: bool | None = None
+    api_id: str = ""
+    lag_entries: int | None = None
+    database_bytes: int | None = None
+    used_bytes: int | None = None
     version: str = ""
 
     @property
-    def healthy(self) -> bool:
-        """Whether it counts for a majority: the group reports it as healthy, and its own API answered if it was
-        queried."""
-        return self.status.lower() in HEALTHY_WORDS and self.answers is not False
+    def is_healthy(self) -> bool:
+        """Whether it counts for a majority.
+
+        The group must report it as healthy, and its own API must have answered if it was queried.
+        """
+        return self.status.lower() in HEALTHY_STATUS_WORDS and self.has_answered is not False
 
     @property
-    def condition(self) -> str:
+    def condition_text(self) -> str:
         """Return in a few words why it counts for a majority, or why not."""
-        if self.answers is False:
+        if self.has_answered is False:
             return "does not answer"
         return self.status or "status unknown"
 
@@ -73,76 +75,80 @@ class RaftGroup:
         name: of the service.
         leader: member id of the leader that a majority of the voters names; "" if there is none or it is unknown.
         disagreement: what the members report differently, in one sentence; "" if they agree.
-        asked: nodes that answered.
-        unknown: nodes that were queried without a result, with the reason.
-        verified: False if an answer came over TLS that was not verified.
+        answering_nodes: nodes that answered.
+        error_by_node: nodes that were queried without a result, with the reason.
+        is_tls_verified: False if an answer came over TLS that was not verified.
         alarms: faults of the whole group that last until a person fixes them, such as a full database.
-        trouble: why the group does not answer although its voters are up; this may pass.
-        nodes: nodes that run the service according to the inventory; None: any may.
-        down: those of `unknown` on which the service certainly does not work.
-        missing: voters of the inventory that the group does not list.
-        shrinks: the group removes dead members by itself, so those that are `missing` were lost.
-        settling: a majority answers, but their health is only known again some seconds after an election.
-        drained: nodes whose services a drain has stopped. Only the guard fills it in.
+        quorum_read_error: why the group does not answer although its voters are up; this may pass.
+        service_nodes: nodes that run the service according to the inventory; None: any may.
+        down_nodes: those of `error_by_node` on which the service certainly does not work.
+        missing_voters: voters of the inventory that the group does not list.
+        removes_dead_members: the group removes dead members by itself, so those that are `missing_voters` were lost.
+        is_settling: a majority answers, but their health is only known again some seconds after an election.
+        drained_nodes: nodes whose services a drain has stopped. Only the guard fills it in.
     """
 
     name: str
-    members: tuple[Member, ...] = ()
+    members: tuple[RaftGroupMember, ...] = ()
     leader: str = ""
     disagreement: str = ""
-    asked: tuple[str, ...] = ()
-    unknown: Mapping[str, str] = field(default_factory=dict)
-    verified: bool = True
+    answering_nodes: tuple[str, ...] = ()
+    error_by_node: Mapping[str, str] = field(default_factory=dict)
+    is_tls_verified: bool = True
     alarms: tuple[str, ...] = ()
-    trouble: str = ""
-    nodes: frozenset[str] | None = None
-    down: frozenset[str] = frozenset()
-    missing: tuple[str, ...] = ()
-    shrinks: bool = False
-    settling: bool = False
-    drained: frozenset[str] = frozenset()
+    quorum_read_error: str = ""
+    service_nodes: frozenset[str] | None = None
+    down_nodes: frozenset[str] = frozenset()
+    missing_voters: tuple[str, ...] = ()
+    removes_dead_members: bool = False
+    is_settling: bool = False
+    drained_nodes: frozenset[str] = frozenset()
 
     @property
-    def readable(self) -> bool:
-        return bool(self.asked)
+    def is_readable(self) -> bool:
+        return bool(self.answering_nodes)
 
     @property
-    def voters(self) -> tuple[Member, ...]:
-        return tuple(member for member in self.members if member.voter)
+    def voters(self) -> tuple[RaftGroupMember, ...]:
+        return tuple(member for member in self.members if member.is_voter)
 
     @property
     def fault(self) -> str:
         """Return why the group as a whole does not work, or "" if no fault is known."""
-        return "; ".join((*self.alarms, *((self.trouble,) if self.trouble else ())))
+        return "; ".join((*self.alarms, *((self.quorum_read_error,) if self.quorum_read_error else ())))
 
-    def voting(self, voters: frozenset[str]) -> frozenset[str]:
+    def expected_voters(self, inventory_voters: frozenset[str]) -> frozenset[str]:
         """Return the inventory's voters that should vote in this group."""
-        return voters if self.nodes is None else voters & self.nodes
+        return inventory_voters if self.service_nodes is None else inventory_voters & self.service_nodes
 
     @property
     def leader_node(self) -> str:
         """Return the leader's name in the inventory, or "" if unknown."""
         return next((member.node for member in self.members if member.id == self.leader), "") if self.leader else ""
 
-    def member(self, node: str) -> Member | None:
-        """Return the member on a node of the inventory, or None. If an earlier one is still listed, return the healthy
-        one."""
+    def member_on_node(self, node: str) -> RaftGroupMember | None:
+        """Return the member on a node of the inventory, or None.
+
+        If an earlier one is still listed, return the healthy one.
+        """
         found = [member for member in self.members if member.node == node]
-        return next((member for member in found if member.healthy), found[0] if found else None)
+        return next((member for member in found if member.is_healthy), found[0] if found else None)
 
 
 @dataclass(frozen=True)
-class View:
-    """A group as one of its members reports it. `node`: that member's node; `leader`: the id that it names, "" for
-    none."""
+class MemberView:
+    """A group as one of its members reports it.
+
+    `node`: that member's node; `leader_id`: the id that it names, "" for none.
+    """
 
     node: str
-    members: tuple[Member, ...]
-    leader: str = ""
-    verified: bool = True
+    members: tuple[RaftGroupMember, ...]
+    leader_id: str = ""
+    is_tls_verified: bool = True
 
 
-def node_of(inventory: Inventory, id: str, name: str = "", raft_addr: str = "") -> str:  # noqa: A002
+def node_of_member(inventory: Inventory, id: str, name: str = "", raft_addr: str = "") -> str:  # noqa: A002
     """Return the inventory's node for a member, by its id, its name, or the host in its raft address; "" for none."""
     has_port = raft_addr.count(":") == 1 or "]:" in raft_addr
     host = canonical_host(raft_addr.rpartition(":")[0] if has_port else raft_addr)
@@ -167,29 +173,33 @@ def _node_named(inventory: Inventory, host: str) -> str:
     return next((node for node in inventory.nodes if is_same_host(node, name)), "")
 
 
-def compared(group: RaftGroup, inventory: Inventory) -> RaftGroup:
-    """Return the group with the inventory's voters that it does not list. A member on an unknown node may be any of
-    them."""
+def with_missing_voters(group: RaftGroup, inventory: Inventory) -> RaftGroup:
+    """Return the group with the inventory's voters that it does not list.
+
+    A member on an unknown node may be any of them.
+    """
     listed = {member.node for member in group.members}
     if not group.voters or "" in listed:
         return group
-    voters = group.voting(frozenset(name for name, node in inventory.nodes.items() if node.voter))
-    return replace(group, missing=tuple(sorted(voters - listed)))
+    voters = group.expected_voters(frozenset(name for name, node in inventory.nodes.items() if node.voter))
+    return replace(group, missing_voters=tuple(sorted(voters - listed)))
 
 
-def agreed(name: str, views: Sequence[View], unknown: Mapping[str, str]) -> RaftGroup:
+def combine_views(name: str, views: Sequence[MemberView], error_by_node: Mapping[str, str]) -> RaftGroup:
     """Combine several views into one group: that of the confirmed leader, or else only what all agree on. Pure.
 
     A leader is confirmed if its own view and those of more than half of the voters name it. Without one, every member
     that any view lists is a member, and every one that any view calls a voter is a voter. A member is healthy only if
     all views say so.
     """
-    differences = _differences(views)
-    leader, view = _believed(views)
-    members = view.members if view is not None else _union(views)
+    differences = _describe_disagreements(views)
+    leader, view = _find_confirmed_leader(views)
+    members = view.members if view is not None else _merge_members(views)
     answering = {view.node for view in views}
     seen = tuple(
-        replace(member, answers=True if member.node in answering else False if member.node in unknown else None)
+        replace(
+            member, has_answered=True if member.node in answering else False if member.node in error_by_node else None
+        )
         for member in members
     )
     return RaftGroup(
@@ -197,34 +207,36 @@ def agreed(name: str, views: Sequence[View], unknown: Mapping[str, str]) -> Raft
         members=seen,
         leader=leader,
         disagreement="; ".join(differences),
-        asked=tuple(view.node for view in views),
-        unknown=dict(unknown),
-        verified=all(view.verified for view in views),
+        answering_nodes=tuple(view.node for view in views),
+        error_by_node=dict(error_by_node),
+        is_tls_verified=all(view.is_tls_verified for view in views),
     )
 
 
-def _believed(views: Sequence[View]) -> tuple[str, View | None]:
-    named = Counter(view.leader for view in views if view.leader)
-    for leader, count in named.most_common():
-        own = next((view for view in views if _is_member(view, leader) and view.leader == leader), None)
-        if own is not None and count * 2 > sum(member.voter for member in own.members):
-            return leader, own
+def _find_confirmed_leader(views: Sequence[MemberView]) -> tuple[str, MemberView | None]:
+    votes_by_leader = Counter(view.leader_id for view in views if view.leader_id)
+    for leader, count in votes_by_leader.most_common():
+        leaders_view = next(
+            (view for view in views if _is_view_of_member(view, leader) and view.leader_id == leader), None
+        )
+        if leaders_view is not None and count * 2 > sum(member.is_voter for member in leaders_view.members):
+            return leader, leaders_view
     return "", None
 
 
-def _is_member(view: View, id_: str) -> bool:
+def _is_view_of_member(view: MemberView, id_: str) -> bool:
     return any(member.id == id_ and member.node == view.node for member in view.members)
 
 
-def _union(views: Sequence[View]) -> tuple[Member, ...]:
-    merged: dict[str, Member] = {}
+def _merge_members(views: Sequence[MemberView]) -> tuple[RaftGroupMember, ...]:
+    merged: dict[str, RaftGroupMember] = {}
     for member in (member for view in views for member in view.members):
         held = merged.setdefault(member.id, member)
-        worse = member if held.healthy and not member.healthy else held
-        merged[member.id] = replace(worse, voter=held.voter or member.voter, node=held.node or member.node)
+        worse = member if held.is_healthy and not member.is_healthy else held
+        merged[member.id] = replace(worse, is_voter=held.is_voter or member.is_voter, node=held.node or member.node)
     votes: dict[str, set[bool]] = {}
     for member in (member for view in views for member in view.members):
-        votes.setdefault(member.id, set()).add(member.voter)
+        votes.setdefault(member.id, set()).add(member.is_voter)
     everywhere = set(merged).intersection(*({member.id for member in view.members} for view in views))
     return tuple(
         replace(member, status="listed by some members only")
@@ -236,17 +248,19 @@ def _union(views: Sequence[View]) -> tuple[Member, ...]:
     )
 
 
-def _differences(views: Sequence[View]) -> list[str]:
-    told = []
-    leaders = {view.leader for view in views}
+def _describe_disagreements(views: Sequence[MemberView]) -> list[str]:
+    disagreements = []
+    leaders = {view.leader_id for view in views}
     if len(leaders) > 1:
-        said = ", ".join(f"{view.node} says {view.leader or 'none'}" for view in views)
-        told.append(f"the leader: {said}")
+        details = ", ".join(f"{view.node} says {view.leader_id or 'none'}" for view in views)
+        disagreements.append(f"the leader: {details}")
     if len({frozenset(member.id for member in view.members) for view in views}) > 1:
-        said = ", ".join(f"{view.node} lists {len(view.members)}" for view in views)
-        told.append(f"the members: {said}")
-    words: dict[str, set[str]] = {}
+        details = ", ".join(f"{view.node} lists {len(view.members)}" for view in views)
+        disagreements.append(f"the members: {details}")
+    statuses_by_member: dict[str, set[str]] = {}
     for member in (member for view in views for member in view.members):
-        words.setdefault(member.id, set()).add(member.status or "unknown")
-    told += [f"{id_}: {' or '.join(sorted(found))}" for id_, found in words.items() if len(found) > 1]
-    return told
+        statuses_by_member.setdefault(member.id, set()).add(member.status or "unknown")
+    disagreements += [
+        f"{id_}: {' or '.join(sorted(found))}" for id_, found in statuses_by_member.items() if len(found) > 1
+    ]
+    return disagreements

@@ -1,4 +1,4 @@
-"""One late answer is no finding: what was well is asked a second time before it is reported."""
+"""Check a healthy service a second time before reporting it, because one late answer is no fault."""
 
 from __future__ import annotations
 
@@ -8,25 +8,27 @@ from typing import Final, TypeVar
 
 T = TypeVar("T")
 
-StoodStill = Callable[[float], float]
+HostPauseSeconds = Callable[[float], float]
 """Returns for how many seconds this host has stood still since a Unix time."""
 
 MAX_TRIES: Final = 4
 
 
-async def ask_until_sure(
-    ask: Callable[[], Awaitable[T]], doubtful: Callable[[T], bool], stood_still: StoodStill
+async def recheck_until_sure(
+    check: Callable[[], Awaitable[T]], is_doubtful: Callable[[T], bool], paused_seconds_since: HostPauseSeconds
 ) -> T | None:
-    """Return the first result that is not `doubtful`, or the second one that is. A try during which this host stood
-    still does not count. Return None if that happened so often that nothing is known."""
-    doubted = False
+    """Return the first result that is not doubtful, or the second one that is.
+
+    A try during which this host was paused does not count. Return None if that happened so often that nothing is known.
+    """
+    was_doubtful = False
     for _ in range(MAX_TRIES):
-        begin = time.time()
-        found = await ask()
-        if not doubtful(found):
-            return found
-        if not stood_still(begin):
-            if doubted:
-                return found
-            doubted = True
+        started_at = time.time()
+        result = await check()
+        if not is_doubtful(result):
+            return result
+        if not paused_seconds_since(started_at):
+            if was_doubtful:
+                return result
+            was_doubtful = True
     return None

@@ -7,8 +7,14 @@ from typing import Final
 
 from plasmatui.inventory.inventory import Inventory
 
-_MEMBERS: Final = {"etcd": "POST /v3/cluster/member/list", "consul": "GET /v1/operator/raft/configuration"}
-_REMOVE: Final = {"etcd": "POST /v3/cluster/member/remove ", "consul": "DELETE /v1/operator/raft/peer?id="}
+_MEMBER_LIST_REQUEST_BY_KIND: Final = {
+    "etcd": "POST /v3/cluster/member/list",
+    "consul": "GET /v1/operator/raft/configuration",
+}
+_MEMBER_REMOVE_REQUEST_BY_KIND: Final = {
+    "etcd": "POST /v3/cluster/member/remove ",
+    "consul": "DELETE /v1/operator/raft/peer?id=",
+}
 
 
 def running_services(inventory: Inventory) -> frozenset[str]:
@@ -16,17 +22,17 @@ def running_services(inventory: Inventory) -> frozenset[str]:
     return inventory.services_in_use
 
 
-def members_calls(inventory: Inventory, groups: Iterable[str] | None = None) -> tuple[str, ...]:
+def member_list_requests(inventory: Inventory, groups: Iterable[str] | None = None) -> tuple[str, ...]:
     """Return the requests that list the members of these raft groups, or of all that a node runs."""
     kinds = (inventory.services[name].kind for name in (inventory.raft_services if groups is None else groups))
-    return tuple(dict.fromkeys(_MEMBERS.get(kind, "GET /admin/cluster/members") for kind in kinds))
+    return tuple(dict.fromkeys(_MEMBER_LIST_REQUEST_BY_KIND.get(kind, "GET /admin/cluster/members") for kind in kinds))
 
 
-def members_call(inventory: Inventory, groups: Iterable[str] | None = None) -> str:
-    """Same as `members_calls`, as the whole command of a step."""
-    return "; ".join(members_calls(inventory, groups)) or "-"
+def describe_member_list_requests(inventory: Inventory, groups: Iterable[str] | None = None) -> str:
+    """Return the requests that list the groups' members, as the whole command of a step."""
+    return "; ".join(member_list_requests(inventory, groups)) or "-"
 
 
-def remove_call(inventory: Inventory, group: str, node: str) -> str:
+def describe_member_removal(inventory: Inventory, group: str, node: str) -> str:
     """Return the request that removes a node from a raft group."""
-    return _REMOVE.get(inventory.services[group].kind, "DELETE /admin/member/") + node
+    return _MEMBER_REMOVE_REQUEST_BY_KIND.get(inventory.services[group].kind, "DELETE /admin/member/") + node

@@ -1,4 +1,6 @@
-"""Connections to one service of a node. Reads without a token use connections of our own (`keepalive_connection.py`), all others httpx.
+"""Connections to one service of a node.
+
+Reads without a token use connections of our own (`keepalive_connection.py`), all others httpx.
 
 httpx's transport is used directly: its client adds cookies, redirects, logins and proxies, which are not wanted and
 would double the cost. Each service of a node has its own pool, because httpcore checks every connection of a pool at
@@ -18,20 +20,20 @@ from typing import Final
 import httpx
 
 from plasmatui.cluster import certificate
-from plasmatui.cluster.connect_limiter import Connecting
-from plasmatui.cluster.keepalive_connection import Line, Reply
-from plasmatui.cluster.trust import Trust
+from plasmatui.cluster.connect_limiter import ConnectLimiter
+from plasmatui.cluster.keepalive_connection import HttpReply, KeepAliveConnection
+from plasmatui.cluster.trust import TlsContextCache
 
-CONNECT_LIMIT: Final = 3.0
-REQUEST_LIMIT: Final = 5.0
+CONNECT_TIMEOUT: Final = 3.0
+REQUEST_TIMEOUT: Final = 5.0
 """Seconds for a connection with its handshake, and for a whole request."""
-RENEWED: Final = 870.0
+MAX_CONNECTION_AGE_SECONDS: Final = 870.0
 """Most seconds after which a connection is replaced: only a new handshake shows that a certificate has expired or
 changed. With the time until the next check, this is within 15 minutes."""
-LINES: Final = 2
+MAX_KEEPALIVE_CONNECTIONS: Final = 2
 """Most connections of our own to a service: its health and its API may have different ports, and are read at once."""
-_LIMITS: Final = httpx.Limits(max_connections=16, max_keepalive_connections=16, keepalive_expiry=600.0)
-_TIMEOUT: Final = httpx.Timeout(REQUEST_LIMIT, connect=CONNECT_LIMIT, pool=CONNECT_LIMIT)
+_HTTPX_POOL_LIMITS: Final = httpx.Limits(max_connections=16, max_keepalive_connections=16, keepalive_expiry=600.0)
+_HTTPX_TIMEOUT: Final = httpx.Timeout(REQUEST_TIMEOUT, connect=CONNECT_TIMEOUT, pool=CONNECT_TIMEOUT)
 _HEADERS: Final = {"Accept": "application/json", "Accept-Encoding": "identity", "User-Agent": "plasmatui"}
 _HEADER_LINES: Final = "".join(f"{name}: {value}\r\n" for name, value in _HEADERS.items())
 
@@ -41,96 +43,104 @@ logging.getLogger("httpx").setLevel(logging.WARNING)
 
 
 @dataclass
-class Held:
-    """Connections to one service of a node. If `retired` is set, they close after the last request."""
+class ServiceConnections:
+    """Connections to one service of a node. If `is_retired` is set, they close after the last request."""
 
     address: str
-    name: str
-    trust: Trust
-    context: ssl.SSLContext
-    connecting: Connecting
-    tls: bool = True
-    tunnel: str | None = None
-    busy: int = 0
-    retired: bool = False
-    until: float = field(default_factory=lambda: time.monotonic() + RENEWED * random.uniform(0.5, 1.0))  # noqa: S311
-    _lines: list[Line] = field(default_factory=list)  # those that are not in use
+    host_name: str
+    trust: TlsContextCache
+    tls_context: ssl.SSLContext
+    connect_limiter: ConnectLimiter
+    uses_tls: bool = True
+    tunnel_socket: str | None = None
+    active_requests: int = 0
+    is_retired: bool = False
+    expires_at: float = field(
+        default_factory=lambda: time.monotonic() + MAX_CONNECTION_AGE_SECONDS * random.uniform(0.5, 1.0)  # noqa: S311
+    )
+    _idle_connections: list[KeepAliveConnection] = field(default_factory=list)  # those that are not in use
     _transport: httpx.AsyncHTTPTransport | None = None
 
-    async def read(self, port: int, path: str, body_limit: int) -> Reply | None:
+    async def try_plain_get(self, port: int, path: str, max_body_bytes: int) -> HttpReply | None:
         """Send a GET request over a connection of our own. Return None if httpx must send it."""
-        if self.busy > LINES:
+        if self.active_requests > MAX_KEEPALIVE_CONNECTIONS:
             return None
-        line = next((line for line in self._lines if line.port == port), None)
-        if line is None:
-            context = self.context if self.tls else None
-            line = Line(self.address, self.name, context, self.connecting, CONNECT_LIMIT, self.tunnel)
+        connection = next((connection for connection in self._idle_connections if connection.port == port), None)
+        if connection is None:
+            context = self.tls_context if self.uses_tls else None
+            connection = KeepAliveConnection(
+                self.address, self.host_name, context, self.connect_limiter, CONNECT_TIMEOUT, self.tunnel_socket
+            )
         else:
-            self._lines.remove(line)
+            self._idle_connections.remove(connection)
         try:
-            return await line.get(port, path, _HEADER_LINES, body_limit)
+            return await connection.get(port, path, _HEADER_LINES, max_body_bytes)
         finally:
-            self._lines.append(line)
-            while len(self._lines) > LINES:
-                self._lines.pop(0).close()
+            self._idle_connections.append(connection)
+            while len(self._idle_connections) > MAX_KEEPALIVE_CONNECTIONS:
+                self._idle_connections.pop(0).close()
 
     async def send(
-        self, method: str, port: int, path: str, body: Mapping[str, object] | None, token: str, body_limit: int
-    ) -> Reply:
+        self, method: str, port: int, path: str, body: Mapping[str, object] | None, token: str, max_body_bytes: int
+    ) -> HttpReply:
         """Send any request."""
-        extensions: dict[str, object] = {"sni_hostname": self.name, "timeout": _TIMEOUT.as_dict()}
+        extensions: dict[str, object] = {"sni_hostname": self.host_name, "timeout": _HTTPX_TIMEOUT.as_dict()}
         if self._transport is None:
             self._transport = httpx.AsyncHTTPTransport(
-                verify=self.context, trust_env=False, limits=_LIMITS, uds=self.tunnel
+                verify=self.tls_context, trust_env=False, limits=_HTTPX_POOL_LIMITS, uds=self.tunnel_socket
             )
-            extensions["trace"] = self.connecting.trace()
-        headers = {"Host": f"{self.name}:{port}", **_HEADERS}
+            extensions["trace"] = self.connect_limiter.make_trace_hook()
+        headers = {"Host": f"{self.host_name}:{port}", **_HEADERS}
         if token:
             headers["Authorization"] = f"Bearer {token}"
         host = f"[{self.address}]" if ":" in self.address else self.address
-        url = f"{'https' if self.tls else 'http'}://{host}:{port}{path}"
+        url = f"{'https' if self.uses_tls else 'http'}://{host}:{port}{path}"
         request = httpx.Request(method, url, headers=headers, json=body, extensions=extensions)
-        return await _exchange(self._transport, request, body_limit)
+        return await _send_with_httpx(self._transport, request, max_body_bytes)
 
-    async def release(self) -> None:
+    async def end_request(self) -> None:
         """End a request."""
-        self.busy -= 1
-        if self.retired and not self.busy:
+        self.active_requests -= 1
+        if self.is_retired and not self.active_requests:
             await self.close()
 
-    async def retire(self) -> None:
-        self.retired = True
-        if not self.busy:
+    async def close_when_idle(self) -> None:
+        self.is_retired = True
+        if not self.active_requests:
             await self.close()
 
     async def close(self) -> None:
-        for line in self._lines:
-            line.close()
+        for connection in self._idle_connections:
+            connection.close()
         if self._transport is not None:
             await self._transport.aclose()
 
 
-class UnfitError(Exception):
+class UnreadableBodyError(Exception):
     """The answer is compressed or too long, so it is not read to its end. `head`: the answer without its body."""
 
-    def __init__(self, message: str, head: Reply) -> None:
+    def __init__(self, message: str, head: HttpReply) -> None:
         super().__init__(message)
         self.head = head
 
 
-async def _exchange(transport: httpx.AsyncHTTPTransport, request: httpx.Request, body_limit: int) -> Reply:
+async def _send_with_httpx(
+    transport: httpx.AsyncHTTPTransport, request: httpx.Request, max_body_bytes: int
+) -> HttpReply:
     response = await transport.handle_async_request(request)
     try:
         stream = response.extensions.get("network_stream")
-        ends = certificate.end(stream.get_extra_info("ssl_object")) if stream is not None else 0.0
-        head = Reply(response.status_code, response.headers.get("date", ""), b"", ends)
+        certificate_expires_at = (
+            certificate.peer_certificate_expiry(stream.get_extra_info("ssl_object")) if stream is not None else 0.0
+        )
+        head = HttpReply(response.status_code, response.headers.get("date", ""), b"", certificate_expires_at)
         if response.headers.get("content-encoding", "identity").lower() != "identity":
-            raise UnfitError("the answer is compressed although compression was not requested", head)
+            raise UnreadableBodyError("the answer is compressed although compression was not requested", head)
         data = bytearray()
         async for chunk in response.aiter_raw():
             data += chunk
-            if len(data) > body_limit:
-                raise UnfitError(f"the answer is longer than {body_limit // 1024} KiB", head)
-        return Reply(head.status, head.date, bytes(data), ends)
+            if len(data) > max_body_bytes:
+                raise UnreadableBodyError(f"the answer is longer than {max_body_bytes // 1024} KiB", head)
+        return HttpReply(head.status, head.date, bytes(data), certificate_expires_at)
     finally:
         await response.aclose()

@@ -15,29 +15,30 @@ class ServiceHealth:
     Attributes:
         status: as reported by the service; `unknown` without an answer.
         message: one line for the user: what it reports, or why its health is unknown.
-        latency: duration of the request in seconds, None without an answer.
-        since: since when `status` holds, in Unix seconds; `at`: time of this check.
+        latency_seconds: duration of the request in seconds, None without an answer.
+        since: since when `status` holds, in Unix seconds; `checked_at`: time of this check.
         details: the fields of its answer as clean text, in its order.
-        verified: False if the inventory disables certificate verification; None without an answer.
-        finding: "certificate-expired", "certificate-untrusted", "service-silent" or "".
+        is_tls_verified: False if the inventory disables certificate verification; None without an answer.
+        finding_id: "certificate-expired", "certificate-untrusted", "service-silent" or "".
         remedy: what to do about it, "" for nothing.
-        askable: False if the service cannot be queried from here; it does not count for the node's health then.
-        ends, skew: expiry of its certificate, and its clock; see `clients.Answer`.
-        late: an answer is missing, and nothing shows that the service is down.
+        can_be_checked: False if the service cannot be queried from here; it does not count for the node's health then.
+        certificate_expires_at, clock_skew_seconds: expiry of its certificate, and its clock; see
+            `clients.ServiceResponse`.
+        has_timed_out: an answer is missing, and nothing shows that the service is down.
     """
 
     node: str
     service: str
     status: Health = Health.UNKNOWN
     message: str = ""
-    latency: float | None = None
+    latency_seconds: float | None = None
     since: float = 0.0
-    at: float = 0.0
+    checked_at: float = 0.0
     details: Mapping[str, str] = field(default_factory=dict)
-    verified: bool | None = None
-    finding: str = ""
+    is_tls_verified: bool | None = None
+    finding_id: str = ""
     remedy: str = ""
-    askable: bool = True
-    ends: float = 0.0
-    skew: float | None = None
-    late: bool = False
+    can_be_checked: bool = True
+    certificate_expires_at: float = 0.0
+    clock_skew_seconds: float | None = None
+    has_timed_out: bool = False

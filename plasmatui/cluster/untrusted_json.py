@@ -15,51 +15,53 @@ from plasmatui.text import ELLIPSIS, clean_line
 
 Json: TypeAlias = "bool | int | float | str | list[Json] | dict[str, Json] | None"
 
-TEXT_LIMIT: Final = 512
-DEPTH_LIMIT: Final = 16
-ITEMS_LIMIT: Final = 20_000
-_LARGEST: Final = 2**63
-_IDENTIFIER: Final = re.compile(r"[^\s/\\?#%]{1,200}")
+MAX_TEXT_CHARS: Final = 512
+MAX_DEPTH: Final = 16
+MAX_ITEMS: Final = 20_000
+_INTEGER_BOUND: Final = 2**63
+_URL_SAFE_ID_RE: Final = re.compile(r"[^\s/\\?#%]{1,200}")
 
 
-class Altered(str):
+class AlteredText(str):
     """Text that was changed by cleaning. It may be shown, but never sent back."""
 
     __slots__ = ()
 
 
-def cleaned(value: object, depth: int = 0) -> Json:
-    """Return a decoded JSON value with clean text. Parts that are nested too deep, too long or not JSON are cut.
-    Never raises."""
+def clean_json(value: object, depth: int = 0) -> Json:
+    """Return a decoded JSON value with clean text.
+
+    Parts that are nested too deep, too long or not JSON are cut. Never raises.
+    """
     if value is None or isinstance(value, bool):
         return value
     if isinstance(value, str):
-        return _clean(value)
+        return _clean_text(value)
     if isinstance(value, int):
-        return value if -_LARGEST <= value < _LARGEST else Altered(ELLIPSIS)
+        return value if -_INTEGER_BOUND <= value < _INTEGER_BOUND else AlteredText(ELLIPSIS)
     if isinstance(value, float):
-        return value if math.isfinite(value) else Altered(ELLIPSIS)
-    if depth >= DEPTH_LIMIT:
-        return Altered(ELLIPSIS)
+        return value if math.isfinite(value) else AlteredText(ELLIPSIS)
+    if depth >= MAX_DEPTH:
+        return AlteredText(ELLIPSIS)
     if isinstance(value, Mapping):
-        pairs = list(value.items())[:ITEMS_LIMIT]
-        return {_clean(str(key)): cleaned(item, depth + 1) for key, item in pairs}
+        pairs = list(value.items())[:MAX_ITEMS]
+        return {_clean_text(str(key)): clean_json(item, depth + 1) for key, item in pairs}
     if isinstance(value, Sequence):
-        return [cleaned(item, depth + 1) for item in value[:ITEMS_LIMIT]]
-    return Altered(ELLIPSIS)
+        return [clean_json(item, depth + 1) for item in value[:MAX_ITEMS]]
+    return AlteredText(ELLIPSIS)
 
 
-def _clean(text: str) -> str:
-    shown = clean_line(text, TEXT_LIMIT)
-    return shown if shown == text else Altered(shown)
+def _clean_text(text: str) -> str:
+    shown = clean_line(text, MAX_TEXT_CHARS)
+    return shown if shown == text else AlteredText(shown)
 
 
-def mapping(value: Json) -> dict[str, Json]:
+def as_object(value: Json) -> dict[str, Json]:
     """Return the value if it is an object, otherwise an empty one."""
     return value if isinstance(value, dict) else {}
 
 
-def records(body: Json, *names: str) -> list[dict[str, Json]] | None:
+def list_of_objects(body: Json, *names: str) -> list[dict[str, Json]] | None:
     """Return the objects of a list, which is the value itself or has one of the names. None if there is none.
 
     If there is an object instead of a list (`{"vm-1": {...}}`), return its values, with the key as `id`.
@@ -74,7 +76,7 @@ def records(body: Json, *names: str) -> list[dict[str, Json]] | None:
     return [item for item in found if isinstance(item, dict)]
 
 
-def text(record: Mapping[str, Json], *names: str) -> str:
+def text_field(record: Mapping[str, Json], *names: str) -> str:
     """Return the first of the fields that holds text or a number, as text, or ""."""
     for name in names:
         value = record.get(name)
@@ -85,7 +87,7 @@ def text(record: Mapping[str, Json], *names: str) -> str:
     return ""
 
 
-def number(record: Mapping[str, Json], *names: str) -> float | None:
+def number_field(record: Mapping[str, Json], *names: str) -> float | None:
     """Return the first of the fields that holds a number of 0 or more, or None."""
     for name in names:
         value = record.get(name)
@@ -94,20 +96,20 @@ def number(record: Mapping[str, Json], *names: str) -> float | None:
     return None
 
 
-def flag(record: Mapping[str, Json], *names: str) -> bool | None:
+def boolean_field(record: Mapping[str, Json], *names: str) -> bool | None:
     """Return the first of the fields that holds true or false, or None."""
     return next((value for name in names if isinstance(value := record.get(name), bool)), None)
 
 
-def usable_id(value: str) -> bool:
+def is_url_safe_id(value: str) -> bool:
     """Whether an id may be part of a URL: unchanged by cleaning, and without characters that have a meaning there."""
-    return not isinstance(value, Altered) and bool(_IDENTIFIER.fullmatch(value)) and value not in (".", "..")
+    return not isinstance(value, AlteredText) and bool(_URL_SAFE_ID_RE.fullmatch(value)) and value not in (".", "..")
 
 
-def flat(record: Mapping[str, Json], limit: int = 32) -> dict[str, str]:
+def fields_as_text(record: Mapping[str, Json], max_fields: int = 32) -> dict[str, str]:
     """Return the fields as short text in their order, for the user. Lists and objects are shown as their size."""
     found: dict[str, str] = {}
-    for key, value in list(record.items())[:limit]:
+    for key, value in list(record.items())[:max_fields]:
         if isinstance(value, dict):
             found[key] = f"{{{len(value)}}}"
         elif isinstance(value, list):

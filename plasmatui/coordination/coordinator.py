@@ -1,7 +1,6 @@
-"""Interface through which engines coordinate: which engines run, who works on a node, and which voter is about to
-stop.
+"""Interface through which engines coordinate: which engines run, who works on a node, and which voter is about to stop.
 
-`Alone` is for the usual case of a single engine. It needs no store.
+`SingleEngineCoordinator` is for the usual case of a single engine. It needs no store.
 """
 
 from __future__ import annotations
@@ -19,7 +18,7 @@ from plasmatui.model.operation import OperationRecord
 R = TypeVar("R")
 
 
-class Holder(msgspec.Struct, frozen=True):
+class ReservationHolder(msgspec.Struct, frozen=True):
     """An operation that works on a node, as other engines see it.
 
     Attributes:
@@ -38,7 +37,7 @@ class Holder(msgspec.Struct, frozen=True):
     until: float = 0.0
 
     @property
-    def lapsed(self) -> bool:
+    def has_lapsed(self) -> bool:
         return 0 < self.until < time.time()
 
     def __str__(self) -> str:
@@ -46,46 +45,50 @@ class Holder(msgspec.Struct, frozen=True):
 
 
 class CoordinationError(Exception):
-    """Engines cannot coordinate now: the store does not answer, or other engines keep writing first. The message
-    says which."""
+    """Engines cannot coordinate now: the store does not answer, or other engines keep writing first.
+
+    The message says which.
+    """
 
 
-class Facts(Protocol):
+class FactSharing(Protocol):
     """Facts that engines share, by `KIND/NODE`."""
 
-    def knows(self, key: str) -> bool:
+    def is_published(self, key: str) -> bool:
         """Whether any engine has published this fact."""
 
-    async def put(self, key: str, value: bytes) -> bool:
-        """Write a fact, unless another engine has changed it since this engine last read it. Raises
-        `CoordinationError`."""
+    async def put_if_unchanged(self, key: str, value: bytes) -> bool:
+        """Write a fact, unless another engine has changed it since this engine last read it.
 
-    def tell(self, key: str, value: bytes) -> None:
+        Raises `CoordinationError`.
+        """
+
+    def queue_fact(self, key: str, value: bytes) -> None:
         """Write a fact as soon as the store can be reached. The last write of any engine wins."""
 
     def is_queued(self, key: str) -> bool:
-        """Whether a fact of `tell` has yet to be written."""
+        """Whether a fact of `queue_fact` has yet to be written."""
 
-    def audit(self, line: AuditLine) -> None:
-        """Same as `tell`, for an audit line."""
+    def queue_audit_line(self, line: AuditLine) -> None:
+        """Write an audit line as soon as the store can be reached."""
 
 
-class NoFacts:
+class NoFactSharing:
     """Facts of a single engine, which shares nothing."""
 
-    def knows(self, key: str) -> bool:
+    def is_published(self, key: str) -> bool:
         return True
 
-    async def put(self, key: str, value: bytes) -> bool:
+    async def put_if_unchanged(self, key: str, value: bytes) -> bool:
         return True
 
-    def tell(self, key: str, value: bytes) -> None:
+    def queue_fact(self, key: str, value: bytes) -> None:
         pass
 
     def is_queued(self, key: str) -> bool:
         return False
 
-    def audit(self, line: AuditLine) -> None:
+    def queue_audit_line(self, line: AuditLine) -> None:
         pass
 
 
@@ -93,109 +96,125 @@ class Coordinator(Protocol):
     """Coordinates one engine with the others. Node names are those of the inventory."""
 
     @property
-    def problem(self) -> str:
+    def store_problem(self) -> str:
         """Why the other engines cannot be reached; "" if they can, or if there are none."""
 
     @property
-    def engines(self) -> tuple[EngineInfo, ...]:
+    def other_engines(self) -> tuple[EngineInfo, ...]:
         """The other running engines."""
 
     @property
-    def facts(self) -> Facts: ...
+    def facts(self) -> FactSharing: ...
 
-    def held(self, node: str) -> str:
+    def describe_other_holder(self, node: str) -> str:
         """Return in words which operation of another engine works on a node, or "". Uses the last known state."""
 
-    def away(self) -> Mapping[str, Holder]:
+    def voters_out_of_service(self) -> Mapping[str, ReservationHolder]:
         """Return the voters that other engines have out of service. Uses the last known state."""
 
-    async def hold(self, node: str, record: OperationRecord, *, resumed: bool = False) -> str:
-        """Reserve a node for an operation. Return "", or why it cannot be reserved. The reservation ends when the
-        engine's own lock on the node ends. If the store does not answer, `confirm` reserves the node later.
+    async def reserve_node(self, node: str, record: OperationRecord, *, resumed: bool = False) -> str:
+        """Reserve a node for an operation.
+
+        Return "", or why it cannot be reserved. The reservation ends when the engine's own lock on the node ends. If
+        the store does not answer, `confirm_reservation` reserves the node later.
 
         Args:
             resumed: the previous engine reserved the node, and the reservation must still exist.
         """
 
-    async def claim(self, node: str, number: int, judge: Callable[[], Awaitable[R | None]]) -> R | None:
-        """Claim a voter, so that an operation may take it out of service. `judge` checks the current claims. Return
+    async def claim_voter(
+        self, node: str, operation_number: int, check_claims: Callable[[], Awaitable[R | None]]
+    ) -> R | None:
+        """Claim a voter, so that an operation may take it out of service.
+
+        `check_claims` checks the current claims. Return
         its refusal, or None if the voter is claimed.
 
         Raises:
             CoordinationError: it is unknown whether other engines are taking a voter out now.
         """
 
-    async def confirm(self, node: str, number: int, *, destroys: bool) -> str:
+    async def confirm_reservation(self, node: str, operation_number: int, *, destroys_data: bool) -> str:
         """Check a node again right before a disruptive step. Return why the step must no longer run, or ""."""
 
-    def token(self, node: str) -> int:
-        """Return the token of the claim on a voter, 0 for no claim. The node refuses commands with a lower token
-        than it has seen."""
+    def fencing_token(self, node: str) -> int:
+        """Return the token of the claim on a voter, 0 for no claim.
 
-    def released(self) -> None:
+        The node refuses commands with a lower token than it has seen.
+        """
+
+    def release_unlocked_nodes(self) -> None:
         """Release the reservations of nodes that the engine no longer locks."""
 
-    async def number(self, last: int) -> int:
-        """Return an operation number that no engine has used; 0: count locally. `last`: the highest number known
+    async def allocate_operation_number(self, last_known_number: int) -> int:
+        """Return an operation number that no engine has used; 0: count locally.
+
+        `last_known_number`: the highest number known
         here."""
 
     async def refresh(self) -> None:
         """Read what the other engines do now. Raises `CoordinationError`."""
 
-    async def give_up(self, node: str, refuse_older: Callable[[int], Awaitable[None]]) -> str:
-        """Release a node because a person confirmed that the engine which holds it is gone. Return what was
-        released, or "".
+    async def break_reservation(self, node: str, refuse_older_tokens: Callable[[int], Awaitable[None]]) -> str:
+        """Release a node because a person confirmed that the engine which holds it is gone.
+
+        Return what was released, or "".
 
         Args:
-            refuse_older: makes the node refuse commands with a lower token than this one.
+            refuse_older_tokens: makes the node refuse commands with a lower token than this one.
 
         Raises:
             CoordinationError: that engine is running, or its state is unknown.
         """
 
     async def run(self) -> None:
-        """Take part until cancelled. This releases everything that no operation of the engine needs, so call it only
-        after the previous engine's operations were resumed."""
+        """Take part until cancelled.
+
+        This releases everything that no operation of the engine needs, so call it only after the previous engine's
+        operations were resumed.
+        """
 
     async def close(self) -> None:
         """Announce that the engine ends. What its operations hold is kept for the next engine."""
 
 
-class Alone:
+class SingleEngineCoordinator:
     """Coordinator for a single engine."""
 
-    problem = ""
-    engines: tuple[EngineInfo, ...] = ()
-    facts: Facts = NoFacts()
+    store_problem = ""
+    other_engines: tuple[EngineInfo, ...] = ()
+    facts: FactSharing = NoFactSharing()
 
-    def held(self, node: str) -> str:
+    def describe_other_holder(self, node: str) -> str:
         return ""
 
-    def away(self) -> Mapping[str, Holder]:
+    def voters_out_of_service(self) -> Mapping[str, ReservationHolder]:
         return {}
 
-    async def hold(self, node: str, record: OperationRecord, *, resumed: bool = False) -> str:
+    async def reserve_node(self, node: str, record: OperationRecord, *, resumed: bool = False) -> str:
         return ""
 
-    async def claim(self, node: str, number: int, judge: Callable[[], Awaitable[R | None]]) -> R | None:
-        return await judge()
+    async def claim_voter(
+        self, node: str, operation_number: int, check_claims: Callable[[], Awaitable[R | None]]
+    ) -> R | None:
+        return await check_claims()
 
-    async def confirm(self, node: str, number: int, *, destroys: bool) -> str:
+    async def confirm_reservation(self, node: str, operation_number: int, *, destroys_data: bool) -> str:
         return ""
 
-    def token(self, node: str) -> int:
+    def fencing_token(self, node: str) -> int:
         return 0
 
-    def released(self) -> None:
+    def release_unlocked_nodes(self) -> None:
         pass
 
-    async def number(self, last: int) -> int:
+    async def allocate_operation_number(self, last_known_number: int) -> int:
         return 0
 
     async def refresh(self) -> None:
         pass
 
-    async def give_up(self, node: str, refuse_older: Callable[[int], Awaitable[None]]) -> str:
+    async def break_reservation(self, node: str, refuse_older_tokens: Callable[[int], Awaitable[None]]) -> str:
         return ""
 
     async def run(self) -> None:

@@ -13,30 +13,30 @@ from typing import Any, Final, Generic, TypeVar
 
 import msgspec
 
-from plasmatui.base.tls import verified
+from plasmatui.base.tls import verifying_context
 from plasmatui.cluster.etcd.client import EtcdClient, EtcdError
-from plasmatui.cluster.etcd.encoding import below, decoded, encoded
-from plasmatui.coordination.coordinator import CoordinationError, Holder
-from plasmatui.coordination.facts import Listener, SharedFacts
+from plasmatui.cluster.etcd.encoding import decode_from_etcd, encode_for_etcd, prefix_range
+from plasmatui.coordination.coordinator import CoordinationError, ReservationHolder
+from plasmatui.coordination.facts import EtcdFactSharing, FactListener
 from plasmatui.inventory.inventory import SharedStore
 from plasmatui.model.answers import EngineInfo
 
 T = TypeVar("T")
 
-PREFIX: Final = "plasmatui/1/"
-LEASE: Final = 15
+KEY_PREFIX: Final = "plasmatui/1/"
+LEASE_SECONDS: Final = 15
 """Seconds after which an engine counts as dead if it does not renew its lease."""
-MARGIN: Final = 3.0
+MIN_LEASE_SECONDS_LEFT: Final = 3.0
 """Seconds that this engine's lease must still be valid before a disruptive step."""
-LIMIT: Final = 2.5
+MEMBER_TIMEOUT: Final = 2.5
 """Seconds for one member to answer."""
-TRIES: Final = 8
+MAX_WRITE_ATTEMPTS: Final = 8
 """Attempts to write while other engines keep writing first."""
-REVISIONS: Final = 2**37
+MAX_ETCD_REVISIONS: Final = 2**37
 """More revisions than an etcd ever has. Multiplied by the minutes since 1970, it still fits into a shell's integers."""
 
 
-def open_store(shared: SharedStore) -> EtcdClient:
+def make_store_client(shared: SharedStore) -> EtcdClient:
     """Return the client for `policy.shared`. May block: call it in a thread.
 
     Raises:
@@ -45,30 +45,30 @@ def open_store(shared: SharedStore) -> EtcdClient:
     """
     tls = None
     if shared.ca or shared.certificate:
-        tls = verified(shared.ca or None)
+        tls = verifying_context(shared.ca or None)
         if shared.certificate:
             tls.load_cert_chain(shared.certificate, shared.key)
     login = (shared.username, shared.password.reveal()) if shared.username else None
-    return EtcdClient(shared.etcd, tls=tls, login=login)
+    return EtcdClient(shared.etcd, tls=tls, credentials=login)
 
 
 @dataclass(frozen=True)
-class Entry(Generic[T]):
+class StoreEntry(Generic[T]):
     """A value in the store, the revision that last wrote it, and the one that created its key."""
 
     value: T
-    revision: int
-    created: int
+    mod_revision: int
+    create_revision: int
 
 
 @dataclass
-class View:
+class StoreSnapshot:
     """The store's content at one revision."""
 
     revision: int = 0
     engines: dict[str, EngineInfo] = field(default_factory=dict)
-    nodes: dict[str, Entry[Holder]] = field(default_factory=dict)
-    claims: dict[str, Entry[Holder]] = field(default_factory=dict)
+    nodes: dict[str, StoreEntry[ReservationHolder]] = field(default_factory=dict)
+    claims: dict[str, StoreEntry[ReservationHolder]] = field(default_factory=dict)
 
 
 class EtcdSession:
@@ -76,9 +76,9 @@ class EtcdSession:
 
     Attributes:
         problem: why the store cannot be used, "" if it can.
-        view: what the engines hold, as last read.
-        base: added to a revision to get the token that nodes compare. A new etcd counts revisions from 1 again, but
-            nodes remember the tokens of the old one.
+        snapshot: what the engines hold, as last read.
+        token_base: added to a revision to get the token that nodes compare. A new etcd counts revisions from 1 again,
+            but nodes remember the tokens of the old one.
     """
 
     def __init__(
@@ -87,160 +87,169 @@ class EtcdSession:
         cluster: str,
         id_: str,
         info: Callable[[], EngineInfo],
-        listener: Listener,
-        lease: int,
+        listener: FactListener,
+        lease_seconds: int,
     ) -> None:
         self.id = id_
-        self.prefix = f"{PREFIX}{cluster}/"
+        self.prefix = f"{KEY_PREFIX}{cluster}/"
         self.info = info
         self.problem = "the shared store was not asked yet"
-        self.view = View()
-        self.base = 0
-        self.lease = ""
-        self.seconds = lease
-        self.facts = SharedFacts(self.call, self.prefix, id_, socket.gethostname(), listener)
+        self.snapshot = StoreSnapshot()
+        self.token_base = 0
+        self.lease_id = ""
+        self.lease_seconds = lease_seconds
+        self.facts = EtcdFactSharing(self.call, self.prefix, id_, socket.gethostname(), listener)
         self._client = client
-        self._shown = b""
+        self._announced_info = b""
         self._alive_until = 0.0
-        self._down = ""
-        self._watcher: asyncio.Task[None] | None = None
-        self._reading = asyncio.Lock()
+        self._outage_message = ""
+        self._polling_task: asyncio.Task[None] | None = None
+        self._read_lock = asyncio.Lock()
 
     @cached_property
     def host(self) -> str:
         return self.info().host
 
-    def watch(self) -> None:
+    def set_polling_task(self) -> None:
         """Make the current task the one that keeps asking while the store does not answer."""
-        self._watcher = asyncio.current_task()
+        self._polling_task = asyncio.current_task()
 
     @property
-    def alive(self) -> dict[str, str]:
-        """Return the comparison that other engines see this one as running."""
-        own = encoded(f"{self.prefix}engines/{self.id}")
-        return {"key": own, "target": "LEASE", "result": "EQUAL", "lease": self.lease or "-1"}  # 0: no such key
+    def is_alive_comparison(self) -> dict[str, str]:
+        """The comparison, for a transaction, that other engines see this one as running."""
+        own = encode_for_etcd(f"{self.prefix}engines/{self.id}")
+        return {"key": own, "target": "LEASE", "result": "EQUAL", "lease": self.lease_id or "-1"}  # 0: no such key
 
-    async def read_alive(self, *names: str) -> list[dict[str, Any] | None]:
-        """Read keys while other engines see this one as running, and for some seconds more: none of them takes its
-        nodes. Return None for a missing key. Raises `CoordinationError`."""
-        ranges = [{"requestRange": {"key": encoded(self.prefix + name)}} for name in names]
-        for _ in range(TRIES):
-            if self._ends_soon():
-                async with self._reading:
+    async def read_while_alive(self, *names: str) -> list[dict[str, Any] | None]:
+        """Read keys while other engines see this one as running, and for some seconds more.
+
+        None of them takes its nodes in that time. Return None for a missing key. Raises `CoordinationError`.
+        """
+        ranges = [{"requestRange": {"key": encode_for_etcd(self.prefix + name)}} for name in names]
+        for _ in range(MAX_WRITE_ATTEMPTS):
+            if self._lease_ends_soon():
+                async with self._read_lock:
                     await self._keep_alive()
-            answer = await self.call("kv/txn", {"compare": [self.alive], "success": ranges})
+            answer = await self.call("kv/txn", {"compare": [self.is_alive_comparison], "success": ranges})
             if not answer.get("succeeded"):
-                self.doubt_lease()
-            elif not self._ends_soon():  # otherwise this host stood still before it got the answer
+                self.force_lease_renewal()
+            elif not self._lease_ends_soon():  # otherwise this host stood still before it got the answer
                 found = [part["response_range"].get("kvs", []) for part in answer["responses"]]
                 return [kvs[0] if kvs else None for kvs in found]
         raise CoordinationError("the shared store answers too late")
 
-    def _ends_soon(self) -> bool:
+    def _lease_ends_soon(self) -> bool:
         """Return whether other engines could count this one as dead during its next step."""
-        return self._alive_until - _clock() < MARGIN * self.seconds / LEASE
+        return self._alive_until - _boot_time_clock() < MIN_LEASE_SECONDS_LEFT * self.lease_seconds / LEASE_SECONDS
 
-    def doubt_lease(self) -> None:
+    def force_lease_renewal(self) -> None:
         """Renew the lease and announce this engine again at the next read: either may have been lost."""
         self._alive_until = 0.0
-        self._shown = b""
+        self._announced_info = b""
 
     async def close(self) -> None:
         """Announce that this engine has ended. What it holds is kept for the next one."""
-        if self.lease and not self.problem:
+        if self.lease_id and not self.problem:
             with contextlib.suppress(EtcdError):  # the lease expires anyway
-                await self._client.call("lease/revoke", {"ID": self.lease}, limit=LIMIT)
+                await self._client.call("lease/revoke", {"ID": self.lease_id}, timeout=MEMBER_TIMEOUT)
         await self._client.close()
 
     async def refresh(self) -> None:
         """Read what the others do now. Raises `CoordinationError`."""
-        self._stop_if_down()
-        async with self._reading:
-            if _clock() > self._alive_until - self.seconds * 2 / 3 or msgspec.json.encode(self.info()) != self._shown:
+        self._fail_fast_if_down()
+        async with self._read_lock:
+            if (
+                _boot_time_clock() > self._alive_until - self.lease_seconds * 2 / 3
+                or msgspec.json.encode(self.info()) != self._announced_info
+            ):
                 await self._keep_alive()
-            before, self.view = self.view.revision, await self._read()
-            if self.view.revision < before:
-                self.base = 0  # another store, or an older copy
-            if not self.base:
-                self.base = await self._read_base()
+            before, self.snapshot = self.snapshot.revision, await self._read_snapshot()
+            if self.snapshot.revision < before:
+                self.token_base = 0  # another store, or an older copy
+            if not self.token_base:
+                self.token_base = await self._read_token_base()
 
-    async def _read_base(self) -> int:
-        """Read the base of this etcd's tokens: the minute in which it was first used, multiplied so that it exceeds
-        any revision."""
-        key = encoded(f"{self.prefix}numbers/begun")
+    async def _read_token_base(self) -> int:
+        """Read the base of this etcd's tokens.
+
+        It is the minute in which the etcd was first used, multiplied so that it exceeds any revision.
+        """
+        key = encode_for_etcd(f"{self.prefix}numbers/begun")
         new = {"key": key, "target": "CREATE", "result": "EQUAL", "create_revision": "0"}
-        put = {"requestPut": {"key": key, "value": encoded(str(int(time.time() / 60)))}}
+        put = {"requestPut": {"key": key, "value": encode_for_etcd(str(int(time.time() / 60)))}}
         await self.call("kv/txn", {"compare": [new], "success": [put]})
         kvs = (await self.call("kv/range", {"key": key})).get("kvs", [])
-        begun = decoded(kvs[0]["value"]) if kvs else b""
-        return int(begun) * REVISIONS if bytes.isdigit(begun) else 0
+        begun = decode_from_etcd(kvs[0]["value"]) if kvs else b""
+        return int(begun) * MAX_ETCD_REVISIONS if bytes.isdigit(begun) else 0
 
     async def _keep_alive(self) -> None:
-        asked = _clock()
-        if self.lease:
-            kept = await self.call("lease/keepalive", {"ID": self.lease})
+        requested_at = _boot_time_clock()
+        if self.lease_id:
+            kept = await self.call("lease/keepalive", {"ID": self.lease_id})
             if int(kept.get("TTL", 0)) <= 0:  # an expired lease has no TTL
-                self.lease = ""
-        if not self.lease:
-            self.lease = str((await self.call("lease/grant", {"TTL": str(self.seconds)}))["ID"])
-            self._shown = b""
+                self.lease_id = ""
+        if not self.lease_id:
+            self.lease_id = str((await self.call("lease/grant", {"TTL": str(self.lease_seconds)}))["ID"])
+            self._announced_info = b""
         value = msgspec.json.encode(self.info())
-        if value != self._shown:
-            key = encoded(f"{self.prefix}engines/{self.id}")
-            await self.call("kv/put", {"key": key, "value": encoded(value), "lease": self.lease})
-            self._shown = value
-        self._alive_until = asked + self.seconds
+        if value != self._announced_info:
+            key = encode_for_etcd(f"{self.prefix}engines/{self.id}")
+            await self.call("kv/put", {"key": key, "value": encode_for_etcd(value), "lease": self.lease_id})
+            self._announced_info = value
+        self._alive_until = requested_at + self.lease_seconds
 
-    async def _read(self) -> View:
+    async def _read_snapshot(self) -> StoreSnapshot:
         parts = ("engines/", "nodes/", "claims/")
-        ranges = [{"requestRange": below(self.prefix + part)} for part in parts]
-        answer = await self.call("kv/txn", {"success": [*ranges, self.facts.asked()]})
+        ranges = [{"requestRange": prefix_range(self.prefix + part)} for part in parts]
+        answer = await self.call("kv/txn", {"success": [*ranges, self.facts.changes_request()]})
         *answers, facts = [part.get("response_range", {}).get("kvs", []) for part in answer["responses"]]
-        await self.facts.take(facts, int(answer["header"]["revision"]))
+        await self.facts.apply_answer(facts, int(answer["header"]["revision"]))
         engines, nodes, claims = (
-            {decoded(kv["key"]).decode().removeprefix(self.prefix + part): kv for kv in kvs}
+            {decode_from_etcd(kv["key"]).decode().removeprefix(self.prefix + part): kv for kv in kvs}
             for part, kvs in zip(parts, answers, strict=True)
         )
-        return View(
+        return StoreSnapshot(
             int(answer["header"]["revision"]),
-            {id_: value_of(kv, EngineInfo) for id_, kv in engines.items()},
-            {node: _entry(kv) for node, kv in nodes.items()},
-            {node: _entry(kv) for node, kv in claims.items()},
+            {id_: decode_value(kv, EngineInfo) for id_, kv in engines.items()},
+            {node: _holder_entry(kv) for node, kv in nodes.items()},
+            {node: _holder_entry(kv) for node, kv in claims.items()},
         )
 
     async def call(self, path: str, body: Mapping[str, Any]) -> dict[str, Any]:
-        """Send one request. Every request can be repeated: it compares what it changes, or writes the same value
-        again.
+        """Send one request.
 
-        While the store does not answer, only the task of `watch` keeps asking: each silent member costs seconds.
+        Every request can be repeated: it compares what it changes, or writes the same value again.
+
+        While the store does not answer, only the task of `set_polling_task` keeps asking: each silent member costs
+        seconds.
         """
-        self._stop_if_down()
+        self._fail_fast_if_down()
         try:
-            answer = await self._client.call(path, body, repeat=True, limit=LIMIT)
+            answer = await self._client.call(path, body, is_idempotent=True, timeout=MEMBER_TIMEOUT)
         except EtcdError as error:
             self.problem = str(error)
-            self._down = f"the shared store cannot be used ({error}), so it is unknown what other engines do"
-            raise CoordinationError(self._down) from None
-        self.problem = self._down = ""
+            self._outage_message = f"the shared store cannot be used ({error}), so it is unknown what other engines do"
+            raise CoordinationError(self._outage_message) from None
+        self.problem = self._outage_message = ""
         return answer
 
-    def _stop_if_down(self) -> None:
-        if self._down and self._watcher is not None and asyncio.current_task() is not self._watcher:
-            raise CoordinationError(self._down)
+    def _fail_fast_if_down(self) -> None:
+        if self._outage_message and self._polling_task is not None and asyncio.current_task() is not self._polling_task:
+            raise CoordinationError(self._outage_message)
 
 
-def _clock() -> float:
+def _boot_time_clock() -> float:
     """Return a clock that continues while this host is suspended, because leases do too."""
     return time.clock_gettime(time.CLOCK_BOOTTIME)
 
 
-def _entry(kv: Mapping[str, Any]) -> Entry[Holder]:
-    return Entry(value_of(kv, Holder), int(kv["mod_revision"]), int(kv["create_revision"]))
+def _holder_entry(kv: Mapping[str, Any]) -> StoreEntry[ReservationHolder]:
+    return StoreEntry(decode_value(kv, ReservationHolder), int(kv["mod_revision"]), int(kv["create_revision"]))
 
 
-def value_of(kv: Mapping[str, Any], type_: type[T]) -> T:
+def decode_value(kv: Mapping[str, Any], type_: type[T]) -> T:
     """Decode a value that another engine wrote. Return defaults if it comes from another version and cannot be read."""
     try:
-        return msgspec.json.decode(decoded(kv["value"]), type=type_)
+        return msgspec.json.decode(decode_from_etcd(kv["value"]), type=type_)
     except (msgspec.DecodeError, ValueError, KeyError):
         return type_()

@@ -1,5 +1,7 @@
-"""Holds the inventory that the engine uses, and reloads it on request and before each plan. Changes to a busy node are
-applied when its operation ends."""
+"""Holds the inventory that the engine uses, and reloads it on request and before each plan.
+
+Changes to a busy node are applied when its operation ends.
+"""
 
 from __future__ import annotations
 
@@ -10,7 +12,7 @@ import time
 from collections.abc import Awaitable, Callable
 from pathlib import Path
 
-from plasmatui.base.host_nics import read_card
+from plasmatui.base.host_nics import read_nic
 from plasmatui.engine.interfaces import ProblemError
 from plasmatui.engine.operations.frozen_inventory_entries import FrozenEntries
 from plasmatui.engine.router_assigned_addresses import RouterAddresses, with_router_addresses
@@ -61,7 +63,7 @@ class ActiveInventory:
         self.reload_lock = asyncio.Lock()
         self._router_addresses = RouterAddresses(store)
 
-    async def reload(self, changed: frozenset[str] = frozenset()) -> None:
+    async def reload_inventory(self, changed: frozenset[str] = frozenset()) -> None:
         """Read the inventory again. If it is invalid, keep the old one and raise `ProblemError` "inventory".
 
         Args:
@@ -77,8 +79,10 @@ class ActiveInventory:
                 self._retry_bmc_login(node)
 
     async def reload_if_changed(self) -> bool:
-        """Reload the inventory if its file has changed, and return whether it had changed. Raises the same error as
-        `reload`."""
+        """Reload the inventory if its file has changed, and return whether it had changed.
+
+        Raises the same error as `reload_inventory`.
+        """
         if self._inventory_version() == self._loaded_version:
             return False
         # A cancelled plan or node must not leave it half applied.
@@ -101,9 +105,11 @@ class ActiveInventory:
             return True
 
     def _inventory_version(self) -> tuple[object, ...]:
-        """Return a value that changes whenever the inventory file changes. With the built-in boot servers, it also
-        changes with the address or gateway of their NIC."""
-        nic = read_card(self.latest.pxe.interface) if self.latest.pxe.builtin else None
+        """Return a value that changes whenever the inventory file changes.
+
+        With the built-in boot servers, it also changes with the address or gateway of their NIC.
+        """
+        nic = read_nic(self.latest.pxe.interface) if self.latest.pxe.builtin else None
         return *_file_version(self._current_path()), nic and (nic.address, nic.gateway)
 
     async def reload_if_changed_and_valid(self) -> None:
@@ -122,9 +128,9 @@ class ActiveInventory:
         self._store.publish_note("inventory reloaded")
 
     async def reload_and_report_errors(self) -> bool:
-        """Call `reload`, and return whether it succeeded. Errors are logged and sent to the clients."""
+        """Call `reload_inventory`, and return whether it succeeded. Errors are logged and sent to the clients."""
         try:
-            await self.reload()
+            await self.reload_inventory()
         except ProblemError as error:
             log.error("%s", error)
             first, *errors = str(error).splitlines()
@@ -154,8 +160,10 @@ class ActiveInventory:
                 await self._apply_latest()
 
     def publish_notices(self) -> None:
-        """Publish the inventory's warnings, the nodes that have no BMC, and the nodes that a router gave a different
-        address."""
+        """Publish the inventory's warnings and the nodes that have no BMC.
+
+        Also publish the nodes that a router gave a different address.
+        """
         self._router_addresses.update_findings(self.current)
         changed = self.current.policy.shared != self._shared_policy_at_start
         text = (
@@ -182,8 +190,10 @@ class ActiveInventory:
 
 
 def _file_version(path: Path) -> tuple[int, ...]:
-    """Return the file's inode, size and timestamps, or () if it is missing. They change when the file is written or
-    replaced, or a symlink to it is redirected."""
+    """Return the file's inode, size and timestamps, or () if it is missing.
+
+    They change when the file is written or replaced, or a symlink to it is redirected.
+    """
     try:
         stat = path.stat()
     except OSError:

@@ -1,11 +1,13 @@
-"""Writes the audit log entries for a user's command on a node, whether the engine or the user's own ssh client runs
-it."""
+"""Writes the audit log entries for a user's command on a node.
+
+It does so whether the engine or the user's own ssh client runs the command.
+"""
 
 from __future__ import annotations
 
 from typing import Final
 
-from plasmatui.base.masking import mask
+from plasmatui.base.masking import mask_secrets
 from plasmatui.engine.server.session import Session
 from plasmatui.engine.state.store import MAX_AUDIT_CHARS, Store
 
@@ -14,9 +16,11 @@ MAX_COMMAND_CHARS: Final = MAX_AUDIT_CHARS - 300
 
 
 def as_one_line(command: str) -> str:
-    """Return the command, escaped if it has unprintable characters. The audit drops control sequences, which could
-    otherwise hide a part of the command."""
-    return command if command.isprintable() else repr(mask(command))
+    """Return the command, escaped if it has unprintable characters.
+
+    The audit drops control sequences, which could otherwise hide a part of the command.
+    """
+    return command if command.isprintable() else repr(mask_secrets(command))
 
 
 class CommandAudit:

@@ -18,8 +18,9 @@ timeout, one second."""
 
 
 class SharedStdinBuffer:
-    """Buffers a command's standard input until every node has read it. The client must wait while the slowest node is
-    about `MAX_COMMAND_INPUT` bytes behind.
+    """Buffers a command's standard input until every node has read it.
+
+    The client must wait while the slowest node is about `MAX_COMMAND_INPUT` bytes behind.
 
     Args:
         on_full: called when a node needs more input, but the buffer is full until slower nodes have read it.
@@ -47,8 +48,10 @@ class SharedStdinBuffer:
         self._request_input_if_needed()
 
     async def wait_until_input_is_needed(self) -> None:
-        """Wait until a node has read all its input and the buffer has room for more, or until no more input is
-        needed."""
+        """Wait until a node has read all its input and the buffer has room for more.
+
+        The wait also ends when no more input is needed.
+        """
         await self._more_input_wanted.wait()
 
     def remove_node(self, node: str) -> None:
@@ -63,8 +66,10 @@ class SharedStdinBuffer:
             self.remove_node(node)
 
     async def read(self, node: str) -> AsyncIterator[bytes]:
-        """Yield the node's input in chunks. An empty chunk is a keepalive, which means that a slower node holds up the
-        input."""
+        """Yield the node's input in chunks.
+
+        An empty chunk is a keepalive, which means that a slower node holds up the input.
+        """
         unread = self._unread_chunks[node]
         while True:
             if unread:

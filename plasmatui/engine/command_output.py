@@ -15,9 +15,11 @@ PROGRESS_DELAY: Final = 0.5
 """Seconds after which new output of a running command is passed on. Most commands have ended by then."""
 
 
-class CommandOutput:
-    """Collects a command's output on one node, up to `max_bytes` of standard output. Calls `on_progress` with the
-    partial result while the command runs."""
+class CommandOutputCollector:
+    """Collects a command's output on one node, up to `max_bytes` of standard output.
+
+    Calls `on_progress` with the partial result while the command runs.
+    """
 
     def __init__(self, node: str, max_bytes: int, on_progress: Callable[[wire.CommandResult], None] | None) -> None:
         self._node = node

@@ -15,7 +15,7 @@ import msgspec
 
 from plasmatui import __version__
 from plasmatui.base.background import BackgroundJob, BackgroundTasks
-from plasmatui.coordination.coordinator import Alone, CoordinationError, Coordinator
+from plasmatui.coordination.coordinator import CoordinationError, Coordinator, SingleEngineCoordinator
 from plasmatui.engine.active_inventory import ActiveInventory
 from plasmatui.engine.alerts.failed_start import FailedStartHook
 from plasmatui.engine.alerts.notifier import Notifier
@@ -64,7 +64,7 @@ from plasmatui.engine.router_assigned_addresses import with_router_addresses
 from plasmatui.engine.server.access import Gatekeeper
 from plasmatui.engine.server.requests import RequestHandler
 from plasmatui.engine.server.server import Server
-from plasmatui.engine.server.shared_socket import SharedSocket
+from plasmatui.engine.server.shared_socket import MultiUserSocket
 from plasmatui.engine.ssh_shell_requests import ShellRequests
 from plasmatui.engine.state.change_batch import MAX_KEPT_EVENTS
 from plasmatui.engine.state.installed_system_flag import InstalledSystems
@@ -79,10 +79,10 @@ from plasmatui.engine.trace.recent_exchanges import RecentExchanges
 from plasmatui.inventory.inventory import Inventory
 from plasmatui.inventory.masked import mask_all, mask_unnamed
 from plasmatui.journal.boots import BootJournal
-from plasmatui.journal.journal import Numbers
-from plasmatui.journal.locks import MemoryLocks
-from plasmatui.journal.memory import Memory
-from plasmatui.journal.past import PastJournal
+from plasmatui.journal.journal import LastJournalNumbers
+from plasmatui.journal.locks import InMemoryNodeLocks
+from plasmatui.journal.memory import JournalKeyValueStore
+from plasmatui.journal.past import PastStateReader
 from plasmatui.journal.sqlite import SqliteJournal
 from plasmatui.model import wire
 from plasmatui.model.boot import Signal
@@ -97,7 +97,7 @@ from plasmatui.operations.runner.site_access import SiteAccess
 from plasmatui.paths import EnginePaths, UnsafeDirectoryError
 from plasmatui.remote.fence import with_fencing_token
 from plasmatui.workloads.guard import WorkloadGuard
-from plasmatui.workloads.registry import Workloads
+from plasmatui.workloads.registry import WorkloadRegistry
 
 if TYPE_CHECKING:
     from plasmatui.cluster.etcd.client import EtcdClient
@@ -126,7 +126,7 @@ class Engine:
         inventory: Inventory,
         backend: BackendFactory,
         journal: SqliteJournal,
-        numbers: Numbers,
+        numbers: LastJournalNumbers,
         idle_timeout: float | None,
         shared_store: EtcdClient | None = None,
     ) -> None:
@@ -147,8 +147,8 @@ class Engine:
             on_foreign_audit=journal.add_audit,
             on_lifecycle=self._on_lifecycle_changed,
             on_stage=self._on_stage,
-            first_event=numbers.event + 1,
-            first_audit=numbers.audit + 1,
+            first_event=numbers.last_event + 1,
+            first_audit=numbers.last_audit_line + 1,
         )
         frozen_entries = FrozenEntries(self._store, lambda: self._runner.operation_by_busy_node())
         self._active_inventory = ActiveInventory(
@@ -173,7 +173,7 @@ class Engine:
         )
         self._backend: Backend = backend(inventory, self._on_hardware_event, self._consoles.on_data)
         self._boot_watch.boots.event_logs.read_sel = lambda node: self._backend.controller(node).sel()
-        self._memory = Memory(journal)
+        self._memory = JournalKeyValueStore(journal)
         self._monitored_time = MonitoredTime(self._memory, self._has_client_or_alert_channel)
         self.lost_journal = LostJournalNotice(paths, self._store)
         self._previous_engine = PreviousEngine(self._memory, self._consoles, self._store, journal, self._tasks.spawn)
@@ -202,11 +202,11 @@ class Engine:
         self._store.on_identity, self._boot_watch.boots.on_signal = self._identity_reader.on_facts, self._on_boot_signal
         self._suspension_detector = SuspensionDetector(self._on_host_suspended)
         id_ = load_or_create_engine_id(paths.engine_id)
-        locks = MemoryLocks()
+        locks = InMemoryNodeLocks()
         self._shared_facts = SharedFacts(self._store, self._memory, self._rename_tracker)
         self._coordinator = self._notes_and_locks.coordinator = self._make_coordinator(shared_store, locks, id_)
         self._notes_and_locks.fence_node = self._fence_node
-        workloads = Workloads(
+        workloads = WorkloadRegistry(
             in_use, lambda: self._connections.hosts, lambda: self._connections.cluster, self._store.cordoned_nodes
         )
         self._workload_monitor = WorkloadMonitor(self._store, workloads, lambda: bool(self._server.clients))
@@ -233,7 +233,7 @@ class Engine:
             lambda: self._connections.cluster,
             self._store.cordoned_nodes,
             paths.jobs,
-            InventoryChanges(paths.current, self.reload).apply,
+            InventoryChanges(paths.current, self.reload_inventory).apply,
             self._notes_and_locks.describe_foreign_locks,
             self._suspension_detector.suspended_seconds_since,
             id_,
@@ -258,7 +258,7 @@ class Engine:
                 lambda node: self._service_monitor.check_node(node),
             ),
         )
-        self._runner = Runner(site, locks, pace=self._rollout_pace_from_policy, first_number=numbers.operation + 1)
+        self._runner = Runner(site, locks, pace=self._rollout_pace_from_policy, first_number=numbers.last_operation + 1)
         self._team_consoles = ConsoleTakeoverBetweenEngines(
             self._store,
             self._consoles,
@@ -268,7 +268,7 @@ class Engine:
         )
         self._notes_and_locks.operations_on_nodes = self._runner.operations_on
         self._incompatible_operations = IncompatibleOperations(self._store, journal, locks, guard, self._runner.wake)
-        self._lifecycles = LifecycleTracker(self._store, self._coordinator.held, self._memory)
+        self._lifecycles = LifecycleTracker(self._store, self._coordinator.describe_other_holder, self._memory)
         self._boot_watch.boots.adopted_at = self._lifecycles.adopted_at
         self._installed_systems = InstalledSystems(
             self._store,
@@ -319,7 +319,7 @@ class Engine:
             self._connections,
             in_use,
             paths,
-            lambda: journal.problem,
+            lambda: journal.write_problem,
             self._identity_reader,
             self._workload_monitor.poll,
             self._system_monitor.check_machines,
@@ -341,7 +341,7 @@ class Engine:
             boot_watch=self._boot_watch,
             control=self,
             logs=self._step_logs,
-            trace=self._recent_exchanges,
+            exchanges=self._recent_exchanges,
             systems=self._connections,
             cluster=lambda: in_use().cluster,
             service_monitor=self._service_monitor,
@@ -349,7 +349,7 @@ class Engine:
             pxe=self._pxe_requests,
             notes_and_locks=self._notes_and_locks,
             past=PastRequests(
-                self._store, PastJournal(journal), self._boot_watch.boots, self._consoles, self._monitored_time
+                self._store, PastStateReader(journal), self._boot_watch.boots, self._consoles, self._monitored_time
             ),
             system_monitor=self._system_monitor,
             pending=self._pending_plans,
@@ -374,7 +374,7 @@ class Engine:
             gatekeeper,
             on_clients_changed=self.on_clients_changed,
         )
-        self._shared_socket = SharedSocket(paths, self._server)
+        self._shared_socket = MultiUserSocket(paths, self._server)
         self._idle_timer = IdleTimer(
             idle_timeout,
             lambda: self._consoles.keeps_engine_running or self._has_alert_channel(),
@@ -427,7 +427,7 @@ class Engine:
         journal = SqliteJournal(paths.journal, early_problems.append)
         journal_loss = describe_missing_journal(paths)
         await journal.open()
-        engine = cls(paths, inventory, backend, journal, await journal.last_numbers(), idle, shared_store)
+        engine = cls(paths, inventory, backend, journal, await journal.read_last_numbers(), idle, shared_store)
         journal.on_problem = engine._on_journal_problem
         if journal_loss:
             engine.lost_journal.record_loss(journal_loss)
@@ -438,11 +438,11 @@ class Engine:
         return engine
 
     async def _restore_and_start(self, before_serving: Callable[[Engine], None]) -> None:
-        events = await self._journal.events("", 0, MAX_KEPT_EVENTS)
-        operations = await self._journal.summaries(KEPT_OPERATIONS)
+        events = await self._journal.read_events("", 0, MAX_KEPT_EVENTS)
+        operations = await self._journal.read_operation_summaries(KEPT_OPERATIONS)
         self._store.record_engine_start(__version__)
         self._store.restore_history(reversed(events), reversed(operations))
-        await self._memory.recall()
+        await self._memory.load()
         await self._syslog_forwarder.set_server(self._active_inventory.current.policy.syslog)
         await self._rename_tracker.apply_renames(self._active_inventory.latest, self._active_inventory.current)
         self._previous_engine.restore()
@@ -523,8 +523,11 @@ class Engine:
             self._tasks.supervise(BackgroundJob(name, is_monitoring=name in monitors), run)
 
     async def close(self) -> None:
-        """Shut down in order: leave operations in a safe state, close the BMC sessions, disconnect the clients and
-        close the journal."""
+        """Shut the engine down.
+
+        In this order, leave operations in a safe state, close the BMC sessions, disconnect the clients and close the
+        journal.
+        """
         log.info("stopping: %s", self.stop_reason)
         self._store.publish_note(f"engine stopping: {self.stop_reason}")
         await self._tasks.cancel_all()
@@ -560,10 +563,12 @@ class Engine:
             self.stop_reason = reason
             self.stop_requested.set()
 
-    async def reload(self, changed: frozenset[str] = frozenset()) -> None:
-        """Reload the inventory (see `ActiveInventory.reload`), and move the folders of `changed` nodes that an
-        operation has retired."""
-        await self._active_inventory.reload(changed)
+    async def reload_inventory(self, changed: frozenset[str] = frozenset()) -> None:
+        """Reload the inventory, and move the folders of `changed` nodes that an operation has retired.
+
+        See `ActiveInventory.reload_inventory`.
+        """
+        await self._active_inventory.reload_inventory(changed)
         if changed:  # an operation may have retired them
             await self.node_files.move_due_folders(only=changed)
 
@@ -572,16 +577,20 @@ class Engine:
         return await self._active_inventory.reload_if_changed()
 
     def reload_soon(self) -> None:
-        """Reload the inventory in a background task, then carry out pending folder moves and save the host keys. Called
-        from a signal handler."""
+        """Reload the inventory in a background task, then carry out pending folder moves and save the host keys.
+
+        Called from a signal handler.
+        """
         self._tasks.spawn(self._reload_after_signal(), "reload")
 
     def mask_new_secrets(self) -> None:
         mask_unnamed(self._active_inventory.latest)
 
     def on_clients_changed(self) -> None:
-        """Publish the list of clients and reset the idle timer, after a client connected, left, or opened another
-        view."""
+        """Publish the list of clients, and reset the idle timer.
+
+        This is called after a client has connected, left, or opened another view.
+        """
         self._idle_timer.reset()
         self._store.set_clients(self._server.clients)
 
@@ -642,10 +651,10 @@ class Engine:
     def _has_client_or_alert_channel(self) -> bool:
         return bool(self._server.clients) or self._has_alert_channel()
 
-    def _make_coordinator(self, client: EtcdClient | None, locks: MemoryLocks, id_: str) -> Coordinator:
+    def _make_coordinator(self, client: EtcdClient | None, locks: InMemoryNodeLocks, id_: str) -> Coordinator:
         """Return the coordinator that this engine uses to agree with other engines."""
         if client is None:
-            return Alone()
+            return SingleEngineCoordinator()
         from plasmatui.coordination.etcdstore import EtcdCoordinator
 
         return EtcdCoordinator(
@@ -653,41 +662,45 @@ class Engine:
             self._active_inventory.current.cluster,
             id_,
             lambda: self._description.info_for_other_engines(),
-            locks.held,
+            locks.holders_by_node,
             lambda: self._quorum_guard.reserved_voters(),
             self._on_other_engines_changed,
             self._shared_facts,
-            out_until=lambda node: self._quorum_guard.pending_disruption_expiry(node),
+            claim_lapses_at=lambda node: self._quorum_guard.pending_disruption_expiry(node),
         )
 
     def _on_audit_line(self, line: AuditLine) -> None:
         self._journal.add_audit(line)
-        self._coordinator.facts.audit(line)
+        self._coordinator.facts.queue_audit_line(line)
 
     def _on_lifecycle_changed(self, node: str, payload: LifecycleChanged) -> None:
         self._previous_engine.save_lifecycle(node, payload)
         if self._has_restored_state and payload.lifecycle is Lifecycle.ACTIVE:
             set_times_entered_service(node, times_entered_service(node, self._memory) + 1, self._memory)
         if self._has_restored_state and not self._shared_facts.is_applying_remote_fact:
-            self._coordinator.facts.tell(f"lifecycle/{node}", msgspec.msgpack.encode(payload))
+            self._coordinator.facts.queue_fact(f"lifecycle/{node}", msgspec.msgpack.encode(payload))
 
     def _runs_installer(self, node: str) -> bool:
         return node in self._store.states and self._store.states[node].runs_installer
 
     def _share_holds_system_flag(self, node: str, fact: bytes) -> None:
         if self._has_restored_state and not self._shared_facts.is_applying_remote_fact:
-            self._coordinator.facts.tell(f"system/{node}", fact)
+            self._coordinator.facts.queue_fact(f"system/{node}", fact)
 
     async def _fence_node(self, node: str, token: int) -> None:
-        """Make a node refuse commands whose fencing token is lower than `token`. Raises `CommandError` if the node does
-        not answer."""
+        """Make a node refuse commands whose fencing token is lower than `token`.
+
+        Raises `CommandError` if the node does not answer.
+        """
         with with_fencing_token(node, token):
             await self._connections.hosts.system(node).run(("true",), timeout=FENCING_TIMEOUT, check=True)
 
     def _on_other_engines_changed(self) -> None:
-        """Update the notice about the shared store, and wake waiting operations. Called when another engine starts,
-        stops, becomes unreachable, or reserves or releases a node."""
-        problem = self._coordinator.problem
+        """Update the notice about the shared store, and wake waiting operations.
+
+        Called when another engine starts, stops, becomes unreachable, or reserves or releases a node.
+        """
+        problem = self._coordinator.store_problem
         text = (
             f"{problem}. Until the store answers, no voter will be disrupted and no disk will be wiped"
             if problem
@@ -697,8 +710,10 @@ class Engine:
         self._runner.wake()
 
     def _other_engine_warning(self) -> str:
-        """Return a warning if another engine seems to manage the same nodes without a shared store, else an empty
-        string."""
+        """Return a warning if another engine seems to manage the same nodes without a shared store.
+
+        Otherwise return an empty string.
+        """
         if self._active_inventory.current.policy.shared is not None:
             return ""
         return detect_other_engine(self._store.states.values(), self._previous_engine.leftover_consoles)
@@ -717,8 +732,10 @@ class Engine:
         self._store.audit(user, "", "connect", "refused: no role in policy.access", origin=Origin(uid))
 
     def _on_hardware_event(self, event: Event) -> None:
-        """Pass an event from a BMC or a console to the store or the monitor that handles it. Console states go through
-        `ConsoleHub`, which adds the readers and the writer."""
+        """Pass an event from a BMC or a console to the store or the monitor that handles it.
+
+        Console states go through `ConsoleHub`, which adds the readers and the writer.
+        """
         if isinstance(event.payload, ConsoleChanged):
             self._consoles.on_state(event.node, event.payload.state)
             self._previous_engine.on_console_state(event.node, event.payload.state)
@@ -742,16 +759,16 @@ class Engine:
 
     def _on_journal_problem(self, text: str) -> None:
         log.warning("%s", text)
-        self._store.set_notice("journal", self._journal.problem)
+        self._store.set_notice("journal", self._journal.write_problem)
         self._store.publish_note(text)
-        if replaced := self._journal.take_replaced():
+        if replaced := self._journal.pop_replacement_notice():
             self.lost_journal.record_loss(replaced)
 
     def _on_heartbeat(self) -> None:
         self._team_consoles.take_needed_consoles()
         self._previous_engine.save_heartbeat()
         self._notes_and_locks.clear_unshared_lock_markers()
-        self._store.set_notice("journal behind", self._journal.late)
+        self._store.set_notice("journal behind", self._journal.slow_write_warning)
         self._store.set_notice("another engine", self._other_engine_warning())
         self._store.set_notice("boot servers", boot_servers_notice(self._active_inventory.current))
         if self._active_inventory.has_new_addresses():

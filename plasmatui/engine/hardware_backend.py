@@ -31,8 +31,10 @@ if TYPE_CHECKING:
 
 
 def make_console_source(node: str, console: BmcConsole, ssh: Ssh) -> ConsoleSource:
-    """Create the source for a console that is reached by a command, SSH, telnet or plain TCP instead of IPMI
-    serial-over-LAN."""
+    """Create the source for a console that is not reached by IPMI serial-over-LAN.
+
+    Such a console is reached by a command, SSH, telnet or plain TCP.
+    """
     if console.kind == "command":
         from plasmatui.bmc.lines.program_console import ProgramConsoleSource
 

@@ -1,5 +1,7 @@
-"""Answers clients' requests about the PXE services, the published boot images, and drift of the deployed boot server
-files. Nothing is checked until a client asks."""
+"""Answers clients' requests about the PXE services, the published boot images, and file drift.
+
+The drift is that of the deployed boot server files. Nothing is checked until a client asks.
+"""
 
 from __future__ import annotations
 
@@ -24,9 +26,9 @@ from plasmatui.model import wire
 from plasmatui.text import clean_line
 
 if TYPE_CHECKING:
-    from plasmatui.pxe.images.stock import Verified
-    from plasmatui.pxe.render.drift import Compared
-    from plasmatui.pxe.render.rendering import Prepared
+    from plasmatui.pxe.images.stock import VerificationResult
+    from plasmatui.pxe.render.drift import FileComparison
+    from plasmatui.pxe.render.rendering import RenderableInventory
 
 SERVICES_MAX_AGE, IMAGES_MAX_AGE, DRIFT_MAX_AGE = 15.0, 5.0, 5.0
 """Seconds for which each answer is cached, so that repeated checks do not fill the boot servers' logs."""
@@ -46,8 +48,10 @@ _LAZY_MODULES = (
 
 
 class PxeRequests:
-    """Answers the requests in `model.pxe`: checks the PXE services and file drift, and lists, verifies, activates and
-    rolls back boot images."""
+    """Answers the requests in `model.pxe`.
+
+    It checks the PXE services and file drift, and lists, verifies, activates and rolls back boot images.
+    """
 
     def __init__(
         self, store: Store, boots: BootTracker, checks: ChecklistRequests, inventory: Callable[[], Inventory]
@@ -56,7 +60,7 @@ class PxeRequests:
         self._boots = boots
         self._checklist = checks
         self._inventory = inventory
-        self._verified_by_version: dict[str, Verified] = {}
+        self._verified_by_version: dict[str, VerificationResult] = {}
         self._cached_pxe_services = CachedAnswer("PXE services", self._check_services, SERVICES_MAX_AGE, CHECK_TIMEOUT)
         self._cached_images = CachedAnswer("images", self._list_images, IMAGES_MAX_AGE, CHECK_TIMEOUT)
         self._cached_drift = CachedAnswer("drift", self._check_drift, DRIFT_MAX_AGE, CHECK_TIMEOUT)
@@ -92,44 +96,45 @@ class PxeRequests:
 
     async def _list_images(self) -> wire.Images:
         await asyncio.to_thread(_import_pxe_modules)
-        from plasmatui.pxe.images.booted import BOOTS
-        from plasmatui.pxe.images.stock import stock
+        from plasmatui.pxe.images.booted import MAX_SEARCHED_BOOTS
+        from plasmatui.pxe.images.stock import list_images
 
-        boots = {name: await self._boots.timelines(name, BOOTS) for name in tuple(self._store.nodes)}
-        return await asyncio.to_thread(stock, self._assets_dir(), boots, dict(self._verified_by_version))
+        boots = {name: await self._boots.timelines(name, MAX_SEARCHED_BOOTS) for name in tuple(self._store.nodes)}
+        return await asyncio.to_thread(list_images, self._assets_dir(), boots, dict(self._verified_by_version))
 
     async def _verify_image(self, session: Session, number: int, body: wire.VerifyImage) -> wire.ReplyBody:
         await asyncio.to_thread(_import_pxe_modules)
-        from plasmatui.pxe.images.stock import Reading, told_checks, verify
-        from plasmatui.pxe.images.store import Store as Images
-        from plasmatui.pxe.images.store import StoreError
+        from plasmatui.pxe.images.stock import VerificationProgress, to_protocol_checks, verify_version
+        from plasmatui.pxe.images.store import ImageStore as Images
+        from plasmatui.pxe.images.store import ImageStoreError
 
-        reading = Reading()
+        reading = VerificationProgress()
         task = asyncio.create_task(
-            asyncio.to_thread(verify, Images(self._assets_dir()), body.version, reading), name=f"verify {body.version}"
+            asyncio.to_thread(verify_version, Images(self._assets_dir()), body.version, reading),
+            name=f"verify {body.version}",
         )
         try:
             while not (await asyncio.wait((task,), timeout=PROGRESS_INTERVAL))[0]:
                 await session.outbound.wait_for_room()
-                session.send_item(number, wire.ImageProgress(body.version, reading.read))
+                session.send_item(number, wire.ImageProgress(body.version, reading.bytes_read))
             seen = task.result()
-        except StoreError as error:
+        except ImageStoreError as error:
             raise ProblemError("unsupported", clean_line(str(error), 400)) from None
         except OSError as error:
             raise ProblemError("unsupported", f"{error.filename}: {error.strerror}") from None
         finally:
-            reading.over.set()
+            reading.cancelled.set()
             task.cancel()
         self._verified_by_version[body.version] = seen
         self._cached_images.invalidate()
-        verified = wire.ImageVerified(body.version, told_checks(seen.checks))
+        verified = wire.ImageVerified(body.version, to_protocol_checks(seen.checks))
         await session.outbound.wait_for_room()
         session.send_item(number, verified)
         return verified
 
     async def _activate_image(self, session: Session, _: int, body: wire.ActivateImage) -> wire.ReplyBody:
         from plasmatui.pxe.images.publishing import activate
-        from plasmatui.pxe.images.store import Store as Images
+        from plasmatui.pxe.images.store import ImageStore as Images
 
         def switch(images: Images) -> tuple[str, str, str]:
             version = images.find(body.version)
@@ -139,12 +144,14 @@ class PxeRequests:
 
     async def _roll_back_image(self, session: Session, _: int, body: wire.RollBackImage) -> wire.ReplyBody:
         from plasmatui.pxe.images.publishing import rollback
-        from plasmatui.pxe.images.store import Store as Images
-        from plasmatui.pxe.images.store import StoreError
+        from plasmatui.pxe.images.store import ImageStore as Images
+        from plasmatui.pxe.images.store import ImageStoreError
 
         def switch(images: Images) -> tuple[str, str, str]:
-            if images.previous(body.profile) != body.version:
-                raise StoreError(f"a rollback of {body.profile} does not lead to {body.version} any more", "look again")
+            if images.rollback_target(body.profile) != body.version:
+                raise ImageStoreError(
+                    f"a rollback of {body.profile} does not lead to {body.version} any more", "look again"
+                )
             return body.profile, *rollback(images, body.profile)
 
         return await self._switch_image(session, f"images rollback {body.profile}", switch)
@@ -152,14 +159,14 @@ class PxeRequests:
     async def _switch_image(
         self, session: Session, text: str, switch: Callable[[Any], tuple[str, str, str]]
     ) -> wire.ImageSwitched:
-        from plasmatui.pxe.images.store import Store as Images
-        from plasmatui.pxe.images.store import StoreError
+        from plasmatui.pxe.images.store import ImageStore as Images
+        from plasmatui.pxe.images.store import ImageStoreError
 
         images, by, origin = Images(self._assets_dir()), session.id.user, session.id.origin
         self._store.audit(by, "", text, "begun", origin=origin)
         try:
             profile, before, after = await asyncio.to_thread(switch, images)
-        except (StoreError, OSError) as error:
+        except (ImageStoreError, OSError) as error:
             hint = getattr(error, "hint", "") or f"run `plasmatui {text}` as a user with the necessary permissions"
             message = clean_line(f"{error}; nothing was changed: {hint}", 600)
             self._store.audit(by, "", text, f"failed: {message}", origin=origin)
@@ -197,7 +204,7 @@ def boot_servers_notice(inventory: Inventory) -> str:
     from plasmatui.pxe.builtin.status import read_status
 
     status = read_status(inventory.pxe)
-    return str(status.error or next(iter(status.faults), ""))
+    return str(status.blocking_fault or next(iter(status.faults), ""))
 
 
 def _import_pxe_modules() -> None:
@@ -207,26 +214,33 @@ def _import_pxe_modules() -> None:
 
 def _script_warnings(images: Any) -> tuple[str, ...]:
     """Return the warnings about the rendered boot script."""
-    from plasmatui.pxe.images.check import script_warnings
+    from plasmatui.pxe.images.check import boot_script_warnings
 
-    return tuple(clean_line(each, 400) for each in script_warnings(images))
+    return tuple(clean_line(each, 400) for each in boot_script_warnings(images))
 
 
 class _CannotCompareError(Exception):
     pass
 
 
-def _render_and_compare(path: Path) -> tuple[Prepared, Path, tuple[Compared, ...], bool]:
-    """Render the current inventory file and compare the result with the deployed files. Raises
-    `_CannotCompareError`."""
+def _render_and_compare(path: Path) -> tuple[RenderableInventory, Path, tuple[FileComparison, ...], bool]:
+    """Render the current inventory file and compare the result with the deployed files.
+
+    Raises `_CannotCompareError`.
+    """
     from plasmatui.checks.management_host import is_own_address
-    from plasmatui.flake.output import OUTPUTS
-    from plasmatui.pxe.render.drift import compare, is_rendered, read_deployed
-    from plasmatui.pxe.render.quoting import RefusedError
-    from plasmatui.pxe.render.rendering import ImagesError, expected, prepare, script_path
+    from plasmatui.flake.output import ALL_RENDERERS_BY_OUTPUT
+    from plasmatui.pxe.render.drift import compare_with_deployed, is_render_directory, read_deployed
+    from plasmatui.pxe.render.quoting import UnquotableTextError
+    from plasmatui.pxe.render.rendering import (
+        UnusableImageScriptError,
+        boot_script_path,
+        read_for_rendering,
+        render_expected_files,
+    )
 
     try:
-        prepared = prepare(path)
+        prepared = read_for_rendering(path)
         named = prepared.inventory.pxe.deployed
         if not named and not is_own_address(str(prepared.site.server)):
             raise _CannotCompareError(
@@ -238,19 +252,21 @@ def _render_and_compare(path: Path) -> tuple[Prepared, Path, tuple[Compared, ...
             raise _CannotCompareError(
                 f"{directory} is not a directory. Correct `pxe.deployed`, or run `plasmatui render -o {directory}`"
             )
-        script = directory / f"{'server/' if is_rendered(directory) else ''}{script_path(prepared.site)}"
-        files, images = expected(prepared, read_deployed(script) or "", deployed=(directory,), outputs=OUTPUTS)
-        return prepared, directory, compare(files, directory), images
+        script = directory / f"{'server/' if is_render_directory(directory) else ''}{boot_script_path(prepared.site)}"
+        files, images = render_expected_files(
+            prepared, read_deployed(script) or "", deployed=(directory,), outputs=ALL_RENDERERS_BY_OUTPUT
+        )
+        return prepared, directory, compare_with_deployed(files, directory), images
     except InventoryError as error:
         raise _CannotCompareError(f"the inventory cannot be rendered: {error}") from None
-    except (ImagesError, RefusedError) as error:
+    except (UnusableImageScriptError, UnquotableTextError) as error:
         raise _CannotCompareError(str(error)) from None
     except OSError as error:
         raise _CannotCompareError(f"{error.filename or path}: {error.strerror or error}") from None
 
 
 def _find_drift(path: Path) -> wire.Drift:
-    from plasmatui.pxe.render.drift import is_rendered
+    from plasmatui.pxe.render.drift import is_render_directory
 
     try:
         prepared, directory, compared, images = _render_and_compare(path)
@@ -259,40 +275,46 @@ def _find_drift(path: Path) -> wire.Drift:
     counts: dict[str, int] = {}
     for each in compared:
         counts[each.state] = counts.get(each.state, 0) + 1
-    rendered = is_rendered(directory)
+    rendered = is_render_directory(directory)
     files = [_to_drift_file(each, prepared, directory, rendered, images) for each in compared if each.state != "same"]
     files.sort(key=lambda file: (file.state == wire.DriftState.MISSING, file.output, file.relative))
     return wire.Drift(str(directory), time.time(), tuple(files[:MAX_DRIFTED_FILES]), counts, images)
 
 
 def _diff_deployed_file(path: Path, relative: str) -> wire.DriftDiff:
-    from plasmatui.pxe.render.drift import is_rendered
+    from plasmatui.pxe.render.drift import is_render_directory
 
     try:
         prepared, directory, compared, images = _render_and_compare(path)
     except _CannotCompareError as error:
         raise ProblemError("unsupported", clean_line(str(error), 1000)) from None
-    found = next((each for each in compared if each.file.relative == relative), None)
+    found = next((each for each in compared if each.file.relative_path == relative), None)
     if found is None:
         raise ProblemError("unsupported", f"{clean_line(relative, 200)} is not a rendered file")
     lines = found.diff() if found.error is None else ()
-    file = _to_drift_file(found, prepared, directory, is_rendered(directory), images)
+    file = _to_drift_file(found, prepared, directory, is_render_directory(directory), images)
     redactor = Redactor(None)  # deployed files may contain secrets that are not in the inventory
     redacted = tuple(redactor.redact_text(line[:MAX_DIFF_LINE_CHARS]) for line in lines[:MAX_DIFF_LINES])
     return wire.DriftDiff(file, redacted, len(lines) - len(redacted))
 
 
-def _to_drift_file(each: Compared, prepared: Prepared, directory: Path, rendered: bool, images: bool) -> wire.DriftFile:
-    from plasmatui.pxe.render.rendering import SCRIPT_OUTPUT, active_images
+def _to_drift_file(
+    each: FileComparison, prepared: RenderableInventory, directory: Path, rendered: bool, images: bool
+) -> wire.DriftFile:
+    from plasmatui.pxe.render.rendering import BOOT_SCRIPT_OUTPUT, active_images_directory
 
     output = each.file.name
     argv = ["plasmatui", "render", "--only", output]
-    if images and output == SCRIPT_OUTPUT:
-        argv += ["--images", str(active_images(prepared.site))]
+    if images and output == BOOT_SCRIPT_OUTPUT:
+        argv += ["--images", str(active_images_directory(prepared.site))]
     if rendered:
         fix = shlex.join([*argv, "-o", str(directory)])
     else:
         fix = shlex.join([*argv, "-o", "rendered"])
-        fix += " && " + shlex.join(("install", "-D", "-m644", f"rendered/{each.file.relative}", str(each.path)))
+        fix += " && " + shlex.join(
+            ("install", "-D", "-m644", f"rendered/{each.file.relative_path}", str(each.deployed_path))
+        )
     reason = each.error.strerror or str(each.error) if each.error is not None else ""
-    return wire.DriftFile(output, each.file.relative, clean_line(str(each.path), 400), each.state, reason, fix)
+    return wire.DriftFile(
+        output, each.file.relative_path, clean_line(str(each.deployed_path), 400), each.state, reason, fix
+    )

@@ -17,7 +17,7 @@ from plasmatui.engine.state.store import Store
 from plasmatui.model import wire
 from plasmatui.model.command import CommandError, ProgramTimeoutError
 from plasmatui.text import clean_line
-from plasmatui.trace.recording import withheld
+from plasmatui.trace.recording import withheld_from_trace
 
 if TYPE_CHECKING:  # asyncssh takes a fifth of a second
     from plasmatui.remote.hosts import Hosts
@@ -78,7 +78,12 @@ class RemoteCommands:
         return wire.Done()
 
     async def _run_on_all(
-        self, session: Session, number: int, body: wire.RunCommand, piped: SharedStdinBuffer, limiter: _FanoutLimiter
+        self,
+        session: Session,
+        number: int,
+        body: wire.RunCommand,
+        stdin_buffer: SharedStdinBuffer,
+        limiter: _FanoutLimiter,
     ) -> None:
         nodes = require_known_nodes(body.nodes, self._store.nodes)
         if len(as_one_line(body.command)) > MAX_COMMAND_CHARS:
@@ -89,8 +94,8 @@ class RemoteCommands:
 
         async def answer(node: str) -> None:
             async with limiter:
-                result = await self._run_on_node(node, session, number, body, piped)
-                piped.remove_node(node)
+                result = await self._run_on_node(node, session, number, body, stdin_buffer)
+                stdin_buffer.remove_node(node)
                 await session.outbound.wait_for_room()
                 session.send_item(number, result)
 
@@ -99,21 +104,21 @@ class RemoteCommands:
                 group.create_task(answer(node), name=f"command on {node}")
 
     async def _run_on_node(
-        self, node: str, session: Session, number: int, body: wire.RunCommand, piped: SharedStdinBuffer
+        self, node: str, session: Session, number: int, body: wire.RunCommand, stdin_buffer: SharedStdinBuffer
     ) -> wire.CommandResult:
-        from plasmatui.engine.command_output import CommandOutput
+        from plasmatui.engine.command_output import CommandOutputCollector
         from plasmatui.remote.channel import LiveInput
 
         audit = CommandAudit(self._store, session, node, body.command)
         audit.record_start("with --break-lock" if body.break_lock else "")
-        output = CommandOutput(
+        output = CommandOutputCollector(
             node, MAX_OUTPUT_BYTES, partial(_send_progress, session, number) if body.progress else None
         )
         argv = ("sh", "-c", LOGIN_SHELL_WRAPPER, "sh", body.command)
         try:
             host = self._hosts().system(node)
-            feed = LiveInput(piped.read(node), restarts_timeout=body.input_restarts_timeout)
-            with withheld("the user's command"):
+            feed = LiveInput(stdin_buffer.read(node), restarts_timeout=body.input_restarts_timeout)
+            with withheld_from_trace("the user's command"):
                 ran = await host.run_streaming(argv, output.add, timeout=body.timeout, input=feed, sudo=False)
         except CommandError as error:
             problem = _problem_from_error(error, node, body)

@@ -29,8 +29,10 @@ def _observed_addresses(inventory: Inventory) -> dict[str, Sighting]:
 
 
 class RouterAddresses:
-    """Polls the addresses that a router assigns to nodes, and raises a finding for each node whose address differs from
-    the inventory."""
+    """Polls the addresses that a router assigns to nodes.
+
+    It raises a finding for each node whose address differs from the inventory.
+    """
 
     def __init__(self, store: Store) -> None:
         self._findings = RaisedFindings(store, "boot servers")
@@ -39,8 +41,10 @@ class RouterAddresses:
         self._next_poll_at = 0.0
 
     def have_changed(self, inventory: Inventory) -> bool:
-        """Whether the addresses that `plasmatui serve` has observed have changed since the last call. They are read at
-        most every `POLL_INTERVAL` seconds."""
+        """Whether the addresses that `plasmatui serve` has observed have changed since the last call.
+
+        They are read at most every `POLL_INTERVAL` seconds.
+        """
         if time.monotonic() < self._next_poll_at:
             return False
         self._next_poll_at = time.monotonic() + POLL_INTERVAL

@@ -25,8 +25,10 @@ if TYPE_CHECKING:  # asyncssh takes a fifth of a second
 
 
 class ShellRequests:
-    """Answers `AskShell` with the ssh command line for a node, and audits the shell. `fingerprints` returns the host
-    keys that a node printed on its console in this boot."""
+    """Answers `AskShell` with the ssh command line for a node, and audits the shell.
+
+    `fingerprints` returns the host keys that a node printed on its console in this boot.
+    """
 
     def __init__(
         self,
@@ -82,8 +84,11 @@ class ShellRequests:
     def _ssh_argv(
         self, target: SshTarget, guest: bool, known: tuple[str, ...], *, site: str = "", accept: bool = False
     ) -> tuple[str, ...]:
-        """Return the ssh command line for `target`, with its `known` host keys. With `guest`, it is for another Unix
-        user, who cannot read the engine's SSH key or host key file, and logs in with their own key."""
+        """Return the ssh command line for `target`, with its `known` host keys.
+
+        With `guest`, it is for another Unix user, who cannot read the engine's SSH key or host key file, and logs in
+        with their own key.
+        """
         from plasmatui.remote.ssh_command import build_ssh_argv
         from plasmatui.remote.target import target_of
 
@@ -95,10 +100,10 @@ class ShellRequests:
         return build_ssh_argv(target, keys=keys, site=site, accept=accept, config=inventory.ssh.config)
 
     async def _system_ssh_argv(self, node: str, guest: bool) -> tuple[str, ...]:
-        from plasmatui.remote.target import Role
+        from plasmatui.remote.target import TargetRole
 
         inventory = self._inventory()
-        target = await self._hosts().resolve_target(node, Role.SYSTEM)
+        target = await self._hosts().resolve_target(node, TargetRole.SYSTEM)
         # ssh reads the engine's file; the site's may have changed.
         await self._hosts().host_key_file.sync_files(to_site=False)
         return self._ssh_argv(
@@ -106,14 +111,17 @@ class ShellRequests:
         )
 
     async def _installer_ssh_argv(self, node: str, guest: bool) -> tuple[str, ...]:
-        """Return the ssh command line for a node's installer. If its console showed fingerprints, connect first and
-        store the matching host key, because ssh(1) does not accept fingerprints."""
+        """Return the ssh command line for a node's installer.
+
+        If its console showed fingerprints, connect first and store the matching host key, because ssh(1) does not
+        accept fingerprints.
+        """
         from plasmatui.remote.console_fingerprints import Fingerprint
         from plasmatui.remote.host_key_policy import PinnedKeys
-        from plasmatui.remote.target import Role
+        from plasmatui.remote.target import TargetRole
 
         inventory, hosts = self._inventory(), self._hosts()
-        target = await self._hosts().resolve_target(node, Role.INSTALLER)
+        target = await self._hosts().resolve_target(node, TargetRole.INSTALLER)
         seen = self._fingerprints(node)
         if not seen:
             return self._ssh_argv(target, guest, (), accept=inventory.ssh.host_keys == "accept-new")

@@ -16,17 +16,17 @@ from typing import Final
 
 from msgspec import structs
 
-from plasmatui.flake.deployed import look
-from plasmatui.flake.records import BootNetwork, read_record, write_record
+from plasmatui.flake.deployed import read_deployed_flake
+from plasmatui.flake.records import BootNetwork, read_generation_record, write_generation_record
 from plasmatui.inventory.inventory import Inventory, Network
 from plasmatui.inventory.machines import BootWay
 from plasmatui.pxe.builtin.sightings import without_sightings
-from plasmatui.pxe.builtin.status import Mode, last_status
-from plasmatui.pxe.render.kept_defaults import DEFAULTS_LINE, STATIC_ADDRESS
+from plasmatui.pxe.builtin.status import DhcpMode, last_status
+from plasmatui.pxe.render.kept_defaults import DEFAULTS_LINE, STATIC_ADDRESS_FLAG
 
-_STATIC_UNIT: Final = re.compile(r'(?s)UseDNS = (\w+);\s*AllowList = "([\d.]+)"(.*?)(?:"\d\d-|networking\.)')
-_FIREWALL_SOURCE: Final = re.compile(r"ip saddr \{ ([\d./]+)")
-_LABELS: Final = {
+_STATIC_NETWORK_UNIT_RE: Final = re.compile(r'(?s)UseDNS = (\w+);\s*AllowList = "([\d.]+)"(.*?)(?:"\d\d-|networking\.)')
+_FIREWALL_SOURCE_RE: Final = re.compile(r"ip saddr \{ ([\d./]+)")
+_LABEL_BY_FIELD: Final = {
     "cidr": "subnet",
     "server": "boot server",
     "gateway": "gateway",
@@ -35,21 +35,25 @@ _LABELS: Final = {
 }
 
 
-def network_of(inventory: Inventory) -> BootNetwork | None:
+def boot_network_of(inventory: Inventory) -> BootNetwork | None:
     """Return the network that the built-in servers have with this inventory, if it is known."""
     pxe, network = inventory.pxe, inventory.networks.get("provisioning")
     if not pxe.builtin or pxe.server is None or network is None:
         return None
     proxy = pxe.proxy
     if proxy is None and (observed := last_status(pxe).mode) is not None:
-        proxy = observed is Mode.PROXY
+        proxy = observed is DhcpMode.PROXY
     return BootNetwork(network.cidr, pxe.server, network.gateway, network.dns, proxy)
 
 
 def with_recorded_network(inventory: Inventory, flake: Path | None) -> Inventory:
     """Return the inventory with what a flake has recorded in place of what this host sees."""
     inventory, pxe = without_sightings(inventory), inventory.pxe
-    if flake is None or not pxe.builtin or not (recorded := read_record(flake).network or _recover(inventory, flake)):
+    if (
+        flake is None
+        or not pxe.builtin
+        or not (recorded := read_generation_record(flake).network or _recover_from_configurations(inventory, flake))
+    ):
         return inventory
     network = Network("provisioning", recorded.cidr, gateway=recorded.gateway, dns=recorded.dns)
     networks = {network.name: network} | inventory.networks
@@ -60,49 +64,53 @@ def with_recorded_network(inventory: Inventory, flake: Path | None) -> Inventory
     return replace(inventory, networks=networks, pxe=replace(pxe, server=server, proxy=proxy))
 
 
-def _recorded_and_present(inventory: Inventory, flake: Path) -> tuple[BootNetwork | None, BootNetwork | None]:
-    recorded, present = network_of(with_recorded_network(inventory, flake)), network_of(inventory)
+def _recorded_and_current_network(inventory: Inventory, flake: Path) -> tuple[BootNetwork | None, BootNetwork | None]:
+    recorded, present = boot_network_of(with_recorded_network(inventory, flake)), boot_network_of(inventory)
     if recorded and present and present.proxy is None:  # the servers have not run on this host yet
         present = structs.replace(present, proxy=recorded.proxy)
     return recorded, present
 
 
-def record_present_network(inventory: Inventory, flake: Path) -> None:
+def record_current_network(inventory: Inventory, flake: Path) -> None:
     """Give the nodes this host's network from now on. Raises OSError."""
-    _, present = _recorded_and_present(inventory, flake)
-    write_record(flake, structs.replace(read_record(flake, strict=True), network=present))
+    _, present = _recorded_and_current_network(inventory, flake)
+    write_generation_record(flake, structs.replace(read_generation_record(flake, strict=True), network=present))
 
 
-def differences(inventory: Inventory, flake: Path) -> list[str]:
+def describe_network_differences(inventory: Inventory, flake: Path) -> list[str]:
     """Return a line for each value in which this host's network differs from that of the nodes."""
-    recorded, present = _recorded_and_present(inventory, flake)
+    recorded, present = _recorded_and_current_network(inventory, flake)
     if recorded is None or present is None:
         return []
     return [
-        f"{label}: {_shown(getattr(recorded, name))} in the flake, {_shown(getattr(present, name))} here"
-        for name, label in _LABELS.items()
+        f"{label}: {_format_value(getattr(recorded, name))} in the flake, {_format_value(getattr(present, name))} here"
+        for name, label in _LABEL_BY_FIELD.items()
         if getattr(recorded, name) != getattr(present, name)
     ]
 
 
-def _shown(value: object) -> str:
+def _format_value(value: object) -> str:
     if isinstance(value, bool):
         return "yes" if value else "no"
     return (" ".join(map(str, value)) if isinstance(value, tuple) else str(value or "")) or "none"
 
 
-def _recover(inventory: Inventory, flake: Path) -> BootNetwork | None:
-    """Read the network from the configurations of a flake without a record. One of them may be edited, so the most
-    common values count. What none of them contains comes from this host."""
-    texts, present = look(flake).configurations, network_of(inventory)
+def _recover_from_configurations(inventory: Inventory, flake: Path) -> BootNetwork | None:
+    """Read the network from the configurations of a flake without a record.
+
+    One of them may be edited, so the most common values count. What none of them contains comes from this host.
+    """
+    texts, present = read_deployed_flake(flake).configuration_by_node, boot_network_of(inventory)
     routed: list[BootNetwork] = []
     others: list[BootNetwork] = []
     for text in texts.values():
         with contextlib.suppress(ValueError, IndexError):
-            if unit := _STATIC_UNIT.search(text):
-                cidr, server = _addresses("address", unit[3])[0].network, IPv4Address(unit[2])
-                gateway = next((each.ip for each in _addresses("gateway", unit[3])), None)
-                found = BootNetwork(cidr, server, gateway, tuple(each.ip for each in _addresses("dns", unit[3])))
+            if unit := _STATIC_NETWORK_UNIT_RE.search(text):
+                cidr, server = _addresses_in_unit("address", unit[3])[0].network, IPv4Address(unit[2])
+                gateway = next((each.ip for each in _addresses_in_unit("gateway", unit[3])), None)
+                found = BootNetwork(
+                    cidr, server, gateway, tuple(each.ip for each in _addresses_in_unit("dns", unit[3]))
+                )
                 if unit[1] == "true":
                     routed.append(found)
                 else:
@@ -115,12 +123,12 @@ def _recover(inventory: Inventory, flake: Path) -> BootNetwork | None:
 
 def _boot_network_in_firewall(inventory: Inventory, configuration: str) -> IPv4Network | None:
     """Return the first source of a node's firewall, unless isolation has left only another network there."""
-    found = _FIREWALL_SOURCE.search(configuration)
+    found = _FIREWALL_SOURCE_RE.search(configuration)
     others = [network.cidr for name, network in inventory.networks.items() if name != "provisioning"]
     return IPv4Network(found[1]) if found and IPv4Network(found[1]) not in others else None
 
 
-def _addresses(key: str, unit: str) -> list[IPv4Interface]:
+def _addresses_in_unit(key: str, unit: str) -> list[IPv4Interface]:
     found = re.search(rf"\b{key} = \[([^]]*)\]", unit)
     return [IPv4Interface(word.strip('"')) for word in found[1].split()] if found else []
 
@@ -130,11 +138,11 @@ def _was_proxy(inventory: Inventory, flake: Path, texts: dict[str, str]) -> bool
     nodes = [
         node for name, node in inventory.nodes.items() if name in texts and inventory.boot_way(name) is BootWay.PXE
     ]
-    if any(_STATIC_UNIT.search(texts[node.name]) for node in nodes):
+    if any(_STATIC_NETWORK_UNIT_RE.search(texts[node.name]) for node in nodes):
         return False
     installed_without_address = any(
         node.provisioning_ip
-        and f"{DEFAULTS_LINE} {STATIC_ADDRESS}" in texts[node.name]
+        and f"{DEFAULTS_LINE} {STATIC_ADDRESS_FLAG}" in texts[node.name]
         and (flake / "nodes" / node.name / "hardware.nix").exists()
         for node in nodes
     )

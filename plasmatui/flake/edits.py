@@ -1,4 +1,4 @@
-"""Tell a generated file that somebody has edited from one that is only outdated."""
+"""Distinguish a generated file that somebody has edited from one that is only outdated."""
 
 from __future__ import annotations
 
@@ -8,12 +8,12 @@ from enum import Enum, auto
 from pathlib import Path
 from typing import Final
 
-from plasmatui.flake.deployed import PLANNED, STATE_VERSION, has_header, text_of
+from plasmatui.flake.deployed import PLANNED_LAYOUT_MARKER, STATE_VERSION_RE, has_generated_header, read_text_or_empty
 from plasmatui.flake.git import earlier_texts
-from plasmatui.flake.records import read_record
-from plasmatui.flake.user_flake import HEADER
+from plasmatui.flake.records import read_generation_record
+from plasmatui.flake.user_flake import GENERATED_HEADER_RE
 
-_TOKEN: Final = re.compile(
+_NIX_TOKEN_RE: Final = re.compile(
     r"""(?P<comment> \#[^\n]* )
       | (?P<indented> ''(?: ''['$\\] | '(?!') | [^'] )*'' )
       | "(?: \\. | [^"\\] )*"
@@ -30,7 +30,7 @@ CONFLICT_ADVICE = (
 )
 
 
-class State(Enum):
+class GeneratedFileState(Enum):
     """How a file compares with the text that would be generated now."""
 
     CURRENT = auto()
@@ -40,54 +40,60 @@ class State(Enum):
     UNKNOWN = auto()  # edited or outdated: it was written before digests were recorded
 
 
-def locate(path: str) -> tuple[str, str]:
+def split_at_record_folder(path: str) -> tuple[str, str]:
     """Return the folder that has the record of a file of the flake, and the file's path in that folder."""
     folder, _, name = path.rpartition("/")
     return (folder, name) if path.startswith("nodes/") else ("", path)
 
 
-def digest(text: str) -> str:
-    """The header, the layout's mark and the release do not count: none of them is a change of the inventory."""
-    return _hash(_body(text))
+def text_digest(text: str) -> str:
+    """Return a hash of a generated text.
+
+    The header, the layout's mark and the release do not count: none of them is a change of the inventory.
+    """
+    return _hash(_without_volatile_parts(text))
 
 
 def token_digest(text: str) -> str:
-    """Same as `digest`, and what a formatter changes does not count either."""
-    return _hash("\0".join(_tokens(_body(text))))
+    """Return a hash like `text_digest`, which also ignores what a formatter changes."""
+    return _hash("\0".join(_tokens(_without_volatile_parts(text))))
 
 
-def is_same(text: str, other: str) -> bool:
+def is_same_but_for_format(text: str, other: str) -> bool:
     return token_digest(text) == token_digest(other)
 
 
-def is_recorded(flake: Path, path: str, text: str) -> bool:
+def is_last_generated_text(flake: Path, path: str, text: str) -> bool:
     """Whether a text is the one that was last generated for a file, however it is formatted."""
-    folder, name = locate(path)
-    record = read_record(flake / folder)
+    folder, name = split_at_record_folder(path)
+    record = read_generation_record(flake / folder)
     if name not in record.digests:
         return False
-    if digest(text) == record.digests[name]:
+    if text_digest(text) == record.digests[name]:
         return True
     if name in record.token_digests:
         return token_digest(text) == record.token_digests[name]
     # A record of 0.7.0 knows only the exact text, which git may still have.
-    return any(digest(each) == record.digests[name] and is_same(each, text) for each in earlier_texts(flake, path))
+    return any(
+        text_digest(each) == record.digests[name] and is_same_but_for_format(each, text)
+        for each in earlier_texts(flake, path)
+    )
 
 
-def state_of(flake: Path, path: str, wanted: str) -> State:
-    text = text_of(flake / path)
-    if text == wanted or _tokens(HEADER.sub("", text)) == _tokens(HEADER.sub("", wanted)):
-        return State.CURRENT
-    if not text or is_same(text, wanted) or is_recorded(flake, path, text):
-        return State.OUTDATED
-    folder, name = locate(path)
-    if name not in read_record(flake / folder).digests:
-        return State.UNKNOWN if has_header(flake / path) else State.EDITED
-    return State.EDITED if is_recorded(flake, path, wanted) else State.CONFLICT
+def state_of(flake: Path, path: str, wanted: str) -> GeneratedFileState:
+    text = read_text_or_empty(flake / path)
+    if text == wanted or _tokens(GENERATED_HEADER_RE.sub("", text)) == _tokens(GENERATED_HEADER_RE.sub("", wanted)):
+        return GeneratedFileState.CURRENT
+    if not text or is_same_but_for_format(text, wanted) or is_last_generated_text(flake, path, text):
+        return GeneratedFileState.OUTDATED
+    folder, name = split_at_record_folder(path)
+    if name not in read_generation_record(flake / folder).digests:
+        return GeneratedFileState.UNKNOWN if has_generated_header(flake / path) else GeneratedFileState.EDITED
+    return GeneratedFileState.EDITED if is_last_generated_text(flake, path, wanted) else GeneratedFileState.CONFLICT
 
 
-def _body(text: str) -> str:
-    return STATE_VERSION.sub("", HEADER.sub("", text).replace(PLANNED, ""))
+def _without_volatile_parts(text: str) -> str:
+    return STATE_VERSION_RE.sub("", GENERATED_HEADER_RE.sub("", text).replace(PLANNED_LAYOUT_MARKER, ""))
 
 
 def _hash(text: str) -> str:
@@ -97,7 +103,7 @@ def _hash(text: str) -> str:
 def _tokens(text: str) -> list[str]:
     """Formatters break lines, indent strings, and put a comma after a function's last argument."""
     tokens = []
-    for token in _TOKEN.finditer(text):
+    for token in _NIX_TOKEN_RE.finditer(text):
         if token["comment"] or token["indented"]:
             tokens += [line.strip() for line in token[0].splitlines()]
         elif not token["last_comma"]:
@@ -105,5 +111,5 @@ def _tokens(text: str) -> list[str]:
     return tokens
 
 
-def conflict_text(paths: str) -> str:
+def conflict_message(paths: str) -> str:
     return f"The inventory needs a change in {paths} of the flake, which somebody has edited."

@@ -10,7 +10,7 @@ from concurrent.futures import ThreadPoolExecutor
 from ipaddress import IPv4Address, IPv4Network, ip_address
 from typing import Final
 
-from plasmatui.flake.firewall import Firewall, generated_firewall
+from plasmatui.flake.firewall import GeneratedFirewall, generated_firewall
 from plasmatui.inventory.builtin import with_card
 from plasmatui.inventory.checks import Check, place_of
 from plasmatui.inventory.fields import Problems
@@ -20,37 +20,41 @@ from plasmatui.inventory.openings import client_ports, is_store, peer_ports, ser
 from plasmatui.inventory.ranges import fold
 from plasmatui.inventory.sections.nodes import Places
 from plasmatui.remote.ssh_config import SshConfig
-from plasmatui.remote.target import Role, target_of
+from plasmatui.remote.target import TargetRole, target_of
 from plasmatui.remote.target_settings import find_settings, jump_hosts_of
 
 
-def lockout_warnings(firewall: Firewall, sources: Mapping[str, IPv4Address], *, guessed: bool = False) -> list[str]:
+def lockout_warnings(
+    firewall: GeneratedFirewall, sources: Mapping[str, IPv4Address], *, is_guessed: bool = False
+) -> list[str]:
     """Warn of each address of this host that the rules block.
 
     Args:
         sources: by node, the address that this host's requests come from.
-        guessed: no node has confirmed these addresses.
+        is_guessed: no node has confirmed these addresses.
     """
     nodes: defaultdict[IPv4Address, list[str]] = defaultdict(list)
     services: defaultdict[IPv4Address, dict[str, Service]] = defaultdict(dict)
     for node, source in sources.items():
-        if firewall.openings.covers(node) and (blocked := firewall.blocked(node, source)):
+        if firewall.openings.covers(node) and (blocked := firewall.blocked_services(node, source)):
             nodes[source].append(node)
             services[source] |= {service.name: service for service in blocked}
     warnings = []
     for source, by_name in services.items():
-        lines = dict.fromkeys(_inventory_line(firewall, each, source, services) for each in by_name.values())
+        lines = dict.fromkeys(_advise_inventory_change(firewall, each, source, services) for each in by_name.values())
         text = (
             f"The generated firewall blocks this host ({source}) from {', '.join(by_name)} on {fold(nodes[source])}. "
             f"In the inventory, {' and '.join(lines)}. Installed nodes then need an update."
         )
-        if guessed:
+        if is_guessed:
             text += " Behind NAT, `plasmatui check --online` shows the address that the nodes see."
         warnings.append(text)
     return warnings
 
 
-def _inventory_line(firewall: Firewall, service: Service, source: IPv4Address, blocked: Iterable[IPv4Address]) -> str:
+def _advise_inventory_change(
+    firewall: GeneratedFirewall, service: Service, source: IPv4Address, blocked: Iterable[IPv4Address]
+) -> str:
     if not firewall.openings.restricts(service):
         return f"add `host-{str(source).replace('.', '-')}: {{cidr: {source}/32}}` under `networks`"
     # The key replaces the default, so the line repeats the hosts that are admitted now.
@@ -59,7 +63,7 @@ def _inventory_line(firewall: Firewall, service: Service, source: IPv4Address, b
     return f"set `render: {{management_hosts: [{listed}]}}`"
 
 
-def missing_rule_warnings(firewall: Firewall, nodes: Collection[str]) -> dict[str, str]:
+def missing_rule_warnings(firewall: GeneratedFirewall, nodes: Collection[str]) -> dict[str, str]:
     """Return a warning for each service of these nodes that runs outside the inventory's networks, by its name."""
     warnings = {}
     services = {service.name: service for node in nodes for service in firewall.services.get(node, ())}
@@ -77,7 +81,7 @@ def missing_rule_warnings(firewall: Firewall, nodes: Collection[str]) -> dict[st
         if not outside:
             continue
         if is_private:
-            whom, line = "its members", _members_line(firewall.inventory, service, members, ports)
+            whom, line = "its members", _rule_admitting_members(firewall.inventory, service, members, ports)
         else:
             whom, line = "every address", f"networking.firewall.allowedTCPPorts = [ {' '.join(map(str, ports))} ];"
         warnings[name] = (
@@ -87,7 +91,9 @@ def missing_rule_warnings(firewall: Firewall, nodes: Collection[str]) -> dict[st
     return warnings
 
 
-def _members_line(inventory: Inventory, service: Service, members: Iterable[str], ports: Iterable[int]) -> str:
+def _rule_admitting_members(
+    inventory: Inventory, service: Service, members: Iterable[str], ports: Iterable[int]
+) -> str:
     sources: defaultdict[str, list[str]] = defaultdict(list)
     for node in members:
         addresses = _addresses_of(inventory, node)
@@ -113,35 +119,35 @@ def _addresses_of(inventory: Inventory, node: str) -> list[IpAddress]:
     return list(dict.fromkeys(addresses))
 
 
-def offline_lockout_warnings(firewall: Firewall, nodes: Collection[str]) -> list[str]:
+def offline_lockout_warnings(firewall: GeneratedFirewall, nodes: Collection[str]) -> list[str]:
     """Same as `lockout_warnings`, from this host's routes alone. They do not show where a jump host connects from.
 
     It may run `ssh -G`, and blocks until that has answered.
     """
-    recorded = firewall.hosts_to_record()
+    recorded = firewall.management_hosts_to_record()
     blocked = {
         node: source
-        for node, source in firewall.routed_sources().items()
-        if node in nodes and source not in recorded and firewall.blocked(node, source)
+        for node, source in firewall.source_address_by_node().items()
+        if node in nodes and source not in recorded and firewall.blocked_services(node, source)
     }
     if not blocked:
         return []
     with ThreadPoolExecutor(1) as thread:  # the caller's thread may already run an event loop
-        behind_jump = thread.submit(asyncio.run, _behind_jump_hosts(firewall.inventory, blocked)).result()
+        behind_jump = thread.submit(asyncio.run, _nodes_behind_jump_hosts(firewall.inventory, blocked)).result()
     sources = {node: source for node, source in blocked.items() if node not in behind_jump}
-    return lockout_warnings(firewall, sources, guessed=True)
+    return lockout_warnings(firewall, sources, is_guessed=True)
 
 
-async def _behind_jump_hosts(inventory: Inventory, nodes: Collection[str]) -> set[str]:
+async def _nodes_behind_jump_hosts(inventory: Inventory, nodes: Collection[str]) -> set[str]:
     config = SshConfig(inventory.ssh.config)
-    targets = [target_of(inventory, node, Role.SYSTEM) for node in nodes]
+    targets = [target_of(inventory, node, TargetRole.SYSTEM) for node in nodes]
     found = await asyncio.gather(*(find_settings(config, target) for target in targets))
     return {
         target.node for target, (_, settings) in zip(targets, found, strict=True) if jump_hosts_of(target, settings)
     }
 
 
-def _report(inventory: Inventory, places: Places, problems: Problems) -> None:
+def _check_firewall(inventory: Inventory, places: Places, problems: Problems) -> None:
     firewall = generated_firewall(with_card(inventory))
     if firewall is None:
         return
@@ -151,4 +157,6 @@ def _report(inventory: Inventory, places: Places, problems: Problems) -> None:
         problems.warning(place_of(places, "services", service), warning)
 
 
-FIREWALL: Final = Check("firewall", "a generated firewall admits this host and each service's members", _report)
+FIREWALL_CHECK: Final = Check(
+    "firewall", "a generated firewall admits this host and each service's members", _check_firewall
+)

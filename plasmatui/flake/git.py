@@ -1,4 +1,4 @@
-"""What the generator asks and tells git. In a repository, nix sees only the tracked files."""
+"""The git commands of the flake generator. In a repository, nix sees only the tracked files."""
 
 from __future__ import annotations
 
@@ -13,36 +13,40 @@ from plasmatui.text import clean_line
 
 GIT_TIMEOUT: Final = 60.0
 
-_MOST_VERSIONS: Final = 10
+_MAX_EARLIER_VERSIONS: Final = 10
 
 
-def tell_git(directory: Path, paths: Collection[str]) -> list[str]:
-    """Make git track these files, if the directory lies in a repository: nix sees no others there. Return the other
-    Nix files that git does not track. Raises OSError."""
+def track_in_git(directory: Path, paths: Collection[str]) -> list[str]:
+    """Make git track these files, if the directory lies in a repository: nix sees no others there.
+
+    Return the other Nix files that git does not track. Raises OSError.
+    """
     if not _is_in_git(directory):
         return []
-    untracked = _git(directory, "ls-files", "--others", "-z").split("\0")
+    untracked = _run_git(directory, "ls-files", "--others", "-z").split("\0")
     # Version 0.6.0 used --intent-to-add. `git stash` refuses such files, and `git restore` empties them.
-    announced = _git(directory, "diff", "--name-only", "--no-renames", "--diff-filter=A", "--relative", "-z")
+    announced = _run_git(directory, "diff", "--name-only", "--no-renames", "--diff-filter=A", "--relative", "-z")
     if new := [path for path in (*untracked, *announced.split("\0")) if path in paths]:
-        _git(directory, "add", "--force", "--", *new)
+        _run_git(directory, "add", "--force", "--", *new)
     return [path for path in untracked if path.endswith(".nix") and path not in paths]
 
 
-def tell_git_of_moves(directory: Path, moves: Mapping[str, str]) -> None:
+def track_moves_in_git(directory: Path, moves: Mapping[str, str]) -> None:
     """Make git track the files of moved folders under their new names, or no longer for "". Raises OSError."""
     if moves and directory.is_dir() and _is_in_git(directory):
-        tracked = [path.partition("/") for path in _git(directory, "ls-files", "-z", "--", *moves).split("\0") if path]
-        tell_git(directory, {f"{moves[old]}/{path}" for old, _, path in tracked})
+        tracked = [
+            path.partition("/") for path in _run_git(directory, "ls-files", "-z", "--", *moves).split("\0") if path
+        ]
+        track_in_git(directory, {f"{moves[old]}/{path}" for old, _, path in tracked})
         if tracked:
-            _git(directory, "add", "--update", "--", *{old for old, _, _ in tracked})
+            _run_git(directory, "add", "--update", "--", *{old for old, _, _ in tracked})
 
 
 def committed_files(directory: Path) -> frozenset[str]:
     """Return the tracked files below a directory if its whole repository is as it was committed, and otherwise none."""
     with contextlib.suppress(OSError):
-        if _is_in_git(directory) and not _git(directory, "status", "--porcelain", "--untracked-files=no"):
-            return frozenset(filter(None, _git(directory, "ls-files", "-z").split("\0")))
+        if _is_in_git(directory) and not _run_git(directory, "status", "--porcelain", "--untracked-files=no"):
+            return frozenset(filter(None, _run_git(directory, "ls-files", "-z").split("\0")))
     return frozenset()
 
 
@@ -51,21 +55,23 @@ def earlier_texts(directory: Path, path: str) -> Iterator[str]:
     if not _is_in_git(directory):
         return
     with contextlib.suppress(OSError):
-        yield _git(directory, "show", f":./{path}")
-        for commit in _git(directory, "rev-list", f"--max-count={_MOST_VERSIONS}", "HEAD", "--", path).split():
-            yield _git(directory, "show", f"{commit}:./{path}")
+        yield _run_git(directory, "show", f":./{path}")
+        for commit in _run_git(
+            directory, "rev-list", f"--max-count={_MAX_EARLIER_VERSIONS}", "HEAD", "--", path
+        ).split():
+            yield _run_git(directory, "show", f"{commit}:./{path}")
 
 
 def _is_in_git(directory: Path) -> bool:
     return any((each / ".git").exists() for each in (directory, *directory.parents))
 
 
-def _git(directory: Path, *words: str) -> str:
-    argv = ("git", "--no-optional-locks", "-C", str(directory), *words)
+def _run_git(directory: Path, *arguments: str) -> str:
+    argv = ("git", "--no-optional-locks", "-C", str(directory), *arguments)
     try:
         ran = subprocess.run(argv, capture_output=True, stdin=subprocess.DEVNULL, timeout=GIT_TIMEOUT, check=False)
     except subprocess.TimeoutExpired:
-        raise OSError(f"git {words[0]} timed out after {GIT_TIMEOUT:g} s") from None
+        raise OSError(f"git {arguments[0]} timed out after {GIT_TIMEOUT:g} s") from None
     if ran.returncode:
-        raise OSError(f"git {words[0]} failed: {clean_line(ran.stderr.decode(errors='replace').strip(), 200)}")
+        raise OSError(f"git {arguments[0]} failed: {clean_line(ran.stderr.decode(errors='replace').strip(), 200)}")
     return os.fsdecode(ran.stdout)

@@ -5,21 +5,26 @@ from __future__ import annotations
 from collections.abc import Collection
 from pathlib import Path
 
-from plasmatui.flake.deployed import text_of
-from plasmatui.flake.edits import State, state_of
-from plasmatui.flake.generated import REPLACED, generate_again, keep_copy, place_of
-from plasmatui.flake.records import read_record
+from plasmatui.flake.deployed import read_text_or_empty
+from plasmatui.flake.edits import GeneratedFileState, state_of
+from plasmatui.flake.generated import (
+    REPLACED_FILES_FOLDER,
+    generated_flake_directory,
+    keep_numbered_copy,
+    update_generated_flake,
+)
+from plasmatui.flake.records import read_generation_record
 from plasmatui.inventory.inventory import Inventory
 from plasmatui.inventory.secret_paths import node_secrets
-from plasmatui.pxe.render.files import Written, rendered_in, write
-from plasmatui.pxe.render.output import File
+from plasmatui.pxe.render.files import WriteResult, rendered_paths_in, write_rendered_files
+from plasmatui.pxe.render.output import RenderedFile
 
 
 def outputs_in_use(inventory: Inventory, directory: Path) -> set[str]:
     """Return the outputs whose files in a directory are those that a site's nodes are built with."""
     outputs = set()
     flake = (directory / "flake").resolve()
-    if flake == inventory.flake_directory or read_record(flake).digests:
+    if flake == inventory.flake_directory or read_generation_record(flake).digests:
         outputs.add("flake")
     if (directory / "secrets").resolve() in node_secrets(inventory):
         outputs.add("first-boot")
@@ -27,26 +32,32 @@ def outputs_in_use(inventory: Inventory, directory: Path) -> set[str]:
 
 
 def write_keeping_edits(
-    inventory: Inventory, files: Collection[File], directory: Path, only: Collection[str]
-) -> tuple[Written, list[Path]]:
-    """Same as `write`. Also return the copies of the files that may have had edits. Raises WriteError or OSError."""
+    inventory: Inventory, files: Collection[RenderedFile], directory: Path, only: Collection[str]
+) -> tuple[WriteResult, list[Path]]:
+    """Write rendered files like `write_rendered_files`, and keep copies of those that may have had edits.
+
+    Return the result and the copies. Raises WriteError or OSError.
+    """
     in_use = outputs_in_use(inventory, directory)
-    rendered = set(rendered_in(directory) if in_use else ())  # `write` replaces no others
+    rendered = set(rendered_paths_in(directory) if in_use else ())  # `write_rendered_files` replaces no others
     copies = []
     for file in files:
-        if file.name in in_use and file.relative in rendered and _may_have_edits(file, directory):
-            copy = directory / (REPLACED if file.name == "flake" else "secrets/_replaced") / file.path
-            keep_copy(directory / file.relative, copy)
+        if file.name in in_use and file.relative_path in rendered and _may_have_edits(file, directory):
+            copy = directory / (REPLACED_FILES_FOLDER if file.name == "flake" else "secrets/_replaced") / file.path
+            keep_numbered_copy(directory / file.relative_path, copy)
             copies.append(copy)
-    written = write(files, directory, only, spared=in_use)
+    written = write_rendered_files(files, directory, only, unpruned_outputs=in_use)
     flake = (directory / "flake").resolve()
-    has_records = flake == place_of(inventory) and bool(read_record(flake).digests)
+    has_records = flake == generated_flake_directory(inventory) and bool(read_generation_record(flake).digests)
     if has_records and any(file.name == "flake" for file in files):
-        generate_again(inventory)  # or the next change of the inventory would take the new texts for edits
+        update_generated_flake(inventory)  # or the next change of the inventory would take the new texts for edits
     return written, copies
 
 
-def _may_have_edits(file: File, directory: Path) -> bool:
+def _may_have_edits(file: RenderedFile, directory: Path) -> bool:
     if file.name == "flake":
-        return state_of(directory / "flake", file.path, file.text) not in (State.CURRENT, State.OUTDATED)
-    return text_of(directory / file.relative) not in ("", file.text)
+        return state_of(directory / "flake", file.path, file.text) not in (
+            GeneratedFileState.CURRENT,
+            GeneratedFileState.OUTDATED,
+        )
+    return read_text_or_empty(directory / file.relative_path) not in ("", file.text)

@@ -6,15 +6,15 @@ import re
 from collections.abc import Collection
 from typing import Final
 
-from plasmatui.flake.deployed import PLANNED, Deployed, imports_of
+from plasmatui.flake.deployed import PLANNED_LAYOUT_MARKER, DeployedFlake, imported_layout_paths
 from plasmatui.inventory.disk_layouts import ALL, layout_of
 from plasmatui.inventory.inventory import Inventory
 from plasmatui.inventory.ranges import fold
 from plasmatui.model.node import Node
 from plasmatui.pxe.render.nix import to_nix
 
-_DISKS: Final = re.compile(r"\bdisks = \[[^]]*\]")
-_STRING: Final = re.compile(r'"([^"\n]*)"')
+_DISKS_LIST_RE: Final = re.compile(r"\bdisks = \[[^]]*\]")
+_NIX_STRING_RE: Final = re.compile(r'"([^"\n]*)"')
 
 
 def wanted_layout(inventory: Inventory, node: Node) -> str:
@@ -30,11 +30,14 @@ def wanted_layout(inventory: Inventory, node: Node) -> str:
 
 
 def installed_layout(node: Node, text: str) -> str:
-    """Return the layout of a node that was installed with `text`. Only a replaced disk of a mirror is taken from the
-    inventory: GRUB must be written to it, and no file system names it."""
-    text = text.replace(PLANNED, "")
-    if found := _DISKS.search(text):
-        disks = _STRING.findall(found[0])
+    """Return the layout of a node that was installed with `text`.
+
+    Only a replaced disk of a mirror is taken from the inventory: GRUB must be written to it, and no file system names
+    it.
+    """
+    text = text.replace(PLANNED_LAYOUT_MARKER, "")
+    if found := _DISKS_LIST_RE.search(text):
+        disks = _NIX_STRING_RE.findall(found[0])
         if len(disks) == len(node.disks) and sum(old != new for old, new in zip(disks, node.disks, strict=True)) == 1:
             return text.replace(found[0], f"disks = {to_nix(list(node.disks))}") if len(disks) > 1 else text
     return text
@@ -42,15 +45,18 @@ def installed_layout(node: Node, text: str) -> str:
 
 def name_of_layout(text: str) -> str:
     """Return which of our layouts a `disko.nix` imports, or ""."""
-    return next((name for name in ALL if f"disko/{name}.nix" in imports_of(text)), "")
+    return next((name for name in ALL if f"disko/{name}.nix" in imported_layout_paths(text)), "")
 
 
-def layout_notes(inventory: Inventory, nodes: Collection[Node], deployed: Deployed) -> list[str]:
+def layout_notes(inventory: Inventory, nodes: Collection[Node], deployed: DeployedFlake) -> list[str]:
     """Return a sentence if the inventory describes other disks than some of these nodes were installed with."""
     differing = []
     for node in nodes:
-        texts = installed_layout(node, deployed.layouts.get(node.name, "")), wanted_layout(inventory, node)
-        old, new = ((name_of_layout(text), _STRING.findall(text)) for text in texts)
+        texts = (
+            installed_layout(node, deployed.installed_layout_by_node.get(node.name, "")),
+            wanted_layout(inventory, node),
+        )
+        old, new = ((name_of_layout(text), _NIX_STRING_RE.findall(text)) for text in texts)
         if old[0] and old != new:
             differing.append(node.name)
     text = (

@@ -7,23 +7,23 @@ from typing import Final
 
 from plasmatui.flake import node_configs
 from plasmatui.pxe.render import output as servers
-from plasmatui.pxe.render.output import File, Files, Outputs, Request
+from plasmatui.pxe.render.output import OutputFiles, RenderedFile, RendererByOutput, RenderRequest
 
 
-def _flake(request: Request) -> Files:
-    files = node_configs.flake(request.inventory, request.kept)
+def _flake_files(request: RenderRequest) -> OutputFiles:
+    files = node_configs.render_flake(request.inventory, request.kept)
     return [("flake", path, text) for path, text in files.items()]
 
 
-def _all_outputs() -> Outputs:
-    outputs = dict(servers.OUTPUTS)
+def _all_outputs() -> RendererByOutput:
+    outputs = dict(servers.RENDERER_BY_OUTPUT)
     first_boot = outputs.pop("first-boot")
-    return {**outputs, "flake": _flake, "first-boot": first_boot}
+    return {**outputs, "flake": _flake_files, "first-boot": first_boot}
 
 
-OUTPUTS: Final = _all_outputs()
+ALL_RENDERERS_BY_OUTPUT: Final = _all_outputs()
 
 
-def render(request: Request, only: Collection[str] = ()) -> tuple[File, ...]:
+def render_all_outputs(request: RenderRequest, only: Collection[str] = ()) -> tuple[RenderedFile, ...]:
     """Render all outputs, or the named ones. Raises RefusedError."""
-    return servers.render(request, only, OUTPUTS)
+    return servers.render_outputs(request, only, ALL_RENDERERS_BY_OUTPUT)

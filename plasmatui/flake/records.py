@@ -15,7 +15,7 @@ import msgspec
 from plasmatui.base.files import write_atomic
 from plasmatui.decoding import prepare_decoding
 
-RECORD: Final = "generated.json"
+RECORD_FILE: Final = "generated.json"
 
 
 class BootNetwork(msgspec.Struct, frozen=True):
@@ -28,7 +28,7 @@ class BootNetwork(msgspec.Struct, frozen=True):
     proxy: bool | None = None
 
 
-class Record(msgspec.Struct, omit_defaults=True):
+class GenerationRecord(msgspec.Struct, omit_defaults=True):
     """The record of one folder.
 
     Attributes:
@@ -50,22 +50,24 @@ class Record(msgspec.Struct, omit_defaults=True):
     management_hosts: tuple[IPv4Address, ...] = ()
 
 
-prepare_decoding(Record)
+prepare_decoding(GenerationRecord)
 
 
-def read_record(folder: Path, *, strict: bool = False) -> Record:
+def read_generation_record(folder: Path, *, strict: bool = False) -> GenerationRecord:
     """Return a folder's record. One that cannot be read counts as empty, or raises OSError with `strict`."""
-    file = folder / RECORD
+    file = folder / RECORD_FILE
     try:
         if file.is_file():
-            return msgspec.json.decode(file.read_bytes(), type=Record, dec_hook=lambda kind, text: kind(str(text)))
+            return msgspec.json.decode(
+                file.read_bytes(), type=GenerationRecord, dec_hook=lambda kind, text: kind(str(text))
+            )
     except (OSError, msgspec.DecodeError, UnicodeError, RecursionError) as error:
         if strict:
             raise OSError(f"{file} cannot be read ({error}). Restore it, or delete it.") from None
-    return Record()
+    return GenerationRecord()
 
 
-def write_record(folder: Path, record: Record) -> None:
-    if record != read_record(folder):
+def write_generation_record(folder: Path, record: GenerationRecord) -> None:
+    if record != read_generation_record(folder):
         data = msgspec.json.encode(record, enc_hook=str, order="deterministic")
-        write_atomic(folder / RECORD, msgspec.json.format(data) + b"\n", 0o644)
+        write_atomic(folder / RECORD_FILE, msgspec.json.format(data) + b"\n", 0o644)

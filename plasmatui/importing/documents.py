@@ -12,155 +12,159 @@ from collections.abc import Iterator
 from typing import Final
 
 from plasmatui.importing import xmltree
-from plasmatui.importing.machine import UnreadableError
+from plasmatui.importing.machine import UnreadableListError
 from plasmatui.inventory.text.counting import YAML_VALUES
 from plasmatui.inventory.text.tree import Mapping, Node, Scalar, parse
 
-MOST_VALUES: Final = 1_000_000
+MAX_VALUES: Final = 1_000_000
 """Most values in a file, counting repetitions by aliases."""
-DEEPEST: Final = 64
-LARGEST_YAML: Final = 8 << 20
+MAX_NESTING_DEPTH: Final = 64
+MAX_YAML_CHARS: Final = 8 << 20
 """Most characters of YAML, which needs a hundred times its size in memory. A metal3 machine with its state has 10
 kB."""
 
 
-class Word(str):
-    """A scalar."""
+class ScalarValue(str):
+    """A scalar as text, with its line number."""
 
     line: int
 
-    def __new__(cls, text: str = "", line: int = 0) -> Word:
+    def __new__(cls, text: str = "", line: int = 0) -> ScalarValue:
         made = super().__new__(cls, text)
         made.line = line
         return made
 
 
-class Fields(dict[str, "Item"]):
-    """A mapping."""
+class MappingValue(dict[str, "DocumentValue"]):
+    """A mapping with its line number."""
 
     line: int = 0
 
 
-class Items(list["Item"]):
-    """A list."""
+class ListValue(list["DocumentValue"]):
+    """A list with its line number."""
 
     line: int = 0
 
 
-Item = Word | Fields | Items
+DocumentValue = ScalarValue | MappingValue | ListValue
 
 
-def at(item: Item, *path: str) -> Item:
-    """Return the value below nested keys, or an empty word if a key is missing."""
+def value_at(item: DocumentValue, *path: str) -> DocumentValue:
+    """Return the value below nested keys, or an empty scalar if a key is missing."""
     for key in path:
-        found = item.get(key) if isinstance(item, Fields) else None
+        found = item.get(key) if isinstance(item, MappingValue) else None
         if found is None:
-            return Word()
+            return ScalarValue()
         item = found
     return item
 
 
-def word(item: Item, *path: str) -> Word:
+def scalar_at(item: DocumentValue, *path: str) -> ScalarValue:
     """Return a scalar below nested keys; empty for anything else."""
-    found = at(item, *path)
-    return found if isinstance(found, Word) else Word()
+    found = value_at(item, *path)
+    return found if isinstance(found, ScalarValue) else ScalarValue()
 
 
-def first_word(item: Item, *keys: str) -> Word:
+def first_scalar_of(item: DocumentValue, *keys: str) -> ScalarValue:
     """Return the scalar of the first key that has one."""
-    return next((found for key in keys if (found := word(item, key))), Word())
+    return next((found for key in keys if (found := scalar_at(item, key))), ScalarValue())
 
 
-def fields(item: Item, *path: str) -> Fields:
+def mapping_at(item: DocumentValue, *path: str) -> MappingValue:
     """Return a mapping below nested keys; empty for anything else."""
-    found = at(item, *path)
-    return found if isinstance(found, Fields) else Fields()
+    found = value_at(item, *path)
+    return found if isinstance(found, MappingValue) else MappingValue()
 
 
-def items(item: Item, *path: str) -> Items:
+def list_at(item: DocumentValue, *path: str) -> ListValue:
     """Return a list below nested keys; empty for anything else."""
-    found = at(item, *path)
-    return found if isinstance(found, Items) else Items()
+    found = value_at(item, *path)
+    return found if isinstance(found, ListValue) else ListValue()
 
 
-def mappings(item: Item, *path: str) -> list[Fields]:
+def mappings_at(item: DocumentValue, *path: str) -> list[MappingValue]:
     """Return the mappings of a list below nested keys."""
-    return [each for each in items(item, *path) if isinstance(each, Fields)]
+    return [each for each in list_at(item, *path) if isinstance(each, MappingValue)]
 
 
-def mappings_below(documents: list[Item], deepest: int = 8) -> Iterator[tuple[str, Fields]]:
+def walk_mappings(documents: list[DocumentValue], max_depth: int = 8) -> Iterator[tuple[str, MappingValue]]:
     """Return every mapping with its key, each once, in the order of the file."""
-    waiting: list[tuple[str, Item, int]] = [("", document, 0) for document in reversed(documents)]
+    waiting: list[tuple[str, DocumentValue, int]] = [("", document, 0) for document in reversed(documents)]
     seen: set[int] = set()
     while waiting:
         key, item, depth = waiting.pop()
-        if isinstance(item, Word) or id(item) in seen or depth > deepest:
+        if isinstance(item, ScalarValue) or id(item) in seen or depth > max_depth:
             continue
         seen.add(id(item))
-        if isinstance(item, Fields):
+        if isinstance(item, MappingValue):
             yield key, item
             waiting += [(name, value, depth + 1) for name, value in reversed(item.items())]
         else:
             waiting += [("", value, depth + 1) for value in reversed(item)]
 
 
-KEA_INCLUDE: Final = r'<\?\s*include\s*"([^"\n]+)"\s*\?>'
+KEA_INCLUDE_PATTERN: Final = r'<\?\s*include\s*"([^"\n]+)"\s*\?>'
 """Kea's lexer replaces this by the text of a file, between any two tokens."""
 
-_STRUCTURED: Final = re.compile(
+_YAML_OR_JSON_START_RE: Final = re.compile(
     r"""(?:[^\S\n]*(?:(?:#|//)[^\n]*)?\n)*[^\S\n]*"""
     r"""(?:---|/\*|<\?\s*include|%(?:YAML|TAG)\s|[\[{]|[-?]\s|(?:&[\w-]+|![\w!/:.-]+)[^\S\n]*\n"""
     r"""|(?:"[^"\n]*"|'[^'\n]*')[^\S\n]*:|["']?[^\s"',;|=#][^"',;|=#\n]*?(?:["']\s*)?:(?:\s|$))"""
 )
-_NO_TOKEN: Final = re.compile(rf"\s+|(?:#|//)[^\n]*|/\*.*?\*/|{KEA_INCLUDE}", re.S)
-_SURELY_JSON: Final = re.compile(r'[\[{]\s*["{\[\]}/<]')
-_QUOTED_FIRST_KEY: Final = re.compile(r'[\s\[]*\{\s*"')
-_JSON_MEMBER: Final = re.compile(r'"[^"\n]*"\s*:')
-_JSON_LITERAL: Final = re.compile(r"true|false|null|-?[0-9][0-9.eE+-]*")
-_YAML_LINE: Final = re.compile(r"""\s*(?:-\s|#|---|["']?[\w./\[\]-][\w./ \[\]-]*["']?:(?:\s|$))""")
-_PREAMBLE: Final = re.compile(r"(?m)^Machine-readable output follows:[^\S\n]*\n")
+_BLANK_OR_COMMENT_RE: Final = re.compile(rf"\s+|(?:#|//)[^\n]*|/\*.*?\*/|{KEA_INCLUDE_PATTERN}", re.S)
+_JSON_START_RE: Final = re.compile(r'[\[{]\s*["{\[\]}/<]')
+_QUOTED_FIRST_KEY_RE: Final = re.compile(r'[\s\[]*\{\s*"')
+_JSON_MEMBER_RE: Final = re.compile(r'"[^"\n]*"\s*:')
+_JSON_LITERAL_RE: Final = re.compile(r"true|false|null|-?[0-9][0-9.eE+-]*")
+_YAML_LINE_RE: Final = re.compile(r"""\s*(?:-\s|#|---|["']?[\w./\[\]-][\w./ \[\]-]*["']?:(?:\s|$))""")
+_MAAS_PREAMBLE_RE: Final = re.compile(r"(?m)^Machine-readable output follows:[^\S\n]*\n")
 """What the client of MAAS prints before its JSON, below a line such as `Success.`"""
 
 
-def marks_of_values(text: str) -> str:
+def value_counting_pattern(text: str) -> str:
     """Return a pattern that matches about once for each value, "" if the text is neither YAML, JSON nor XML."""
     if xmltree.is_xml(text):
         return r"<[^/]|=[\"']"
-    if not _STRUCTURED.match(text):
+    if not _YAML_OR_JSON_START_RE.match(text):
         return ""
-    return r'"\s*:|[,\[{]' if _SURELY_JSON.match(text, _first_token(text)) else YAML_VALUES
+    return r'"\s*:|[,\[{]' if _JSON_START_RE.match(text, _first_token_offset(text)) else YAML_VALUES
 
 
-def read_documents(name: str, text: str) -> list[Item]:
+def read_documents(name: str, text: str) -> list[DocumentValue]:
     """Return the documents of a YAML, JSON or XML text, or [] if it is none of them.
 
     Raises:
         UnreadableError: it is clearly meant to be one of them, but is malformed, too deep or too large.
     """
-    if found := _PREAMBLE.search(text, 0, 500):
+    if found := _MAAS_PREAMBLE_RE.search(text, 0, 500):
         text = "\n" * text.count("\n", 0, found.end()) + text[found.end() :]
     if xmltree.is_xml(text):
-        return [_of_element(xmltree.read_xml(name, text))]
-    if not _STRUCTURED.match(text):
+        return [_convert_xml_element(xmltree.read_xml(name, text))]
+    if not _YAML_OR_JSON_START_RE.match(text):
         return []
-    start = _first_token(text)
-    is_json = bool(_SURELY_JSON.match(text, start))
-    almost_json: list[Item] | None = None
-    json_error: UnreadableError | None = None
-    is_part_of_object = bool(_JSON_MEMBER.match(text, start))  # as in a file that Kea includes
+    start = _first_token_offset(text)
+    is_json = bool(_JSON_START_RE.match(text, start))
+    almost_json: list[DocumentValue] | None = None
+    json_error: UnreadableListError | None = None
+    is_part_of_object = bool(_JSON_MEMBER_RE.match(text, start))  # as in a file that Kea includes
     if is_part_of_object or text.startswith(("[", "{"), start):
-        parser = _Json(name, f"{{{text}\n}}" if is_part_of_object else text)
+        parser = _LenientJsonParser(name, f"{{{text}\n}}" if is_part_of_object else text)
         try:
-            almost_json = parser.values()
-        except UnreadableError as error:
-            if _QUOTED_FIRST_KEY.match(text, start):
+            almost_json = parser.parse_values()
+        except UnreadableListError as error:
+            if _QUOTED_FIRST_KEY_RE.match(text, start):
                 raise
             json_error = error
         if almost_json is not None and not parser.has_bare_words and not is_part_of_object:
             return almost_json
     try:
-        return [made for piece, line in _pieces(text) if (made := _yaml(name, piece, line)) is not None]
-    except UnreadableError:
+        return [
+            made
+            for piece, line in _split_yaml_documents(text)
+            if (made := _parse_yaml_document(name, piece, line)) is not None
+        ]
+    except UnreadableListError:
         if almost_json is not None:
             return almost_json
         if is_json and json_error is not None:
@@ -170,34 +174,34 @@ def read_documents(name: str, text: str) -> list[Item]:
         return []
 
 
-def _first_token(text: str) -> int:
+def _first_token_offset(text: str) -> int:
     """Return the offset after the blanks, comments and includes with which JSON may begin."""
     start = 0
-    while skipped := _NO_TOKEN.match(text, start):
+    while skipped := _BLANK_OR_COMMENT_RE.match(text, start):
         start = skipped.end()
     return start
 
 
 def _looks_like_yaml(text: str) -> bool:
     lines = [line for line in text[:100_000].split("\n") if line.strip()[:1] not in ("", "#")]
-    return sum(map(bool, map(_YAML_LINE.match, lines))) * 2 > len(lines)
+    return sum(map(bool, map(_YAML_LINE_RE.match, lines))) * 2 > len(lines)
 
 
-def _of_element(node: xmltree.Element) -> Item:
+def _convert_xml_element(node: xmltree.XmlElement) -> DocumentValue:
     """Convert an element: a text if it has nothing else, or a mapping. Elements with one tag become a list."""
     if not node.values:
-        return Word("".join(node.text).strip(), node.line)
-    made = Fields()
+        return ScalarValue("".join(node.text).strip(), node.line)
+    made = MappingValue()
     made.line = node.line
     for key, value in node.values:
-        item = _of_element(value) if isinstance(value, xmltree.Element) else Word(value, node.line)
+        item = _convert_xml_element(value) if isinstance(value, xmltree.XmlElement) else ScalarValue(value, node.line)
         before = made.get(key)
         if before is None:
             made[key] = item
-        elif isinstance(before, Items):
+        elif isinstance(before, ListValue):
             before.append(item)
         else:
-            made[key] = Items([before, item])
+            made[key] = ListValue([before, item])
             made[key].line = node.line
     return made
 
@@ -205,14 +209,14 @@ def _of_element(node: xmltree.Element) -> Item:
 # --- JSON -------------------------------------------------------------------------------------------------------------
 
 
-_TOKEN: Final = re.compile(
+_JSON_TOKEN_RE: Final = re.compile(
     r'\s+|//[^\n]*|#[^\n]*|/\*.*?\*/|"(?P<text>(?:[^"\\\n]|\\.)*)"|(?P<mark>[\[\]{},:])'
-    rf'|(?P<include>{KEA_INCLUDE})|(?P<bare>[^\s\[\]{{}},:"#/<]+)|(?P<other>.)',
+    rf'|(?P<include>{KEA_INCLUDE_PATTERN})|(?P<bare>[^\s\[\]{{}},:"#/<]+)|(?P<other>.)',
     re.S,
 )
 
 
-class _Json:
+class _LenientJsonParser:
     """Parser for JSON with comments and trailing commas, as Kea accepts it. Several values may follow each other.
 
     Attributes:
@@ -225,19 +229,19 @@ class _Json:
         self._line = 1
         self.has_bare_words = False
 
-    def values(self) -> list[Item]:
-        done: list[Item] = []
-        stack: list[Fields | Items] = []
+    def parse_values(self) -> list[DocumentValue]:
+        done: list[DocumentValue] = []
+        stack: list[MappingValue | ListValue] = []
         keys: list[str | None] = []
         count = 0
         colon = False
         for kind, text in self._tokens():
-            value: Item
+            value: DocumentValue
             if kind == "include" and not colon:  # after a colon, it stands for a value
                 continue
             if kind == "mark" and text in "]}":
-                if not stack or (text == "]") != isinstance(stack[-1], Items) or colon or keys[-1] is not None:
-                    raise self._wrong(text)
+                if not stack or (text == "]") != isinstance(stack[-1], ListValue) or colon or keys[-1] is not None:
+                    raise self._syntax_error(text)
                 stack.pop()
                 keys.pop()
                 continue
@@ -246,57 +250,57 @@ class _Json:
                 continue
             count += 1
             if kind == "mark":
-                value = Items() if text == "[" else Fields()
+                value = ListValue() if text == "[" else MappingValue()
                 value.line = self._line
             else:
-                value = Word(text, self._line)
+                value = ScalarValue(text, self._line)
             parent = stack[-1] if stack else None
             if parent is None:
                 if kind != "mark":
-                    raise self._wrong(text)
+                    raise self._syntax_error(text)
                 done.append(value)
-            elif isinstance(parent, Items):
+            elif isinstance(parent, ListValue):
                 parent.append(value)
             elif colon and keys[-1] is not None:
                 parent[keys[-1]] = value
                 keys[-1] = None
-            elif isinstance(value, Word) and not colon:
+            elif isinstance(value, ScalarValue) and not colon:
                 keys[-1] = value
             else:
-                raise self._wrong(text)
+                raise self._syntax_error(text)
             colon = False
-            if not isinstance(value, Word):
+            if not isinstance(value, ScalarValue):
                 stack.append(value)
                 keys.append(None)
-            if len(stack) > DEEPEST or count > MOST_VALUES:
-                raise UnreadableError(f"{self._name}:{self._line}: found more levels or values than any list has")
+            if len(stack) > MAX_NESTING_DEPTH or count > MAX_VALUES:
+                raise UnreadableListError(f"{self._name}:{self._line}: found more levels or values than any list has")
         if stack:
-            raise UnreadableError(f"{self._name}:{stack[-1].line}: found a bracket that nothing closes")
+            raise UnreadableListError(f"{self._name}:{stack[-1].line}: found a bracket that nothing closes")
         return done
 
     def _tokens(self) -> Iterator[tuple[str, str]]:
-        for token in _TOKEN.finditer(self._text):
+        for token in _JSON_TOKEN_RE.finditer(self._text):
             match token.lastgroup:
                 case "text":
-                    yield "text", _unescaped(token["text"])
+                    yield "text", _unescape_json_string(token["text"])
                 case "mark":
                     yield "mark", token[0]
                 case "include":
                     yield "include", ""
                 case "bare":
-                    self.has_bare_words = self.has_bare_words or not _JSON_LITERAL.fullmatch(token[0])
+                    self.has_bare_words = self.has_bare_words or not _JSON_LITERAL_RE.fullmatch(token[0])
                     yield "bare", "" if token[0] == "null" else token[0]
                 case "other":
-                    raise self._wrong(token[0])
+                    raise self._syntax_error(token[0])
             self._line += token[0].count("\n")
 
-    def _wrong(self, text: str) -> UnreadableError:
+    def _syntax_error(self, text: str) -> UnreadableListError:
         """Return an error message. It only quotes punctuation, since any other text may be a password."""
         found = text if text in tuple("]},:") else "something"
-        return UnreadableError(f"{self._name}:{self._line}: found {found} that JSON does not have there")
+        return UnreadableListError(f"{self._name}:{self._line}: found {found} that JSON does not have there")
 
 
-def _unescaped(text: str) -> str:
+def _unescape_json_string(text: str) -> str:
     if "\\" not in text:
         return text
     try:
@@ -308,9 +312,11 @@ def _unescaped(text: str) -> str:
 # --- YAML -------------------------------------------------------------------------------------------------------------
 
 
-def _pieces(text: str) -> Iterator[tuple[str, int]]:
-    """Return each document with the number of lines before it. In YAML, `---` at the start of a line always
-    separates documents."""
+def _split_yaml_documents(text: str) -> Iterator[tuple[str, int]]:
+    """Return each document with the number of lines before it.
+
+    In YAML, `---` at the start of a line always separates documents.
+    """
     start = lines = 0
     for mark in re.finditer(r"(?m)^(?:---(?=\s|$)|\.\.\.[^\S\n]*(?:#.*)?$)", text):
         piece = text[start : mark.start()]
@@ -326,62 +332,68 @@ def _has_only_directives(text: str) -> bool:
     return "%" in starts and starts <= {"%", "#", ""}
 
 
-def _yaml(name: str, text: str, before: int) -> Item | None:
+def _parse_yaml_document(name: str, text: str, line_offset: int) -> DocumentValue | None:
     if not text.strip():
         return None
-    if len(text) > LARGEST_YAML:
-        raise UnreadableError(f"{name}: found more than {LARGEST_YAML >> 20} MiB of YAML: split it, or save it as JSON")
+    if len(text) > MAX_YAML_CHARS:
+        raise UnreadableListError(
+            f"{name}: found more than {MAX_YAML_CHARS >> 20} MiB of YAML: split it, or save it as JSON"
+        )
     tree = parse(text)
     for problem in tree.problems:
-        raise UnreadableError(f"{name}:{problem.line + before}:{problem.column}: {problem.message}")
-    return None if tree.root is None else _Maker(name, before).made(tree.root, 0)[0]
+        raise UnreadableListError(f"{name}:{problem.line + line_offset}:{problem.column}: {problem.message}")
+    return None if tree.root is None else _YamlConverter(name, line_offset).convert(tree.root, 0)[0]
 
 
-class _Maker:
+class _YamlConverter:
     """Converts each node once, even if several aliases refer to it, but counts it for each of them."""
 
-    def __init__(self, name: str, before: int) -> None:
-        self._name = name
-        self._before = before
-        self._done: dict[int, tuple[Item, int]] = {}
+    def __init__(self, name: str, line_offset: int) -> None:
+        self._file_name = name
+        self._line_offset = line_offset
+        self._converted_by_node_id: dict[int, tuple[DocumentValue, int]] = {}
 
-    def made(self, node: Node, depth: int) -> tuple[Item, int]:
+    def convert(self, node: Node, depth: int) -> tuple[DocumentValue, int]:
         """Return the value, and the number of values in it."""
-        known = self._done.get(id(node))
+        known = self._converted_by_node_id.get(id(node))
         if known is not None:
             return known
-        line = node.line + self._before
-        if depth > DEEPEST:
-            raise UnreadableError(f"{self._name}:{line}: found more than {DEEPEST} levels of nesting")
+        line = node.line + self._line_offset
+        if depth > MAX_NESTING_DEPTH:
+            raise UnreadableListError(
+                f"{self._file_name}:{line}: found more than {MAX_NESTING_DEPTH} levels of nesting"
+            )
         size = 1
-        item: Item
+        item: DocumentValue
         if isinstance(node, Scalar):
             empty = node.kind == "nothing" or node.tag.startswith("!vault")
-            item = Word("" if empty else node.text, line)
+            item = ScalarValue("" if empty else node.text, line)
         elif isinstance(node, Mapping):
-            item = Fields()
-            merged: list[Item] = []
+            item = MappingValue()
+            merged: list[DocumentValue] = []
             for key, value in node.pairs:
-                made, count = self.made(value, depth + 1)
+                made, count = self.convert(value, depth + 1)
                 size += count
                 if not isinstance(key, Scalar):
                     continue
                 if key.text == "<<" and key.plain:
-                    merged += made if isinstance(made, Items) else [made]
+                    merged += made if isinstance(made, ListValue) else [made]
                 else:
                     item[key.text] = made
             for source in merged:
-                for text, made in source.items() if isinstance(source, Fields) else ():
+                for text, made in source.items() if isinstance(source, MappingValue) else ():
                     item.setdefault(text, made)
             item.line = line
         else:
-            item = Items()
+            item = ListValue()
             for each in node.items:
-                made, count = self.made(each, depth + 1)
+                made, count = self.convert(each, depth + 1)
                 size += count
                 item.append(made)
             item.line = line
-        if size > MOST_VALUES:
-            raise UnreadableError(f"{self._name}:{line}: found aliases that stand for more than {MOST_VALUES} values")
-        self._done[id(node)] = item, size
+        if size > MAX_VALUES:
+            raise UnreadableListError(
+                f"{self._file_name}:{line}: found aliases that stand for more than {MAX_VALUES} values"
+            )
+        self._converted_by_node_id[id(node)] = item, size
         return item, size

@@ -9,22 +9,22 @@ from functools import cached_property
 from pathlib import Path
 from typing import Final
 
-from plasmatui.base.textfile import encoding_of, open_bytes
-from plasmatui.importing.documents import Item, read_documents
-from plasmatui.importing.machine import UnreadableError
+from plasmatui.base.textfile import detect_encoding, open_bytes
+from plasmatui.importing.documents import DocumentValue, read_documents
+from plasmatui.importing.machine import UnreadableListError
 from plasmatui.importing.sizes import check_size
-from plasmatui.importing.title_words import known_words
+from plasmatui.importing.title_words import score_known_words
 
-LARGEST: Final = 32 << 20
+MAX_FILE_BYTES: Final = 32 << 20
 """Most bytes of an unpacked file. The data that MAAS keeps for a machine takes 100 kB."""
-STDIN: Final = "-"
+STDIN_PATH: Final = "-"
 
-_ENCODINGS: Final = ("cp1252", "cp932", "gb18030", "cp949", "big5", "cp1251", "cp1250", "cp850", "mac_roman")
+_LEGACY_ENCODINGS: Final = ("cp1252", "cp932", "gb18030", "cp949", "big5", "cp1251", "cp1250", "cp850", "mac_roman")
 """Encodings other than Unicode that office programs use, the most common first."""
 
 
 @dataclass(frozen=True)
-class Source:
+class SourceFile:
     """A file to import.
 
     Attributes:
@@ -37,69 +37,73 @@ class Source:
     text: str = ""
 
     @cached_property
-    def documents(self) -> list[Item]:
-        """The YAML or JSON documents; [] for other texts, and for a damaged one (`damage`)."""
+    def documents(self) -> list[DocumentValue]:
+        """The YAML or JSON documents; [] for other texts, and for a damaged one (`parse_error`)."""
         try:
             return read_documents(self.name, self.text)
-        except UnreadableError as error:
+        except UnreadableListError as error:
             self.__dict__["damage"] = str(error)
             return []
 
     @property
-    def damage(self) -> str:
+    def parse_error(self) -> str:
         """Why there are no documents although the text looks like YAML or JSON."""
         return str(self.__dict__.get("damage", "")) if self.documents == [] else ""
 
-    def at(self, line: int) -> str:
+    def place_of_line(self, line: int) -> str:
         """Return a place for messages."""
         return f"{self.name}:{line}"
 
 
-def read_source(path: Path) -> Source:
+def read_source(path: Path) -> SourceFile:
     """Read a file; `-` is the standard input.
 
     Raises:
         UnreadableError: it cannot be read, or is too large.
     """
     try:
-        if str(path) == STDIN:
-            name, data = "stdin", sys.stdin.buffer.read(LARGEST + 1)
+        if str(path) == STDIN_PATH:
+            name, data = "stdin", sys.stdin.buffer.read(MAX_FILE_BYTES + 1)
         elif path.is_dir():
-            raise UnreadableError(f"{path}: is a directory, expected a file")
+            raise UnreadableListError(f"{path}: is a directory, expected a file")
         else:
             with open_bytes(path) as file:
-                name, data = str(path), file.read(LARGEST + 1)
+                name, data = str(path), file.read(MAX_FILE_BYTES + 1)
     except (OSError, ValueError) as error:
-        raise UnreadableError(f"{path}: cannot be read: {getattr(error, 'strerror', None) or error}") from None
-    if len(data) > LARGEST:
-        raise UnreadableError(f"{name}: found more than {LARGEST >> 20} MiB, expected a list of machines")
+        raise UnreadableListError(f"{path}: cannot be read: {getattr(error, 'strerror', None) or error}") from None
+    if len(data) > MAX_FILE_BYTES:
+        raise UnreadableListError(f"{name}: found more than {MAX_FILE_BYTES >> 20} MiB, expected a list of machines")
     if data.startswith(b"PK\x03\x04"):
-        return Source(name, data)
+        return SourceFile(name, data)
     if data.startswith(b"$ANSIBLE_VAULT"):
-        raise UnreadableError(f"{name}: is encrypted, expected the output of: ansible-vault view {name}")
-    text = _decoded(name, data)
+        raise UnreadableListError(f"{name}: is encrypted, expected the output of: ansible-vault view {name}")
+    text = _decode_text(name, data)
     check_size(name, text)
-    return Source(name, data, text)
+    return SourceFile(name, data, text)
 
 
-def _decoded(name: str, data: bytes) -> str:
+def _decode_text(name: str, data: bytes) -> str:
     if data.startswith(b"\xd0\xcf\x11\xe0"):
-        raise UnreadableError(
+        raise UnreadableListError(
             f"{name}: is a spreadsheet of Excel 2003 or older, or an encrypted one, expected .xlsx or .csv"
         )
-    encoding = encoding_of(data)
+    encoding = detect_encoding(data)
     try:
         text = data.decode(encoding)
     except UnicodeDecodeError:
         if encoding != "utf-8-sig":
-            raise UnreadableError(f"{name}: is damaged: its text begins as {encoding} but cannot be decoded") from None
-        text = _by_words(data)
+            raise UnreadableListError(
+                f"{name}: is damaged: its text begins as {encoding} but cannot be decoded"
+            ) from None
+        text = _decode_by_known_words(data)
     if "\0" in text:
-        raise UnreadableError(f"{name}:{text.count(chr(10), 0, text.index(chr(0))) + 1}: found a NUL, expected text")
-    return _without_margin(text.replace("\r\n", "\n").replace("\r", "\n"))
+        raise UnreadableListError(
+            f"{name}:{text.count(chr(10), 0, text.index(chr(0))) + 1}: found a NUL, expected text"
+        )
+    return _remove_common_indent(text.replace("\r\n", "\n").replace("\r", "\n"))
 
 
-def _without_margin(text: str) -> str:
+def _remove_common_indent(text: str) -> str:
     """Remove the spaces with which all lines begin, as they do in text that was copied from a wiki or a mail."""
     if re.search(r"(?m)^[^ \n]", text):
         return text
@@ -107,12 +111,12 @@ def _without_margin(text: str) -> str:
     return re.sub(rf"(?m)^ {{{margin}}}", "", text)
 
 
-def _by_words(data: bytes) -> str:
+def _decode_by_known_words(data: bytes) -> str:
     """Decode text that is not Unicode, with the encoding that gives the most known words."""
     found: list[str] = []
-    for encoding in _ENCODINGS:
+    for encoding in _LEGACY_ENCODINGS:
         try:
             found.append(data.decode(encoding))
         except UnicodeDecodeError:
             continue
-    return max(found, key=known_words) if found else data.decode("latin-1")
+    return max(found, key=score_known_words) if found else data.decode("latin-1")

@@ -11,13 +11,13 @@ from pathlib import Path
 from typing import Final
 
 from plasmatui.importing import accounting, records
-from plasmatui.importing.documents import Word
-from plasmatui.importing.files import Source, read_source
-from plasmatui.importing.includes import unread_includes
-from plasmatui.importing.machine import Machine, Notes, Seen, UnreadableError
-from plasmatui.importing.ranges import RangeLimitError, counted_together
+from plasmatui.importing.documents import ScalarValue
+from plasmatui.importing.files import SourceFile, read_source
+from plasmatui.importing.includes import describe_unread_includes
+from plasmatui.importing.machine import AddressOccurrence, ImportNotes, ListedMachine, UnreadableListError
+from plasmatui.importing.ranges import RangeLimitError, shared_range_limits
 from plasmatui.importing.tables import html, layout, ods, rows, text_tables, xlsx
-from plasmatui.importing.title_words import plain
+from plasmatui.importing.title_words import normalise_text
 from plasmatui.importing.tools import (
     ansible,
     cluster_managers,
@@ -39,162 +39,170 @@ from plasmatui.text import shown
 
 
 @dataclass(frozen=True)
-class Form:
+class ImportFormat:
     """A format that can be imported.
 
     Attributes:
         title: its name in notes and in the documentation.
-        fits: whether a file has this format. read: returns the data, machine by machine.
-        loose: many texts match; damaged YAML or JSON is not treated as this format.
-        scan: it lists whatever is in a network, so an address that is no machine's leaves nothing open.
+        matches: whether a file has this format. read: returns the data, machine by machine.
+        is_loose: many texts match; damaged YAML or JSON is not treated as this format.
+        is_network_scan: it lists whatever is in a network, so an address that is no machine's leaves nothing open.
     """
 
     title: str
-    fits: Callable[[Source], bool]
-    read: Callable[[Source, Notes], Iterable[Machine]]
-    loose: bool = False
-    scan: bool = False
+    matches: Callable[[SourceFile], bool]
+    read: Callable[[SourceFile, ImportNotes], Iterable[ListedMachine]]
+    is_loose: bool = False
+    is_network_scan: bool = False
 
 
-def _is_table(source: Source) -> bool:
-    if any(not isinstance(document, Word) for document in source.documents):
+def _is_table(source: SourceFile) -> bool:
+    if any(not isinstance(document, ScalarValue) for document in source.documents):
         return False
     sheet = text_tables.read_table(source)
-    return sheet is not None and layout.speaks_of_machines(sheet)
+    return sheet is not None and layout.lists_machines(sheet)
 
 
-def _read_table(source: Source, notes: Notes) -> Iterable[Machine]:
+def _read_table(source: SourceFile, notes: ImportNotes) -> Iterable[ListedMachine]:
     sheet = text_tables.read_table(source)
-    return rows.machines_of(sheet, notes, source.name) if sheet else ()
+    return rows.machines_of_sheet(sheet, notes, source.name) if sheet else ()
 
 
-def _read_page(source: Source, notes: Notes) -> Iterable[Machine]:
-    for sheet in html.read_html(source):
-        if layout.speaks_of_machines(sheet):
-            yield from rows.machines_of(sheet, notes, source.name)
+def _read_html_page(source: SourceFile, notes: ImportNotes) -> Iterable[ListedMachine]:
+    for sheet in html.read_html_tables(source):
+        if layout.lists_machines(sheet):
+            yield from rows.machines_of_sheet(sheet, notes, source.name)
 
 
-def _read_blocks(source: Source, notes: Notes) -> Iterable[Machine]:
-    return records.machines_of_records(source, records.blocks_in(source), notes)
+def _read_paragraphs(source: SourceFile, notes: ImportNotes) -> Iterable[ListedMachine]:
+    return records.machines_of_records(source, records.parse_paragraph_records(source), notes)
 
 
-FORMS: Final = (
-    Form("Excel workbook", xlsx.is_xlsx, read_workbook),
-    Form("LibreOffice spreadsheet", ods.is_ods, read_workbook),
-    Form("HTML page", html.is_html, _read_page),
-    Form("nmap", scans.is_nmap, scans.read_nmap, scan=True),
-    Form("neighbours", scans.is_neighbours, scans.read_neighbours, scan=True),
-    Form("RouterOS leases", scans.is_routeros, scans.read_routeros),
-    Form("DHCP reservations", scans.is_reservations, scans.read_reservations),
-    Form("dhcpd.leases", scans.is_leases, scans.read_leases, scan=True),
-    Form("Nix", nixfiles.is_nix, nixfiles.read_nix),
-    Form("conserver.cf", monitoring.is_conserver, monitoring.read_conserver),
-    Form("Nagios hosts", monitoring.is_nagios, monitoring.read_nagios),
-    Form("RackTables", hostlists.is_racktables, hostlists.read_racktables),
-    Form("known_hosts", hostlists.is_known_hosts, hostlists.read_known_hosts),
-    Form("shell commands", shell_scripts.is_script, shell_scripts.read_script),
-    Form("ssh_config", hostlists.is_ssh_config, hostlists.read_ssh_config),
-    Form("slurm.conf", hostlists.is_slurm, hostlists.read_slurm),
-    Form("conman.conf", hostlists.is_conman, hostlists.read_conman),
-    Form("xCAT stanzas", xcat.is_stanza, xcat.read_stanza),
-    Form("xCAT table", xcat.is_dump, xcat.read_dump),
-    Form("xCAT inventory", xcat.is_inventory, xcat.read_inventory),
-    Form("Confluent attributes", cluster_managers.is_nodeattrib, cluster_managers.read_nodeattrib),
-    Form("Confluent database", cluster_managers.is_confluent_dump, cluster_managers.read_confluent_dump),
-    Form("Warewulf 3 nodes", cluster_managers.is_wwsh, cluster_managers.read_wwsh),
-    Form("Warewulf nodes", cluster_managers.is_warewulf, cluster_managers.read_warewulf),
-    Form("Terraform or Icinga", terraform.is_blocks, terraform.read_blocks),
-    Form("ISC dhcpd", dhcp.is_dhcpd, dhcp.read_dhcpd),
-    Form("Kea reservations", dhcp.is_kea, dhcp.read_kea),
-    Form("dnsmasq", dhcp.is_dnsmasq, dhcp.read_dnsmasq),
-    Form("hosts file", dhcp.is_hosts, dhcp.read_hosts),
-    Form("DNS zone", dhcp.is_zone, dhcp.read_zone),
-    Form("Terraform state", terraform.is_state, terraform.read_state),
-    Form("Prometheus targets", monitoring.is_targets, monitoring.read_targets),
-    Form("metal3 or OpenShift hosts", kubernetes.is_metal3, kubernetes.read_metal3),
-    Form("Tinkerbell hardware", kubernetes.is_tinkerbell, kubernetes.read_tinkerbell),
-    Form("ironic nodes", ironic.is_ironic, ironic.read_ironic),
-    Form("MAAS machines", installers.is_maas, installers.read_maas),
-    Form("Cobbler systems", installers.is_cobbler, installers.read_cobbler),
-    Form("Cobbler report", installers.is_cobbler_report, installers.read_cobbler_report),
-    Form("matchbox groups", installers.is_matchbox, installers.read_matchbox),
-    Form("Foreman hosts", installers.is_foreman, installers.read_foreman),
-    Form("NetBox", netbox.is_netbox, netbox.read_netbox),
-    Form("NetBox interfaces", netbox.is_interface_table, netbox.read_interface_table),
-    Form("Ansible inventory", ansible.is_yaml, ansible.read_yaml),
-    Form("Ansible inventory", ansible.is_ini, ansible.read_ini, loose=True),
-    Form("paragraphs", records.has_blocks, _read_blocks, loose=True),
-    Form("YAML, JSON or XML", records.has_records, records.read_records, loose=True),
-    Form("groups of nodes", hostlists.is_node_groups, hostlists.read_node_groups, loose=True),
-    Form("genders", hostlists.is_genders, hostlists.read_genders, loose=True),
-    Form("table", _is_table, _read_table, loose=True),
+IMPORT_FORMATS: Final = (
+    ImportFormat("Excel workbook", xlsx.is_xlsx, read_workbook),
+    ImportFormat("LibreOffice spreadsheet", ods.is_ods, read_workbook),
+    ImportFormat("HTML page", html.is_html, _read_html_page),
+    ImportFormat("nmap", scans.is_nmap, scans.read_nmap, is_network_scan=True),
+    ImportFormat("neighbours", scans.is_neighbours, scans.read_neighbours, is_network_scan=True),
+    ImportFormat("RouterOS leases", scans.is_routeros, scans.read_routeros),
+    ImportFormat("DHCP reservations", scans.is_reservations, scans.read_reservations),
+    ImportFormat("dhcpd.leases", scans.is_dhcpd_leases, scans.read_dhcpd_leases, is_network_scan=True),
+    ImportFormat("Nix", nixfiles.is_nix, nixfiles.read_nix),
+    ImportFormat("conserver.cf", monitoring.is_conserver, monitoring.read_conserver),
+    ImportFormat("Nagios hosts", monitoring.is_nagios, monitoring.read_nagios),
+    ImportFormat("RackTables", hostlists.is_racktables, hostlists.read_racktables),
+    ImportFormat("known_hosts", hostlists.is_known_hosts, hostlists.read_known_hosts),
+    ImportFormat("shell commands", shell_scripts.is_script, shell_scripts.read_script),
+    ImportFormat("ssh_config", hostlists.is_ssh_config, hostlists.read_ssh_config),
+    ImportFormat("slurm.conf", hostlists.is_slurm, hostlists.read_slurm),
+    ImportFormat("conman.conf", hostlists.is_conman, hostlists.read_conman),
+    ImportFormat("xCAT stanzas", xcat.is_stanza, xcat.read_stanza),
+    ImportFormat("xCAT table", xcat.is_tabdump, xcat.read_tabdump),
+    ImportFormat("xCAT inventory", xcat.is_xcat_inventory, xcat.read_xcat_inventory),
+    ImportFormat("Confluent attributes", cluster_managers.is_nodeattrib, cluster_managers.read_nodeattrib),
+    ImportFormat("Confluent database", cluster_managers.is_confluent_dump, cluster_managers.read_confluent_dump),
+    ImportFormat("Warewulf 3 nodes", cluster_managers.is_wwsh, cluster_managers.read_wwsh),
+    ImportFormat("Warewulf nodes", cluster_managers.is_warewulf, cluster_managers.read_warewulf),
+    ImportFormat("Terraform or Icinga", terraform.is_terraform_or_icinga, terraform.read_terraform_or_icinga),
+    ImportFormat("ISC dhcpd", dhcp.is_dhcpd, dhcp.read_dhcpd),
+    ImportFormat("Kea reservations", dhcp.is_kea, dhcp.read_kea),
+    ImportFormat("dnsmasq", dhcp.is_dnsmasq, dhcp.read_dnsmasq),
+    ImportFormat("hosts file", dhcp.is_hosts_file, dhcp.read_hosts_file),
+    ImportFormat("DNS zone", dhcp.is_zone_file, dhcp.read_zone_file),
+    ImportFormat("Terraform state", terraform.is_terraform_state, terraform.read_terraform_state),
+    ImportFormat("Prometheus targets", monitoring.is_prometheus_targets, monitoring.read_prometheus_targets),
+    ImportFormat("metal3 or OpenShift hosts", kubernetes.is_metal3, kubernetes.read_metal3),
+    ImportFormat("Tinkerbell hardware", kubernetes.is_tinkerbell, kubernetes.read_tinkerbell),
+    ImportFormat("ironic nodes", ironic.is_ironic, ironic.read_ironic),
+    ImportFormat("MAAS machines", installers.is_maas, installers.read_maas),
+    ImportFormat("Cobbler systems", installers.is_cobbler, installers.read_cobbler),
+    ImportFormat("Cobbler report", installers.is_cobbler_report, installers.read_cobbler_report),
+    ImportFormat("matchbox groups", installers.is_matchbox, installers.read_matchbox),
+    ImportFormat("Foreman hosts", installers.is_foreman, installers.read_foreman),
+    ImportFormat("NetBox", netbox.is_netbox, netbox.read_netbox),
+    ImportFormat("NetBox interfaces", netbox.is_interface_table, netbox.read_interface_table),
+    ImportFormat("Ansible inventory", ansible.is_yaml_inventory, ansible.read_yaml_inventory),
+    ImportFormat("Ansible inventory", ansible.is_ini_inventory, ansible.read_ini_inventory, is_loose=True),
+    ImportFormat("paragraphs", records.has_paragraph_records, _read_paragraphs, is_loose=True),
+    ImportFormat("YAML, JSON or XML", records.has_records, records.read_records, is_loose=True),
+    ImportFormat("groups of nodes", hostlists.is_node_groups, hostlists.read_node_groups, is_loose=True),
+    ImportFormat("genders", hostlists.is_genders, hostlists.read_genders, is_loose=True),
+    ImportFormat("table", _is_table, _read_table, is_loose=True),
 )
 """All formats, the most specific first."""
 
 
-def form_of(path: Path) -> str:
+def detect_format(path: Path) -> str:
     """Return a file's format, or "" if it has none, or is a plasmatui inventory."""
     try:
         source = read_source(path)
         if re.search(r"(?m)^(version|cluster|bmc_defaults)\s*:", source.text):
             return ""
-        form = next((form for form in FORMS if form.fits(source)), None)
-    except UnreadableError:
+        file_format = next((file_format for file_format in IMPORT_FORMATS if file_format.matches(source)), None)
+    except UnreadableListError:
         return ""
-    if form is None or (form.loose and (source.damage or re.search(r"(?m)^nodes\s*:", source.text))):
+    if file_format is None or (
+        file_format.is_loose and (source.parse_error or re.search(r"(?m)^nodes\s*:", source.text))
+    ):
         return ""
-    return form.title
+    return file_format.title
 
 
-def machines_of_files(
-    paths: Iterable[Path | str], notes: Notes, progress: Callable[[str], None] = lambda _: None
-) -> list[Machine]:
+def read_machines_of_files(
+    paths: Iterable[Path | str], notes: ImportNotes, progress: Callable[[str], None] = lambda _: None
+) -> list[ListedMachine]:
     """Return the machines of all files and flakes.
 
     Raises:
-        UnreadableError: as `machines_in`, or ranges stand for too many machines.
+        UnreadableError: as `read_machines`, or ranges stand for too many machines.
     """
     paths = list(paths)
-    found: list[Machine] = []
-    sources: list[Source] = []
+    found: list[ListedMachine] = []
+    sources: list[SourceFile] = []
     try:
-        with counted_together():
+        with shared_range_limits():
             for path in paths:
-                if (evaluated := _evaluated(str(path), notes, progress)) is not None:
+                if (evaluated := _read_if_flake(str(path), notes, progress)) is not None:
                     found += evaluated
                     continue
                 sources.append(read_source(Path(path)))
-                found += _with_includes_noted(sources[-1], paths, notes, progress)
-            found += (machine for read in notes.later for machine in read())
-        accounting.account(found, notes)
+                found += _read_and_note_includes(sources[-1], paths, notes, progress)
+            found += (machine for read in notes.deferred_readers for machine in read())
+        accounting.report_unread_addresses(found, notes)
         return found
     except RangeLimitError as error:
         source = next((each for each in reversed(sources) if error.pattern in each.text), sources[-1])
         at = source.text.find(error.pattern)
-        place = source.at(source.text.count("\n", 0, at) + 1) if at >= 0 else source.name
-        raise UnreadableError(f"{place}: found the range {shown(error.pattern)}, expected {error}") from None
+        place = source.place_of_line(source.text.count("\n", 0, at) + 1) if at >= 0 else source.name
+        raise UnreadableListError(f"{place}: found the range {shown(error.pattern)}, expected {error}") from None
 
 
-def _with_includes_noted(
-    source: Source, paths: Sequence[Path | str], notes: Notes, progress: Callable[[str], None]
-) -> list[Machine]:
+def _read_and_note_includes(
+    source: SourceFile, paths: Sequence[Path | str], notes: ImportNotes, progress: Callable[[str], None]
+) -> list[ListedMachine]:
     """Return the machines of a file, and name the files that it includes, also if it has no machines itself."""
-    unread = list(unread_includes(source, [str(path) for path in paths]))
+    unread = list(describe_unread_includes(source, [str(path) for path in paths]))
     try:
-        found = _hive(source, notes, progress) or machines_in(source, notes)
-    except UnreadableError as error:
-        raise UnreadableError("\n".join([str(error), *unread])) from None
-    notes.taken += unread
+        found = _read_if_hive(source, notes, progress) or read_machines(source, notes)
+    except UnreadableListError as error:
+        raise UnreadableListError("\n".join([str(error), *unread])) from None
+    notes.remarks += unread
     return found
 
 
-def forms_named(title: str) -> list[Form]:
+def formats_named(title: str) -> list[ImportFormat]:
     """Return the formats whose title is `title`, or else contains it as a word."""
-    whole = [form for form in FORMS if plain(form.title) == plain(title)]
-    return whole or [form for form in FORMS if f" {plain(title)} " in f" {plain(form.title)} "]
+    whole = [
+        file_format for file_format in IMPORT_FORMATS if normalise_text(file_format.title) == normalise_text(title)
+    ]
+    return whole or [
+        file_format
+        for file_format in IMPORT_FORMATS
+        if f" {normalise_text(title)} " in f" {normalise_text(file_format.title)} "
+    ]
 
 
-def _evaluated(place: str, notes: Notes, progress: Callable[[str], None]) -> list[Machine] | None:
+def _read_if_flake(place: str, notes: ImportNotes, progress: Callable[[str], None]) -> list[ListedMachine] | None:
     """Return the machines of a flake. None for other files, and for a `flake.nix` that can only be read as text."""
     if not (reference := nixfiles.flake_at(place)):
         return None
@@ -202,17 +210,21 @@ def _evaluated(place: str, notes: Notes, progress: Callable[[str], None]) -> lis
 
     try:
         return read_flake(reference, notes, progress)
-    except UnreadableError as error:
+    except UnreadableListError as error:
         if not os.path.isfile(place) or not nixfiles.is_nix(read_source(Path(place))):
             raise
-        notes.took(f"{error}; only names and addresses that stand in the file are taken")
+        notes.add_remark(f"{error}; only names and addresses that stand in the file are taken")
         return None
 
 
-def _hive(source: Source, notes: Notes, progress: Callable[[str], None]) -> list[Machine]:
-    """Return the machines of a colmena hive. Return none for other files, and for a hive that can only be read as
-    text."""
-    chosen = not notes.form or any(form.read is nixfiles.read_nix for form in forms_named(notes.form))
+def _read_if_hive(source: SourceFile, notes: ImportNotes, progress: Callable[[str], None]) -> list[ListedMachine]:
+    """Return the machines of a colmena hive.
+
+    Return none for other files, and for a hive that can only be read as text.
+    """
+    chosen = not notes.chosen_format or any(
+        file_format.read is nixfiles.read_nix for file_format in formats_named(notes.chosen_format)
+    )
     if not chosen or not nixfiles.may_be_hive(source) or nixfiles.flake_at(source.name):
         return []
     from plasmatui.importing.flakes import read_hive
@@ -223,59 +235,67 @@ def _hive(source: Source, notes: Notes, progress: Callable[[str], None]) -> list
             if not path.is_file() or path.stat().st_size != len(source.data):  # from a pipe, or compressed
                 (path := Path(directory, "hive.nix")).write_text(source.text, "utf-8")
             return read_hive(path, source.name, notes, progress)
-    except UnreadableError as error:
+    except UnreadableListError as error:
         if nixfiles.is_nix(source):
-            notes.took(f"{error}; only names and addresses that stand in the file are taken")
-        elif not any(form.fits(source) for form in FORMS if not form.loose):
+            notes.add_remark(f"{error}; only names and addresses that stand in the file are taken")
+        elif not any(file_format.matches(source) for file_format in IMPORT_FORMATS if not file_format.is_loose):
             raise
         return []
 
 
-def machines_in(source: Source, notes: Notes) -> list[Machine]:
+def read_machines(source: SourceFile, notes: ImportNotes) -> list[ListedMachine]:
     """Return the machines of a file. If the first format that fits fails, the next ones are tried.
 
     Raises:
         UnreadableError: its format is not known, it is damaged, or it contains no machine.
     """
-    seen = notes.seen[source.name] = accounting.seen_in(source)
+    seen = notes.addresses_by_file[source.name] = accounting.addresses_in_source(source)
     before = notes.copy()
-    best: tuple[list[Machine], Notes] | None = None
-    failed: UnreadableError | None = None
-    for form, text in _candidates(source, notes.form):
+    best: tuple[list[ListedMachine], ImportNotes] | None = None
+    failed: UnreadableListError | None = None
+    for file_format, text in _candidate_formats(source, notes.chosen_format):
         notes.restore(before)
-        notes.took(f"{source.name}: read as {form.title}")
-        if form.scan:
-            notes.scans.add(source.name)
+        notes.add_remark(f"{source.name}: read as {file_format.title}")
+        if file_format.is_network_scan:
+            notes.network_scan_files.add(source.name)
         try:
-            found = list(form.read(text, notes))
-        except UnreadableError as error:
+            found = list(file_format.read(text, notes))
+        except UnreadableListError as error:
             if not source.text:  # a workbook is nothing else
                 raise
             failed = failed or error
             continue
-        better = bool(found) if best is None or not best[0] else accounting.read_by(found) > accounting.read_by(best[0])
+        better = (
+            bool(found)
+            if best is None or not best[0]
+            else accounting.addresses_of_machines(found) > accounting.addresses_of_machines(best[0])
+        )
         if better or (best is None and failed is None):
-            if len(notes.later) > len(before.later) or not _failed(form, found, seen, notes):
+            if len(notes.deferred_readers) > len(before.deferred_readers) or not _should_try_other_format(
+                file_format, found, seen, notes
+            ):
                 return found
             best = found, notes.copy()
     if best is None:
-        wanted = f"the form {notes.form!r}" if notes.form else "a known form"
-        raise failed or UnreadableError(source.damage or f"{source.name}: found no list of machines in {wanted}")
+        wanted = f"the form {notes.chosen_format!r}" if notes.chosen_format else "a known form"
+        raise failed or UnreadableListError(
+            source.parse_error or f"{source.name}: found no list of machines in {wanted}"
+        )
     notes.restore(best[1])
     return best[0]
 
 
-def _candidates(source: Source, title: str) -> Iterator[tuple[Form, Source]]:
+def _candidate_formats(source: SourceFile, title: str) -> Iterator[tuple[ImportFormat, SourceFile]]:
     """Return the formats that may fit, each with the text to read: the code blocks of a Markdown page come first."""
-    named = forms_named(title) if title else FORMS
-    for text in (*_code_blocks(source), source):
-        for form in named:
-            chosen = bool(title and form.loose and text.text)  # such a reader takes any text
-            if chosen or (form.fits(text) and not (form.loose and text.damage)):
-                yield form, text
+    named = formats_named(title) if title else IMPORT_FORMATS
+    for text in (*_markdown_code_blocks(source), source):
+        for file_format in named:
+            chosen = bool(title and file_format.is_loose and text.text)  # such a reader takes any text
+            if chosen or (file_format.matches(text) and not (file_format.is_loose and text.parse_error)):
+                yield file_format, text
 
 
-def _code_blocks(source: Source) -> list[Source]:
+def _markdown_code_blocks(source: SourceFile) -> list[SourceFile]:
     """Return the text between Markdown's fences, with empty lines for the rest so that places stay right."""
     if "```" not in source.text:
         return []
@@ -287,8 +307,12 @@ def _code_blocks(source: Source) -> list[Source]:
     return [replace(source, text="\n".join(lines))] if any(lines) else []
 
 
-def _failed(form: Form, found: list[Machine], seen: list[Seen], notes: Notes) -> bool:
+def _should_try_other_format(
+    file_format: ImportFormat, found: list[ListedMachine], seen: list[AddressOccurrence], notes: ImportNotes
+) -> bool:
     """Whether another format may do better: no entry has a name, or a loose guess lost a third of the addresses."""
     if not any(machine.name or machine.id for machine in found):
         return True
-    return form.loose and len(accounting.unread(seen, found, notes)) * 3 > len({each.value for each in seen})
+    return file_format.is_loose and len(accounting.find_unread_addresses(seen, found, notes)) * 3 > len(
+        {each.value for each in seen}
+    )

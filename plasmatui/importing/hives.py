@@ -8,7 +8,7 @@ from __future__ import annotations
 
 from typing import Final
 
-_HIVE: Final = """
+_HIVE_BINDINGS_NIX: Final = """
   b = builtins;
   call = f: known: f (b.mapAttrs (name: _: known.${name} or (throw "the argument ${name} is not known here"))
     (removeAttrs (b.functionArgs f) (b.filter (name: (b.functionArgs f).${name}) (b.attrNames (b.functionArgs f)))));
@@ -18,18 +18,18 @@ _HIVE: Final = """
   meta = hive.meta or hive.network or { };
 """
 
-_MODULES: Final = """
+_NODE_MODULES_NIX: Final = """
   modules = b.concatMap (each: if b.isList each then each else [ each ]) [ (hive.defaults or { }) hive.${name} ];
   specialArgs = { inherit name; } // meta.specialArgs or { } // meta.nodeSpecialArgs.${name} or { };
 """
 
-NAMES: Final = f"""value: let {_HIVE}
+NODE_NAMES_FUNCTION: Final = f"""value: let {_HIVE_BINDINGS_NIX}
   names = b.attrNames (removeAttrs hive [ "meta" "network" "defaults" ]);
   isOther = b.any (key: hive ? ${{key}}) [ "outputs" "deployment" "imports" "config" "options" "deploy" ];
 in if isMade then b.attrNames hive.nodes else if isOther || !b.isAttrs hive then [ ] else names"""
 """The names of the nodes. There are none in a file that is a flake, or the module of a single machine."""
 
-_SYSTEM: Final = """
+_FULL_EVALUATION_NIX: Final = """
   initialised = given:
     if b.isFunction given then given { overlays = [ ]; }
     else if b.isAttrs given && !(given ? outPath) then given
@@ -53,7 +53,7 @@ _SYSTEM: Final = """
   config = if isMade then hive.nodes.${name}.config else b.seq (b.attrNames system.config.deployment) system.config;
 """
 
-_WITHOUT_NIXPKGS: Final = """
+_WITHOUT_NIXPKGS_NIX: Final = """
   tried = otherwise: x: let result = b.tryEval x; in if result.success then result.value else otherwise;
   override = priority: content: { _type = "override"; inherit priority content; };
   lib = b // {
@@ -92,18 +92,20 @@ _WITHOUT_NIXPKGS: Final = """
 """
 
 
-def as_system(name: str) -> str:
+def node_config_function(name: str) -> str:
     """Return a Nix function from a hive to the NixOS configuration of a node. It needs the hive's nixpkgs."""
-    return _function(name, _SYSTEM)
+    return _make_nix_function(name, _FULL_EVALUATION_NIX)
 
 
-def without_nixpkgs(name: str) -> list[str]:
-    """As `as_system`, for the options of `deployment` that need neither nixpkgs nor other options. The first function
-    follows `imports`; the first two offer the hive's special arguments and a few functions of `lib`."""
+def functions_without_nixpkgs(name: str) -> list[str]:
+    """Return Nix functions for those options of `deployment` that need neither nixpkgs nor other options.
+
+    The first function follows `imports`; the first two offer the hive's special arguments and a few functions of `lib`.
+    """
     ways = (("true", "true"), ("false", "true"), ("false", "false"))
-    return [_function(name, f"withImports = {a}; withLib = {b}; {_WITHOUT_NIXPKGS}") for a, b in ways]
+    return [_make_nix_function(name, f"withImports = {a}; withLib = {b}; {_WITHOUT_NIXPKGS_NIX}") for a, b in ways]
 
 
-def _function(name: str, body: str) -> str:
-    """`name` must need no escapes in a Nix string."""
-    return f'(value: let name = "{name}"; {_HIVE} {_MODULES} {body} in config)'
+def _make_nix_function(name: str, body: str) -> str:
+    """Return a Nix function from a hive to a node's `config`. `name` must need no escapes in a Nix string."""
+    return f'(value: let name = "{name}"; {_HIVE_BINDINGS_NIX} {_NODE_MODULES_NIX} {body} in config)'

@@ -1,5 +1,7 @@
-"""Add machines of a list to an existing inventory: new nodes, and missing fields of known nodes. Nothing is
-overwritten."""
+"""Add machines of a list to an existing inventory: new nodes, and missing fields of known nodes.
+
+Nothing is overwritten.
+"""
 
 from __future__ import annotations
 
@@ -11,8 +13,8 @@ from typing import Final
 
 from plasmatui.base.hostnames import canonical_host
 from plasmatui.importing import values, write
-from plasmatui.importing.machine import Machine, Notes
-from plasmatui.importing.unwritten import name_unwritten
+from plasmatui.importing.machine import ImportNotes, ListedMachine
+from plasmatui.importing.unwritten import report_unwritten_addresses
 from plasmatui.inventory.checks import HOMES
 from plasmatui.inventory.fields import Problems, Section
 from plasmatui.inventory.inventory import Inventory
@@ -23,22 +25,23 @@ from plasmatui.inventory.text.splice import Value, flow
 from plasmatui.inventory.text.tree import parse
 from plasmatui.paths import portable
 
-_KEYS: Final = ("mac", "bmc", "provisioning_ip", "production_ip", "rack", "unit")
+_FILLABLE_KEYS: Final = ("mac", "bmc", "provisioning_ip", "production_ip", "rack", "unit")
 
 
-def edit_into(
+def plan_inventory_edit(
     path: Path,
-    machines: list[Machine],
-    notes: Notes,
+    machines: list[ListedMachine],
+    notes: ImportNotes,
     directory: Path | None = None,
     *,
-    login: write.Login | None = None,
-    more: Mapping[str, Mapping[str, Value]] | None = None,
+    login: write.SharedBmcLogin | None = None,
+    extra_fields: Mapping[str, Mapping[str, Value]] | None = None,
     flow_style: bool = True,
-) -> tuple[Edit, write.References]:
-    """Return the change of the inventory at `path`, and the references to its passwords. They are stored as files
-    below `directory` if one is given. `login`: the inventory's, with its real password. `more`: further fields of new
-    nodes, by name. `flow_style`: each new node is written on one line.
+) -> tuple[Edit, write.PasswordReferences]:
+    """Return the change of the inventory at `path`, and the references to its passwords.
+
+    They are stored as files below `directory` if one is given. `login`: the inventory's, with its real password.
+    `extra_fields`: further fields of new nodes, by name. `flow_style`: each new node is written on one line.
 
     Nothing is written.
 
@@ -47,66 +50,79 @@ def edit_into(
     """
     inventory = load(path)
     editor = Editor(path)
-    login = login or _login(path, machines)
+    login = login or _default_login(path, machines)
     folder = path.absolute().parent
-    references = write.References.of(machines, login, directory, folder)
+    references = write.PasswordReferences.for_machines(machines, login, directory, folder)
     known = {name.lower(): name for name in inventory.nodes}
-    owners = _owners(inventory)
+    owners = _owner_by_address(inventory)
     added: dict[str, dict[str, Value]] = {}
     lacking: dict[str, dict[str, Value]] = {}
     for machine in machines:
-        own = known.get(machine.name.lower(), "")
-        owner = next((owners[mac] for mac in machine.macs if mac in owners), own)
-        if owner != own:
-            notes.ask(machine.place, f"{machine.name} has the MAC address of {owner} in the inventory: it is skipped")
-            notes.others.add(machine.name.lower())
+        node_name = known.get(machine.name.lower(), "")
+        owner = next((owners[mac] for mac in machine.macs if mac in owners), node_name)
+        if owner != node_name:
+            notes.add_question(
+                machine.place, f"{machine.name} has the MAC address of {owner} in the inventory: it is skipped"
+            )
+            notes.non_machine_names.add(machine.name.lower())
             continue
-        machine = _fitted(_free(machine, own, owners, notes), inventory, notes)
-        fields = write.fields(machine, login, references)
-        if not own:
-            added[machine.name] = {**fields, **(more or {}).get(machine.name, {})}
+        machine = _assign_addresses_to_networks(
+            _without_taken_values(machine, node_name, owners, notes), inventory, notes
+        )
+        fields = write.node_fields(machine, login, references)
+        if not node_name:
+            added[machine.name] = {**fields, **(extra_fields or {}).get(machine.name, {})}
             continue
-        there = _there(inventory, own)
-        for key in _KEYS:
-            if key in fields and not there[key]:
-                lacking.setdefault(own, {})[key] = fields[key]
-            elif key in fields and (given := _said(machine, key)) and not given <= there[key]:
-                kept = ", ".join(sorted(there[key]))
-                notes.ask(machine.place, f"{own}: found {key} {', '.join(sorted(given))}, but {path} has {kept}: kept")
-        node = inventory.nodes[own]
-        has = {"ssh": own in inventory.ssh_entries, "configuration": own in inventory.configurations}
+        existing_values = _values_in_inventory(inventory, node_name)
+        for key in _FILLABLE_KEYS:
+            if key in fields and not existing_values[key]:
+                lacking.setdefault(node_name, {})[key] = fields[key]
+            elif key in fields and (given := _listed_values(machine, key)) and not given <= existing_values[key]:
+                kept = ", ".join(sorted(existing_values[key]))
+                notes.add_question(
+                    machine.place, f"{node_name}: found {key} {', '.join(sorted(given))}, but {path} has {kept}: kept"
+                )
+        node = inventory.nodes[node_name]
+        has = {"ssh": node_name in inventory.ssh_entries, "configuration": node_name in inventory.configurations}
         for key, value in {**has, "tags": node.tags, "disks": node.disks}.items():
             if key in fields and not value:
-                lacking.setdefault(own, {})[key] = fields[key]
+                lacking.setdefault(node_name, {})[key] = fields[key]
     if not inventory.flake and (flake := write.flake_of(machines)):
-        notes.ask(str(path), f"it names no flake: add the line `flake: {flake}`")
-    if more is None and any(write.is_ipmi(machine) for machine in machines if machine.name in added):
-        notes.took(f"{path}: IPMI nodes need `firmware: uefi` or `bios`; plasmatui check names those that have none")
+        notes.add_question(str(path), f"it names no flake: add the line `flake: {flake}`")
+    if extra_fields is None and any(write.is_ipmi(machine) for machine in machines if machine.name in added):
+        notes.add_remark(
+            f"{path}: IPMI nodes need `firmware: uefi` or `bios`; plasmatui check names those that have none"
+        )
     if lacking:
         editor.fill_nodes(lacking)
     editor.add_nodes(added, flow_style=flow_style)
     written = flow([*added.values(), *lacking.values()])  # a BMC that was left out, or is there, needs no file
-    name_unwritten(machines, " ".join((written, *owners)), notes)
-    for file in [file for file in references.files if flow({"file": portable(file, folder)}) not in written]:
-        del references.files[file]
+    report_unwritten_addresses(machines, " ".join((written, *owners)), notes)
+    for file in [file for file in references.password_by_file if flow({"file": portable(file, folder)}) not in written]:
+        del references.password_by_file[file]
     return editor.edit(), references
 
 
-def _login(path: Path, machines: list[Machine]) -> write.Login:
+def _default_login(path: Path, machines: list[ListedMachine]) -> write.SharedBmcLogin:
     """Return the inventory's `bmc_defaults`. Their password is taken to be that of most machines."""
-    defaults = bmc_defaults(path)
+    defaults = read_bmc_defaults(path)
     given = defaults.password.given
-    return write.Login(defaults.driver, defaults.username, write.Login.of(machines).password if given else None, given)
+    return write.SharedBmcLogin(
+        defaults.driver,
+        defaults.username,
+        write.SharedBmcLogin.most_common_of(machines).password if given else None,
+        given,
+    )
 
 
-def bmc_defaults(path: Path, tags: tuple[str, ...] = ()) -> BmcDefaults:
+def read_bmc_defaults(path: Path, tags: tuple[str, ...] = ()) -> BmcDefaults:
     """Return what a valid inventory gives to a new node with these tags."""
     top = Section(parse(read_text(path)).root, "", Problems(""))
     section, folder = Section(top.at("bmc_defaults"), "", top.problems), path.absolute().parent
     return GroupDefaults(section, folder).apply(read_bmc_settings(section, BmcDefaults(), folder), "", "", tags)
 
 
-def _there(inventory: Inventory, name: str) -> dict[str, set[str]]:
+def _values_in_inventory(inventory: Inventory, name: str) -> dict[str, set[str]]:
     """Return the node's fields in the inventory, by key."""
     node, bmc = inventory.nodes[name], inventory.bmcs.get(name)
     return {
@@ -119,7 +135,7 @@ def _there(inventory: Inventory, name: str) -> dict[str, set[str]]:
     }
 
 
-def _said(machine: Machine, key: str) -> set[str]:
+def _listed_values(machine: ListedMachine, key: str) -> set[str]:
     match key:
         case "mac":
             return set(machine.macs[:1])
@@ -128,11 +144,11 @@ def _said(machine: Machine, key: str) -> set[str]:
         case "provisioning_ip":
             return {machine.provisioning_ip or machine.ip}
         case "rack":
-            return {values.label(machine.rack)}
+            return {values.to_valid_label(machine.rack)}
     return {str(getattr(machine, key))}
 
 
-def _owners(inventory: Inventory) -> dict[str, str]:
+def _owner_by_address(inventory: Inventory) -> dict[str, str]:
     """Return the owner of each MAC address and IP address."""
     owners = {mac: name for name, node in inventory.nodes.items() for mac in node.macs}
     for name, node in inventory.nodes.items():
@@ -147,34 +163,38 @@ def _bmc_key(address: str, port: int | None, system: str) -> str:
     return canonical_host(address) + (f":{port}" if port else "") + (f" system {system}" if system else "")
 
 
-def _free(machine: Machine, own: str, owners: dict[str, str], notes: Notes) -> Machine:
+def _without_taken_values(
+    machine: ListedMachine, node_name: str, owners: dict[str, str], notes: ImportNotes
+) -> ListedMachine:
     """Return the machine without values that another node of the inventory already has."""
 
-    def free(value: str) -> bool:
-        owner = owners.get(value, own)
-        if owner != own:
-            notes.ask(machine.place, f"{machine.name}: {value} is {owner}'s in the inventory already: it is skipped")
-        return owner == own
+    def is_free(value: str) -> bool:
+        owner = owners.get(value, node_name)
+        if owner != node_name:
+            notes.add_question(
+                machine.place, f"{machine.name}: {value} is {owner}'s in the inventory already: it is skipped"
+            )
+        return owner == node_name
 
     bmc = machine.bmc
-    if bmc and not free(_bmc_key(bmc.address, bmc.port, bmc.system)):
+    if bmc and not is_free(_bmc_key(bmc.address, bmc.port, bmc.system)):
         bmc = None
     return replace(
         machine,
-        macs=tuple(filter(free, machine.macs)),
+        macs=tuple(filter(is_free, machine.macs)),
         bmc=bmc,
-        ip=machine.ip if free(machine.ip) else "",
-        provisioning_ip=machine.provisioning_ip if free(machine.provisioning_ip) else "",
-        production_ip=machine.production_ip if free(machine.production_ip) else "",
+        ip=machine.ip if is_free(machine.ip) else "",
+        provisioning_ip=machine.provisioning_ip if is_free(machine.provisioning_ip) else "",
+        production_ip=machine.production_ip if is_free(machine.production_ip) else "",
     )
 
 
-def _fitted(machine: Machine, inventory: Inventory, notes: Notes) -> Machine:
+def _assign_addresses_to_networks(machine: ListedMachine, inventory: Inventory, notes: ImportNotes) -> ListedMachine:
     """Return the machine with each address assigned to the network that contains it, if the inventory has networks."""
     homes = {key: inventory.networks[home] for key, home in HOMES if home in inventory.networks}
     if machine.ip and not machine.provisioning_ip:
         home = next((key for key, network in homes.items() if IPv4Address(machine.ip) in network.cidr), "")
-        machine = _moved(machine, home or "provisioning_ip", machine.ip)
+        machine = _with_address_at(machine, home or "provisioning_ip", machine.ip)
     for key, network in homes.items():
         text = getattr(machine, key)
         if not text:
@@ -184,12 +204,12 @@ def _fitted(machine: Machine, inventory: Inventory, notes: Notes) -> Machine:
         pool = network.pool is not None and network.pool[0] <= number <= network.pool[1]
         if pool or (number not in network.cidr and not relayed):
             where = f"inside the DHCP pool of {network.name}" if pool else f"outside {network.name} ({network.cidr})"
-            notes.ask(machine.place, f"{machine.name}: {text} is {where}: it is skipped")
-            machine = _moved(machine, key, "")
+            notes.add_question(machine.place, f"{machine.name}: {text} is {where}: it is skipped")
+            machine = _with_address_at(machine, key, "")
     return machine
 
 
-def _moved(machine: Machine, key: str, address: str) -> Machine:
+def _with_address_at(machine: ListedMachine, key: str, address: str) -> ListedMachine:
     """Return the machine with its address at another key of the inventory."""
     if key == "production_ip":
         return replace(machine, ip="", production_ip=address)

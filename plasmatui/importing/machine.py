@@ -11,7 +11,7 @@ from plasmatui.inventory.text.splice import Value
 
 
 @dataclass(frozen=True)
-class Bmc:
+class ListedBmc:
     """A BMC as listed.
 
     Attributes:
@@ -35,7 +35,7 @@ class Bmc:
 
 
 @dataclass(frozen=True)
-class Nixos:
+class NixosDetails:
     """What a flake says about a machine.
 
     Attributes:
@@ -51,7 +51,7 @@ class Nixos:
 
 
 @dataclass(frozen=True)
-class Machine:
+class ListedMachine:
     """One entry of a list about a machine. Several entries may be about the same one.
 
     Attributes:
@@ -62,26 +62,26 @@ class Machine:
         ip: its address if the list does not name the network.
         id: its identifier in other files of the same tool. An entry with an id but no name describes the machine with
             this id.
-        described: False if the entry adds data, but does not prove that the machine exists.
+        proves_existence: False if the entry adds data, but does not prove that the machine exists.
     """
 
     name: str
     place: str
     macs: tuple[str, ...] = ()
     bmc_macs: tuple[str, ...] = ()
-    bmc: Bmc | None = None
+    bmc: ListedBmc | None = None
     ip: str = ""
     provisioning_ip: str = ""
     production_ip: str = ""
     rack: str = ""
     unit: int | None = None
     id: str = ""
-    described: bool = True
-    nixos: Nixos | None = None
+    proves_existence: bool = True
+    nixos: NixosDetails | None = None
 
 
 @dataclass(frozen=True)
-class Seen:
+class AddressOccurrence:
     """A MAC address or IP address in a file. `context`: the keys or words before it, or its column's title."""
 
     value: str
@@ -89,62 +89,65 @@ class Seen:
     context: str
 
 
-class UnreadableError(Exception):
+class UnreadableListError(Exception):
     """A file cannot be imported. The message names the file and the place, and contains no secret."""
 
 
 @dataclass
-class Notes:
+class ImportNotes:
     """Notes and intermediate results of an import.
 
     Attributes:
-        taken: how files and columns were interpreted.
-        open: what the user must decide, and what was left out.
-        others: names, in lower case, of things other than machines.
-        used: roles for which the user's choice (`chosen`) matched a column.
-        groups: members of groups that lists name instead of a machine.
-        later: entries that can only be read when all files are known.
-        chosen: the user's column for a role. form, sheets: the user's format, and sheets of workbooks.
+        remarks: how files and columns were interpreted.
+        open_questions: what the user must decide, and what was left out.
+        non_machine_names: names, in lower case, of things other than machines.
+        matched_roles: roles for which the user's choice (`chosen_column_by_role`) matched a column.
+        members_by_group: members of groups that lists name instead of a machine.
+        deferred_readers: entries that can only be read when all files are known.
+        chosen_column_by_role: the user's column for a role. chosen_format, chosen_sheets: the user's format, and sheets
+            of workbooks.
         nix_options: the user's arguments for nix, such as `--impure`.
-        seen: the addresses in each file. explained: those that a note covers without naming them.
-        passwords: those that look like addresses, and so must not be named.
-        asides: places at which something other than a machine begins. scans: files that list all hosts of a network.
+        addresses_by_file: the addresses in each file. explained_addresses: those that a note covers without naming
+            them.
+        address_like_passwords: those that look like addresses, and so must not be named.
+        non_machine_places: places at which something other than a machine begins. network_scan_files: files that list
+            all hosts of a network.
     """
 
-    taken: list[str] = field(default_factory=list)
-    open: list[str] = field(default_factory=list)
-    others: set[str] = field(default_factory=set)
-    groups: dict[str, list[str]] = field(default_factory=dict)
-    later: list[Callable[[], Iterable[Machine]]] = field(default_factory=list)
-    chosen: dict[str, str] = field(default_factory=dict)
-    used: set[str] = field(default_factory=set)
-    form: str = ""
-    sheets: tuple[str, ...] = ()
+    remarks: list[str] = field(default_factory=list)
+    open_questions: list[str] = field(default_factory=list)
+    non_machine_names: set[str] = field(default_factory=set)
+    members_by_group: dict[str, list[str]] = field(default_factory=dict)
+    deferred_readers: list[Callable[[], Iterable[ListedMachine]]] = field(default_factory=list)
+    chosen_column_by_role: dict[str, str] = field(default_factory=dict)
+    matched_roles: set[str] = field(default_factory=set)
+    chosen_format: str = ""
+    chosen_sheets: tuple[str, ...] = ()
     nix_options: tuple[str, ...] = ()
-    seen: dict[str, list[Seen]] = field(default_factory=dict)
-    explained: set[str] = field(default_factory=set)
-    passwords: set[str] = field(default_factory=set)
-    asides: set[str] = field(default_factory=set)
-    scans: set[str] = field(default_factory=set)
+    addresses_by_file: dict[str, list[AddressOccurrence]] = field(default_factory=dict)
+    explained_addresses: set[str] = field(default_factory=set)
+    address_like_passwords: set[str] = field(default_factory=set)
+    non_machine_places: set[str] = field(default_factory=set)
+    network_scan_files: set[str] = field(default_factory=set)
 
-    def copy(self) -> Notes:
-        return Notes(**{key: copy.copy(value) for key, value in vars(self).items()})
+    def copy(self) -> ImportNotes:
+        return ImportNotes(**{key: copy.copy(value) for key, value in vars(self).items()})
 
-    def restore(self, earlier: Notes) -> None:
+    def restore(self, earlier: ImportNotes) -> None:
         """Go back to a copy, to forget an attempt."""
         vars(self).update(vars(earlier.copy()))
 
-    def took(self, message: str) -> None:
-        self.taken.append(message)
+    def add_remark(self, message: str) -> None:
+        self.remarks.append(message)
 
-    def set_aside(self, name: str, place: str, why: str) -> None:
+    def skip_non_machine(self, name: str, place: str, why: str) -> None:
         """Record that a name does not belong to a machine."""
-        self.others.add(name.lower())
-        self.asides.add(place)
-        self.took(f"{place}: {name} is skipped: {why}")
+        self.non_machine_names.add(name.lower())
+        self.non_machine_places.add(place)
+        self.add_remark(f"{place}: {name} is skipped: {why}")
 
-    def ask(self, place: str, message: str) -> None:
+    def add_question(self, place: str, message: str) -> None:
         """Record a question or an omission with its place."""
         text = f"{place}: {message}"
-        if text not in self.open:
-            self.open.append(text)
+        if text not in self.open_questions:
+            self.open_questions.append(text)

@@ -1,4 +1,4 @@
-"""Network cards from lists that have one entry per card: those of the machine, and of its BMC."""
+"""Network interfaces from lists that have one entry per NIC: those of the machine, and of its BMC."""
 
 from __future__ import annotations
 
@@ -6,32 +6,37 @@ from collections.abc import Iterable
 from dataclasses import dataclass, replace
 
 from plasmatui.importing import values
-from plasmatui.importing.machine import Bmc, Machine
+from plasmatui.importing.machine import ListedBmc, ListedMachine
 
 
 @dataclass(frozen=True)
-class Card:
-    """A network card. `boots`: the machine boots from it. `bmc`: it belongs to the BMC."""
+class ListedNic:
+    """A NIC as listed.
+
+    `is_boot_nic`: the machine boots from it. `is_bmc`: it belongs to the BMC.
+    """
 
     mac: str = ""
     ip: str = ""
-    boots: bool = False
-    bmc: bool = False
+    is_boot_nic: bool = False
+    is_bmc: bool = False
 
 
-def with_cards(machine: Machine, cards: Iterable[Card]) -> Machine:
-    """Return the machine with the data of its cards. Its address is that of the card that it boots from, else of the
-    first."""
-    listed = sorted(cards, key=lambda card: not card.boots)
-    own = [card for card in listed if not card.bmc]
-    found = machine.bmc
-    for card in listed:
-        if card.bmc and (address := values.first_address(card.ip)):
-            found = replace(found or Bmc(), address=(found.address if found else "") or address)
+def with_nics(machine: ListedMachine, nics: Iterable[ListedNic]) -> ListedMachine:
+    """Return the machine with the data of its NICs.
+
+    Its address is that of the NIC that it boots from, else of the first.
+    """
+    listed = sorted(nics, key=lambda nic: not nic.is_boot_nic)
+    host_nics = [nic for nic in listed if not nic.is_bmc]
+    bmc = machine.bmc
+    for nic in listed:
+        if nic.is_bmc and (address := values.first_ipv4_in(nic.ip)):
+            bmc = replace(bmc or ListedBmc(), address=(bmc.address if bmc else "") or address)
     return replace(
         machine,
-        macs=tuple(dict.fromkeys([*machine.macs, *(mac for card in own for mac in values.macs_in(card.mac))])),
-        bmc_macs=machine.bmc_macs + tuple(mac for card in listed if card.bmc for mac in values.macs_in(card.mac)),
-        ip=machine.ip or next((ip for card in own if (ip := values.first_address(card.ip))), ""),
-        bmc=found,
+        macs=tuple(dict.fromkeys([*machine.macs, *(mac for nic in host_nics for mac in values.macs_in(nic.mac))])),
+        bmc_macs=machine.bmc_macs + tuple(mac for nic in listed if nic.is_bmc for mac in values.macs_in(nic.mac)),
+        ip=machine.ip or next((ip for nic in host_nics if (ip := values.first_ipv4_in(nic.ip))), ""),
+        bmc=bmc,
     )

@@ -6,27 +6,27 @@ import csv
 from collections import Counter
 from typing import Final
 
-from plasmatui.importing.documents import MOST_VALUES, marks_of_values
-from plasmatui.importing.machine import UnreadableError
+from plasmatui.importing.documents import MAX_VALUES, value_counting_pattern
+from plasmatui.importing.machine import UnreadableListError
 from plasmatui.inventory.text.counting import line_past
 
-SEPARATORS: Final = (";", "\t", ",", "|")
-MOST_ROWS: Final = 50_000
-MOST_CELLS: Final = 2_000_000
+CELL_SEPARATORS: Final = (";", "\t", ",", "|")
+MAX_ROWS: Final = 50_000
+MAX_CELLS: Final = 2_000_000
 
 
 def check_size(name: str, text: str) -> None:
-    """Raises: UnreadableError: the text is past a limit."""
-    if marks := marks_of_values(text):
-        _refuse(name, line_past(marks, MOST_VALUES, text), f"{MOST_VALUES} values")
+    """Raise `UnreadableListError` if the text has too many lines, values, rows or cells."""
+    if marks := value_counting_pattern(text):
+        _refuse_if_past_limit(name, line_past(marks, MAX_VALUES, text), f"{MAX_VALUES} values")
     else:
-        separator = max(SEPARATORS, key=text.count)
-        if text.count(separator) > MOST_CELLS:
-            _refuse(name, line_past(f"[{separator}]", MOST_CELLS, text), f"{MOST_CELLS} cells")
-        if text.count("\n") > MOST_ROWS and _is_table(text, separator):
-            _refuse(name, line_past("\n(?s:.)", MOST_ROWS, text), f"{MOST_ROWS} rows")
-    if text.count("\n") > MOST_VALUES:
-        _refuse(name, line_past("\n", MOST_VALUES, text), f"{MOST_VALUES} lines")
+        separator = max(CELL_SEPARATORS, key=text.count)
+        if text.count(separator) > MAX_CELLS:
+            _refuse_if_past_limit(name, line_past(f"[{separator}]", MAX_CELLS, text), f"{MAX_CELLS} cells")
+        if text.count("\n") > MAX_ROWS and _is_table(text, separator):
+            _refuse_if_past_limit(name, line_past("\n(?s:.)", MAX_ROWS, text), f"{MAX_ROWS} rows")
+    if text.count("\n") > MAX_VALUES:
+        _refuse_if_past_limit(name, line_past("\n", MAX_VALUES, text), f"{MAX_VALUES} lines")
 
 
 def _is_table(text: str, separator: str) -> bool:
@@ -39,6 +39,6 @@ def _is_table(text: str, separator: str) -> bool:
     return len(widths) == 1 and min(widths) > 1 and widths.total() == len(lines)
 
 
-def _refuse(name: str, line: int, what: str) -> None:
+def _refuse_if_past_limit(name: str, line: int, limit_text: str) -> None:
     if line:
-        raise UnreadableError(f"{name}:{line}: found more than {what}")
+        raise UnreadableListError(f"{name}:{line}: found more than {limit_text}")

@@ -10,13 +10,13 @@ import unicodedata
 from functools import cache
 from typing import Final
 
-_BMCS: Final = """bmc ipmi idrac drac ilo ilom irmc xcc imm cimc oob rmm rsa redfish ibmc impi alom out_of_band
+_BMC_WORDS: Final = """bmc ipmi idrac drac ilo ilom irmc xcc imm cimc oob rmm rsa redfish ibmc impi alom out_of_band
     lights_out integrated_lights_out baseboard_management_controller remote_controller service_processor
     power_address power_user power_username power_pass power_password power_type power_port fernwartung 帯域外
     带外 帶外 아웃오브밴드 ipmb"""
 
-WORDS: Final = {
-    "bmc": _BMCS,
+WORDS_BY_CONCEPT: Final = {
+    "bmc": _BMC_WORDS,
     "management": """management mgmt mgt mngt manage console konsole remote admin administration verwaltung
         wartung gestion gestao gestione administracion administracao beheer zarzadzanie sprava yonetim управление
         консоль 管理 コンソール 控制台 远程 遠端 관리 콘솔 pm""",
@@ -67,7 +67,8 @@ WORDS: Final = {
 }
 """Words by concept."""
 
-OTHERS: Final = """gateway gw netmask mask subnetmask netzmaske dns nameserver nameservers ntp switch switchport
+IGNORED_COLUMN_TITLES: Final = """gateway gw netmask mask subnetmask netzmaske dns nameserver nameservers ntp switch
+    switchport
     pdu ups usv vip virtual vm storage san iscsi ceph wwn wwpn guid infiniband ib ib0 ipoib serial sn seriennummer
     seriennr license lizenz licence firmware version model modell warranty garantie price preis kaufpreis contact
     owner customer kunde ansprechpartner router passerelle masque puerta_de_enlace mascara шлюз маска 网关
@@ -77,46 +78,47 @@ OTHERS: Final = """gateway gw netmask mask subnetmask netzmaske dns nameserver n
     vmhost oa cmc cmm chassis enclosure gehause group groups gruppe hostgroup"""
 """Words for columns that an inventory does not need."""
 
-TITLES: Final = """baremetal inventory data results items all id no nr vlan network netz netzwerk subnet site
+FURTHER_TITLE_WORDS: Final = """baremetal inventory data results items all id no nr vlan network netz netzwerk subnet
+    site
     location standort domain cluster cpu ram memory disk disks lan os enabled label manufacturer vendor hersteller
     group groups gruppe tags tag date datum 子网 サブネット 서브넷"""
 """Further words that occur in column titles."""
 
-_CAMEL: Final = re.compile(r"(?<=[a-z0-9])(?=[A-Z])|(?<=[A-Z])(?=[A-Z][a-z])")
-_SMALL: Final = """address addr adresse ip ips mac macs host hostname name user username password pass pw port
+_CAMEL_CASE_BOUNDARY_RE: Final = re.compile(r"(?<=[a-z0-9])(?=[A-Z])|(?<=[A-Z])(?=[A-Z][a-z])")
+_JOINABLE_WORDS: Final = """address addr adresse ip ips mac macs host hostname name user username password pass pw port
     rack unit id server node pxe boot mgmt management admin main eth nic serial bmc ipmi idrac drac ilom ilo irmc
     xcc imm cimc oob"""
-_JOINED: Final = re.compile(rf"\b(?:{'|'.join(_SMALL.split())}){{2,5}}\b")
-_SMALL_WORD: Final = re.compile("|".join(sorted(_SMALL.split(), key=len, reverse=True)))
+_JOINED_WORDS_RE: Final = re.compile(rf"\b(?:{'|'.join(_JOINABLE_WORDS.split())}){{2,5}}\b")
+_JOINABLE_WORD_RE: Final = re.compile("|".join(sorted(_JOINABLE_WORDS.split(), key=len, reverse=True)))
 """Words that are often joined: `bmcip`, `IPDRAC`, `rackid`."""
-_ASIAN: Final = re.compile(r"[\u1100-\u11ff\u3040-\u30ff\u3400-\u9fff\uac00-\ud7af]")
-_ACCENTS: Final = re.compile("[\u0300-\u036f]")
-_BARRED: Final = str.maketrans("łøđı", "lodi")
+_CJK_CHARACTER_RE: Final = re.compile(r"[\u1100-\u11ff\u3040-\u30ff\u3400-\u9fff\uac00-\ud7af]")
+_COMBINING_ACCENT_RE: Final = re.compile("[\u0300-\u036f]")
+_BARRED_LETTER_TRANSLATION: Final = str.maketrans("łøđı", "lodi")
 """Letters that Unicode does not split into a base letter and an accent."""
 
 
-def plain(text: str) -> str:
+def normalise_text(text: str) -> str:
     """Normalise text for comparisons: lower case, no accents, one blank between words."""
-    text = unicodedata.normalize("NFKC", text).casefold().translate(_BARRED)
-    text = _ACCENTS.sub("", unicodedata.normalize("NFD", text))
+    text = unicodedata.normalize("NFKC", text).casefold().translate(_BARRED_LETTER_TRANSLATION)
+    text = _COMBINING_ACCENT_RE.sub("", unicodedata.normalize("NFD", text))
     return " ".join(re.findall(r"[^\W_]+", unicodedata.normalize("NFC", text)))
 
 
 @cache
-def concepts(title: str) -> frozenset[str]:
-    """Return the concepts in a column title or variable name: keys of `WORDS`, and "other"."""
+def concepts_in(title: str) -> frozenset[str]:
+    """Return the concepts in a column title or variable name: keys of `WORDS_BY_CONCEPT`, and "other"."""
     if len(title) > 80:
         return frozenset()
-    split = plain(_CAMEL.sub(" ", title))
-    whole = plain(title)
+    split = normalise_text(_CAMEL_CASE_BOUNDARY_RE.sub(" ", title))
+    whole = normalise_text(title)
     forms = {
         whole,
         split,
-        *(_JOINED.sub(lambda found: " ".join(_SMALL_WORD.findall(found[0])), x) for x in (whole, split)),
+        *(_JOINED_WORDS_RE.sub(lambda found: " ".join(_JOINABLE_WORD_RE.findall(found[0])), x) for x in (whole, split)),
     }
     forms |= {re.sub(r"(?<=[a-z])[0-9]+\b", "", form) for form in forms}
     text = "".join(f" {form} " for form in sorted(forms))
-    patterns = _patterns()
+    patterns = _pattern_by_concept()
     found = {concept for concept, pattern in patterns.items() if pattern.search(text)}
     if "host" in found and not patterns["other"].search(patterns["host"].sub("", text)):
         found.discard("other")  # a DNS name
@@ -125,34 +127,43 @@ def concepts(title: str) -> frozenset[str]:
 
 def is_title(text: str) -> bool:
     """Whether a cell contains only words of column titles."""
-    return bool(text) and len(text) <= 80 and not _all_words().sub(" ", f" {plain(_CAMEL.sub(' ', text))} ").strip()
+    return (
+        bool(text)
+        and len(text) <= 80
+        and not _all_words_pattern().sub(" ", f" {normalise_text(_CAMEL_CASE_BOUNDARY_RE.sub(' ', text))} ").strip()
+    )
 
 
 @cache
-def _patterns() -> dict[str, re.Pattern[str]]:
-    return {concept: _pattern(words) for concept, words in [*WORDS.items(), ("other", OTHERS)]}
+def _pattern_by_concept() -> dict[str, re.Pattern[str]]:
+    return {
+        concept: _compile_words(words)
+        for concept, words in [*WORDS_BY_CONCEPT.items(), ("other", IGNORED_COLUMN_TITLES)]
+    }
 
 
 @cache
-def _all_words() -> re.Pattern[str]:
-    return _pattern(" ".join([*WORDS.values(), OTHERS, TITLES]))
+def _all_words_pattern() -> re.Pattern[str]:
+    return _compile_words(" ".join([*WORDS_BY_CONCEPT.values(), IGNORED_COLUMN_TITLES, FURTHER_TITLE_WORDS]))
 
 
-def _pattern(words: str) -> re.Pattern[str]:
-    """Return a pattern for the words. Alphabetic words must be separate; Chinese, Japanese and Korean ones need not
-    be."""
-    found = sorted({plain(word.replace("_", " ")) for word in words.split()}, key=len, reverse=True)
-    asian = [re.escape(word) for word in found if _ASIAN.search(word)]
-    others = [re.escape(word) for word in found if not _ASIAN.search(word)]
+def _compile_words(words: str) -> re.Pattern[str]:
+    """Return a pattern for the words.
+
+    Alphabetic words must be separate; Chinese, Japanese and Korean ones need not be.
+    """
+    found = sorted({normalise_text(word.replace("_", " ")) for word in words.split()}, key=len, reverse=True)
+    asian = [re.escape(word) for word in found if _CJK_CHARACTER_RE.search(word)]
+    others = [re.escape(word) for word in found if not _CJK_CHARACTER_RE.search(word)]
     return re.compile("|".join([*asian, f"(?<= )(?:{'|'.join(others)})(?= )"]))
 
 
-GONE: Final = re.compile(
+RETIRED_STATUS_RE: Final = re.compile(
     r"decommissioned|disposed|scrapped|retired|verschrottet|ausgemustert|entsorgt|stillgelegt|报废|廃棄", re.I
 )
 """Words for machines that no longer exist."""
 
-OTHER_KINDS: Final = re.compile(
+NON_MACHINE_KIND_RE: Final = re.compile(
     r"switch|router|firewall|\b(?:pdu|ups|usv|monitor|phone|laptop|notebook)s?\b|patch.?(?:panel|feld)|blank|blind|kabel"
     r"|cable|panel|kvm.?(?:switch|console|konsole)|shelf|tray|^vms?$|virtual.?(?:machine|server)s?$|^virtual$|virtuelle"
     r"|\b(?:tor|leaf|spine)[-_ ]?(?:sw)?[0-9]+\b"
@@ -162,21 +173,23 @@ OTHER_KINDS: Final = re.compile(
 """Words for things that are not machines of an inventory. (A `VM host` or a `monitoring server` is a machine.)"""
 
 
-def known_words(text: str) -> int:
-    """Rate how many known words outside ASCII a text contains, long ones most. The result is low for a wrong
-    encoding."""
-    found = _foreign().findall(unicodedata.normalize("NFKC", text[:20_000]).casefold())
+def score_known_words(text: str) -> int:
+    """Rate how many known words outside ASCII a text contains, long ones most.
+
+    The result is low for a wrong encoding.
+    """
+    found = _non_ascii_words_pattern().findall(unicodedata.normalize("NFKC", text[:20_000]).casefold())
     return sum(len(word) ** 2 for word in found)
 
 
 @cache
-def _foreign() -> re.Pattern[str]:
-    words = " ".join([*WORDS.values(), OTHERS, _ACCENTED]).replace("_", " ").split()
+def _non_ascii_words_pattern() -> re.Pattern[str]:
+    words = " ".join([*WORDS_BY_CONCEPT.values(), IGNORED_COLUMN_TITLES, _ACCENTED_WORDS]).replace("_", " ").split()
     return re.compile(
         "|".join(sorted({re.escape(word) for word in words if not word.isascii()}, key=len, reverse=True))
     )
 
 
-_ACCENTED: Final = """gerät höhe höheneinheit größe süd nord-süd für prüfung straße büro geräte düsseldorf münchen
+_ACCENTED_WORDS: Final = """gerät höhe höheneinheit größe süd nord-süd für prüfung straße büro geräte düsseldorf münchen
     köln zürich hôte unité modèle numéro série amorçage nœud é è ç dirección contraseña número posición año ñ
     endereço produção posição ł ą ę ś ż ó hasło zarządzanie název umístění ě š č ř ž ů ő ű ş ı ğ å ä ö ü ß"""

@@ -10,20 +10,23 @@ from dataclasses import dataclass
 from pathlib import Path
 
 from plasmatui.importing import values
-from plasmatui.importing.machine import Bmc, Machine, Nixos
+from plasmatui.importing.machine import ListedBmc, ListedMachine, NixosDetails
 from plasmatui.inventory.text.splice import Value, block_lines, flow, scalar
 from plasmatui.paths import make_private, portable
-from plasmatui.units import first_few
+from plasmatui.units import join_first_few
 
-PASSWORD = "PLASMATUI_BMC_PASSWORD"  # noqa: S105 - the name of a variable
-FIRMWARE = "uefi"
+BMC_PASSWORD_VARIABLE = "PLASMATUI_BMC_PASSWORD"  # noqa: S105 - the name of a variable
+DEFAULT_IPMI_FIRMWARE = "uefi"
 """The mode that imported IPMI nodes get. Without one, IPMI asks for a legacy boot, which UEFI machines ignore."""
-_PORTS = {"ipmi": 623, "redfish": 443}
+_DEFAULT_PORT_BY_DRIVER = {"ipmi": 623, "redfish": 443}
 
 
 @dataclass(frozen=True)
-class Login:
-    """Settings that most BMCs share: `bmc_defaults`. `has_password`: they have one, also if it is not known here."""
+class SharedBmcLogin:
+    """Settings that most BMCs share: `bmc_defaults`.
+
+    `has_password`: they have one, also if it is not known here.
+    """
 
     driver: str = "ipmi"
     username: str = ""
@@ -31,7 +34,7 @@ class Login:
     has_password: bool = True
 
     @classmethod
-    def of(cls, machines: Sequence[Machine]) -> Login:
+    def most_common_of(cls, machines: Sequence[ListedMachine]) -> SharedBmcLogin:
         """Return the most common settings of the machines' BMCs."""
         bmcs = [machine.bmc for machine in machines if machine.bmc and machine.bmc.address]
         drivers = Counter(bmc.driver or "ipmi" for bmc in bmcs)
@@ -45,27 +48,34 @@ class Login:
 
 
 @dataclass(frozen=True)
-class References:
+class PasswordReferences:
     """References to the BMCs' passwords. The inventory never contains the passwords themselves.
 
     Attributes:
-        usual: reference of `bmc_defaults`. own: reference by password, for the others.
-        files: files to write for them: password by path.
+        default_reference: reference of `bmc_defaults`. reference_by_password: reference by password, for the
+            others.
+        password_by_file: files to write for them: password by path.
     """
 
-    usual: Value
-    own: dict[str, Value]
-    files: dict[Path, str]
+    default_reference: Value
+    reference_by_password: dict[str, Value]
+    password_by_file: dict[Path, str]
 
     @classmethod
-    def of(
-        cls, machines: Sequence[Machine], login: Login, directory: Path | None = None, folder: Path | None = None
-    ) -> References:
-        """Return references to variables, or to files below a directory. Each is named after the first machine with
-        the password. `folder`: that of the inventory."""
+    def for_machines(
+        cls,
+        machines: Sequence[ListedMachine],
+        login: SharedBmcLogin,
+        directory: Path | None = None,
+        folder: Path | None = None,
+    ) -> PasswordReferences:
+        """Return references to variables, or to files below a directory.
+
+        Each is named after the first machine with the password. `folder`: that of the inventory.
+        """
         own: dict[str, Value] = {}
         files: dict[Path, str] = {}
-        usual: Value = {"env": PASSWORD}
+        usual: Value = {"env": BMC_PASSWORD_VARIABLE}
         if login.password == "":  # a file or variable that is empty would be taken for a mistake
             usual = ""
         elif directory is not None and login.password is not None:
@@ -78,20 +88,20 @@ class References:
             if not literal:
                 own[literal] = ""
             elif directory is None:
-                own[literal] = {"env": f"{PASSWORD}_{re.sub('[^A-Z0-9]', '_', machine.name.upper())}"}
+                own[literal] = {"env": f"{BMC_PASSWORD_VARIABLE}_{re.sub('[^A-Z0-9]', '_', machine.name.upper())}"}
             else:
                 path = directory / f"bmc-{machine.name}"
                 files[path] = literal
                 own[literal] = {"file": portable(path, folder)}
         return cls(usual, own, files)
 
-    def save(self) -> None:
+    def write_files(self) -> None:
         """Write the files, readable only by their owner. An existing file is kept, and must have the same content.
 
         Raises:
             FileExistsError: its content differs. OSError, UnsafeDirectoryError: it cannot be written.
         """
-        for path, password in self.files.items():
+        for path, password in self.password_by_file.items():
             make_private(path.parent)
             try:
                 descriptor = os.open(path, os.O_WRONLY | os.O_CREAT | os.O_EXCL, 0o600)
@@ -103,32 +113,39 @@ class References:
                 file.write(f"{password}\n")
 
     @property
-    def told(self) -> str:
-        """Tell the user which passwords to provide; "" if they are in files."""
-        names = [str(each["env"]) for each in self.own.values() if isinstance(each, dict) and "env" in each]
-        if self.files or not names:
+    def instructions(self) -> str:
+        """Which passwords the user must provide; "" if they are in files."""
+        names = [
+            str(each["env"]) for each in self.reference_by_password.values() if isinstance(each, dict) and "env" in each
+        ]
+        if self.password_by_file or not names:
             return ""
-        listed = first_few(names)
-        return f"the BMCs have {len(names) + 1} passwords, in {PASSWORD}, {listed}; --secrets DIR writes them to files"
+        listed = join_first_few(names)
+        return (
+            f"the BMCs have {len(names) + 1} passwords, in {BMC_PASSWORD_VARIABLE}, "
+            f"{listed}; --secrets DIR writes them to files"
+        )
 
 
-def inventory(
-    machines: Sequence[Machine],
+def render_inventory(
+    machines: Sequence[ListedMachine],
     domain: str,
     origin: str,
-    references: References | None = None,
+    references: PasswordReferences | None = None,
     *,
     firmware: str = "",
-    more: Sequence[str] = (),
-    own: Mapping[str, Mapping[str, Value]] | None = None,
+    extra_lines: Sequence[str] = (),
+    extra_fields_by_node: Mapping[str, Mapping[str, Value]] | None = None,
 ) -> str:
-    """Return a whole inventory. `firmware`: of all machines; without it, IPMI nodes get `FIRMWARE`. `more`: lines
-    that go before the nodes. `own`: further fields, by node."""
-    login = Login.of(machines)
+    """Return a whole inventory.
+
+    `firmware`: of all machines; without it, IPMI nodes get `DEFAULT_IPMI_FIRMWARE`. `extra_lines`: lines
+    that go before the nodes. `extra_fields_by_node`: further fields, by node."""
+    login = SharedBmcLogin.most_common_of(machines)
     with_bmc = [machine for machine in machines if machine.bmc and machine.bmc.address]
     if all(map(is_ipmi, with_bmc)):  # a Redfish BMC knows its mode
-        firmware = firmware or FIRMWARE
-    references = references or References.of(machines, login)
+        firmware = firmware or DEFAULT_IPMI_FIRMWARE
+    references = references or PasswordReferences.for_machines(machines, login)
     cluster: dict[str, Value] = {"name": "my-rack"}
     if domain:
         cluster["domain"] = domain
@@ -139,15 +156,19 @@ def inventory(
         defaults: dict[str, Value] = {"driver": login.driver}
         if login.username:
             defaults["username"] = login.username
-        defaults["password"] = references.usual
+        defaults["password"] = references.default_reference
         if firmware:
             defaults["firmware"] = firmware
         lines.append(f"bmc_defaults: {flow(defaults)}")
-    lines += more
+    lines += extra_lines
     lines.append("nodes:" if machines else "nodes: {}")
     for machine in machines:
-        mode = {"firmware": FIRMWARE} if not firmware and is_ipmi(machine) else {}
-        entry = {**fields(machine, login, references), **mode, **(own or {}).get(machine.name, {})}
+        mode = {"firmware": DEFAULT_IPMI_FIRMWARE} if not firmware and is_ipmi(machine) else {}
+        entry = {
+            **node_fields(machine, login, references),
+            **mode,
+            **(extra_fields_by_node or {}).get(machine.name, {}),
+        }
         if "interfaces" in entry:
             lines += [f"  {scalar(machine.name)}:", *(f"    {line}" for line in block_lines(entry))]
         else:
@@ -155,34 +176,34 @@ def inventory(
     return "\n".join(lines) + "\n"
 
 
-def is_ipmi(machine: Machine) -> bool:
+def is_ipmi(machine: ListedMachine) -> bool:
     return machine.bmc is not None and bool(machine.bmc.address) and (machine.bmc.driver or "ipmi") == "ipmi"
 
 
-def flake_of(machines: Sequence[Machine]) -> str:
+def flake_of(machines: Sequence[ListedMachine]) -> str:
     """Return the flake that the machines come from, or ""."""
     return next((machine.nixos.flake for machine in machines if machine.nixos and machine.nixos.flake), "")
 
 
-def fields(machine: Machine, login: Login, references: References) -> dict[str, Value]:
+def node_fields(machine: ListedMachine, login: SharedBmcLogin, references: PasswordReferences) -> dict[str, Value]:
     """Return the fields of a node."""
     found: dict[str, Value] = {}
     if machine.macs:
         found["mac"] = machine.macs[0] if len(machine.macs) == 1 else list(machine.macs)
     if machine.bmc and machine.bmc.address:
-        found["bmc"] = _bmc(machine.bmc, login, references)
+        found["bmc"] = _bmc_field(machine.bmc, login, references)
     if address := machine.provisioning_ip or machine.ip:
         found["provisioning_ip"] = address
     if machine.production_ip:
         found["production_ip"] = machine.production_ip
-    if rack := values.label(machine.rack):
+    if rack := values.to_valid_label(machine.rack):
         found["rack"] = rack
     if machine.unit:
         found["unit"] = machine.unit
-    return found | _nixos(machine.name, machine.nixos) if machine.nixos else found
+    return found | _nixos_fields(machine.name, machine.nixos) if machine.nixos else found
 
 
-def _nixos(name: str, nixos: Nixos) -> dict[str, Value]:
+def _nixos_fields(name: str, nixos: NixosDetails) -> dict[str, Value]:
     found: dict[str, Value] = {"ssh": nixos.ssh, "tags": list(nixos.tags), "disks": list(nixos.disks)}
     if nixos.attribute not in ((), ("nixosConfigurations", name)):
         found["configuration"] = ".".join(
@@ -191,19 +212,19 @@ def _nixos(name: str, nixos: Nixos) -> dict[str, Value]:
     return {key: value for key, value in found.items() if value}
 
 
-def _bmc(bmc: Bmc, login: Login, references: References) -> Value:
+def _bmc_field(bmc: ListedBmc, login: SharedBmcLogin, references: PasswordReferences) -> Value:
     """Return the BMC's settings, or only its address if `bmc_defaults` contains the rest."""
     driver = bmc.driver or "ipmi"
     address = f"[{bmc.address}]" if ":" in bmc.address and bmc.port else bmc.address
-    if bmc.port and bmc.port != _PORTS[driver]:
+    if bmc.port and bmc.port != _DEFAULT_PORT_BY_DRIVER[driver]:
         address += f":{bmc.port}"
     found: dict[str, Value] = {"address": address}
     if driver != login.driver:
         found["driver"] = driver
     if bmc.username.isprintable() and bmc.username not in ("", login.username):
         found["username"] = bmc.username
-    if (literal := bmc.password.literal) is not None and literal in references.own:
-        found["password"] = references.own[literal]
+    if (literal := bmc.password.literal) is not None and literal in references.reference_by_password:
+        found["password"] = references.reference_by_password[literal]
     elif bmc.password.env and not login.has_password:
         found["password"] = {"env": bmc.password.env}
     if bmc.system:

@@ -1,5 +1,7 @@
-"""What `pxe.dhcp: builtin` leaves unsaid: directories, logs and boot files of the built-in servers, and the network of
-their card. A value in the inventory always wins."""
+"""Defaults for `pxe.dhcp: builtin`: directories, logs, boot files, and the network of the servers' NIC.
+
+A value in the inventory always wins.
+"""
 
 from __future__ import annotations
 
@@ -8,7 +10,7 @@ from dataclasses import replace
 from pathlib import Path
 from typing import Final
 
-from plasmatui.base.host_nics import name_servers, read_card
+from plasmatui.base.host_nics import name_servers, read_nic
 from plasmatui.inventory.inventory import BUILTIN, Inventory, LogSource, Network, Pxe, Tftp
 from plasmatui.paths import NoHomeError, boot_states
 
@@ -16,7 +18,7 @@ IPXE_VARIABLE: Final = "PLASMATUI_IPXE"
 """Names iPXE's directory on systems that have no fixed one, such as NixOS."""
 
 IPXE_DIRECTORIES: Final = ("/usr/lib/ipxe", "/usr/share/ipxe")
-_IPXE_FILES: Final = {
+_IPXE_FILES_BY_ARCH: Final = {
     "bios": ("undionly.kpxe", "ipxe.pxe"),
     "efi-x64": ("snponly.efi", "ipxe-snponly-x86_64.efi", "snp.efi", "ipxe.efi", "ipxe-x86_64.efi", "x86_64/ipxe.efi"),
     "efi-arm64": ("ipxe-arm64.efi", "arm64-efi/snponly.efi"),
@@ -29,8 +31,8 @@ def defaults(inventory: Path, tftp_root: str) -> Pxe:
     """Return the defaults of `pxe` for the built-in servers. `tftp_root`: the inventory's, or ""."""
     root = tftp_root or os.environ.get(IPXE_VARIABLE) or next(filter(os.path.isdir, IPXE_DIRECTORIES), "")
     root = root or IPXE_DIRECTORIES[0]
-    loaders = {arch: _IPXE_FILES[arch][0] for arch in ("bios", "efi-x64")}
-    for arch, names in _IPXE_FILES.items():
+    loaders = {arch: _IPXE_FILES_BY_ARCH[arch][0] for arch in ("bios", "efi-x64")}
+    for arch, names in _IPXE_FILES_BY_ARCH.items():
         if name := next((name for name in names if os.path.isfile(os.path.join(root, name))), ""):
             loaders[arch] = name
     try:
@@ -59,18 +61,18 @@ def log_file(pxe: Pxe, kind: str) -> Path:
 
 
 def with_card(inventory: Inventory) -> Inventory:
-    """Add the server's address and the provisioning network from the card, if it has an address now.
+    """Add the server's address and the provisioning network from the NIC, if it has an address now.
 
     Call this after the checks: an inventory must not become invalid because a card has changed.
     """
     pxe = inventory.pxe
-    card = read_card(pxe.interface) if pxe.builtin else None
-    if card is None:
+    nic = read_nic(pxe.interface) if pxe.builtin else None
+    if nic is None:
         return inventory
-    networks = {"provisioning": Network("provisioning", card.address.network, gateway=card.gateway, dns=name_servers())}
+    networks = {"provisioning": Network("provisioning", nic.address.network, gateway=nic.gateway, dns=name_servers())}
     return replace(
         inventory,
-        pxe=replace(pxe, server=pxe.server or card.address.ip),
+        pxe=replace(pxe, server=pxe.server or nic.address.ip),
         networks=networks | inventory.networks,
         network_from_card="provisioning" not in inventory.networks,
         server_from_card=pxe.server is None,

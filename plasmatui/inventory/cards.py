@@ -1,4 +1,4 @@
-"""The order of a node's network cards. The first one boots, and the second one has the production network."""
+"""The order of a node's NICs. The first one boots, and the second one has the production network."""
 
 from __future__ import annotations
 
@@ -6,7 +6,7 @@ from plasmatui.inventory.inventory import Inventory, Links
 
 
 def cards_after_boot(inventory: Inventory, name: str, booted: str) -> tuple[str, ...]:
-    """Return a node's MAC addresses with the card that booted as the first. The production network keeps its card."""
+    """Return a node's MAC addresses with the NIC that booted first. The production network keeps its NIC."""
     node, links = inventory.nodes[name], inventory.links.get(name, Links())
     if not node.macs or booted == node.macs[0]:
         return node.macs or (booted,)

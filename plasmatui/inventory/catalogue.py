@@ -1,4 +1,4 @@
-"""Defaults for what an inventory leaves out: the cluster's services with their ports, and the usual profiles.
+"""Defaults for what an inventory omits: the cluster's services with their ports, and the usual profiles.
 
 `services` and `profiles` of an inventory override them.
 """
@@ -63,12 +63,12 @@ WORKLOADS: dict[str, Service] = {
 K8SHOST_KUBECONFIG = "/etc/kubernetes/admin.conf"
 """Where K8sHost keeps its login on the control-plane nodes."""
 
-_CONTROL_PLANE = ("chainfire", "flaredb", "iam", "plasmavmc", "prismnet", "flashdns", "fiberlb", "k8shost")
+_CONTROL_PLANE_SERVICES = ("chainfire", "flaredb", "iam", "plasmavmc", "prismnet", "flashdns", "fiberlb", "k8shost")
 
 PROFILES: dict[str, Profile] = {
     profile.name: profile
     for profile in (
-        Profile("control-plane", voter=True, services=_CONTROL_PLANE),
+        Profile("control-plane", voter=True, services=_CONTROL_PLANE_SERVICES),
         Profile("worker", services=("plasmavmc", "prismnet")),
         Profile("all-in-one", voter=True, services=tuple(SERVICES)),
     )

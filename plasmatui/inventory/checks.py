@@ -25,7 +25,7 @@ from plasmatui.inventory.ranges import fold
 from plasmatui.inventory.secrets import Secret, SecretError
 from plasmatui.inventory.sections.bmcs import jump_host
 from plasmatui.inventory.sections.nodes import Places
-from plasmatui.units import first_few
+from plasmatui.units import join_first_few
 
 STABLE_DISKS = ("/dev/disk/by-id/", "/dev/disk/by-path/", "/dev/disk/by-diskseq/", "/dev/mapper/", "/dev/md/")
 """Disk names that stay the same across reboots. /dev/sda does not."""
@@ -50,7 +50,7 @@ def cross_check(inventory: Inventory, places: Places, problems: Problems) -> Non
 
 
 def place_of(places: Places, *key: str) -> tuple[int, int]:
-    """Return the place of an item, or of the nearest item that contains it."""
+    """Return the line and column of an item, or of the nearest item that contains it."""
     for length in range(len(key), 0, -1):
         if key[:length] in places:
             return places[key[:length]]
@@ -73,14 +73,16 @@ class Gathered:
             self.problems.add(at, self.severity, f"{fold(nodes)}: {message}")
 
 
-def _homes(inventory: Inventory, home: str) -> list[Network]:
-    """Return the networks that may contain such an address. Machines behind a DHCP relay boot in networks of their
-    own."""
-    names = (home, *inventory.pxe.relayed) if home == "provisioning" else (home,)
+def _networks_for_address(inventory: Inventory, network_name: str) -> list[Network]:
+    """Return the networks that may contain such an address.
+
+    Machines behind a DHCP relay boot in networks of their own.
+    """
+    names = (network_name, *inventory.pxe.relayed) if network_name == "provisioning" else (network_name,)
     return [inventory.networks[name] for name in dict.fromkeys(names) if name in inventory.networks]
 
 
-def _duplicate_macs(inventory: Inventory, places: Places, problems: Problems) -> None:
+def _check_duplicate_macs(inventory: Inventory, places: Places, problems: Problems) -> None:
     owners: dict[str, str] = {}
     for name, node in inventory.nodes.items():
         for mac in node.macs:
@@ -90,14 +92,14 @@ def _duplicate_macs(inventory: Inventory, places: Places, problems: Problems) ->
                 problems.error(at, f"{name}: found the MAC {mac}, which {owner} already has, expected another")
 
 
-def _duplicate_addresses(inventory: Inventory, places: Places, problems: Problems) -> None:
+def _check_duplicate_addresses(inventory: Inventory, places: Places, problems: Problems) -> None:
     owners: dict[str, str] = {}
     if inventory.pxe.server is not None:
         owners[str(inventory.pxe.server)] = "pxe.server"
     for network in inventory.networks.values():
         if network.gateway is not None:
             owners.setdefault(str(network.gateway), f"networks.{network.name}.gateway")
-    sockets: dict[str, str] = {}
+    owner_by_endpoint: dict[str, str] = {}
     for name, node in inventory.nodes.items():
         bmc = inventory.bmcs.get(name)
         for key, address in (
@@ -106,39 +108,48 @@ def _duplicate_addresses(inventory: Inventory, places: Places, problems: Problem
             *((f"vlans.{network}", own) for network, own in inventory.links.get(name, Links()).vlans.items()),
             ("bmc", bmc.address if bmc else ""),
         ):
-            mine = f"{name}.{key}"
-            owner = owners.setdefault(address, mine) if address else mine
+            field_name = f"{name}.{key}"
+            owner = owners.setdefault(address, field_name) if address else field_name
             if key == "bmc" and bmc is not None and owner.endswith(".bmc"):
                 # Several BMCs may answer at one address (a gateway, a simulator) when their ports or systems differ.
-                owner = sockets.setdefault(_socket(bmc), mine)
-                address = _socket(bmc)
-            if owner != mine:
+                owner = owner_by_endpoint.setdefault(_describe_bmc_endpoint(bmc), field_name)
+                address = _describe_bmc_endpoint(bmc)
+            if owner != field_name:
                 at = place_of(places, "nodes", name, key)
                 problems.error(at, f"{name}: found {key} {address}, which is {owner} already, expected another")
-    _shared_consoles(inventory, places, problems)
-    _hosts_in_two_spellings(inventory, places, problems)
+    _check_shared_consoles(inventory, places, problems)
+    _check_host_spellings(inventory, places, problems)
 
 
-def _hosts_in_two_spellings(inventory: Inventory, places: Places, problems: Problems) -> None:
-    """Warn of two nodes that reach one machine under two spellings of its name. Equal spellings are an error, but
-    0.13.0 accepted these."""
-    ends: list[tuple[str, str, str, tuple[object, ...]]] = []
+def _check_host_spellings(inventory: Inventory, places: Places, problems: Problems) -> None:
+    """Warn of two nodes that reach one machine under two spellings of its name.
+
+    Equal spellings are an error, but 0.13.0 accepted these.
+    """
+    endpoints: list[tuple[str, str, str, tuple[object, ...]]] = []
     for name, bmc in inventory.bmcs.items():
-        ends.append((name, "bmc", bmc.address, (bmc.port or DEFAULT_BMC_PORTS[bmc.driver], bmc.system)))
+        endpoints.append((name, "bmc", bmc.address, (bmc.port or DEFAULT_BMC_PORTS[bmc.driver], bmc.system)))
     for name, ssh in inventory.ssh_entries.items():
         port = ssh.port or inventory.ssh.port or DEFAULT_SSH_PORT
-        ends.append((name, "ssh", ssh.address, (port, ssh.jump or inventory.ssh.jump)))
-    for name, line in inventory.consoles.items():
-        ends.append((name, "console", line.address, (line.kind, line.port, line.username, line.command, line.enter)))
+        endpoints.append((name, "ssh", ssh.address, (port, ssh.jump or inventory.ssh.jump)))
+    for name, console in inventory.consoles.items():
+        endpoints.append(
+            (
+                name,
+                "console",
+                console.address,
+                (console.kind, console.port, console.username, console.command, console.enter),
+            )
+        )
     owners: dict[tuple[object, ...], tuple[str, str]] = {}
-    for name, key, address, rest in ends:
+    for name, key, address, rest in endpoints:
         owner, spelling = owners.setdefault((key, canonical_host(address), *rest), (name, address))
         if spelling != address:
             message = f"{name}: found {key} {address}, which is the same host as {owner}'s {spelling}, expected another"
             problems.warning(place_of(places, "nodes", name, key), message)
 
 
-def _shared_consoles(inventory: Inventory, places: Places, problems: Problems) -> None:
+def _check_shared_consoles(inventory: Inventory, places: Places, problems: Problems) -> None:
     """Report consoles that several nodes share: input must reach the machine that was selected."""
     owners: dict[tuple[object, ...], str] = {}
     same = Gathered(problems, "error")
@@ -156,13 +167,13 @@ def _shared_consoles(inventory: Inventory, places: Places, problems: Problems) -
     same.report()
 
 
-def _socket(bmc: BmcEntry) -> str:
+def _describe_bmc_endpoint(bmc: BmcEntry) -> str:
     return f"{bmc.address} port {bmc.port or DEFAULT_BMC_PORTS[bmc.driver]}{bmc.system and ' system ' + bmc.system}"
 
 
-def _addresses_in_networks(inventory: Inventory, places: Places, problems: Problems) -> None:
+def _check_addresses_in_networks(inventory: Inventory, places: Places, problems: Problems) -> None:
     for key, home in HOMES:
-        networks = _homes(inventory, home)
+        networks = _networks_for_address(inventory, home)
         if home not in inventory.networks:
             continue
         outside = Gathered(problems, "error")
@@ -190,9 +201,9 @@ def _addresses_in_networks(inventory: Inventory, places: Places, problems: Probl
         elsewhere.report()
 
 
-def _reservations(inventory: Inventory, places: Places, problems: Problems) -> None:
+def _check_reservations(inventory: Inventory, places: Places, problems: Problems) -> None:
     inside = Gathered(problems, "error")
-    for key, network in [(key, network) for key, home in HOMES for network in _homes(inventory, home)]:
+    for key, network in [(key, network) for key, home in HOMES for network in _networks_for_address(inventory, home)]:
         if network.pool is None or (inventory.pxe.builtin and key == "provisioning_ip"):  # nodes keep their first lease
             continue
         low, high = network.pool
@@ -206,7 +217,7 @@ def _reservations(inventory: Inventory, places: Places, problems: Problems) -> N
     inside.report()
 
 
-def _bmc_jumps(inventory: Inventory, places: Places, problems: Problems) -> None:
+def _check_bmc_jump_hosts(inventory: Inventory, places: Places, problems: Problems) -> None:
     gathered = Gathered(problems, "error")
     for name, bmc in inventory.bmcs.items():
         if bmc.jump and not jump_host(bmc, inventory.ssh):
@@ -214,8 +225,8 @@ def _bmc_jumps(inventory: Inventory, places: Places, problems: Problems) -> None
     gathered.report()
 
 
-def _ssh(inventory: Inventory, places: Places, problems: Problems) -> None:
-    _bmc_jumps(inventory, places, problems)
+def _check_ssh(inventory: Inventory, places: Places, problems: Problems) -> None:
+    _check_bmc_jump_hosts(inventory, places, problems)
     owners: dict[tuple[str, int, str], str] = {}
     for name, entry in inventory.ssh_entries.items():
         if not entry.address:
@@ -235,7 +246,7 @@ def _ssh(inventory: Inventory, places: Places, problems: Problems) -> None:
         )
 
 
-def _networks(inventory: Inventory, places: Places, problems: Problems) -> None:
+def _check_networks(inventory: Inventory, places: Places, problems: Problems) -> None:
     networks = list(inventory.networks.values())
     for index, network in enumerate(networks):
         label, cidr = f"networks.{network.name}", network.cidr
@@ -267,7 +278,7 @@ def _networks(inventory: Inventory, places: Places, problems: Problems) -> None:
         )
 
 
-def _vlans(inventory: Inventory, places: Places, problems: Problems) -> None:
+def _check_vlans(inventory: Inventory, places: Places, problems: Problems) -> None:
     """Check the tagged networks of nodes."""
     wrong = Gathered(problems, "error")
     for name, links in inventory.links.items():
@@ -287,13 +298,13 @@ def _vlans(inventory: Inventory, places: Places, problems: Problems) -> None:
             elif (other := tags.setdefault(network.vlan, key)) != key:
                 wrong.add(at, f"vlans: {key} and {other} have the same VLAN {network.vlan}", name)
             elif address:
-                wrong_address = _misplaced(key, IPv4Address(address), network)
+                wrong_address = _why_address_is_invalid(key, IPv4Address(address), network)
                 if wrong_address:
                     wrong.add(at, f"vlans.{key}: {wrong_address}", name)
     wrong.report()
 
 
-def _interfaces(inventory: Inventory, places: Places, problems: Problems) -> None:
+def _check_interfaces(inventory: Inventory, places: Places, problems: Problems) -> None:
     wrong = Gathered(problems, "error")
     owners: dict[str, str] = {}
     for name, node in inventory.nodes.items():
@@ -302,7 +313,7 @@ def _interfaces(inventory: Inventory, places: Places, problems: Problems) -> Non
         at = place_of(places, "nodes", name, "interfaces")
         for interface in interfaces:
             if not inventory.is_ssh_only(name):
-                for text in _clashes_with_rack(inventory, name, interface):
+                for text in _interface_conflicts(inventory, name, interface):
                     wrong.add(at, f"interfaces: {text}", name)
             for address in (each.ip for each in interface.addresses if not each.ip.is_link_local):
                 owner = owners.setdefault(str(address), name)
@@ -311,7 +322,7 @@ def _interfaces(inventory: Inventory, places: Places, problems: Problems) -> Non
     wrong.report()
 
 
-def _clashes_with_rack(inventory: Inventory, name: str, interface: Interface) -> Iterator[str]:
+def _interface_conflicts(inventory: Inventory, name: str, interface: Interface) -> Iterator[str]:
     node, links = inventory.nodes[name], inventory.links.get(name, Links())
     networks = ("provisioning", "production", *links.vlans)
     if interface.network and interface.network not in networks:
@@ -323,7 +334,7 @@ def _clashes_with_rack(inventory: Inventory, name: str, interface: Interface) ->
         yield "found a bond of NICs that the rack's networks use, expected it as the node's `bond`"
 
 
-def _misplaced(key: str, address: IPv4Address, network: Network) -> str:
+def _why_address_is_invalid(key: str, address: IPv4Address, network: Network) -> str:
     """Return why a node cannot have this address in the network, or "" if it can."""
     cidr = network.cidr
     if key == "production":
@@ -337,7 +348,7 @@ def _misplaced(key: str, address: IPv4Address, network: Network) -> str:
     return ""
 
 
-def _profiles(inventory: Inventory, places: Places, problems: Problems) -> None:
+def _check_profiles(inventory: Inventory, places: Places, problems: Problems) -> None:
     if not inventory.profiles:  # they could not be read, which is reported already
         return
     unknown = Gathered(problems, "error")
@@ -351,7 +362,7 @@ def _profiles(inventory: Inventory, places: Places, problems: Problems) -> None:
     unknown.report()
 
 
-def _services(inventory: Inventory, places: Places, problems: Problems) -> None:
+def _check_services(inventory: Inventory, places: Places, problems: Problems) -> None:
     for profile in inventory.profiles.values():
         for service in profile.services:
             if service not in inventory.services:
@@ -368,7 +379,7 @@ def _services(inventory: Inventory, places: Places, problems: Problems) -> None:
                 problems.warning(at, f"profiles.{profile.name}: {text}")
 
 
-def _voters(inventory: Inventory, places: Places, problems: Problems) -> None:
+def _check_voter_count(inventory: Inventory, places: Places, problems: Problems) -> None:
     voters = [name for name, node in inventory.nodes.items() if node.voter]
     if voters and len(voters) % 2 == 0:
         survives = (len(voters) - 1) // 2
@@ -379,7 +390,7 @@ def _voters(inventory: Inventory, places: Places, problems: Problems) -> None:
         )
 
 
-def _names(inventory: Inventory, places: Places, problems: Problems) -> None:
+def _check_reserved_names(inventory: Inventory, places: Places, problems: Problems) -> None:
     for profile in inventory.profiles:
         if profile in RESERVED_GROUPS:
             at = place_of(places, "profiles", profile)
@@ -389,7 +400,7 @@ def _names(inventory: Inventory, places: Places, problems: Problems) -> None:
         problems.warning(place_of(places, "nodes", name), f"{name}: the node has the name of the group @{name}")
 
 
-def _rack_units(inventory: Inventory, places: Places, problems: Problems) -> None:
+def _check_rack_units(inventory: Inventory, places: Places, problems: Problems) -> None:
     owners: dict[tuple[str, int], str] = {}
     for name, node in inventory.nodes.items():
         if node.rack and node.unit is not None:
@@ -399,7 +410,7 @@ def _rack_units(inventory: Inventory, places: Places, problems: Problems) -> Non
                 problems.warning(at, f"{name}: found rack {node.rack} unit {node.unit}, where {owner} is already")
 
 
-def _disks(inventory: Inventory, places: Places, problems: Problems) -> None:
+def _check_disk_names(inventory: Inventory, places: Places, problems: Problems) -> None:
     unstable = Gathered(problems, "warning")
     for name, node in inventory.nodes.items():
         for disk in (*node.disks, *inventory.data_disks.get(name, {}).values()):
@@ -409,13 +420,13 @@ def _disks(inventory: Inventory, places: Places, problems: Problems) -> None:
     unstable.report()
 
 
-def _secrets(inventory: Inventory, places: Places, problems: Problems) -> None:
+def _check_secrets_outside_flake(inventory: Inventory, places: Places, problems: Problems) -> None:
     if exposed := exposure(inventory):
         problems.warning(place_of(places, "flake"), f"flake: nothing is built from it, because {exposed}")
     copied = risks(inventory)
     unknown = [str(file) for file, risk in copied.items() if risk is Risk.UNKNOWN]
     if unknown:
-        text = f"flake: nix copies {first_few(unknown)} into its store, which everybody can read."
+        text = f"flake: nix copies {join_first_few(unknown)} into its store, which everybody can read."
         problems.warning(place_of(places, "flake"), f"{text} Keep no plain secret in such files")
     for file in (file for file, risk in copied.items() if risk is Risk.HAS_PASSPHRASE):
         text = f"flake: nix copies the key {file} into its store, where only its passphrase protects it"
@@ -445,12 +456,12 @@ def credentials(inventory: Inventory, places: Places, problems: Problems) -> Non
     gathered = Gathered(problems, "warning")
     for name, bmc in inventory.bmcs.items():
         if id(bmc.password) not in known:
-            known[id(bmc.password)] = _peek(bmc.password)
-        password, trouble = known[id(bmc.password)]
+            known[id(bmc.password)] = _read_secret_without_commands(bmc.password)
+        password, error_text = known[id(bmc.password)]
         own = places.get(("nodes", name, "password"))
         at = own or places.get(("bmc_defaults", "password")) or place_of(places, "nodes", name, "bmc")
-        if trouble:
-            gathered.add(at, f"the BMC's password cannot be read here: {trouble}", name)
+        if error_text:
+            gathered.add(at, f"the BMC's password cannot be read here: {error_text}", name)
         elif password == "" and bmc.password.literal is None:
             gathered.add(at, f"the BMC's password {bmc.password.origin} is empty", name)
         elif not bmc.username:
@@ -464,16 +475,18 @@ def credentials(inventory: Inventory, places: Places, problems: Problems) -> Non
 
 def cluster_access(inventory: Inventory, places: Places, problems: Problems) -> None:
     """Add reasons why the cluster's CA or token is not available. Reads variables and files, runs no command."""
-    if inventory.ca and (trouble := _unusable_ca(inventory.ca)):
-        problems.warning(place_of(places, "cluster", "ca"), f"cluster.ca: {inventory.ca}: {trouble}")
+    if inventory.ca and (error_text := _why_ca_is_unusable(inventory.ca)):
+        problems.warning(place_of(places, "cluster", "ca"), f"cluster.ca: {inventory.ca}: {error_text}")
     if inventory.token.given:
-        token, trouble = _peek(inventory.token)
-        trouble = f"the token {inventory.token.origin} is empty" if token == "" else trouble
-        if trouble:
-            problems.warning(place_of(places, "cluster", "token"), f"cluster.token: it cannot be read here: {trouble}")
+        token, error_text = _read_secret_without_commands(inventory.token)
+        error_text = f"the token {inventory.token.origin} is empty" if token == "" else error_text
+        if error_text:
+            problems.warning(
+                place_of(places, "cluster", "token"), f"cluster.token: it cannot be read here: {error_text}"
+            )
 
 
-def _unusable_ca(file: str) -> str:
+def _why_ca_is_unusable(file: str) -> str:
     try:
         ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT).load_verify_locations(cafile=file)
     except ssl.SSLError:
@@ -483,7 +496,7 @@ def _unusable_ca(file: str) -> str:
     return ""
 
 
-def _peek(secret: Secret) -> tuple[str | None, str]:
+def _read_secret_without_commands(secret: Secret) -> tuple[str | None, str]:
     """Return the secret, and why it is not available. Commands are not run."""
     if secret.command:
         return None, ""
@@ -494,23 +507,25 @@ def _peek(secret: Secret) -> tuple[str | None, str]:
 
 
 CHECKS = (
-    Check("macs", "no MAC address is used twice", _duplicate_macs),
-    Check("addresses", "no address is used twice", _duplicate_addresses),
-    Check("ssh", "no two nodes are reached by SSH at one place, and host keys are checked", _ssh),
-    Check("networks", "networks, gateways, pools and the PXE server fit together", _networks),
+    Check("macs", "no MAC address is used twice", _check_duplicate_macs),
+    Check("addresses", "no address is used twice", _check_duplicate_addresses),
+    Check("ssh", "no two nodes are reached by SSH at one place, and host keys are checked", _check_ssh),
+    Check("networks", "networks, gateways, pools and the PXE server fit together", _check_networks),
     Check(
-        "address-in-network", "every address is in its network, if `networks` describes that", _addresses_in_networks
+        "address-in-network",
+        "every address is in its network, if `networks` describes that",
+        _check_addresses_in_networks,
     ),
-    Check("reservations", "no reservation is inside a DHCP pool", _reservations),
-    Check("vlans", "tagged networks are known, and their addresses fit", _vlans),
-    Check("interfaces", "the nodes' `interfaces` fit their networks", _interfaces),
-    Check("profiles", "every node's profile is known", _profiles),
-    Check("services", "every profile's services are known", _services),
-    Check("voters", "the number of voters is odd", _voters),
-    Check("names", "no node or profile has the name of a group", _names),
-    Check("rack-units", "no rack unit is used twice", _rack_units),
-    Check("disks", "disks have names that last", _disks),
-    Check("secrets", "secrets and private keys are stored outside the flake", _secrets),
+    Check("reservations", "no reservation is inside a DHCP pool", _check_reservations),
+    Check("vlans", "tagged networks are known, and their addresses fit", _check_vlans),
+    Check("interfaces", "the nodes' `interfaces` fit their networks", _check_interfaces),
+    Check("profiles", "every node's profile is known", _check_profiles),
+    Check("services", "every profile's services are known", _check_services),
+    Check("voters", "the number of voters is odd", _check_voter_count),
+    Check("names", "no node or profile has the name of a group", _check_reserved_names),
+    Check("rack-units", "no rack unit is used twice", _check_rack_units),
+    Check("disks", "disks have names that last", _check_disk_names),
+    Check("secrets", "secrets and private keys are stored outside the flake", _check_secrets_outside_flake),
 )
 
 FIRMWARE = Check("firmware", "every IPMI node has its firmware mode", firmware_modes)

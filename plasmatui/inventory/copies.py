@@ -1,4 +1,4 @@
-"""Tell a site's inventory from a copy of it, with which somebody tries out a change."""
+"""Distinguish a site's inventory from a copy of it, with which somebody tries out a change."""
 
 from __future__ import annotations
 
@@ -17,23 +17,23 @@ def original_of(inventory: Inventory, name: str = "") -> Path | None:
     Args:
         name: the file name of the site's own inventory, if it is known.
     """
-    own = inventory.path.resolve()
-    folders = _folders(inventory)
-    places = dict.fromkeys((own.parent, *sorted(folder.parent for folder in folders)))
-    for place in places:
+    own_path = inventory.path.resolve()
+    folders = _owned_folders(inventory)
+    directories = dict.fromkeys((own_path.parent, *sorted(folder.parent for folder in folders)))
+    for place in directories:
         file = place / (name or "inventory.yaml")
         with contextlib.suppress(InventoryError, OSError):
-            if not file.is_file() or file.resolve() == own:
+            if not file.is_file() or file.resolve() == own_path:
                 continue
             other = load(file)
-            if folders & _folders(other) and _marks(inventory) & _marks(other):
+            if folders & _owned_folders(other) and _machine_identifiers(inventory) & _machine_identifiers(other):
                 return file
     return None
 
 
-def _folders(inventory: Inventory) -> set[Path]:
+def _owned_folders(inventory: Inventory) -> set[Path]:
     return {folder for folder in (inventory.flake_directory, *node_secrets(inventory)) if folder is not None}
 
 
-def _marks(inventory: Inventory) -> set[str]:
+def _machine_identifiers(inventory: Inventory) -> set[str]:
     return set(inventory.nodes).union(*(machine.marks for machine in machines_of(inventory).values()))

@@ -1,4 +1,4 @@
-"""Errors and warnings of an inventory file, with their places."""
+"""Errors and warnings of an inventory file, with their locations."""
 
 from __future__ import annotations
 

@@ -13,11 +13,11 @@ from typing import Final
 from plasmatui.inventory.inventory import Inventory
 from plasmatui.inventory.secret_paths import node_secrets, passwords_folder, private_folder, secret_paths
 from plasmatui.text import clean_line
-from plasmatui.units import first_few
+from plasmatui.units import join_first_few
 
 GIT_TIMEOUT = 10.0
 
-_PUBLIC_NAMES: Final = (
+_HARMLESS_NAME_SUFFIXES: Final = (
     ".pub",
     ".nix",
     ".md",
@@ -28,21 +28,26 @@ _PUBLIC_NAMES: Final = (
     ".sops.yaml",
     ".gpg",
 )
-_PUBLIC: Final = re.compile(
+_HARMLESS_CONTENT_RE: Final = re.compile(
     rb"\A(ssh-|ecdsa-|sk-)\S+ AAAA|\A-----BEGIN (CERTIFICATE|PUBLIC KEY|AGE ENCRYPTED FILE|PGP MESSAGE)"
     rb"|\Aage-encryption\.org/|ENC\[AES256_GCM,|\A\Z"
     rb"|\A(\$ANSIBLE_VAULT;|Salted__|U2FsdGVkX1|\x00GITCRYPT|age1[a-z0-9]{58}\b)"
 )
 """Public keys, certificates, empty files, and those of age, PGP, sops, ansible-vault, openssl enc and git-crypt."""
 
-_PRIVATE_KEY: Final = re.compile(rb"-----BEGIN [A-Z ]*PRIVATE KEY|AGE-SECRET-KEY-1[0-9A-Z]{58}")
+_PRIVATE_KEY_RE: Final = re.compile(rb"-----BEGIN [A-Z ]*PRIVATE KEY|AGE-SECRET-KEY-1[0-9A-Z]{58}")
 
-_PASSPHRASE: Final = re.compile(rb"BEGIN ENCRYPTED PRIVATE|Proc-Type: 4,ENCRYPTED|b3BlbnNzaC1rZXktdjEAAAAA(?!BG5vbmU)")
+_ENCRYPTED_KEY_RE: Final = re.compile(
+    rb"BEGIN ENCRYPTED PRIVATE|Proc-Type: 4,ENCRYPTED|b3BlbnNzaC1rZXktdjEAAAAA(?!BG5vbmU)"
+)
 """The last one is Base64 for "openssh-key-v1" with another cipher than "none" (OpenSSH's PROTOCOL.key)."""
 
 
 class Risk(Enum):
-    """Only what is certainly a secret stops a build. No list of harmless files is complete, so the rest warns."""
+    """How likely a copied file is to expose a secret.
+
+    Only what is certainly a secret stops a build. No list of harmless files is complete, so the rest warns.
+    """
 
     SECRET = auto()
     HAS_PASSPHRASE = auto()
@@ -51,21 +56,21 @@ class Risk(Enum):
 
 def risks(inventory: Inventory) -> dict[Path, Risk]:
     """Return the files that nix would copy from the places for secrets, without those that are known to be harmless."""
-    files = [file for file in _copied(inventory) if os.path.isfile(file) and not os.path.islink(file)]
-    certain = _certain_places(inventory) if files else set()
-    found = {}
+    files = [file for file in _files_nix_would_copy(inventory) if os.path.isfile(file) and not os.path.islink(file)]
+    known_secrets = _known_secret_paths(inventory) if files else set()
+    risk_by_file = {}
     for file in files:
-        text = _beginning(file)
-        is_key = bool(_PRIVATE_KEY.search(text))
-        if not is_key and (file.name.endswith(_PUBLIC_NAMES) or _PUBLIC.search(text)):
+        text = _read_file_start(file)
+        is_key = bool(_PRIVATE_KEY_RE.search(text))
+        if not is_key and (file.name.endswith(_HARMLESS_NAME_SUFFIXES) or _HARMLESS_CONTENT_RE.search(text)):
             continue
-        if _PASSPHRASE.search(text):
-            found[file] = Risk.HAS_PASSPHRASE
-        elif is_key or certain.intersection((file, *file.parents)):
-            found[file] = Risk.SECRET
+        if _ENCRYPTED_KEY_RE.search(text):
+            risk_by_file[file] = Risk.HAS_PASSPHRASE
+        elif is_key or known_secrets.intersection((file, *file.parents)):
+            risk_by_file[file] = Risk.SECRET
         else:
-            found[file] = Risk.UNKNOWN
-    return found
+            risk_by_file[file] = Risk.UNKNOWN
+    return risk_by_file
 
 
 def exposed_files(inventory: Inventory, *, with_passphrase: bool = False) -> list[Path]:
@@ -74,29 +79,29 @@ def exposed_files(inventory: Inventory, *, with_passphrase: bool = False) -> lis
     return [file for file, risk in risks(inventory).items() if risk is wanted]
 
 
-def _certain_places(inventory: Inventory) -> set[Path]:
+def _known_secret_paths(inventory: Inventory) -> set[Path]:
     """Return the files and folders that plasmatui itself reads or writes as secrets."""
-    places = [*map(Path, inventory.secret_files)]
+    paths = [*map(Path, inventory.secret_files)]
     for top in node_secrets(inventory):
-        places += [top / name for name in (*inventory.nodes, "_retired")]
+        paths += [top / name for name in (*inventory.nodes, "_retired")]
     private = private_folder(inventory.path)
     passwords = passwords_folder(inventory.path)
-    own = (private / "id_ed25519", private / "environment", passwords / "bmc", passwords / "console")
-    places += filter(os.path.isfile, own)
+    own_files = (private / "id_ed25519", private / "environment", passwords / "bmc", passwords / "console")
+    paths += filter(os.path.isfile, own_files)
     backups = inventory.path.resolve().parent / "backups"
     for pattern in ("*/backup.json", "*/manifest.json", "*/*/manifest.json"):  # see backups/manifest.py
-        places += [file.parent for file in backups.glob(pattern)]
-    return {Path(os.path.realpath(each)) for each in places}
+        paths += [file.parent for file in backups.glob(pattern)]
+    return {Path(os.path.realpath(each)) for each in paths}
 
 
-def _beginning(file: Path) -> bytes:
+def _read_file_start(file: Path) -> bytes:
     with contextlib.suppress(OSError), file.open("rb") as stream:
         return stream.read(1 << 16)
     return b"unreadable"
 
 
-def _copied(inventory: Inventory) -> list[Path]:
-    """Of a git repository nix copies the tracked files, and of any other directory all."""
+def _files_nix_would_copy(inventory: Inventory) -> list[Path]:
+    """Return the files in secret paths that nix copies: in a git repository the tracked ones, otherwise all."""
     flake = inventory.flake_directory
     if flake is None or not os.path.isfile(flake / "flake.nix"):
         return []
@@ -109,7 +114,7 @@ def _copied(inventory: Inventory) -> list[Path]:
         return [file for path in inside for file in (path, *sorted(path.rglob("*")))]
     argv = ["git", "--literal-pathspecs", "-C", str(repository), "ls-files", "-z"]
     if "submodules=1" in inventory.flake or re.search(
-        rb"self\W+submodules\s*=\s*true", _beginning(flake / "flake.nix")
+        rb"self\W+submodules\s*=\s*true", _read_file_start(flake / "flake.nix")
     ):
         argv.append("--recurse-submodules")
     argv += ["--", *map(str, inside)]
@@ -124,8 +129,11 @@ def exposure(inventory: Inventory) -> str:
     """Return why the flake must not be given to nix, or ""."""
     if not (files := exposed_files(inventory)):
         return ""
-    named = clean_line(first_few([str(file) for file in files]))
-    flake, way = inventory.flake_directory, "Move them out of the flake, or keep the flake in git and do not track them"
+    named = clean_line(join_first_few([str(file) for file in files]))
+    flake, advice = (
+        inventory.flake_directory,
+        "Move them out of the flake, or keep the flake in git and do not track them",
+    )
     if not any(flake in file.parents for file in files):
-        way = f"Run `git rm --cached` for them, or write `flake: path:{flake}`, so that nix copies only that folder"
-    return f"nix would copy secrets with the flake into its store, where everybody can read them: {named}. {way}"
+        advice = f"Run `git rm --cached` for them, or write `flake: path:{flake}`, so that nix copies only that folder"
+    return f"nix would copy secrets with the flake into its store, where everybody can read them: {named}. {advice}"

@@ -1,4 +1,4 @@
-"""Read typed values from a YAML tree. Each value keeps its place, and errors are collected instead of raised."""
+"""Read typed values from a YAML tree. Each value keeps its location, and errors are collected, not raised."""
 
 from __future__ import annotations
 
@@ -13,7 +13,7 @@ from plasmatui.inventory.text.tree import Sequence as Items
 
 T = TypeVar("T")
 
-_WHOLE = re.compile(r"0?[0-9]|[1-9][0-9]{1,9}", re.ASCII)
+_DECIMAL_RE = re.compile(r"0?[0-9]|[1-9][0-9]{1,9}", re.ASCII)
 
 
 class WrongError(Exception):
@@ -24,7 +24,7 @@ class WrongError(Exception):
         self.node = node
 
 
-_RUN_ON_SECRET = re.compile(r"""((?:password|token)[:=])[^\s"'].*?(?="(?:[,;]|$)|"\s|$)""", re.IGNORECASE)
+_RUN_ON_SECRET_RE = re.compile(r"""((?:password|token)[:=])[^\s"'].*?(?="(?:[,;]|$)|"\s|$)""", re.IGNORECASE)
 """A secret that a message would quote, because the blank after its key is missing."""
 
 
@@ -33,11 +33,11 @@ class Problems:
 
     def __init__(self, file: str) -> None:
         self.file = file
-        self._found: set[tuple[int, int, str, str]] = set()
+        self._entries: set[tuple[int, int, str, str]] = set()
 
     def add(self, at: Node | tuple[int, int], severity: str, message: str) -> None:
         line, column = at if isinstance(at, tuple) else (at.line, at.column)
-        self._found.add((line, column, severity, _RUN_ON_SECRET.sub(r"\1********", message)))
+        self._entries.add((line, column, severity, _RUN_ON_SECRET_RE.sub(r"\1********", message)))
 
     def error(self, at: Node | tuple[int, int], message: str) -> None:
         self.add(at, "error", message)
@@ -47,19 +47,19 @@ class Problems:
 
     @property
     def failed(self) -> bool:
-        return any(severity == "error" for _, _, severity, _ in self._found)
+        return any(severity == "error" for _, _, severity, _ in self._entries)
 
     def diagnostics(self, severity: str = "") -> tuple[Diagnostic, ...]:
         """Return all diagnostics, or those of the given severity."""
         return tuple(
             Diagnostic(Place(self.file, line, column), kind, message)
-            for line, column, kind, message in sorted(self._found)
+            for line, column, kind, message in sorted(self._entries)
             if severity in ("", kind)
         )
 
 
 def describe(node: Node) -> str:
-    """Describe a value for a message."""
+    """Describe a YAML value for an error message, such as `a list` or `the number 5`."""
     if isinstance(node, Mapping):
         return "a mapping"
     if isinstance(node, Items):
@@ -87,43 +87,45 @@ class Section:
         if not isinstance(node, Mapping) or node.tag not in ("", "tag:yaml.org,2002:map"):
             self.valid = False
             found = describe(node) if not node.tag or isinstance(node, Scalar) else f"the tag {shown(node.tag)}"
-            self._problem(node, f"found {found}, expected a mapping (key: value)")
+            self._report_error(node, f"found {found}, expected a mapping (key: value)")
             return
-        self._collect(node, set())
+        self._collect_entries(node, set())
         if known is not None:
-            self._refuse_unknown(known)
+            self._report_unknown_keys(known)
 
-    def _collect(self, node: Mapping, seen: set[int]) -> None:
-        """Add the keys that are not set yet, then those of merge keys `<<` (YAML 1.1 merge). Each source is read
-        once."""
+    def _collect_entries(self, node: Mapping, seen: set[int]) -> None:
+        """Add the keys that are not set yet, then those of merge keys `<<` (YAML 1.1 merge).
+
+        Each source is read once.
+        """
         seen.add(id(node))
         merged: list[Node] = []
-        own: dict[str, Scalar] = {}
+        own_keys: dict[str, Scalar] = {}
         for key, value in node.pairs:
             if not isinstance(key, Scalar):
-                self._problem(key, f"found {describe(key)} as a key, expected a name")
+                self._report_error(key, f"found {describe(key)} as a key, expected a name")
             elif key.text == "<<" and key.plain:
                 merged.extend(value.items if isinstance(value, Items) else [value])
-            elif key.text in own:
-                place = f"it is at line {own[key.text].line} already"
+            elif key.text in own_keys:
+                place = f"it is at line {own_keys[key.text].line} already"
                 self.problems.error(key, f"{self.path(key.text)}: found the key a second time, {place}")
             else:
-                own[key.text] = key
+                own_keys[key.text] = key
                 self.entries.setdefault(key.text, (key, value))
         for source in merged:
             if not isinstance(source, Mapping):
-                self._problem(source, f"found {describe(source)} after <<, expected a mapping")
+                self._report_error(source, f"found {describe(source)} after <<, expected a mapping")
             elif id(source) not in seen:
-                self._collect(source, seen)
+                self._collect_entries(source, seen)
 
-    def _problem(self, at: Node, message: str) -> None:
+    def _report_error(self, at: Node, message: str) -> None:
         self.problems.error(at, f"{self.label or 'inventory'}: {message}")
 
-    def _refuse_unknown(self, known: Collection[str]) -> None:
+    def _report_unknown_keys(self, known: Collection[str]) -> None:
         for name, (key, _) in self.entries.items():
             if name not in known:
                 hint = close_to(name, known) or f", expected one of: {', '.join(known)}"
-                self._problem(key, f'found the unknown key "{shown(name)}"{hint}')
+                self._report_error(key, f'found the unknown key "{shown(name)}"{hint}')
 
     def path(self, key: str) -> str:
         return f"{self.label}.{shown(key)}" if self.label else shown(key)
@@ -201,7 +203,7 @@ def integer(low: int, high: int) -> Callable[[Node], int]:
     """Return a reader of decimal numbers within bounds, quoted or not. `010` is refused: YAML 1.1 reads it as 8."""
 
     def read(node: Node) -> int:
-        whole = isinstance(node, Scalar) and node.kind in ("number", "text") and _WHOLE.fullmatch(node.text)
+        whole = isinstance(node, Scalar) and node.kind in ("number", "text") and _DECIMAL_RE.fullmatch(node.text)
         if not whole or not low <= int(whole[0]) <= high:
             raise WrongError(node, describe(node), f"a number from {low} to {high}")
         return int(whole[0])

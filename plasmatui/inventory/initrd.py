@@ -1,4 +1,7 @@
-"""What the engine agrees on with the initrd of the layout `luks`, which is `flake/templates/unlock`."""
+"""The port, files and command that the engine shares with the initrd of the disk layout `luks`.
+
+That initrd is `flake/templates/unlock`.
+"""
 
 from __future__ import annotations
 

@@ -29,7 +29,10 @@ class DhcpIdentity:
 
     @classmethod
     def from_bytes(cls, client_id: bytes) -> DhcpIdentity | None:
-        """Return None for another kind of identifier. RFC 8415 has the DUID types 1 to 4, and at most 128 bytes."""
+        """Parse a client identifier, or return None for another kind.
+
+        RFC 8415 has the DUID types 1 to 4, and at most 128 bytes.
+        """
         duid_type, duid = int.from_bytes(client_id[5:7]), client_id[7:]
         if client_id[:1] != b"\xff" or not 1 <= duid_type <= 4 or not 1 <= len(duid) <= 128:
             return None

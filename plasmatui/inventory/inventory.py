@@ -136,8 +136,11 @@ class Pxe:
 
 @dataclass(frozen=True)
 class LogSource:
-    """A log to read. `kind` is dhcp, tftp or http; `format` is as in bundles. The source is a file or a systemd
-    unit, on the host `ssh` if that is set."""
+    """A log to read.
+
+    `kind` is dhcp, tftp or http; `format` is as in bundles. The source is a file or a systemd unit, on the host `ssh`
+    if that is set.
+    """
 
     kind: str
     format: str
@@ -278,7 +281,7 @@ CLUSTER_KINDS = ("kubernetes", "slurm", "ceph")
 
 @dataclass(frozen=True)
 class WorkloadSettings:
-    """How a service of `CLUSTER_KINDS` or of the kind `hooks` is asked and drained.
+    """How a service of `CLUSTER_KINDS` or of the kind `hooks` is queried and drained.
 
     Attributes:
         ssh: nodes on which its programs run, the first that answers; none for this host.
@@ -468,7 +471,8 @@ class Inventory:
         services = {name for node in nodes for name in other.profile_of(node).services}
         taken = {**dict.fromkeys(NODE_TABLES, nodes), "profiles": profiles, "services": services}
         tables: dict[str, Any] = {
-            table: _with(getattr(self, table), getattr(other, table), names) for table, names in taken.items()
+            table: _with_entries_from(getattr(self, table), getattr(other, table), names)
+            for table, names in taken.items()
         }
         return replace(self, **tables)
 
@@ -498,8 +502,10 @@ class Inventory:
         return self.booting.get(node, Booting()).way or self.profile_of(node).booting.way or default
 
     def is_ssh_only(self, node: str) -> bool:
-        """Whether a node lives outside our networks, as a rented server does. It cannot boot from them, and its
-        `interfaces` are its whole network."""
+        """Whether a node lives outside our networks, as a rented server does.
+
+        It cannot boot from them, and its `interfaces` are its whole network.
+        """
         return node in self.nodes and bool(self.nodes[node].outside_address)
 
     def installer_of(self, node: str) -> Installer | None:
@@ -569,9 +575,13 @@ NODE_TABLES = tuple(
 """The dictionaries of `Inventory` that hold settings by node name. A new one counts unless it is excluded here."""
 
 
-def _with(own: Mapping[str, object], other: Mapping[str, object], names: Collection[str]) -> dict[str, object]:
-    """Return a table with the values that `other` has for these names. Names that the table lacks come last, so that
-    they take precedence over other entries with the same addresses."""
-    entries = {name: other.get(name) if name in names else entry for name, entry in own.items()}
+def _with_entries_from(
+    table: Mapping[str, object], other: Mapping[str, object], names: Collection[str]
+) -> dict[str, object]:
+    """Return a table with the values that `other` has for these names.
+
+    Names that the table lacks come last, so that they take precedence over other entries with the same addresses.
+    """
+    entries = {name: other.get(name) if name in names else entry for name, entry in table.items()}
     entries |= {name: other.get(name) for name in names if name not in entries}
     return {name: entry for name, entry in entries.items() if entry is not None}

@@ -42,7 +42,7 @@ CLUSTER_KEYS = ("name", "domain", "environment", "ca", "token")
 
 @dataclass(frozen=True)
 class Reading:
-    """Result of reading a file: the inventory as far as it is valid, all places, and the problems."""
+    """The result of reading a file: the inventory as far as it is valid, its values' locations, and problems."""
 
     inventory: Inventory
     places: Places
@@ -74,13 +74,13 @@ def read_text(path: Path) -> str:
     """
     try:
         if not stat.S_ISREG(path.stat().st_mode):
-            raise _failure(path, "found no regular file, expected an inventory in YAML")
+            raise _inventory_error(path, "found no regular file, expected an inventory in YAML")
         with path.open("rb") as file:
             data = file.read(LARGEST_FILE + 1)
     except OSError as error:
-        raise _failure(path, f"cannot be read: {error.strerror or error}") from error
+        raise _inventory_error(path, f"cannot be read: {error.strerror or error}") from error
     except ValueError as error:  # a NUL in the path
-        raise _failure(path, f"cannot be read: {error}") from error
+        raise _inventory_error(path, f"cannot be read: {error}") from error
     return decode(path, data)
 
 
@@ -91,29 +91,31 @@ def decode(path: Path, data: bytes) -> str:
         InventoryError: too many bytes, values or nodes, or not UTF-8.
     """
     if len(data) > LARGEST_FILE:
-        raise _failure(path, f"found more than {LARGEST_FILE >> 20} MiB, expected an inventory")
+        raise _inventory_error(path, f"found more than {LARGEST_FILE >> 20} MiB, expected an inventory")
     try:
         text = data.decode().removeprefix("\ufeff")
     except UnicodeDecodeError as error:
         good = data[: error.start].decode()
         message = f"found the byte 0x{data[error.start]:02x}, expected UTF-8 text"
-        raise _failure(path, message, position(good, len(good))) from None
-    _check_sums(path, text)
+        raise _inventory_error(path, message, position(good, len(good))) from None
+    _check_size_limits(path, text)
     return text
 
 
-def _check_sums(path: Path, text: str) -> None:
+def _check_size_limits(path: Path, text: str) -> None:
     """Refuse too many nodes or values before they are parsed. Ranges are counted when `nodes` is read."""
     if line := line_past(YAML_VALUES, MOST_VALUES, text):
-        raise _failure(path, f"found more than {MOST_VALUES} values up to here, expected an inventory", (line, 1))
+        raise _inventory_error(
+            path, f"found more than {MOST_VALUES} values up to here, expected an inventory", (line, 1)
+        )
     if block := re.search(r"(?m)^nodes:[^\n]*(?=\n(?:[ ]*(?:#[^\n]*)?\r?\n)*([ ]+)[^\s#])", text):
         after = re.compile(r"\n[^\s#]").search(text, block.end())
         if line := line_past(rf"\n{block[1]}[^\s#]", MOST_NODES, text, block.end(), after and after.start()):
             message = f"nodes: found {MOST_NODES + 1} nodes up to here, expected at most {MOST_NODES} in all"
-            raise _failure(path, message, (line, len(block[1]) + 1))
+            raise _inventory_error(path, message, (line, len(block[1]) + 1))
 
 
-def _failure(path: Path, message: str, at: tuple[int, int] = (1, 1)) -> InventoryError:
+def _inventory_error(path: Path, message: str, at: tuple[int, int] = (1, 1)) -> InventoryError:
     return InventoryError((Diagnostic(Place(str(path), *at), "error", message),))
 
 

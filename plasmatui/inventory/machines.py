@@ -56,7 +56,7 @@ class BootWay(StrEnum):
 
 @dataclass(frozen=True)
 class Booting:
-    """What a node or a profile says about booting. None means not set."""
+    """The boot settings of a node or a profile. None means not set."""
 
     serial_port: SerialPort | None = None
     way: BootWay | None = None
@@ -121,7 +121,7 @@ class BmcOptions:
 
 
 @dataclass(frozen=True)
-class _Login:
+class _BmcLogin:
     driver: str
     address: str
     port: int | None
@@ -130,7 +130,7 @@ class _Login:
 
 
 @dataclass(frozen=True)
-class BmcEntry(BmcOptions, _Login):
+class BmcEntry(BmcOptions, _BmcLogin):
     """How to reach a node's BMC, with defaults applied. `port` None is the driver's default (IPMI 623, Redfish 443)."""
 
 
@@ -221,7 +221,7 @@ class Install:
 
 @dataclass(frozen=True)
 class Bond:
-    """Network cards that are combined into one interface. `cards` are their MAC addresses."""
+    """NICs that are combined into one interface. `cards` are their MAC addresses."""
 
     mode: str
     cards: tuple[str, ...]
@@ -229,7 +229,7 @@ class Bond:
 
 @dataclass(frozen=True)
 class Links:
-    """How a node's network cards are connected.
+    """How a node's NICs are connected: their bond and their tagged VLANs.
 
     Attributes:
         vlans: address by name of the tagged network; "" for no address, or for `production_ip`.

@@ -1,4 +1,4 @@
-"""Makes the secrets of an inventory known to the masking of output."""
+"""Register the secrets of an inventory, so that they are masked in output."""
 
 from __future__ import annotations
 
@@ -14,9 +14,13 @@ from plasmatui.inventory.secrets import SecretError, read_file, secrets_in
 
 
 def mask_all(inventory: Inventory) -> None:
-    """Have the secrets of an inventory masked before they are first used. Blocks. Commands are not run for this: they
-    may ask a person, and their output is masked once it is read."""
-    masking.spare((inventory.cluster, inventory.domain, *inventory.nodes, *inventory.profiles, *inventory.services))
+    """Have the secrets of an inventory masked before they are first used.
+
+    Blocks. Commands are not run for this: they may ask a person, and their output is masked once it is read.
+    """
+    masking.exempt_from_masking(
+        (inventory.cluster, inventory.domain, *inventory.nodes, *inventory.profiles, *inventory.services)
+    )
     for secret in set(secrets_in(inventory)):
         if not secret.command:
             with contextlib.suppress(SecretError):
@@ -27,7 +31,7 @@ def mask_all(inventory: Inventory) -> None:
 def mask_unnamed(inventory: Inventory) -> None:
     """Have `unnamed_secrets` masked. They can appear and change while the inventory stays the same."""
     for secret in unnamed_secrets(inventory):
-        masking.add(secret)
+        masking.add_secret(secret)
 
 
 def unnamed_secrets(inventory: Inventory) -> Iterator[str]:

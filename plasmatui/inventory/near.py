@@ -11,14 +11,16 @@ def close_to(word: str, words: Iterable[str]) -> str:
     import difflib
 
     known = list(words)
-    near = [each for each in known if _plain(each) == _plain(word)]
-    if not near and word.isdecimal():
-        numbered = [each for each in known if re.findall("[0-9]+", _plain(each))[-1:] == [_plain(word)]]
-        near = numbered if len(numbered) == 1 else []
-    near = near or difflib.get_close_matches(word, known, n=1, cutoff=0.6)
-    return f"; did you mean {near[0]}?" if near else ""
+    matches = [each for each in known if _normalise_word(each) == _normalise_word(word)]
+    if not matches and word.isdecimal():
+        numbered = [
+            each for each in known if re.findall("[0-9]+", _normalise_word(each))[-1:] == [_normalise_word(word)]
+        ]
+        matches = numbered if len(numbered) == 1 else []
+    matches = matches or difflib.get_close_matches(word, known, n=1, cutoff=0.6)
+    return f"; did you mean {matches[0]}?" if matches else ""
 
 
-def _plain(word: str) -> str:
+def _normalise_word(word: str) -> str:
     """Return a word without what people leave out or add: case, separators, and zeros before a number."""
     return re.sub(r"(?<![0-9])0+(?=[0-9])|(?<![0-9])[-_.]|[-_.](?![0-9])", "", word.lower())

@@ -1,4 +1,4 @@
-"""Node sets: `node[01-03,07]`, `@worker`, `@rack:r1`, `a,b`, `!`, `&`, `^`, `*`, `?`, in ClusterShell's syntax.
+"""Resolve node sets in ClusterShell's syntax: `node[01-03,07]`, `@worker`, `@rack:r1`, `a,b`, `!&^*?`.
 
 Operators are applied from left to right without precedence, as in ClusterShell: `,` union, `!` difference, `&`
 intersection, `^` symmetric difference. Groups come only from the inventory: `@all` (or `@*`), `@voter`, `@PROFILE` (or
@@ -24,8 +24,8 @@ RESERVED_GROUPS = ("all", "voter")
 MOST_COMPARED = 500_000
 """Most names that one expression may expand to or compare with a wildcard, over all its operands."""
 
-_KINDS = ("profile", "rack", "tag")
-_OPERAND = re.compile(r"@?[A-Za-z0-9\[{*?][A-Za-z0-9._\[\]{},/*?:-]*", re.ASCII)
+_GROUP_KINDS = ("profile", "rack", "tag")
+_OPERAND_RE = re.compile(r"@?[A-Za-z0-9\[{*?][A-Za-z0-9._\[\]{},/*?:-]*", re.ASCII)
 
 
 class NodeSetError(ValueError):
@@ -40,13 +40,13 @@ def resolve(expression: str, nodes: Sequence[Node]) -> tuple[str, ...]:
     """
     if not expression.strip():
         raise NodeSetError("found no node set, expected one such as node[01-03], @worker, or @all for every node")
-    known = _Known(nodes)
+    resolver = _OperandResolver(nodes)
     chosen: set[str] = set()
-    operands = list(_operands(expression))
+    operands = list(_split_operands(expression))
     for _, operand in operands:
-        known.count(operand)
+        resolver.check_operand(operand)
     for operator, operand in operands:
-        found = known.operand(operand)
+        found = resolver.resolve_operand(operand)
         if operator == ",":
             chosen |= found
         elif operator == "!":
@@ -68,10 +68,10 @@ def fold(names: Iterable[str]) -> str:
 
 def groups(nodes: Sequence[Node]) -> dict[str, tuple[str, ...]]:
     """Return every group with its nodes, without the `@`, for completion and help."""
-    return {name: tuple(members) for name, members in _Known(nodes).groups.items()}
+    return {name: tuple(members) for name, members in _OperandResolver(nodes).groups.items()}
 
 
-def _operands(expression: str) -> Iterator[tuple[str, str]]:
+def _split_operands(expression: str) -> Iterator[tuple[str, str]]:
     """Split an expression into operators with their right operands. The first operand is added to an empty set."""
     operator, start, depth = ",", 0, 0
     for index, character in enumerate(expression + ","):
@@ -96,73 +96,73 @@ def _matches_group(pattern: str, group: str) -> bool:
 
 
 @contextmanager
-def _explained(operand: str) -> Iterator[None]:
+def _as_node_set_errors(operand: str) -> Iterator[None]:
     try:
         yield
     except ValueError as error:
         raise NodeSetError(f'the node set "{shown(operand)}": expected {error}') from None
 
 
-class _Known:
-    """The nodes and groups that an operand may use."""
+class _OperandResolver:
+    """Resolves the operands of a node set against the inventory's nodes and groups."""
 
     def __init__(self, nodes: Sequence[Node]) -> None:
-        self._compared = 0
+        self._compared_count = 0
         self.names = {node.name: None for node in nodes}
         self.groups: dict[str, list[str]] = {"all": list(self.names)}
         for node in nodes:
             if node.voter:
-                self._add("voter", node)
+                self._add_to_group("voter", node)
             if node.profile:
-                self._add(f"profile:{node.profile}", node)
+                self._add_to_group(f"profile:{node.profile}", node)
                 if node.profile not in RESERVED_GROUPS:
-                    self._add(node.profile, node)
+                    self._add_to_group(node.profile, node)
             if node.rack:
-                self._add(f"rack:{node.rack}", node)
+                self._add_to_group(f"rack:{node.rack}", node)
             for tag in node.tags:
-                self._add(f"tag:{tag}", node)
+                self._add_to_group(f"tag:{tag}", node)
 
-    def _add(self, group: str, node: Node) -> None:
+    def _add_to_group(self, group: str, node: Node) -> None:
         self.groups.setdefault(group, []).append(node.name)
 
-    def count(self, operand: str) -> None:
+    def check_operand(self, operand: str) -> None:
         """Check an operand's form and add it to the sum, before any is expanded."""
         if operand in self.names:
             return
-        if not _OPERAND.fullmatch(operand):
+        if not _OPERAND_RE.fullmatch(operand):
             raise NodeSetError(f'"{shown(operand)}" is neither a node nor a group: node[01-03], @PROFILE, @rack:NAME')
         among = len(self.groups if operand.startswith("@") else self.names) if "*" in operand or "?" in operand else 1
-        with _explained(operand):
-            self._compared += ranges.size(operand) * among
-            if self._compared > MOST_COMPARED:
+        with _as_node_set_errors(operand):
+            self._compared_count += ranges.size(operand) * among
+            if self._compared_count > MOST_COMPARED:
                 raise ValueError(f"ranges and wildcards for at most {MOST_COMPARED} names in all")
 
-    def operand(self, operand: str) -> set[str]:
+    def resolve_operand(self, operand: str) -> set[str]:
         if operand in self.names:
             return {operand}
-        group = operand.startswith("@")
-        with _explained(operand):
-            words = ranges.expand(operand[1:] if group else operand)
+        is_group = operand.startswith("@")
+        with _as_node_set_errors(operand):
+            words = ranges.expand(operand[1:] if is_group else operand)
         unknown: list[str] = []
         found: set[str] = set()
         for word in words:
-            members = self._group(word) if group else self._nodes(word)
+            members = self._group_members(word) if is_group else self._matching_nodes(word)
             if members is None:
                 unknown.append(word)
             else:
                 found.update(members)
         if unknown:
-            raise NodeSetError(self._refusal(unknown, group))
+            raise NodeSetError(self._unknown_names_message(unknown, is_group))
         return found
 
-    def _nodes(self, word: str) -> Iterable[str] | None:
+    def _matching_nodes(self, word: str) -> Iterable[str] | None:
         if word in self.names:
             return (word,)
         if "*" in word or "?" in word:
             return [name for name in self.names if fnmatchcase(name, word)] or None
         return None
 
-    def _group(self, word: str) -> Iterable[str] | None:
+    def _group_members(self, word: str) -> Iterable[str] | None:
         if word == "*":
             return self.names
         if "*" in word or "?" in word:
@@ -170,13 +170,13 @@ class _Known:
             return [name for members in matching for name in members] or None
         return self.groups.get(word)
 
-    def _refusal(self, unknown: list[str], group: bool) -> str:
+    def _unknown_names_message(self, unknown: list[str], is_group: bool) -> str:
         """Return a message that lists the unknown names. For a single one, it suggests a similar name."""
         if len(unknown) > 1:
             names = shown(fold(unknown), 200)
-            return f"the inventory has no {'groups' if group else 'nodes'} {'@' if group else ''}{names}"
+            return f"the inventory has no {'groups' if is_group else 'nodes'} {'@' if is_group else ''}{names}"
         word = unknown[0]
-        if not group:
+        if not is_group:
             meant = ranges.meant_range(word)
             hint = f"; several nodes are written {meant}" if meant else close_to(word, self.names)
             if not hint and word in self.groups:
@@ -185,6 +185,6 @@ class _Known:
             return f"{what} {shown(word)}{hint}"
         near = close_to(word, self.groups).replace("mean ", "mean @")
         kind, colon, _ = word.partition(":")
-        if colon and kind not in _KINDS:
+        if colon and kind not in _GROUP_KINDS:
             return f"found the group @{shown(word)}, expected @PROFILE, @rack:NAME or @tag:NAME{near}"
         return f"the inventory has no group @{shown(word)}{near}"

@@ -20,13 +20,13 @@ MOST_NODES = 20_000
 ENGINE_NODES = 1000
 """Nodes that one engine is made for. Larger inventories are for `render` and `serve`."""
 
-_GROUP = r"\[([^\[\]]*)\]"
-_BRACES = r"\{([^{}\[\]]*)\}"
-_FROM_TO = r"([0-9]+)(\.\.|:)([0-9]+)(?:\2([0-9]+))?"
-_ITEM = r"[0-9]{1,9}(?:-[0-9]{1,9}(?:/[0-9]{1,9})?)?"
-_LAST_NUMBER = r"(?s)(.*?)([0-9]{1,18})([^0-9]*)"
+_BRACKETS_PATTERN = r"\[([^\[\]]*)\]"
+_BRACES_PATTERN = r"\{([^{}\[\]]*)\}"
+_SHELL_RANGE_PATTERN = r"([0-9]+)(\.\.|:)([0-9]+)(?:\2([0-9]+))?"
+_RANGE_ITEM_PATTERN = r"[0-9]{1,9}(?:-[0-9]{1,9}(?:/[0-9]{1,9})?)?"
+_LAST_NUMBER_PATTERN = r"(?s)(.*?)([0-9]{1,18})([^0-9]*)"
 
-_FIRST_LAST = r"(.*?)([0-9]{1,9})(?:-|\.{2,3}|:|~)(?:\1)?([0-9]{1,9})"
+_UNBRACKETED_RANGE_PATTERN = r"(.*?)([0-9]{1,9})(?:-|\.{2,3}|:|~)(?:\1)?([0-9]{1,9})"
 
 
 class TooManyError(ValueError):
@@ -34,10 +34,10 @@ class TooManyError(ValueError):
 
 
 def size(pattern: str) -> int:
-    """Return the most names that a pattern stands for, without expanding it. Raises ValueError as `expand` does."""
+    """Return the maximum number of names in a pattern, without expanding it. Raises ValueError like `expand`."""
     count = 1
-    for body in _parts(pattern)[1::2]:
-        count *= _size(body)
+    for body in _split_pattern(pattern)[1::2]:
+        count *= _range_size(body)
         if count > LARGEST:
             raise TooManyError(f"at most {LARGEST} names in one range")
     return count
@@ -49,51 +49,51 @@ def expand(pattern: str) -> list[str]:
     Raises:
         ValueError: the brackets do not match, a range is malformed, or there are more than `LARGEST` names.
     """
-    parts = _parts(pattern)
+    parts = _split_pattern(pattern)
     if len(parts) == 1:
         return parts
     size(pattern)
-    choices = [_numbers(body) for body in parts[1::2]]
+    choices = [_expand_range(body) for body in parts[1::2]]
     return [
         parts[0] + "".join(number + tail for number, tail in zip(numbers, parts[2::2], strict=True))
         for numbers in product(*choices)
     ]
 
 
-def _parts(pattern: str) -> list[str]:
+def _split_pattern(pattern: str) -> list[str]:
     """Split a pattern: text, range, text, range ... text. Ranges are in ClusterShell's syntax."""
     if not set(pattern) & set("[]{}"):
         return [pattern]
-    parts = re.split(_GROUP, re.sub(_BRACES, r"[\1]", pattern))
+    parts = re.split(_BRACKETS_PATTERN, re.sub(_BRACES_PATTERN, r"[\1]", pattern))
     if any(set(part) & set("[]{}") for part in parts[::2]):
         raise ValueError("brackets that pair, as in worker[01-64]")
-    parts[1::2] = [re.sub(_FROM_TO, _from_to, body) for body in parts[1::2]]
+    parts[1::2] = [re.sub(_SHELL_RANGE_PATTERN, _to_clustershell_range, body) for body in parts[1::2]]
     return parts
 
 
-def _from_to(match: re.Match[str]) -> str:
+def _to_clustershell_range(match: re.Match[str]) -> str:
     return f"{match[1]}-{match[3]}{f'/{match[4]}' if match[4] else ''}"
 
 
 def ascending(pattern: str) -> bool:
     """Whether a valid pattern lists its nodes in ascending order, each once."""
     return all(
-        [number for item in body.split(",") for number in _numbers(item)] == _numbers(body)
-        for body in _parts(pattern)[1::2]
+        [number for item in body.split(",") for number in _expand_range(item)] == _expand_range(body)
+        for body in _split_pattern(pattern)[1::2]
     )
 
 
 def meant_range(name: str) -> str:
     """Return the range that was probably meant by `node11-node22`, `worker01-64` or `node01..node12`, else ""."""
-    match = re.fullmatch(_FIRST_LAST, name)
+    match = re.fullmatch(_UNBRACKETED_RANGE_PATTERN, name)
     return f"{match[1]}[{match[2]}-{match[3]}]" if match and int(match[2]) < int(match[3]) else ""
 
 
-def _size(body: str) -> int:
+def _range_size(body: str) -> int:
     """Return the most numbers that a range can contain, without expanding it."""
     size = 0
     for item in body.split(","):
-        if not re.fullmatch(_ITEM, item.strip()):
+        if not re.fullmatch(_RANGE_ITEM_PATTERN, item.strip()):
             raise ValueError("numbers and ranges between the brackets, as in [01-03,07] or [0-30/2]")
         low, _, rest = item.strip().partition("-")
         high, _, step = rest.partition("/")
@@ -103,7 +103,7 @@ def _size(body: str) -> int:
     return size
 
 
-def _numbers(body: str) -> list[str]:
+def _expand_range(body: str) -> list[str]:
     from ClusterShell.RangeSet import RangeSet, RangeSetParseError  # takes 10 ms, and most commands do not need it
 
     try:
@@ -116,28 +116,28 @@ def _numbers(body: str) -> list[str]:
 
 def fold(names: Iterable[str]) -> str:
     """Return names compressed to ranges, sorted: `node[01-03],worker07`. Only the last number of a name is folded."""
-    return _fold(tuple(names))
+    return _fold_cached(tuple(names))
 
 
 @lru_cache(maxsize=32)  # the screen shows the same sets of nodes again and again; 1000 names take 10 ms
-def _fold(names: tuple[str, ...]) -> str:
+def _fold_cached(names: tuple[str, ...]) -> str:
     numbers: dict[tuple[str, str], set[str]] = {}
     single: set[str] = set()
     for name in names:
-        match = re.fullmatch(_LAST_NUMBER, name)
+        match = re.fullmatch(_LAST_NUMBER_PATTERN, name)
         if match:
             numbers.setdefault((match.group(1), match.group(3)), set()).add(match.group(2))
         else:
             single.add(name)
     folded = [(name, name) for name in single]
     for (head, tail), found in numbers.items():
-        body = _ranges(sorted(found))
+        body = _format_ranges(sorted(found))
         lone = "-" not in body and "," not in body
         folded.append((head + tail, f"{head}{body}{tail}" if lone else f"{head}[{body}]{tail}"))
     return ",".join(text for _, text in sorted(folded))
 
 
-def _ranges(numbers: list[str]) -> str:
+def _format_ranges(numbers: list[str]) -> str:
     """Return sorted numbers as ranges."""
     if len({len(number) for number in numbers}) > 1:
         from ClusterShell.RangeSet import RangeSet  # for few numbers only: 1000 take 10 ms

@@ -16,16 +16,20 @@ PROGRAMS = ("nix", "nixos-anywhere")
 
 
 def operations(inventory: Inventory, places: Places, problems: Problems) -> None:
-    """Add a warning for each thing that is missing on this host. Does nothing without a flake.
+    """Add a warning for each thing that installations need and this host lacks. Does nothing without a flake.
 
     Reads files, runs nothing. Findings are never errors, because installations may be run by another user or host.
     """
     directory = inventory.flake_directory
-    if directory is not None and _lacks(directory / "flake.nix") and _lacks(directory / "default.nix"):
+    if (
+        directory is not None
+        and _is_path_missing(directory / "flake.nix")
+        and _is_path_missing(directory / "default.nix")
+    ):
         message = f"flake: {directory} holds no flake.nix, which installations are made from"
         problems.warning(place_of(places, "flake"), message)
-    usual = os.environ.get("PATH") or os.defpath
-    path = f"{inventory.tools}{os.pathsep}{usual}" if inventory.tools else usual
+    system_path = os.environ.get("PATH") or os.defpath
+    path = f"{inventory.tools}{os.pathsep}{system_path}" if inventory.tools else system_path
     for program in PROGRAMS:
         if shutil.which(program, path=path) is None:
             where = f"neither in {inventory.tools} nor in PATH" if inventory.tools else "not in PATH"
@@ -33,18 +37,18 @@ def operations(inventory: Inventory, places: Places, problems: Problems) -> None
                 place_of(places, "tools") if inventory.tools else place_of(places, "flake"),
                 f"installations need {program}, which is {where} here. Install it, or name its directory as tools",
             )
-    _secrets(inventory, places, problems)
-    _disks(inventory, places, problems)
+    _check_node_secrets(inventory, places, problems)
+    _check_disks_are_set(inventory, places, problems)
     if not inventory.ca and inventory.uses_tls:
         problems.warning(
             place_of(places, "cluster"),
             "cluster.ca is not set: services are checked against the system's CAs, which rarely sign a cluster's "
             "certificates",
         )
-    _ssh_key(inventory, places, problems)
+    _check_ssh_key(inventory, places, problems)
 
 
-def _lacks(path: Path) -> bool:
+def _is_path_missing(path: Path) -> bool:
     """Whether a path does not exist. A path in a directory that this user may not enter is not reported as missing."""
     try:
         path.stat()
@@ -55,7 +59,7 @@ def _lacks(path: Path) -> bool:
     return False
 
 
-def _secrets(inventory: Inventory, places: Places, problems: Problems) -> None:
+def _check_node_secrets(inventory: Inventory, places: Places, problems: Problems) -> None:
     if not inventory.secrets and (inventory.uses_tls or not key_store(inventory.path)):
         problems.warning(
             place_of(places, "flake"),
@@ -64,7 +68,7 @@ def _secrets(inventory: Inventory, places: Places, problems: Problems) -> None:
         )
     missing = Gathered(problems, "warning")
     for name in inventory.nodes if inventory.secrets else ():
-        if not inventory.installer_of(name) and _lacks(Path(inventory.secrets) / name):
+        if not inventory.installer_of(name) and _is_path_missing(Path(inventory.secrets) / name):
             message = (
                 f"{inventory.secrets} holds no directory of the node's secrets here, so it would get only a host key"
             )
@@ -72,7 +76,7 @@ def _secrets(inventory: Inventory, places: Places, problems: Problems) -> None:
     missing.report()
 
 
-def _disks(inventory: Inventory, places: Places, problems: Problems) -> None:
+def _check_disks_are_set(inventory: Inventory, places: Places, problems: Problems) -> None:
     missing = Gathered(problems, "warning")
     for name, node in inventory.nodes.items():
         if not node.disks:
@@ -80,11 +84,15 @@ def _disks(inventory: Inventory, places: Places, problems: Problems) -> None:
     missing.report()
 
 
-def _ssh_key(inventory: Inventory, places: Places, problems: Problems) -> None:
+def _check_ssh_key(inventory: Inventory, places: Places, problems: Problems) -> None:
     key = inventory.ssh.key
     if not key:
-        own = inventory.ssh.config not in ("", "none") or any(entry.key for entry in inventory.ssh_entries.values())
-        if not (own or os.environ.get("SSH_AUTH_SOCK") or any(Path(os.path.expanduser("~/.ssh")).glob("id_*"))):
+        has_other_keys = inventory.ssh.config not in ("", "none") or any(
+            entry.key for entry in inventory.ssh_entries.values()
+        )
+        if not (
+            has_other_keys or os.environ.get("SSH_AUTH_SOCK") or any(Path(os.path.expanduser("~/.ssh")).glob("id_*"))
+        ):
             problems.warning(
                 place_of(places, "ssh"),
                 "ssh.key is not set and no SSH agent is running, so plasmatui cannot log in to nodes",

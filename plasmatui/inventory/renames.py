@@ -1,4 +1,6 @@
-"""Which machine is an entry of the inventory? `identify` answers that for host keys, secrets, folders, notes and locks.
+"""Detect renamed and replaced machines between two versions of an inventory.
+
+`identify` answers that for host keys, secrets, folders, notes and locks.
 
 A MAC address or a BMC proves a machine. A disk's serial name only shows that a machine is still there, because disks
 wander, and virtual machines repeat their names. An address proves nothing: it is given to the next machine.
@@ -22,7 +24,10 @@ HARDWARE: Final = ("mac", "bmc", "disk")
 
 
 class Machine(msgspec.Struct, frozen=True):
-    """What a name stood for. Each mark is `KIND=VALUE`. `absent`: the name has left the inventory since."""
+    """The identifiers of the machine that a name stood for.
+
+    Each mark is `KIND=VALUE`. `absent`: the name has left the inventory since.
+    """
 
     marks: frozenset[str] = frozenset()
     absent: bool = False
@@ -79,15 +84,15 @@ def machine_of(name: str, inventory: Inventory) -> Machine:
 
 def identify(before: Mapping[str, Machine], now: Mapping[str, Machine]) -> Identified:
     """Compare what the names stood for with what they stand for now."""
-    edit = _Edit(before, now)
-    renamed = edit.without_renumbered_bmcs(edit.renames())
+    comparison = _InventoryComparison(before, now)
+    renamed = comparison.without_renumbered_bmcs(comparison.find_renames())
     targets = set(renamed.values())
     taken_over = targets & before.keys()
-    reused = {name for name in now if edit.has_other_hardware(name) and before[name].absent}
+    reused = {name for name in now if comparison.has_other_hardware(name) and before[name].absent}
     displaced = (taken_over | reused) - renamed.keys()
     doubts = {}
     for old in sorted(before.keys() - renamed.keys() - displaced):
-        for entry in edit.entries_in_doubt(old) - targets:
+        for entry in comparison.entries_in_doubt(old) - targets:
             doubts[entry] = old
     return Identified(renamed, frozenset(displaced), doubts)
 
@@ -98,40 +103,43 @@ def new_names(before: Mapping[str, Machine], now: Mapping[str, Machine]) -> dict
     return dict.fromkeys(found.displaced, "") | found.renamed
 
 
-class _Edit:
+class _InventoryComparison:
     """The steps of `identify`."""
 
     def __init__(self, before: Mapping[str, Machine], now: Mapping[str, Machine]) -> None:
         self._before = before
-        self._now = now
+        self._after = now
         holders = defaultdict(list)
         for name, machine in now.items():
             for mark in machine.marks:
                 holders[mark].append(name)
         # A mark that several entries have says nothing about any of them.
-        self._owners = {mark: names[0] for mark, names in holders.items() if len(names) == 1}
+        self._owner_by_mark = {mark: names[0] for mark, names in holders.items() if len(names) == 1}
 
-    def renames(self) -> dict[str, str]:
+    def find_renames(self) -> dict[str, str]:
         """Return the new names. Of two machines that fit an entry, the one that was never absent gets it."""
         staying = {name for name in self._before if self._keeps_hardware(name)}
         taken = set(staying)
         renamed = {}
         for old in sorted(self._before.keys() - staying, key=lambda name: (self._before[name].absent, name)):
-            candidates = self._candidates(old) - taken
+            candidates = self._candidate_entries(old) - taken
             if len(candidates) == 1:
                 renamed[old] = candidates.pop()
                 taken.add(renamed[old])
         return renamed
 
     def without_renumbered_bmcs(self, renamed: Mapping[str, str]) -> dict[str, str]:
-        """A BMC is known by its address. If the next node has got that, and its own machine is found nowhere, then the
-        BMCs may only have been renumbered."""
+        """Drop the renames that may only be renumbered BMCs.
+
+        A BMC is known by its address. If the next node has got that, and its own machine is found nowhere, then the
+        BMCs may only have been renumbered.
+        """
         proven = dict(renamed)
         former = {new: old for old, new in renamed.items()}
         for name in former.keys() & self._before.keys() - renamed.keys():
             if self._before[name].absent:
                 continue
-            while name in former and name not in self._entries_with(former[name], "mac"):
+            while name in former and name not in self._entries_sharing_marks(former[name], "mac"):
                 name = former[name]
                 del proven[name]
         return proven
@@ -140,57 +148,59 @@ class _Edit:
         """Whether a name has kept no part, and has got at least two others. One other part is a repair."""
         if name not in self._before or self._keeps_hardware(name):
             return False
-        others = [kind for kind in HARDWARE if self._differs(name, name, kind)]
+        others = [kind for kind in HARDWARE if self._marks_differ(name, name, kind)]
         if others == ["bmc"]:  # `setup` adds a new machine by its BMC, and learns its MAC address later
-            return bool(self._before[name].of("mac")) and not self._now[name].of("mac")
+            return bool(self._before[name].of("mac")) and not self._after[name].of("mac")
         return len(others) >= 2
 
     def entries_in_doubt(self, old: str) -> set[str]:
         """Return the entries that may or may not be a machine which is neither renamed nor displaced."""
         was_absent = self._before[old].absent
-        if old not in self._now:
-            return self._entries_with(old, *HARDWARE, "address") - self._before.keys()
-        entries = self._entries_with(old, "mac", "bmc") - {old}
+        if old not in self._after:
+            return self._entries_sharing_marks(old, *HARDWARE, "address") - self._before.keys()
+        entries = self._entries_sharing_marks(old, "mac", "bmc") - {old}
         if self._keeps_hardware(old):
             is_repaired_or_new = (
-                was_absent and self._differs(old, old, "mac") and old not in self._entries_with(old, "disk")
+                was_absent
+                and self._marks_differ(old, old, "mac")
+                and old not in self._entries_sharing_marks(old, "disk")
             )
         else:
-            entries |= self._entries_with(old, "address") - {old}
+            entries |= self._entries_sharing_marks(old, "address") - {old}
             is_repaired_or_new = (was_absent and self._has_new_part(old, old)) or self.has_other_hardware(old)
         if is_repaired_or_new:
             entries.add(old)
         return entries
 
     def _keeps_hardware(self, name: str) -> bool:
-        """If so, somebody has at most corrected a line, or has changed a part."""
-        return name in self._entries_with(name, *HARDWARE)
+        """Whether a name still has some of its hardware, so that at most a line or a part was changed."""
+        return name in self._entries_sharing_marks(name, *HARDWARE)
 
-    def _candidates(self, old: str) -> set[str]:
+    def _candidate_entries(self, old: str) -> set[str]:
         """Return the entries that the best evidence for a machine points to."""
         machine = self._before[old]
-        by_mac = self._entries_with(old, "mac")
+        by_mac = self._entries_sharing_marks(old, "mac")
         if by_mac:
             return by_mac
         if machine.absent:  # its addresses, also that of its BMC, may have gone to the next machine
             return set()
         if machine.of("mac", "bmc"):
-            entries = self._entries_with(old, "bmc")
-        elif old in self._now:
+            entries = self._entries_sharing_marks(old, "bmc")
+        elif old in self._after:
             return set()
         else:
-            entries = self._entries_with(old, "address") - self._before.keys()
+            entries = self._entries_sharing_marks(old, "address") - self._before.keys()
         return {new for new in entries if not self._has_new_part(old, new)}
 
-    def _entries_with(self, old: str, *kinds: str) -> set[str]:
+    def _entries_sharing_marks(self, old: str, *kinds: str) -> set[str]:
         """Return the entries that now have a mark of a machine."""
-        return {self._owners[mark] for mark in self._before[old].of(*kinds) if mark in self._owners}
+        return {self._owner_by_mark[mark] for mark in self._before[old].of(*kinds) if mark in self._owner_by_mark}
 
     def _has_new_part(self, old: str, new: str) -> bool:
-        return any(self._differs(old, new, kind) for kind in HARDWARE)
+        return any(self._marks_differ(old, new, kind) for kind in HARDWARE)
 
-    def _differs(self, old: str, new: str, kind: str) -> bool:
+    def _marks_differ(self, old: str, new: str, kind: str) -> bool:
         """Whether a machine and an entry both have marks of a kind, but none in common."""
         had = self._before[old].of(kind)
-        has = self._now[new].of(kind)
+        has = self._after[new].of(kind)
         return bool(had and has) and had.isdisjoint(has)

@@ -63,37 +63,43 @@ def check(path: Path, others: Sequence[Check] = ()) -> CheckReport:
     try:
         text = read_text(path)
     except InventoryError as error:
-        return CheckReport(path, None, error.diagnostics, (), _unread("the file can be read"))
+        return CheckReport(path, None, error.diagnostics, (), _results_for_unreadable_file("the file can be read"))
     reading = read(path, text)
     inventory, problems = reading.inventory, reading.problems
     file_ok = "the file is YAML that can be read"
     if not reading.complete:
-        return CheckReport(path, None, problems.diagnostics("error"), problems.diagnostics("warning"), _unread(file_ok))
+        return CheckReport(
+            path,
+            None,
+            problems.diagnostics("error"),
+            problems.diagnostics("warning"),
+            _results_for_unreadable_file(file_ok),
+        )
     results = [
         CheckResult("file", True, "", file_ok),
-        _result("values", "every key is known and every value is understood", problems),
+        _check_result_of("values", "every key is known and every value is understood", problems),
     ]
-    found = [*problems.diagnostics()]
+    diagnostics = [*problems.diagnostics()]
     for each in (*CHECKS, FIRMWARE, CREDENTIALS, CLUSTER_ACCESS, *([OPERATIONS] if inventory.flake else []), *others):
-        own = Problems(problems.file)
-        each.run(inventory, reading.places, own)
-        results.append(_result(each.id, each.title, own))
-        found += own.diagnostics()
-    results += [_documented(inventory), *_undefined_profiles(inventory)]
+        check_problems = Problems(problems.file)
+        each.run(inventory, reading.places, check_problems)
+        results.append(_check_result_of(each.id, each.title, check_problems))
+        diagnostics += check_problems.diagnostics()
+    results += [_note_missing_facts(inventory), *_note_built_in_profiles(inventory)]
     if len(inventory.nodes) > ENGINE_NODES:
         text = (
             f"an engine is made for {ENGINE_NODES} nodes, not {len(inventory.nodes)}. Run a second engine for some of "
             "the racks"
         )
         results.append(CheckResult("size", False, "warning", text))
-    found = sorted(set(found), key=lambda d: (d.place.line, d.place.column, d.severity, d.message))
-    errors = tuple(d for d in found if d.severity == "error")
+    diagnostics = sorted(set(diagnostics), key=lambda d: (d.place.line, d.place.column, d.severity, d.message))
+    errors = tuple(d for d in diagnostics if d.severity == "error")
     nodes = inventory.nodes.values()
     return CheckReport(
         path=path,
         inventory=None if errors else inventory,
         errors=errors,
-        warnings=tuple(d for d in found if d.severity == "warning"),
+        warnings=tuple(d for d in diagnostics if d.severity == "warning"),
         results=tuple(results),
         counts={
             "nodes": len(nodes),
@@ -105,7 +111,7 @@ def check(path: Path, others: Sequence[Check] = ()) -> CheckReport:
     )
 
 
-def _unread(title: str) -> tuple[CheckResult, ...]:
+def _results_for_unreadable_file(title: str) -> tuple[CheckResult, ...]:
     rest = (("values", "every key is known and every value is understood"), *((c.id, c.title) for c in CHECKS))
     return (
         CheckResult("file", False, "error", f"{title}: it cannot"),
@@ -113,7 +119,7 @@ def _unread(title: str) -> tuple[CheckResult, ...]:
     )
 
 
-def _result(id_: str, title: str, problems: Problems) -> CheckResult:
+def _check_result_of(id_: str, title: str, problems: Problems) -> CheckResult:
     errors, warnings = len(problems.diagnostics("error")), len(problems.diagnostics("warning"))
     if not errors and not warnings:
         return CheckResult(id_, True, "", title)
@@ -125,7 +131,7 @@ def _result(id_: str, title: str, problems: Problems) -> CheckResult:
     return CheckResult(id_, False, "error" if errors else "warning", f"{title}: {' and '.join(counted)}")
 
 
-def _undefined_profiles(inventory: Inventory) -> list[CheckResult]:
+def _note_built_in_profiles(inventory: Inventory) -> list[CheckResult]:
     """Name the services that nodes get from a built-in profile. Its name does not show that it brings any."""
     used = dict.fromkeys(inventory.profile_of(name).name for name in inventory.nodes)
     built_in = [each for name, each in catalogue.PROFILES.items() if name in used and inventory.profiles[name] is each]
@@ -141,7 +147,7 @@ def _undefined_profiles(inventory: Inventory) -> list[CheckResult]:
     return [CheckResult("built-in-profiles", True, "", text)]
 
 
-def _documented(inventory: Inventory) -> CheckResult:
+def _note_missing_facts(inventory: Inventory) -> CheckResult:
     """Report missing MAC addresses, BMCs and roles. They are notes, not errors."""
     missing = []
     with_power = set(inventory.with_power)

@@ -12,12 +12,15 @@ from plasmatui.paths import NoHomeError, config_dir, engine_paths, make_director
 ROTATED_KEYS: Final = "id_ed25519-*"
 """The names that `sshkeys rotate` gives to later keys of a site."""
 
-_KEY_STORE_MARK: Final = ".plasmatui-host-keys"
+_KEY_STORE_MARKER_FILE: Final = ".plasmatui-host-keys"
 
 
 def private_folder(inventory: Path) -> Path:
-    """Return the folder for the secrets that plasmatui creates. It is never beside an inventory elsewhere, since that
-    may lie in a repository, or in a flake, which nix lets everybody read."""
+    """Return the folder for the secrets that plasmatui creates.
+
+    It is never beside an inventory elsewhere, since that may lie in a repository, or in a flake, which nix lets
+    everybody read.
+    """
     try:
         own = config_dir().resolve()
     except NoHomeError:  # such a user can still read an inventory
@@ -28,16 +31,16 @@ def private_folder(inventory: Path) -> Path:
 def key_store(inventory: Path) -> Path | None:
     """Return the directory that keeps the nodes' private host keys without `secrets`, if the site has one."""
     places = (folder / "secrets" for folder in (inventory.parent, private_folder(inventory)))
-    return next((each for each in places if os.path.exists(each / _KEY_STORE_MARK)), None)
+    return next((each for each in places if os.path.exists(each / _KEY_STORE_MARKER_FILE)), None)
 
 
 def create_key_store(inventory: Path) -> Path:
-    """Create that directory. Raises OSError."""
+    """Create the directory for the nodes' private host keys (`key_store`). Raises OSError."""
     store = private_folder(inventory) / "secrets"
     make_directory(store)
     if not os.path.lexists(store / ".gitignore"):  # a site of an earlier version has none of its own
         (store / ".gitignore").write_text("*\n")
-    (store / _KEY_STORE_MARK).touch()
+    (store / _KEY_STORE_MARKER_FILE).touch()
     return store
 
 
@@ -55,7 +58,7 @@ def lacks_its_secrets(inventory: Inventory) -> bool:
 
 
 def passwords_folder(inventory: Path) -> Path:
-    """Return the folder with the passwords of `setup`. It lies beside an inventory that was moved together with it."""
+    """Return the folder with the passwords of `setup`. It is beside an inventory that was moved with it."""
     beside = inventory.parent / "passwords"
     was_moved = os.path.isfile(beside / "bmc") or os.path.isfile(beside / "console")
     return beside if was_moved else private_folder(inventory) / "passwords"

@@ -59,15 +59,16 @@ class Secret:
         return "written in the inventory" if self.literal is not None else "not given"
 
     def reveal(self) -> str:
-        """Return the secret without its line break or byte order mark. May block (a command): do not call it on the
-        event loop.
+        """Return the secret without its line break or byte order mark.
+
+        May block (a command): do not call it on the event loop.
 
         Raises:
             SecretError: the variable is not set, the file is missing or readable by others, the command fails or
                 prints nothing, or the value has several lines.
         """
         value = self._read()
-        masking.add(value)
+        masking.add_secret(value)
         return value
 
     def _read(self) -> str:
@@ -77,11 +78,11 @@ class Secret:
             value = os.environ.get(self.env)
             if value is None:
                 raise SecretError(f"environment variable {self.env} is not set")
-            return _line(value, f"environment variable {self.env}")
+            return _strip_secret(value, f"environment variable {self.env}")
         if self.file:
             return read_file(Path(os.path.expanduser(self.file)))
         if self.command:
-            return _from_command(self.command)
+            return _read_command_output(self.command)
         raise SecretError("no secret is given")
 
 
@@ -126,10 +127,10 @@ def read_file(path: Path, *, private: bool = True) -> str:
             data = file.read(65536)
     except OSError as error:
         raise SecretError(f"{path}: {error.strerror or error}") from error
-    return _line(_text(data, str(path)), str(path))
+    return _strip_secret(_decode_secret(data, str(path)), str(path))
 
 
-def _from_command(command: tuple[str, ...]) -> str:
+def _read_command_output(command: tuple[str, ...]) -> str:
     try:
         done = subprocess.run(
             command, stdin=subprocess.DEVNULL, capture_output=True, timeout=COMMAND_LIMIT, check=False
@@ -141,21 +142,21 @@ def _from_command(command: tuple[str, ...]) -> str:
     if done.returncode != 0:
         raise SecretError(f"command {command[0]} ended with code {done.returncode}{proxy_hint()}")
     origin = f"the output of command {command[0]}"
-    if not (secret := _line(_text(done.stdout, origin), origin)):
+    if not (secret := _strip_secret(_decode_secret(done.stdout, origin), origin)):
         raise SecretError(f"{origin} is empty, expected the secret in it{proxy_hint()}")
     return secret
 
 
-def _text(data: bytes, origin: str) -> str:
-    from plasmatui.base.textfile import encoding_of  # imports decompressors, which most commands do not need
+def _decode_secret(data: bytes, origin: str) -> str:
+    from plasmatui.base.textfile import detect_encoding  # imports decompressors, which most commands do not need
 
     try:
-        return data.decode(encoding_of(data))
+        return data.decode(detect_encoding(data))
     except UnicodeDecodeError:
         raise SecretError(f"{origin} is not UTF-8 text") from None  # the error holds the bytes
 
 
-def _line(text: str, origin: str) -> str:
+def _strip_secret(text: str, origin: str) -> str:
     """Strip what an editor or shell added around the secret. A wrong password could lock the account."""
     secret = text.removeprefix("\ufeff").rstrip("\r\n")
     if any(character in secret for character in "\0\r\n"):

@@ -1,4 +1,4 @@
-"""An inventory file while it is read."""
+"""The problems and value locations that are collected while an inventory file is read."""
 
 from __future__ import annotations
 
@@ -27,7 +27,7 @@ class Source:
         return Section(parent.at(key), parent.path(key), self.problems, known)
 
     def place(self, node: Node | None, *key: str) -> None:
-        """Remember where a value stands, for later checks."""
+        """Record the line and column of a value, for later checks."""
         if node is not None:
             self.places[key] = (node.line, node.column)
 

@@ -19,7 +19,7 @@ NAME = re.compile(r"[A-Za-z0-9](?:[A-Za-z0-9-]{0,61}[A-Za-z0-9])?")
 LABEL = re.compile(r"[A-Za-z0-9][A-Za-z0-9._-]{0,62}")
 """Names of profiles, racks, tags, networks and services. They are safe on screen, in paths and in node sets."""
 
-_BITS = {"bit": 1, "kbit": 10**3, "Mbit": 10**6, "Gbit": 10**9, "Tbit": 10**12}
+_BITS_BY_UNIT = {"bit": 1, "kbit": 10**3, "Mbit": 10**6, "Gbit": 10**9, "Tbit": 10**12}
 
 
 def host_name(text: str) -> str:
@@ -63,7 +63,7 @@ def mac(text: str) -> str:
 def ipv4(text: str) -> IPv4Address:
     """An IPv4 address in dotted decimals, with or without its network's length (`10.0.200.10/24`)."""
     try:
-        return IPv4Address(_without_length(text))
+        return IPv4Address(_without_prefix_length(text))
     except ipaddress.AddressValueError:
         raise ValueError(f"an IPv4 address such as 10.0.200.10{_ipv6_hint(text)}") from None
 
@@ -76,7 +76,7 @@ def _ipv6_hint(text: str) -> str:
     return "; IPv6 goes into a node's `interfaces`"
 
 
-def _without_length(text: str) -> str:
+def _without_prefix_length(text: str) -> str:
     """Return an address without the prefix length that address databases append.
 
     Raises:
@@ -121,7 +121,7 @@ def pool(text: str) -> tuple[IPv4Address, IPv4Address]:
 
 def bmc_address(text: str) -> tuple[str, int | None]:
     """An IP address or host name, with or without port: `10.0.10.50`, `10.0.10.50:623`, `bmc01.lan`, `[::1]:623`."""
-    text = _without_length(text)
+    text = _without_prefix_length(text)
     host, number = text, ""
     if text.startswith("["):
         host, bracket, rest = text[1:].partition("]")
@@ -234,7 +234,7 @@ def duration(text: str) -> float:
 def bandwidth(text: str) -> int:
     """Return the bits per second of `1Gbit`, `100Mbit`; 0 for `0` (no limit)."""
     match = re.fullmatch(r"([0-9]{1,9}(?:\.[0-9]{1,9})?)\s*(bit|kbit|Mbit|Gbit|Tbit)", text)
-    if match and (bits := round(float(match.group(1)) * _BITS[match.group(2)])) > 0:
+    if match and (bits := round(float(match.group(1)) * _BITS_BY_UNIT[match.group(2)])) > 0:
         return bits
     if text == "0":
         return 0
@@ -277,8 +277,10 @@ def absolute_path(text: str) -> str:
 
 
 def data_directory(text: str) -> str:
-    """Data directory of a service on a node: absolute, without special characters, at least two levels below the
-    root."""
+    """The data directory of a service on a node.
+
+    It is absolute, has no special characters, and is at least two levels below the root.
+    """
     parts = text.split("/")[1:]
     plain = re.fullmatch(r"(/[A-Za-z0-9_@.+:-]{1,100}){2,20}", text) is not None
     if not plain or any(part in (".", "..") for part in parts) or parts[0] in ("dev", "proc", "sys", "nix", "run"):

@@ -1,4 +1,4 @@
-"""Maintenance windows: weekly times when nodes may be disturbed, in the local time of the engine's host."""
+"""Maintenance windows: weekly times when nodes may be disrupted, in the local time of the engine's host."""
 
 from __future__ import annotations
 
@@ -9,11 +9,12 @@ from dataclasses import dataclass
 from typing import Final
 
 DAYS: Final = ("Mon", "Tue", "Wed", "Thu", "Fri", "Sat", "Sun")
-_DAY: Final = "|".join(DAYS)
-_WINDOW: Final = re.compile(
-    rf"(?:(?P<days>(?:{_DAY})(?:[-,](?:{_DAY}))*)\s+)?(?P<begin>\d\d?:\d\d)-(?P<end>\d\d?:\d\d)", re.IGNORECASE
+_DAY_PATTERN: Final = "|".join(DAYS)
+_WINDOW_RE: Final = re.compile(
+    rf"(?:(?P<days>(?:{_DAY_PATTERN})(?:[-,](?:{_DAY_PATTERN}))*)\s+)?(?P<begin>\d\d?:\d\d)-(?P<end>\d\d?:\d\d)",
+    re.IGNORECASE,
 )
-_WHOLE_DAY: Final = 24 * 60
+_MINUTES_PER_DAY: Final = 24 * 60
 
 
 @dataclass(frozen=True)
@@ -42,28 +43,28 @@ class Window:
 
 
 def may_disturb(windows: Iterable[Window], moment: float) -> bool:
-    """Whether nodes may be disturbed at a time in Unix seconds: a window is open, or none is defined."""
+    """Whether nodes may be disrupted at a time in Unix seconds: a window is open, or none is defined."""
     known = tuple(windows)
     return not known or any(window.is_open(moment) for window in known)
 
 
 def window(text: str) -> Window:
     """Read a window: `Sat 22:00-04:00`, `Mon-Fri 01:00-03:00`, `Sat,Sun 00:00-24:00` or `02:00-05:00`."""
-    found = _WINDOW.fullmatch(text.strip())
+    found = _WINDOW_RE.fullmatch(text.strip())
     if found is not None:
-        begin, end = (_minutes(found[name]) for name in ("begin", "end"))
-        if begin is not None and end is not None and begin < _WHOLE_DAY and begin != end:
-            return Window(text.strip(), _days(found["days"]), begin, end)
+        begin, end = (_parse_time_of_day(found[name]) for name in ("begin", "end"))
+        if begin is not None and end is not None and begin < _MINUTES_PER_DAY and begin != end:
+            return Window(text.strip(), _parse_days(found["days"]), begin, end)
     raise ValueError("a window such as `Sat 22:00-04:00` or `Mon-Fri 01:00-03:00`")
 
 
-def _minutes(text: str) -> int | None:
+def _parse_time_of_day(text: str) -> int | None:
     hour, minute = map(int, text.split(":"))
     total = hour * 60 + minute
-    return total if minute < 60 and total <= _WHOLE_DAY else None
+    return total if minute < 60 and total <= _MINUTES_PER_DAY else None
 
 
-def _days(text: str | None) -> frozenset[int]:
+def _parse_days(text: str | None) -> frozenset[int]:
     if text is None:
         return frozenset(range(7))
     found: set[int] = set()

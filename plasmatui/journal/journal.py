@@ -9,20 +9,21 @@ from plasmatui.model.event import AuditLine, Event, EventLine
 from plasmatui.model.operation import NodeRecord, OperationRecord
 
 
-class Journal(Protocol):
-    """Stores events, audit lines and operations. Writing never blocks or fails: what cannot be written waits in
-    limited memory.
+class JournalStore(Protocol):
+    """Stores events, audit lines and operations.
+
+    Writing never blocks or fails: what cannot be written waits in limited memory.
 
     Attributes:
-        problem: why nothing can be written, "" if all is well.
-        lost: lines that were dropped because the memory was full.
+        write_problem: why nothing can be written, "" if all is well.
+        lost_row_count: lines that were dropped because the memory was full.
     """
 
-    problem: str
-    lost: int
+    write_problem: str
+    lost_row_count: int
 
     async def open(self) -> None:
-        """Open the journal. Never raises: if it fails, `problem` says why, and it is tried again later."""
+        """Open the journal. Never raises: if it fails, `write_problem` says why, and it is tried again later."""
 
     async def close(self) -> None:
         """Write the remaining rows, with a time limit, and close the journal."""
@@ -34,42 +35,54 @@ class Journal(Protocol):
     def put_operation(self, record: OperationRecord) -> None:
         """Store the header of an operation. If `record` has nodes, they are all of its rows."""
 
-    def put_row(self, number: int, index: int, row: NodeRecord) -> None:
+    def put_node_record(self, operation_number: int, node_index: int, row: NodeRecord) -> None:
         """Store one node of an operation."""
 
     async def flush(self) -> bool:
         """Wait until everything so far is written. Return False if it cannot be written now."""
 
-    async def last_numbers(self) -> Numbers:
+    async def read_last_numbers(self) -> LastJournalNumbers:
         """Return the highest numbers in use, from which a new engine continues."""
 
-    async def events(self, node: str, before: int, limit: int) -> tuple[EventLine, ...]:
-        """Return events that have text, newest first: of one node or of all (""), older than number `before` (0: the
-        newest)."""
+    async def read_events(self, node: str, before: int, limit: int) -> tuple[EventLine, ...]:
+        """Return events that have text, newest first.
 
-    async def audit(
+        They are of one node or of all (""), and older than number `before` (0: the newest).
+        """
+
+    async def read_audit(
         self, limit: int, nodes: tuple[str, ...] = (), since: float = 0.0, user: str = "", until: float = 0.0
     ) -> tuple[AuditLine, ...]:
-        """Return audit lines, newest first: only about `nodes` (none: all), by `user` ("": all users), between two
-        times (Unix seconds, 0: no limit)."""
+        """Return audit lines, newest first.
 
-    async def operations(
+        Only those about `nodes` (none: all), by `user` ("": all users), and between two times (Unix seconds, 0: no
+        limit).
+        """
+
+    async def read_operations(
         self, limit: int, number: int = 0, before: int = 0, *, nodes: Collection[str] | None = None
     ) -> tuple[OperationRecord, ...]:
-        """Return operations, newest first. `number` selects one; otherwise only those before `before` (0: the
-        newest). `nodes`: only their rows are read."""
+        """Return operations, newest first.
 
-    async def summaries(self, limit: int, number: int = 0, before: int = 0) -> tuple[OperationRecord, ...]:
-        """Same as `operations`, at a cost that does not grow with their steps. See `model.rows.summarized`."""
+        `number` selects one; otherwise only those before `before` (0: the newest). `nodes`: only their rows are read.
+        """
 
-    async def unfinished(self) -> tuple[OperationRecord, ...]:
+    async def read_operation_summaries(
+        self, limit: int, number: int = 0, before: int = 0
+    ) -> tuple[OperationRecord, ...]:
+        """Return summaries of operations, at a cost that does not grow with their steps.
+
+        The arguments are those of `read_operations`. See `model.rows.summarized`.
+        """
+
+    async def read_unfinished_operations(self) -> tuple[OperationRecord, ...]:
         """Return operations that had not ended when they were last written, oldest first."""
 
 
-class Numbers:
+class LastJournalNumbers:
     """Highest number of an event, an audit line and an operation; 0 if there is none."""
 
     def __init__(self, event: int = 0, audit: int = 0, operation: int = 0) -> None:
-        self.event = event
-        self.audit = audit
-        self.operation = operation
+        self.last_event = event
+        self.last_audit_line = audit
+        self.last_operation = operation

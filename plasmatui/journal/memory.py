@@ -8,73 +8,84 @@ from typing import TypeVar
 
 import msgspec
 
-from plasmatui.journal.records import UNREADABLE
+from plasmatui.journal.records import DECODE_ERRORS
 from plasmatui.journal.sqlite import SqliteJournal
 
-_PUT = "INSERT OR REPLACE INTO memory VALUES (?,?)"
-_DELETE = "DELETE FROM memory WHERE key = ?"
+_UPSERT_SQL = "INSERT OR REPLACE INTO memory VALUES (?,?)"
+_DELETE_SQL = "DELETE FROM memory WHERE key = ?"
 
 
 T = TypeVar("T")
 
 
-class Memory:
+class JournalKeyValueStore:
     """The journal's table of facts. Keys are words with colons ("lifecycle:node01")."""
 
     def __init__(self, journal: SqliteJournal) -> None:
         self._journal = journal
-        self._known: dict[str, bytes] = {}
-        self._under: dict[str, dict[str, bytes]] = {}  # by prefix: the guard asks once for each node
+        self._value_by_key: dict[str, bytes] = {}
+        self._values_by_prefix: dict[str, dict[str, bytes]] = {}  # by prefix: the guard asks once for each node
 
-    async def recall(self) -> None:
+    async def load(self) -> None:
         """Read the facts that earlier engines stored."""
 
         def read(connection: sqlite3.Connection) -> dict[str, bytes]:
             return dict(connection.execute("SELECT key, value FROM memory"))
 
-        self._known = await self._journal.read(read, dict[str, bytes]())
-        self._under.clear()
+        self._value_by_key = await self._journal.run_query(read, dict[str, bytes]())
+        self._values_by_prefix.clear()
 
     def get(self, key: str) -> bytes | None:
         """Return the value of `key`, or None."""
-        return self._known.get(key)
+        return self._value_by_key.get(key)
 
-    def read_one(self, key: str, decode: Callable[[bytes], T], otherwise: T) -> T | None:
-        """As `get`, decoded. Return `otherwise` if another version wrote the value and it cannot be read."""
-        value = self._known.get(key)
-        return None if value is None else decoded(value, decode, otherwise)
+    def get_decoded(self, key: str, decode: Callable[[bytes], T], fallback: T) -> T | None:
+        """Return the decoded value of `key`, or None.
 
-    def under(self, prefix: str) -> dict[str, bytes]:
+        Return `fallback` if another version wrote the value and it cannot be read.
+        """
+        value = self._value_by_key.get(key)
+        return None if value is None else decode_or_fallback(value, decode, fallback)
+
+    def get_by_prefix(self, prefix: str) -> dict[str, bytes]:
         """Return all facts whose key begins with `prefix`, by the rest of the key."""
-        if prefix not in self._under:
-            found = {key[len(prefix) :]: value for key, value in self._known.items() if key.startswith(prefix)}
-            self._under[prefix] = found
-        return dict(self._under[prefix])
+        if prefix not in self._values_by_prefix:
+            found = {key[len(prefix) :]: value for key, value in self._value_by_key.items() if key.startswith(prefix)}
+            self._values_by_prefix[prefix] = found
+        return dict(self._values_by_prefix[prefix])
 
-    def read(self, prefix: str, decoder: msgspec.msgpack.Decoder[T], otherwise: T) -> dict[str, T]:
-        """As `under`, decoded, with `otherwise` for values of another version that cannot be read."""
-        return {key: decoded(value, decoder.decode, otherwise) for key, value in self.under(prefix).items()}
+    def decode_by_prefix(self, prefix: str, decoder: msgspec.msgpack.Decoder[T], fallback: T) -> dict[str, T]:
+        """Return the decoded values whose key begins with `prefix`, by the rest of the key.
+
+        `fallback` stands for values of another version that cannot be read.
+        """
+        return {
+            key: decode_or_fallback(value, decoder.decode, fallback)
+            for key, value in self.get_by_prefix(prefix).items()
+        }
 
     def put(self, key: str, value: bytes) -> None:
         """Store `value`, unless it is unchanged."""
-        if self._known.get(key) != value:
-            self._known[key] = value
-            for prefix, found in self._under.items():
+        if self._value_by_key.get(key) != value:
+            self._value_by_key[key] = value
+            for prefix, found in self._values_by_prefix.items():
                 if key.startswith(prefix):
                     found[key[len(prefix) :]] = value
-            self._journal.put_rows([(_PUT, (key, value))])
+            self._journal.put_rows([(_UPSERT_SQL, (key, value))])
 
-    def rename(self, keys: Mapping[str, str]) -> None:
+    def rename_keys(self, new_key_by_old: Mapping[str, str]) -> None:
         """Give facts their new keys, all at once."""
-        moved = {new: self._known.pop(old) for old, new in keys.items() if old in self._known}
-        self._known |= moved
-        self._under.clear()
-        self._journal.put_rows([*((_DELETE, (old,)) for old in keys), *((_PUT, row) for row in moved.items())])
+        moved = {new: self._value_by_key.pop(old) for old, new in new_key_by_old.items() if old in self._value_by_key}
+        self._value_by_key |= moved
+        self._values_by_prefix.clear()
+        self._journal.put_rows(
+            [*((_DELETE_SQL, (old,)) for old in new_key_by_old), *((_UPSERT_SQL, row) for row in moved.items())]
+        )
 
 
-def decoded(value: bytes, decode: Callable[[bytes], T], otherwise: T) -> T:
-    """Decode a value. Return `otherwise` if another version wrote it and it cannot be read."""
+def decode_or_fallback(value: bytes, decode: Callable[[bytes], T], fallback: T) -> T:
+    """Decode a value. Return `fallback` if another version wrote it and it cannot be read."""
     try:
         return decode(value)
-    except UNREADABLE:
-        return otherwise
+    except DECODE_ERRORS:
+        return fallback

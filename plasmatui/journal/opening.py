@@ -8,64 +8,66 @@ import sqlite3
 import time
 from pathlib import Path
 
-from plasmatui.journal.salvage import salvage
-from plasmatui.journal.schema import NewerSchemaError, prepare
+from plasmatui.journal.salvage import salvage_rows
+from plasmatui.journal.schema import NewerSchemaError, prepare_schema
 
 
-def open_journal(path: Path, *, corrupt: bool) -> tuple[sqlite3.Connection, str]:
-    """Open the journal. Return it with a message for users, "" for none. `corrupt`: the file is known to be damaged.
+def open_journal(path: Path, *, is_known_corrupt: bool) -> tuple[sqlite3.Connection, str]:
+    """Open the journal.
+
+    Return it with a message for users, "" for none. `is_known_corrupt`: the file is known to be damaged.
 
     Raises:
         sqlite3.Error, OSError: it cannot be written.
         NewerSchemaError: a newer version of the program wrote it.
     """
     try:
-        _make(path)
-        if not corrupt:
+        _create_private_file(path)
+        if not is_known_corrupt:
             return _connect(path), ""
     except (sqlite3.Error, UnicodeDecodeError) as error:
-        if not is_corrupt(error):
+        if not is_corruption_error(error):
             raise
-    aside = path.with_name(f"{path.name}.corrupt-{int(time.time())}")
+    moved_path = path.with_name(f"{path.name}.corrupt-{int(time.time())}")
     path.with_name(f"{path.name}-shm").unlink(missing_ok=True)
     with contextlib.suppress(FileNotFoundError):  # the WAL may contain rows that the main file does not have yet
-        path.with_name(f"{path.name}-wal").rename(aside.with_name(f"{aside.name}-wal"))
-    path.rename(aside)
-    _make(path)
+        path.with_name(f"{path.name}-wal").rename(moved_path.with_name(f"{moved_path.name}-wal"))
+    path.rename(moved_path)
+    _create_private_file(path)
     connection = _connect(path)
-    told = "nothing of it could be read"
+    outcome = "nothing of it could be read"
     try:
-        if saved := salvage(aside, connection):
-            told = f"{saved} rows of it could be read and were taken over"
+        if saved := salvage_rows(moved_path, connection):
+            outcome = f"{saved} rows of it could be read and were taken over"
     except sqlite3.Error as error:
-        told = f"nothing of it was taken over: {error}"
-    return connection, f"the journal was corrupt; it was moved to {aside} and a new one was started; {told}"
+        outcome = f"nothing of it was taken over: {error}"
+    return connection, f"the journal was corrupt; it was moved to {moved_path} and a new one was started; {outcome}"
 
 
 def _connect(path: Path) -> sqlite3.Connection:
     connection = sqlite3.connect(path, isolation_level=None, check_same_thread=True)
     try:
-        prepare(connection)
+        prepare_schema(connection)
     except (sqlite3.Error, UnicodeDecodeError, NewerSchemaError):
         connection.close()
         raise
     return connection
 
 
-def close(connection: sqlite3.Connection | None) -> None:
+def close_quietly(connection: sqlite3.Connection | None) -> None:
     """Close the connection, and ignore errors."""
     if connection is not None:
         with contextlib.suppress(sqlite3.Error):
             connection.close()
 
 
-def _make(path: Path) -> None:
+def _create_private_file(path: Path) -> None:
     """Create the file with private permissions, since SQLite would make it readable for others."""
     if not path.exists():
         os.close(os.open(path, os.O_CREAT | os.O_RDWR | os.O_CLOEXEC, 0o600))
 
 
-def is_corrupt(error: Exception) -> bool:
+def is_corruption_error(error: Exception) -> bool:
     if isinstance(error, UnicodeDecodeError):
         return True  # SQLite's message about a damaged schema quotes its invalid bytes
     code = getattr(error, "sqlite_errorcode", None)

@@ -5,18 +5,18 @@ from __future__ import annotations
 import sqlite3
 from typing import Final
 
-from plasmatui.journal.schema import ROW_BITS
+from plasmatui.journal.schema import NODE_INDEX_BITS
 
-MAX_BYTES = 200_000_000
+MAX_JOURNAL_BYTES = 200_000_000
 """Bytes in use. Beyond that, the table with the most bytes loses its oldest rows."""
 
-KEPT_EVENTS = 200_000
-KEPT_AUDIT = 200_000
-KEPT_OPERATIONS = 10_000
-KEPT_BOOTS = 10_000
-KEPT_DURATIONS = 50_000
+MAX_EVENTS = 200_000
+MAX_AUDIT_LINES = 200_000
+MAX_OPERATIONS = 10_000
+MAX_BOOTS = 10_000
+MAX_DURATIONS = 50_000
 
-_BYTES: Final = {
+_SIZE_SQL_BY_TABLE: Final = {
     "events": "SELECT TOTAL(length(payload) + length(text)) FROM events",
     "audit": "SELECT TOTAL(length(text) + length(result) + 64) FROM audit",
     "boots": "SELECT TOTAL(length(timeline)) FROM boots",
@@ -30,22 +30,22 @@ def prune(connection: sqlite3.Connection) -> None:
     Raises:
         sqlite3.Error: the file cannot be written.
     """
-    for table, kept in (
-        ("events", KEPT_EVENTS),
-        ("audit", KEPT_AUDIT),
-        ("operations", KEPT_OPERATIONS),
-        ("boots", KEPT_BOOTS),
-        ("durations", KEPT_DURATIONS),
+    for table, max_rows in (
+        ("events", MAX_EVENTS),
+        ("audit", MAX_AUDIT_LINES),
+        ("operations", MAX_OPERATIONS),
+        ("boots", MAX_BOOTS),
+        ("durations", MAX_DURATIONS),
     ):
-        _keep(connection, table, kept)
-    if used_bytes(connection) <= MAX_BYTES:
+        _delete_oldest_rows(connection, table, max_rows)
+    if used_bytes(connection) <= MAX_JOURNAL_BYTES:
         return
-    sizes = {table: connection.execute(query).fetchone()[0] for table, query in _BYTES.items()}
+    sizes = {table: connection.execute(query).fetchone()[0] for table, query in _SIZE_SQL_BY_TABLE.items()}
     # A tenth more is freed than is needed, because measuring the tables reads the whole file.
-    while sizes and (used := used_bytes(connection)) > 0.9 * MAX_BYTES:
+    while sizes and (used := used_bytes(connection)) > 0.9 * MAX_JOURNAL_BYTES:
         table = max(sizes, key=sizes.__getitem__)
         (count,) = connection.execute(f"SELECT COUNT(*) FROM {table}").fetchone()  # noqa: S608
-        if _keep(connection, table, max(1, count * 9 // 10)):
+        if _delete_oldest_rows(connection, table, max(1, count * 9 // 10)):
             sizes[table] -= used - used_bytes(connection)
         else:
             del sizes[table]
@@ -56,20 +56,23 @@ def used_bytes(connection: sqlite3.Connection) -> int:
     return int(connection.execute(query + "pragma_page_size").fetchone()[0])
 
 
-def _keep(connection: sqlite3.Connection, table: str, kept: int) -> bool:
+def _delete_oldest_rows(connection: sqlite3.Connection, table: str, max_rows: int) -> bool:
     """Delete all but the newest rows, and return whether there were any. The newest is needed for the next number."""
-    which = "ended" if table == "operations" else "1"
+    condition = "ended" if table == "operations" else "1"
     # Count rows, since numbers may have gaps. Without a condition, SQLite counts them by the page, and visits none.
     (count,) = connection.execute(f"SELECT COUNT(*) FROM {table}").fetchone()  # noqa: S608
     if table == "operations":
         count -= connection.execute("SELECT COUNT(*) FROM operations WHERE NOT ended").fetchone()[0]
-    if count <= kept:
+    if count <= max_rows:
         return False
-    oldest = f"SELECT number FROM {table} WHERE {which} ORDER BY number LIMIT 1 OFFSET {count - kept}"  # noqa: S608
-    old = f"FROM {table} WHERE number < ({oldest}) AND {which}"
+    oldest = f"SELECT number FROM {table} WHERE {condition} ORDER BY number LIMIT 1 OFFSET {count - max_rows}"  # noqa: S608
+    old = f"FROM {table} WHERE number < ({oldest}) AND {condition}"
     connection.execute("BEGIN IMMEDIATE")
     with connection:
         if table == "operations":
-            rows = f"DELETE FROM operation_nodes WHERE id >= ?1 << {ROW_BITS} AND id < (?1 + 1) << {ROW_BITS}"  # noqa: S608
+            rows = (
+                f"DELETE FROM operation_nodes WHERE id >= ?1 << {NODE_INDEX_BITS} "  # noqa: S608
+                f"AND id < (?1 + 1) << {NODE_INDEX_BITS}"
+            )
             connection.executemany(rows, connection.execute(f"SELECT number {old}").fetchall())
         return connection.execute(f"DELETE {old}").rowcount > 0

@@ -1,4 +1,4 @@
-"""Reads the steps of records in format 1 (up to 0.3.0), in which id and message said what are fields now.
+"""Read the steps of records in format 1 (up to 0.3.0), whose id and message held what are fields now.
 
 This is the only code that takes the id or the message of a step apart.
 """
@@ -154,35 +154,37 @@ A renamed step keeps its old name here permanently, and no other step may use th
 during an operation would do it again.
 """
 
-_LOOKS: Final = ("read-", "wait-", "verify-", "check-", "see-", "build", "copy", "pin")
+_READ_ONLY_STEP_PREFIXES: Final = ("read-", "wait-", "verify-", "check-", "see-", "build", "copy", "pin")
 """Prefixes of steps that do not change the node."""
 
 
-def changes_node(id_: str) -> bool:
+def is_changing_step(step_id: str) -> bool:
     """Whether a step changes something on the node."""
-    return not id_.startswith(_LOOKS)
+    return not step_id.startswith(_READ_ONLY_STEP_PREFIXES)
 
 
-def drains(id_: str) -> bool:
+def is_drain_step(step_id: str) -> bool:
     """Whether a step takes work off the node."""
-    return id_ == "move-vms" or id_.startswith("drain-") or id_.endswith("-drain")
+    return step_id == "move-vms" or step_id.startswith("drain-") or step_id.endswith("-drain")
 
 
-_NOW: Final = {each: now for now, former in STEPS.items() for each in (now, *former)}
-_BEGINNINGS: Final = sorted((each[:-1] for each in _NOW if each.endswith("*")), key=len, reverse=True)
+_CURRENT_NAME_BY_STEP: Final = {each: now for now, former in STEPS.items() for each in (now, *former)}
+_WILDCARD_PREFIXES: Final = sorted(
+    (each[:-1] for each in _CURRENT_NAME_BY_STEP if each.endswith("*")), key=len, reverse=True
+)
 
 
-def known_step(id_: str) -> str:
+def current_step_name(step_id: str) -> str:
     """Return the present name of a step, or "" if this program does not know it."""
-    if (now := _NOW.get(id_)) is not None:
-        return now
-    for beginning in _BEGINNINGS:
-        if id_.startswith(beginning):
-            return _NOW[f"{beginning}*"][:-1] + id_.removeprefix(beginning)
+    if (current_name := _CURRENT_NAME_BY_STEP.get(step_id)) is not None:
+        return current_name
+    for prefix in _WILDCARD_PREFIXES:
+        if step_id.startswith(prefix):
+            return _CURRENT_NAME_BY_STEP[f"{prefix}*"][:-1] + step_id.removeprefix(prefix)
     return ""
 
 
-_EFFECTS: Final = {
+_STEPS_BY_EFFECT: Final = {
     Effect.QUEUES: "wait-turn wait-window wait-others",
     Effect.EDITS_INVENTORY: "edit-inventory switch-inventory",
     Effect.POWERS_ON: "power-on",
@@ -197,7 +199,7 @@ _EFFECTS: Final = {
     Effect.DESTROYS: "disko run-installer",
 }
 
-_PHASES: Final = {
+_FIRST_STEPS_BY_PHASE: Final = {
     Phase.BUILD: "build check-flake",
     Phase.COPY: "copy copy-* upload make-key",
     Phase.DRAIN: "see-drained move-vms balancer-drain hook-drain drain-* move-leader-*",
@@ -219,75 +221,83 @@ _PHASES: Final = {
 }
 """The steps with which a phase begins."""
 
-_EFFECT: Final = {id_: effect for effect, ids in _EFFECTS.items() for id_ in ids.split()}
-_PHASE: Final = {id_: phase for phase, ids in _PHASES.items() for id_ in ids.split()}
+_EFFECT_BY_STEP: Final = {id_: effect for effect, ids in _STEPS_BY_EFFECT.items() for id_ in ids.split()}
+_PHASE_BY_FIRST_STEP: Final = {id_: phase for phase, ids in _FIRST_STEPS_BY_PHASE.items() for id_ in ids.split()}
 
-_DONE_BEFORE: Final = ("done before", "its turn had come before the engine was restarted")
+_DONE_BEFORE_MESSAGES: Final = ("done before", "its turn had come before the engine was restarted")
 """Messages that marked a step as skipped although an earlier engine had done it."""
 
-_WAS_READY: Final = "empty; it was ready"
+_WAS_READY_MESSAGE: Final = "empty; it was ready"
 
 
-def upgraded(node: NodeRecord) -> NodeRecord:
+def upgrade_node_record(node: NodeRecord) -> NodeRecord:
     """Return a node's record of format 1 with the fields of today."""
     steps: list[StepRecord] = []
     for step in node.steps:
-        pattern, service = _pattern(step.id)
-        otherwise = Effect.MOVES_WORK if drains(step.id) else Effect.HARMLESS if changes_node(step.id) else Effect.LOOKS
-        effect = _EFFECT.get(pattern, otherwise)
-        phase = _PHASE.get(pattern, steps[-1].phase if steps else Phase.PREPARE)
-        steps.append(replace(step, effect=effect, service=service, phase=phase, value=_value(step, effect)))
+        pattern, service = _split_step_id(step.id)
+        default_effect = (
+            Effect.MOVES_WORK
+            if is_drain_step(step.id)
+            else Effect.HARMLESS
+            if is_changing_step(step.id)
+            else Effect.LOOKS
+        )
+        effect = _EFFECT_BY_STEP.get(pattern, default_effect)
+        phase = _PHASE_BY_FIRST_STEP.get(pattern, steps[-1].phase if steps else Phase.PREPARE)
+        steps.append(
+            replace(step, effect=effect, service=service, phase=phase, value=_value_from_message(step, effect))
+        )
     return replace(node, steps=tuple(steps), phases=Phases().of(steps, node.state))
 
 
-def _pattern(id_: str) -> tuple[str, str]:
+def _split_step_id(step_id: str) -> tuple[str, str]:
     """Return a step's name in the tables, and the service that its id names."""
-    if id_ not in _NOW:
-        for beginning in _BEGINNINGS:
-            if id_.startswith(beginning):
-                return f"{beginning}*", id_.removeprefix(beginning)
-    return id_, ""
+    if step_id not in _CURRENT_NAME_BY_STEP:
+        for prefix in _WILDCARD_PREFIXES:
+            if step_id.startswith(prefix):
+                return f"{prefix}*", step_id.removeprefix(prefix)
+    return step_id, ""
 
 
-def _value(step: StepRecord, effect: Effect) -> str:
+def _value_from_message(step: StepRecord, effect: Effect) -> str:
     """Return as JSON what a step kept in its message for a restart."""
     message = step.message
     if step.result is StepResult.SKIPPED:
-        return "true" if message.startswith(_DONE_BEFORE) else ""
+        return "true" if message.startswith(_DONE_BEFORE_MESSAGES) else ""
     if step.result is not StepResult.DONE:
         return ""
     if effect is Effect.MOVES_WORK:
-        boot = message.removeprefix(_WAS_READY).strip().removeprefix("(boot ").removesuffix(")")
-        return json.dumps({"boot": boot}) if message.startswith(_WAS_READY) else ""
+        boot = message.removeprefix(_WAS_READY_MESSAGE).strip().removeprefix("(boot ").removesuffix(")")
+        return json.dumps({"boot": boot}) if message.startswith(_WAS_READY_MESSAGE) else ""
     if step.id == "install":
         return json.dumps(message) if message.startswith("/") else ""
     if step.id == "check-node" or step.id.startswith("read-group-"):
         return message
     if step.id == "read-generations" and not message:
         return ""
-    return json.dumps(_of_a_change(step.id, message))
+    return json.dumps(_value_of_system_change_step(step.id, message))
 
 
-def _of_a_change(id_: str, message: str) -> object:
+def _value_of_system_change_step(step_id: str, message: str) -> object:
     """Return the value of a step that changes a node's system; for other steps, the message."""
     first, _, rest = message.partition(" ")
-    if id_ == "read-system" and first.isdecimal():
-        return _old_system(message)
-    if id_ == "read-running":
-        return {"runs": first, "old": _old_system(rest)}
-    if id_ == "read-generations" and first.isdecimal():
+    if step_id == "read-system" and first.isdecimal():
+        return _parse_old_system(message)
+    if step_id == "read-running":
+        return {"runs": first, "old": _parse_old_system(rest)}
+    if step_id == "read-generations" and first.isdecimal():
         system, _, mark = rest.partition(" ")
         return {"number": int(first), "system": system, "ran_healthy": mark == "good"}
-    if id_ == "check-why":
+    if step_id == "check-why":
         return {"id": first, "message": rest}
-    if id_ == "check-reboot":
+    if step_id == "check-reboot":
         return {"reboots": message != "nothing that a reboot changes"}
-    if id_ == "test" and not message.startswith("it cannot be activated live"):
+    if step_id == "test" and not message.startswith("it cannot be activated live"):
         return ""
     return message
 
 
-def _old_system(text: str) -> dict[str, object]:
+def _parse_old_system(text: str) -> dict[str, object]:
     number, default, running, specialisation = [*text.split(" ", 3), "", "", ""][:4]
     return {
         "number": int(number) if number.isdecimal() else 0,

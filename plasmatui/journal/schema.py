@@ -5,13 +5,13 @@ from __future__ import annotations
 import importlib
 import sqlite3
 
-VERSION = 5
+SCHEMA_VERSION = 5
 """Version in `PRAGMA user_version`. A file with a higher one was written by a newer program and must not be changed."""
 
-ROW_BITS = 20
+NODE_INDEX_BITS = 20
 """The id of a node's row is the operation's number, shifted by this, plus the node's index. That needs no index."""
 
-_TABLES = """
+_CREATE_TABLES_SQL = """
 CREATE TABLE IF NOT EXISTS events (
     number INTEGER PRIMARY KEY,
     wall REAL NOT NULL,
@@ -80,7 +80,7 @@ CREATE TABLE IF NOT EXISTS operation_nodes (
 );
 """
 
-_SINCE_4 = """
+_MIGRATE_TO_4_SQL = """
 ALTER TABLE audit ADD COLUMN uid INTEGER NOT NULL DEFAULT -1;
 ALTER TABLE audit ADD COLUMN client TEXT NOT NULL DEFAULT '';
 ALTER TABLE audit ADD COLUMN operation INTEGER NOT NULL DEFAULT 0;
@@ -97,7 +97,7 @@ class NewerSchemaError(Exception):
     """The journal was written by a newer version of the program."""
 
 
-def prepare(connection: sqlite3.Connection) -> None:
+def prepare_schema(connection: sqlite3.Connection) -> None:
     """Set the pragmas and create missing tables.
 
     Raises:
@@ -105,15 +105,17 @@ def prepare(connection: sqlite3.Connection) -> None:
         sqlite3.Error: the file cannot be written, or is not a journal.
     """
     (version,) = connection.execute("PRAGMA user_version").fetchone()
-    if version > VERSION:
-        raise NewerSchemaError(f"it has version {version}, this program knows {VERSION}: update plasmatui")
+    if version > SCHEMA_VERSION:
+        raise NewerSchemaError(f"it has version {version}, this program knows {SCHEMA_VERSION}: update plasmatui")
     connection.execute("PRAGMA journal_mode=WAL")
     connection.execute("PRAGMA synchronous=NORMAL")
     connection.execute("PRAGMA busy_timeout=2000")
-    if version < VERSION:
-        since = _SINCE_4 if version < 4 else ""
+    if version < SCHEMA_VERSION:
+        since = _MIGRATE_TO_4_SQL if version < 4 else ""
         # In one transaction: a partly changed table could not be migrated again.
-        connection.executescript(f"BEGIN IMMEDIATE; {_TABLES} {since} PRAGMA user_version={VERSION}; COMMIT;")
+        connection.executescript(
+            f"BEGIN IMMEDIATE; {_CREATE_TABLES_SQL} {since} PRAGMA user_version={SCHEMA_VERSION}; COMMIT;"
+        )
 
 
 def __getattr__(name: str) -> object:

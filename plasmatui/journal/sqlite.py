@@ -28,9 +28,9 @@ import msgspec
 
 from plasmatui.base.background import log_crash
 from plasmatui.journal import operations
-from plasmatui.journal.journal import Numbers
-from plasmatui.journal.opening import close, is_corrupt, open_journal
-from plasmatui.journal.operations import Unwritten
+from plasmatui.journal.journal import LastJournalNumbers
+from plasmatui.journal.opening import close_quietly, is_corruption_error, open_journal
+from plasmatui.journal.operations import PendingOperationChanges
 from plasmatui.journal.pruning import prune
 from plasmatui.journal.records import read_record
 from plasmatui.journal.schema import NewerSchemaError
@@ -42,111 +42,118 @@ T = TypeVar("T")
 
 _EVENT_DECODER = msgspec.msgpack.Decoder(Event)
 
-MAX_PENDING = 20_000
+MAX_PENDING_ROWS_WHILE_FAILING = 20_000
 """Most unwritten rows in memory while the file cannot be written."""
 
-MAX_UNTRIED = 10 * MAX_PENDING
+MAX_PENDING_ROWS = 10 * MAX_PENDING_ROWS_WHILE_FAILING
 """Most unwritten rows in memory at all other times. Callers with many rows must wait (`flush`) until earlier
 ones are written."""
 
-RETRY = 5.0
+WRITE_RETRY_INTERVAL = 5.0
 """Seconds until the next attempt after a failed write."""
 
-CLOSE_LIMIT = 5.0
+CLOSE_TIMEOUT = 5.0
 
-LATE = 5.0
+SLOW_WRITE_SECONDS = 5.0
 """Seconds after which a running write is reported as slow."""
 
-READ_LIMIT = 3.0
+FLUSH_BEFORE_READ_TIMEOUT = 3.0
 """Seconds that a reader waits for earlier rows to be written."""
 
-PRUNE_EVERY = 10_000
+ROWS_BETWEEN_PRUNES = 10_000
 """Rows written between two deletions of old rows."""
 
-_EVENT = "INSERT OR REPLACE INTO events VALUES (?,?,?,?,?,?,?)"
-_AUDIT = "INSERT OR IGNORE INTO audit VALUES (?,?,?,?,?,?,?,?,?,?,?)"
-_AUDIT_READ = "SELECT number, wall, actor, node, text, result, uid, client, operation, before, after FROM audit"
-_CANCEL = "UPDATE operations SET ended = 1, record = ? WHERE number = ?"
+_INSERT_EVENT_SQL = "INSERT OR REPLACE INTO events VALUES (?,?,?,?,?,?,?)"
+_INSERT_AUDIT_SQL = "INSERT OR IGNORE INTO audit VALUES (?,?,?,?,?,?,?,?,?,?,?)"
+_SELECT_AUDIT_SQL = "SELECT number, wall, actor, node, text, result, uid, client, operation, before, after FROM audit"
+_CANCEL_OPERATION_SQL = "UPDATE operations SET ended = 1, record = ? WHERE number = ?"
 
-_NONE: tuple[OperationRecord, ...] = ()
+_NO_OPERATIONS: tuple[OperationRecord, ...] = ()
 
 _encode = msgspec.msgpack.Encoder().encode
 
-Row = tuple[str, tuple[object, ...]]
+SqlStatement = tuple[str, tuple[object, ...]]
 
 
 @dataclass(frozen=True)
-class _Work:
-    """Rows of one transaction. After it, all calls up to number `upto` are complete."""
+class _WriteBatch:
+    """Rows of one transaction. After it, all calls up to number `last_request_number` are complete."""
 
-    rows: list[Row]
-    operations: dict[int, Unwritten]
-    upto: int
-    closing: bool
+    rows: list[SqlStatement]
+    operations: dict[int, PendingOperationChanges]
+    last_request_number: int
+    is_closing: bool
 
 
 class SqliteJournal:
-    """See `Journal`.
+    """The `Journal` in a SQLite file, with a thread that writes.
 
     Args:
         path: the database file; its directory must exist.
-        on_problem: called on the event loop with `problem`, when writing begins to fail or works again.
+        on_problem: called on the event loop with `write_problem`, when writing begins to fail or works again.
     """
 
-    def __init__(self, path: Path, on_problem: Callable[[str], None] = lambda _: None, *, retry: float = RETRY) -> None:
-        self.problem = ""
-        self.lost = 0
+    def __init__(
+        self,
+        path: Path,
+        on_problem: Callable[[str], None] = lambda _: None,
+        *,
+        retry_interval: float = WRITE_RETRY_INTERVAL,
+    ) -> None:
+        self.write_problem = ""
+        self.lost_row_count = 0
         self._path = path
         self.on_problem = on_problem
-        self._replaced = ""
-        self._retry = retry
-        self._pending: deque[Row] = deque()
-        self._operations: dict[int, Unwritten] = {}
-        self._in_write: dict[int, Unwritten] = {}
-        self._corrupt = False
-        self._unpruned = 0
-        self._writing = 0.0  # monotonic start time of the running write, 0: none
-        self._given = 0
-        self._settled = 0
-        self._waiters: deque[tuple[int, asyncio.Future[bool]]] = deque()
-        self._wake = threading.Condition()
-        self._closing = False
+        self._replacement_notice = ""
+        self._retry_interval = retry_interval
+        self._pending_rows: deque[SqlStatement] = deque()
+        self._pending_operations: dict[int, PendingOperationChanges] = {}
+        self._operations_being_written: dict[int, PendingOperationChanges] = {}
+        self._is_corrupt = False
+        self._rows_since_prune = 0
+        self._write_started_at = 0.0  # monotonic start time of the running write, 0: none
+        self._write_request_count = 0
+        self._completed_request_count = 0
+        self._flush_waiters: deque[tuple[int, asyncio.Future[bool]]] = deque()
+        self._writer_condition = threading.Condition()
+        self._is_closing = False
         self._loop: asyncio.AbstractEventLoop | None = None
-        self._thread: threading.Thread | None = None
-        self._readers = ThreadPoolExecutor(1, thread_name_prefix="journal-reader")
+        self._writer_thread: threading.Thread | None = None
+        self._read_executor = ThreadPoolExecutor(1, thread_name_prefix="journal-reader")
 
     # --- life -----------------------------------------------------------------------------------------------------
 
     async def open(self) -> None:
         self._loop = asyncio.get_running_loop()
         opened: asyncio.Future[bool] = self._loop.create_future()
-        self._waiters.append((0, opened))
-        self._thread = threading.Thread(target=self._write_all, name="journal-writer", daemon=True)
-        self._thread.start()
+        self._flush_waiters.append((0, opened))
+        self._writer_thread = threading.Thread(target=self._run_writer_thread, name="journal-writer", daemon=True)
+        self._writer_thread.start()
         await opened
 
     async def close(self) -> None:
-        with self._wake:
-            self._closing = True
-            self._wake.notify()
-        thread = self._thread
+        with self._writer_condition:
+            self._is_closing = True
+            self._writer_condition.notify()
+        thread = self._writer_thread
         if thread is not None:
-            await asyncio.get_running_loop().run_in_executor(self._readers, thread.join, CLOSE_LIMIT)
-        self._readers.shutdown(wait=False)
+            await asyncio.get_running_loop().run_in_executor(self._read_executor, thread.join, CLOSE_TIMEOUT)
+        self._read_executor.shutdown(wait=False)
 
-    def take_replaced(self) -> str:
+    def pop_replacement_notice(self) -> str:
         """Return once why a new journal was begun in place of a damaged one, or ""."""
-        replaced, self._replaced = self._replaced, ""
+        replaced, self._replacement_notice = self._replacement_notice, ""
         return replaced
 
     @property
-    def late(self) -> str:
+    def slow_write_warning(self) -> str:
         """Message about a slow disk, "" while no write is slow."""
-        begin = self._writing
-        if not begin or time.monotonic() - begin < LATE:
+        begin = self._write_started_at
+        if not begin or time.monotonic() - begin < SLOW_WRITE_SECONDS:
             return ""
         return (
-            f"the journal {self._path} is behind: a disk write has been blocked for more than {LATE:g} s; until it "
+            f"the journal {self._path} is behind: "
+            f"a disk write has been blocked for more than {SLOW_WRITE_SECONDS:g} s; until it "
             "completes, nothing that destroys data will start"
         )
 
@@ -154,184 +161,196 @@ class SqliteJournal:
 
     def add_event(self, line: EventLine, event: Event) -> None:
         row = (line.number, line.wall, line.node, line.source, line.kind, line.text, _encode(event))
-        self._put((_EVENT, row))
+        self._queue_row((_INSERT_EVENT_SQL, row))
 
     def add_audit(self, line: AuditLine) -> None:
-        self._put((_AUDIT, msgspec.structs.astuple(line)))
+        self._queue_row((_INSERT_AUDIT_SQL, msgspec.structs.astuple(line)))
 
     def put_operation(self, record: OperationRecord) -> None:
         header = msgspec.structs.replace(record, nodes=(), size=record.size or len(record.nodes))
-        self._change(record.number, header, dict(enumerate(record.nodes)))
+        self._queue_operation_change(record.number, header, dict(enumerate(record.nodes)))
 
-    def put_row(self, number: int, index: int, row: NodeRecord) -> None:
-        self._change(number, None, {index: row})
+    def put_node_record(self, operation_number: int, node_index: int, row: NodeRecord) -> None:
+        self._queue_operation_change(operation_number, None, {node_index: row})
 
-    def _change(self, number: int, header: OperationRecord | None, rows: dict[int, NodeRecord]) -> None:
-        with self._wake:
+    def _queue_operation_change(self, number: int, header: OperationRecord | None, rows: dict[int, NodeRecord]) -> None:
+        with self._writer_condition:
             # They are encoded at the write: a row may change more often than it is written.
-            changes = self._operations.setdefault(number, Unwritten())
+            changes = self._pending_operations.setdefault(number, PendingOperationChanges())
             changes.header = header or changes.header
-            changes.rows |= rows
-            self._given += 1
-            self._wake.notify()
+            changes.node_records |= rows
+            self._write_request_count += 1
+            self._writer_condition.notify()
 
     async def flush(self) -> bool:
-        with self._wake:
-            if self._settled >= self._given or self.problem:
+        with self._writer_condition:
+            if self._completed_request_count >= self._write_request_count or self.write_problem:
                 # Do not wait while writing fails: the next attempt may be seconds away.
-                return not self.problem
+                return not self.write_problem
             future: asyncio.Future[bool] = asyncio.get_running_loop().create_future()
-            self._waiters.append((self._given, future))
+            self._flush_waiters.append((self._write_request_count, future))
         return await future
 
-    def put_rows(self, rows: Iterable[Row]) -> None:
+    def put_rows(self, rows: Iterable[SqlStatement]) -> None:
         """Write statements with their values in one transaction."""
-        with self._wake:
-            self._pending.extend(rows)
-            self._given += 1
-            self._trim()
-            self._wake.notify()
+        with self._writer_condition:
+            self._pending_rows.extend(rows)
+            self._write_request_count += 1
+            self._drop_excess_rows()
+            self._writer_condition.notify()
 
-    def _put(self, row: Row) -> None:
+    def _queue_row(self, row: SqlStatement) -> None:
         self.put_rows((row,))
 
-    def _trim(self) -> None:
-        most = MAX_PENDING if self.problem else MAX_UNTRIED
-        while len(self._pending) > most:
-            self._pending.popleft()
-            self.lost += 1
+    def _drop_excess_rows(self) -> None:
+        max_rows = MAX_PENDING_ROWS_WHILE_FAILING if self.write_problem else MAX_PENDING_ROWS
+        while len(self._pending_rows) > max_rows:
+            self._pending_rows.popleft()
+            self.lost_row_count += 1
 
     # --- the writer's thread --------------------------------------------------------------------------------------
 
-    def _write_all(self) -> None:
+    def _run_writer_thread(self) -> None:
         try:
-            self._write_on()
+            self._write_until_closed()
         finally:  # wake all waiting callers, whatever ended the thread
-            with self._wake:
-                if not self._closing:
-                    self.problem = f"the journal {self._path} is not kept: its writer has ended; restart the engine"
-            self._on_loop(self._release, False)
+            with self._writer_condition:
+                if not self._is_closing:
+                    self.write_problem = (
+                        f"the journal {self._path} is not kept: its writer has ended; restart the engine"
+                    )
+            self._call_on_loop(self._wake_flush_waiters, False)
 
-    def _write_on(self) -> None:
+    def _write_until_closed(self) -> None:
         connection: sqlite3.Connection | None = None
         while True:
-            work = self._next(wait=connection is not None)
-            self._writing = time.monotonic()
-            corrupt, self._corrupt = self._corrupt, False
+            batch = self._next_batch(wait=connection is not None)
+            self._write_started_at = time.monotonic()
+            was_corrupt, self._is_corrupt = self._is_corrupt, False
             try:
-                if corrupt:
-                    close(connection)
+                if was_corrupt:
+                    close_quietly(connection)
                     connection = None
                 if connection is None:
-                    connection, told = open_journal(self._path, corrupt=corrupt)
-                    if told:
-                        self._replaced = told
-                        self._tell(told)
-                    if operations.split_old(connection):
+                    connection, notice = open_journal(self._path, is_known_corrupt=was_corrupt)
+                    if notice:
+                        self._replacement_notice = notice
+                        self._notify_from_thread(notice)
+                    if operations.split_legacy_records(connection):
                         with contextlib.suppress(sqlite3.OperationalError):  # it needs room for a copy
                             connection.execute("VACUUM")
                     prune(connection)
-                elif self._unpruned >= PRUNE_EVERY:
+                elif self._rows_since_prune >= ROWS_BETWEEN_PRUNES:
                     prune(connection)
-                    self._unpruned = 0
-                lost = _commit(connection, work)
-                self._unpruned += len(work.rows) + sum(1 + len(each.rows) for each in work.operations.values())
+                    self._rows_since_prune = 0
+                lost = _commit_batch(connection, batch)
+                self._rows_since_prune += len(batch.rows) + sum(
+                    1 + len(each.node_records) for each in batch.operations.values()
+                )
             except (sqlite3.Error, UnicodeDecodeError, OSError, NewerSchemaError) as error:
-                close(connection)
+                close_quietly(connection)
                 connection = None
-                if is_corrupt(error) and not corrupt and not work.closing:
-                    self._put_back(work)  # start a new journal at once, before readers find this one empty
-                    self._corrupt = True
+                if is_corruption_error(error) and not was_corrupt and not batch.is_closing:
+                    self._requeue(batch)  # start a new journal at once, before readers find this one empty
+                    self._is_corrupt = True
                     continue
-                self._failed(work, str(error))
-                if work.closing:
+                self._on_batch_failed(batch, str(error))
+                if batch.is_closing:
                     break
                 continue
             except Exception as error:  # noqa: BLE001 - a bug must not end the journal
-                close(connection)
+                close_quietly(connection)
                 connection = None
-                if not self.problem:
-                    self._on_loop(log_crash, "the journal's writer", error)
-                self._failed(work, f"its writer crashes with {type(error).__name__}. This is a bug in plasmatui")
-                if work.closing:
+                if not self.write_problem:
+                    self._call_on_loop(log_crash, "the journal's writer", error)
+                self._on_batch_failed(
+                    batch, f"its writer crashes with {type(error).__name__}. This is a bug in plasmatui"
+                )
+                if batch.is_closing:
                     break
                 continue
-            self._written(work, lost)
-            if work.closing:
+            self._on_batch_written(batch, lost)
+            if batch.is_closing:
                 break
-        close(connection)
+        close_quietly(connection)
 
-    def _next(self, *, wait: bool) -> _Work:
+    def _next_batch(self, *, wait: bool) -> _WriteBatch:
         """Return all rows to write. Without `wait` (when the file must be opened), there may be none."""
-        with self._wake:
-            if self.problem:
-                self._wake.wait_for(lambda: self._closing, self._retry)
+        with self._writer_condition:
+            if self.write_problem:
+                self._writer_condition.wait_for(lambda: self._is_closing, self._retry_interval)
             elif wait:
-                self._wake.wait_for(lambda: self._pending or self._operations or self._corrupt or self._closing)
-            work = _Work(list(self._pending), dict(self._operations), self._given, self._closing)
-            self._pending.clear()
-            self._in_write, self._operations = work.operations, {}
-            return work
+                self._writer_condition.wait_for(
+                    lambda: self._pending_rows or self._pending_operations or self._is_corrupt or self._is_closing
+                )
+            batch = _WriteBatch(
+                list(self._pending_rows), dict(self._pending_operations), self._write_request_count, self._is_closing
+            )
+            self._pending_rows.clear()
+            self._operations_being_written, self._pending_operations = batch.operations, {}
+            return batch
 
-    def _written(self, work: _Work, lost: int) -> None:
-        with self._wake:
-            self._writing = 0.0
-            self._in_write = {}
-            self._settled = work.upto
-            self.lost += lost
-            was, self.problem = self.problem, ""
-        if was:
-            self._tell(f"the journal is kept again{f'; {self.lost} lines were lost' if self.lost else ''}")
-        self._on_loop(self._release, True)
+    def _on_batch_written(self, batch: _WriteBatch, lost: int) -> None:
+        with self._writer_condition:
+            self._write_started_at = 0.0
+            self._operations_being_written = {}
+            self._completed_request_count = batch.last_request_number
+            self.lost_row_count += lost
+            earlier_problem, self.write_problem = self.write_problem, ""
+        if earlier_problem:
+            self._notify_from_thread(
+                f"the journal is kept again{f'; {self.lost_row_count} lines were lost' if self.lost_row_count else ''}"
+            )
+        self._call_on_loop(self._wake_flush_waiters, True)
 
-    def _put_back(self, work: _Work) -> None:
-        with self._wake:
-            self._pending.extendleft(reversed(work.rows))
-            self._operations, self._in_write = self._unwritten_operations(), {}
+    def _requeue(self, batch: _WriteBatch) -> None:
+        with self._writer_condition:
+            self._pending_rows.extendleft(reversed(batch.rows))
+            self._pending_operations, self._operations_being_written = self._unwritten_operations(), {}
 
-    def _failed(self, work: _Work, reason: str) -> None:
-        self._put_back(work)
-        with self._wake:
-            self._writing = 0.0
-            was = self.problem
-            self.problem = f"the journal {self._path} is not kept: {reason}"
-            self._trim()
-        if self.problem != was:
-            self._tell(self.problem)
-        self._on_loop(self._release, False)
+    def _on_batch_failed(self, batch: _WriteBatch, reason: str) -> None:
+        self._requeue(batch)
+        with self._writer_condition:
+            self._write_started_at = 0.0
+            earlier_problem = self.write_problem
+            self.write_problem = f"the journal {self._path} is not kept: {reason}"
+            self._drop_excess_rows()
+        if self.write_problem != earlier_problem:
+            self._notify_from_thread(self.write_problem)
+        self._call_on_loop(self._wake_flush_waiters, False)
 
-    def _tell(self, text: str) -> None:
-        self._on_loop(self._say, text)
+    def _notify_from_thread(self, text: str) -> None:
+        self._call_on_loop(self._notify_problem, text)
 
-    def _say(self, text: str) -> None:
+    def _notify_problem(self, text: str) -> None:
         self.on_problem(text)
 
-    def _on_loop(self, function: Callable[..., None], *args: object) -> None:
+    def _call_on_loop(self, function: Callable[..., None], *args: object) -> None:
         assert self._loop is not None
         with contextlib.suppress(RuntimeError):  # the loop has ended, and no caller waits
             self._loop.call_soon_threadsafe(function, *args)
 
-    def _release(self, ok: bool) -> None:
+    def _wake_flush_waiters(self, ok: bool) -> None:
         """Wake the callers whose rows are written, or all if writing fails. Runs on the event loop."""
-        while self._waiters and (not ok or self._waiters[0][0] <= self._settled):
-            _, future = self._waiters.popleft()
+        while self._flush_waiters and (not ok or self._flush_waiters[0][0] <= self._completed_request_count):
+            _, future = self._flush_waiters.popleft()
             if not future.done():
                 future.set_result(ok)
 
     # --- reading --------------------------------------------------------------------------------------------------
 
-    async def last_numbers(self) -> Numbers:
-        def read(connection: sqlite3.Connection) -> Numbers:
+    async def read_last_numbers(self) -> LastJournalNumbers:
+        def read(connection: sqlite3.Connection) -> LastJournalNumbers:
             def highest(table: str) -> int:
                 return int(connection.execute(f"SELECT COALESCE(MAX(number), 0) FROM {table}").fetchone()[0])  # noqa: S608
 
-            return Numbers(highest("events"), highest("audit"), highest("operations"))
+            return LastJournalNumbers(highest("events"), highest("audit"), highest("operations"))
 
         # A journal that cannot be read may already use any small number: go on from a number that grows with time.
         now = int(time.time())
-        return await self.read(read, Numbers(now * 1000, now * 1000, now))
+        return await self.run_query(read, LastJournalNumbers(now * 1000, now * 1000, now))
 
-    async def events(self, node: str, before: int, limit: int) -> tuple[EventLine, ...]:
+    async def read_events(self, node: str, before: int, limit: int) -> tuple[EventLine, ...]:
         def read(connection: sqlite3.Connection) -> tuple[EventLine, ...]:
             where, values = ["number < ?", "text != ''"], [before if before > 0 else 1 << 62, limit]
             if node:
@@ -339,18 +358,18 @@ class SqliteJournal:
                 values.insert(1, node)  # type: ignore[arg-type]
             query = f"SELECT * FROM events WHERE {' AND '.join(where)}"  # noqa: S608
             rows = connection.execute(f"{query} ORDER BY number DESC LIMIT ?", values)
-            return tuple(map(_event_line, rows))
+            return tuple(map(_event_line_from_row, rows))
 
-        kept = await self.read(read, tuple[EventLine, ...]())
-        waiting = map(_event_line, self._unwritten(_EVENT))
-        fits = [
+        stored = await self.run_query(read, tuple[EventLine, ...]())
+        pending = map(_event_line_from_row, self._pending_values_of(_INSERT_EVENT_SQL))
+        matching = [
             line
-            for line in waiting
+            for line in pending
             if line.text and (not node or line.node == node) and (before <= 0 or line.number < before)
         ]
-        return _newest(kept, fits, limit, lambda line: line.number)
+        return _merge_newest(stored, matching, limit, lambda line: line.number)
 
-    async def audit(
+    async def read_audit(
         self, limit: int, nodes: tuple[str, ...] = (), since: float = 0.0, user: str = "", until: float = 0.0
     ) -> tuple[AuditLine, ...]:
         names = frozenset(nodes)
@@ -366,113 +385,137 @@ class SqliteJournal:
                 values += [user, -len(login), login]
             if names:  # use a function, since SQLite limits the number of values
                 where.append("wanted(node)")
-            query = f"{_AUDIT_READ} WHERE {' AND '.join(where)} ORDER BY number DESC LIMIT ?"
+            query = f"{_SELECT_AUDIT_SQL} WHERE {' AND '.join(where)} ORDER BY number DESC LIMIT ?"
             return tuple(AuditLine(*row) for row in connection.execute(query, (*values, limit)))
 
-        kept = await self.read(read, tuple[AuditLine, ...]())
-        waiting = [AuditLine(*row) for row in self._unwritten(_AUDIT)]  # type: ignore[arg-type]
-        fits = [
+        stored = await self.run_query(read, tuple[AuditLine, ...]())
+        pending = [AuditLine(*row) for row in self._pending_values_of(_INSERT_AUDIT_SQL)]  # type: ignore[arg-type]
+        matching = [
             line
-            for line in waiting
+            for line in pending
             if since <= line.wall <= until
             and (user in ("", line.by) or line.client.endswith(login))
             and (not names or line.node in names)
         ]
-        return _newest(kept, fits, limit, lambda line: line.number)
+        return _merge_newest(stored, matching, limit, lambda line: line.number)
 
-    async def operations(
+    async def read_operations(
         self, limit: int, number: int = 0, before: int = 0, *, nodes: Collection[str] | None = None
     ) -> tuple[OperationRecord, ...]:
-        where, values = _selection(limit, number, before)
-        kept = await self.read(lambda connection: operations.read(connection, where, values, nodes), _NONE)
-        waiting = [
+        where, values = _operation_where_clause(limit, number, before)
+        stored = await self.run_query(
+            lambda connection: operations.read_operations(connection, where, values, nodes), _NO_OPERATIONS
+        )
+        pending = [
             record
             if nodes is None
             else msgspec.structs.replace(record, nodes=tuple(row for row in record.nodes if row.node in nodes))
-            for record in await self._waiting(number, before)
+            for record in await self._pending_operation_records(number, before)
         ]
-        return _newest(kept, waiting, limit, lambda record: record.number)
+        return _merge_newest(stored, pending, limit, lambda record: record.number)
 
-    async def summaries(self, limit: int, number: int = 0, before: int = 0) -> tuple[OperationRecord, ...]:
-        where, values = _selection(limit, number, before)
-        kept = await self.read(lambda connection: operations.summaries(connection, where, values), _NONE)
-        waiting = [summarized(record) for record in await self._waiting(number, before)]
-        return _newest(kept, waiting, limit, lambda record: record.number)
+    async def read_operation_summaries(
+        self, limit: int, number: int = 0, before: int = 0
+    ) -> tuple[OperationRecord, ...]:
+        where, values = _operation_where_clause(limit, number, before)
+        stored = await self.run_query(
+            lambda connection: operations.read_summaries(connection, where, values), _NO_OPERATIONS
+        )
+        pending = [summarized(record) for record in await self._pending_operation_records(number, before)]
+        return _merge_newest(stored, pending, limit, lambda record: record.number)
 
-    async def _waiting(self, number: int, before: int) -> list[OperationRecord]:
+    async def _pending_operation_records(self, number: int, before: int) -> list[OperationRecord]:
         """Return the selected operations whose header is not written yet, as after a failed or slow write."""
-        with self._wake:
+        with self._writer_condition:
             unwritten = self._unwritten_operations()
         found = []
         for each, changes in unwritten.items():
             if changes.header is not None and (each == number or (not number and each < (before or 1 << 62))):
-                query = functools.partial(operations.read, where="number = ?", values=(each,))
-                found.append(changes.applied(changes.header, await self._read(query, _NONE, again=False)))
+                query = functools.partial(operations.read_operations, where="number = ?", values=(each,))
+                found.append(
+                    changes.to_full_record(
+                        changes.header, await self._query_without_flush(query, _NO_OPERATIONS, retry_if_corrupt=False)
+                    )
+                )
         return found
 
-    def _unwritten_operations(self) -> dict[int, Unwritten]:
+    def _unwritten_operations(self) -> dict[int, PendingOperationChanges]:
         """Return copies of the changes that are being written or wait for it. The caller holds the lock."""
         return {
-            number: self._in_write.get(number, Unwritten()).followed_by(self._operations.get(number, Unwritten()))
-            for number in self._in_write | self._operations
+            number: self._operations_being_written.get(number, PendingOperationChanges()).merged_with(
+                self._pending_operations.get(number, PendingOperationChanges())
+            )
+            for number in self._operations_being_written | self._pending_operations
         }
 
-    async def unfinished(self) -> tuple[OperationRecord, ...]:
-        return await self.read(lambda connection: operations.read(connection, "NOT ended ORDER BY number", ()), _NONE)
-
-    async def cancel(self, number: int, text: str) -> OperationRecord:
-        """Mark an operation of another program version as cancelled. `text` says who cancelled it."""
-        begin, blob = await self.read(
-            lambda connection: operations.as_cancelled(connection, number, time.time(), text), (0.0, b"")
+    async def read_unfinished_operations(self) -> tuple[OperationRecord, ...]:
+        return await self.run_query(
+            lambda connection: operations.read_operations(connection, "NOT ended ORDER BY number", ()), _NO_OPERATIONS
         )
-        self.put_rows([(_CANCEL, (blob, number))])
+
+    async def cancel_foreign_operation(self, number: int, text: str) -> OperationRecord:
+        """Mark an operation of another program version as cancelled. `text` says who cancelled it."""
+        begin, blob = await self.run_query(
+            lambda connection: operations.read_as_cancelled(connection, number, time.time(), text), (0.0, b"")
+        )
+        self.put_rows([(_CANCEL_OPERATION_SQL, (blob, number))])
         return read_record(number, begin, 1, blob)
 
-    async def read(self, read: Callable[[sqlite3.Connection], T], otherwise: T, *, again: bool = True) -> T:
-        """Return what `read` finds in the file, or `otherwise` if it cannot be read. Wait at most `READ_LIMIT` seconds
-        until earlier rows are written: with a slow disk, the newest may be missing. A damaged file is first replaced,
-        and then read `again`."""
-        with contextlib.suppress(TimeoutError):
-            async with asyncio.timeout(READ_LIMIT):
-                await self.flush()
-        return await self._read(read, otherwise, again=again)
+    async def run_query(
+        self, query: Callable[[sqlite3.Connection], T], fallback: T, *, retry_if_corrupt: bool = True
+    ) -> T:
+        """Return what `query` finds in the file, or `fallback` if it cannot be read.
 
-    async def _read(self, read: Callable[[sqlite3.Connection], T], otherwise: T, *, again: bool) -> T:
+        Wait at most `FLUSH_BEFORE_READ_TIMEOUT` seconds until earlier rows are written: with a slow disk, the newest
+        may be missing. With `retry_if_corrupt`, a damaged file is first replaced, and then read again.
+        """
+        with contextlib.suppress(TimeoutError):
+            async with asyncio.timeout(FLUSH_BEFORE_READ_TIMEOUT):
+                await self.flush()
+        return await self._query_without_flush(query, fallback, retry_if_corrupt=retry_if_corrupt)
+
+    async def _query_without_flush(
+        self, query: Callable[[sqlite3.Connection], T], fallback: T, *, retry_if_corrupt: bool
+    ) -> T:
         if not self._path.exists():
-            return otherwise
+            return fallback
 
         def run() -> T:
             # Without `immutable`, SQLite needs a -shm file, which it cannot create in a read-only directory.
-            mode = "mode=ro&immutable=1" if self.problem else "mode=ro"
+            mode = "mode=ro&immutable=1" if self.write_problem else "mode=ro"
             connection = sqlite3.connect(f"{self._path.absolute().as_uri()}?{mode}", uri=True)
             try:
                 connection.execute("BEGIN")  # header and rows of an operation are of one moment
-                return read(connection)
+                return query(connection)
             finally:
                 connection.close()
 
         try:
-            return await asyncio.get_running_loop().run_in_executor(self._readers, run)
+            return await asyncio.get_running_loop().run_in_executor(self._read_executor, run)
         except (sqlite3.Error, msgspec.DecodeError, TypeError, ValueError, OverflowError) as error:
-            if not again or self.problem or not (isinstance(error, sqlite3.Error) and is_corrupt(error)):
-                return otherwise  # a flipped bit may also turn text into a number
-            with self._wake:
-                self._corrupt = True
-                self._given += 1
-                self._wake.notify()
-            return await self.read(read, otherwise, again=False)
+            if (
+                not retry_if_corrupt
+                or self.write_problem
+                or not (isinstance(error, sqlite3.Error) and is_corruption_error(error))
+            ):
+                return fallback  # a flipped bit may also turn text into a number
+            with self._writer_condition:
+                self._is_corrupt = True
+                self._write_request_count += 1
+                self._writer_condition.notify()
+            return await self.run_query(query, fallback, retry_if_corrupt=False)
 
-    def _unwritten(self, statement: str) -> list[tuple[object, ...]]:
-        with self._wake:
-            return [row for kind, row in self._pending if kind == statement]
+    def _pending_values_of(self, statement: str) -> list[tuple[object, ...]]:
+        with self._writer_condition:
+            return [row for kind, row in self._pending_rows if kind == statement]
 
 
-def _selection(limit: int, number: int, before: int) -> tuple[str, tuple[object, ...]]:
+def _operation_where_clause(limit: int, number: int, before: int) -> tuple[str, tuple[object, ...]]:
     where, first = ("number = ?", number) if number else ("number < ?", before or 1 << 62)
     return f"{where} ORDER BY number DESC LIMIT ?", (first, limit)
 
 
-def _write_some(connection: sqlite3.Connection, statement: str, rows: Iterator[tuple[object, ...]]) -> int:
+def _write_storable_rows(connection: sqlite3.Connection, statement: str, rows: Iterator[tuple[object, ...]]) -> int:
     """Write rows one by one. Return the number of rows that SQLite cannot store. All others are written."""
     lost = 0
     while True:
@@ -484,19 +527,21 @@ def _write_some(connection: sqlite3.Connection, statement: str, rows: Iterator[t
             return lost
 
 
-def _commit(connection: sqlite3.Connection, work: _Work) -> int:
-    """Write rows in one transaction. Return the number that SQLite cannot store (a lone surrogate, a number too
-    large)."""
-    if not work.rows and not work.operations:
+def _commit_batch(connection: sqlite3.Connection, batch: _WriteBatch) -> int:
+    """Write rows in one transaction.
+
+    Return the number that SQLite cannot store (a lone surrogate, a number too large).
+    """
+    if not batch.rows and not batch.operations:
         return 0
     lost = 0
-    connection.execute(f"PRAGMA synchronous={'FULL' if work.operations else 'NORMAL'}")
+    connection.execute(f"PRAGMA synchronous={'FULL' if batch.operations else 'NORMAL'}")
     connection.execute("BEGIN IMMEDIATE")
     try:
-        for statement, rows in groupby(work.rows, key=itemgetter(0)):
-            lost += _write_some(connection, statement, (values for _, values in rows))
-        for number, changes in work.operations.items():
-            operations.write(connection, number, changes)
+        for statement, rows in groupby(batch.rows, key=itemgetter(0)):
+            lost += _write_storable_rows(connection, statement, (values for _, values in rows))
+        for number, changes in batch.operations.items():
+            operations.write_changes(connection, number, changes)
         connection.execute("COMMIT")
     except sqlite3.Error:
         with contextlib.suppress(sqlite3.Error):
@@ -505,14 +550,16 @@ def _commit(connection: sqlite3.Connection, work: _Work) -> int:
     return lost
 
 
-def _newest(kept: tuple[T, ...], waiting: list[T], limit: int, number: Callable[[T], int]) -> tuple[T, ...]:
-    """Combine written and unwritten rows, newest first. If both have the same number, the unwritten one is newer and
-    wins."""
-    by_number = {number(each): each for each in (*kept, *waiting)}
+def _merge_newest(stored: tuple[T, ...], pending: list[T], limit: int, number_of: Callable[[T], int]) -> tuple[T, ...]:
+    """Combine written and unwritten rows, newest first.
+
+    If both have the same number, the unwritten one is newer and wins.
+    """
+    by_number = {number_of(each): each for each in (*stored, *pending)}
     return tuple(by_number[key] for key in sorted(by_number, reverse=True)[:limit])
 
 
-def _event_line(row: tuple[Any, ...]) -> EventLine:
+def _event_line_from_row(row: tuple[Any, ...]) -> EventLine:
     line = EventLine(*row[:6])
     with contextlib.suppress(msgspec.DecodeError, ValueError, TypeError):  # the text of a damaged event is still shown
         if line.kind == "operation" and _EVENT_DECODER.decode(row[6]).failed:

@@ -6,13 +6,13 @@ import os
 import time
 from pathlib import Path
 
-PAGE = 256_000
+MAX_PAGE_BYTES = 256_000
 """Most bytes in one answer."""
 
 
-def output_file(directory: Path, number: int, node: str) -> Path:
-    """Return the file with the output of a node's steps in operation `number`."""
-    return directory / str(number) / f"{node}.log"
+def output_file(directory: Path, operation_number: int, node: str) -> Path:
+    """Return the file with the output of a node's steps in operation `operation_number`."""
+    return directory / str(operation_number) / f"{node}.log"
 
 
 def read_page(path: Path, offset: int) -> tuple[int, str]:
@@ -20,9 +20,9 @@ def read_page(path: Path, offset: int) -> tuple[int, str]:
     try:
         with path.open("rb") as file:
             size = file.seek(0, os.SEEK_END)
-            begin = max(0, size - PAGE) if offset < 0 else min(offset, size)
+            begin = max(0, size - MAX_PAGE_BYTES) if offset < 0 else min(offset, size)
             file.seek(begin)
-            data = file.read(PAGE)
+            data = file.read(MAX_PAGE_BYTES)
     except FileNotFoundError:
         return 0, ""
     except OSError as error:

@@ -1,5 +1,6 @@
-"""What plasmatui knows about failures, as YAML files in this package. Imports no other part of plasmatui: the user of
-each folder gives the entries their type.
+"""What plasmatui knows about failures, as YAML files in this package.
+
+Imports no other part of plasmatui: the user of each folder gives the entries their type.
 
 | Files | Read by |
 |---|---|
@@ -26,9 +27,9 @@ import yaml
 
 from plasmatui.decoding import prepare_decoding
 
-ROOT = Path(__file__).parent
-_LOADER = getattr(yaml, "CSafeLoader", yaml.SafeLoader)
-_PART = re.compile(r"\$\{([A-Z_]+)\}")
+KNOWLEDGE_DIRECTORY = Path(__file__).parent
+_YAML_LOADER = getattr(yaml, "CSafeLoader", yaml.SafeLoader)
+_PLACEHOLDER_RE = re.compile(r"\$\{([A-Z_]+)\}")
 
 
 class LogFormat(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
@@ -52,28 +53,32 @@ class LogFormat(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
 prepare_decoding(LogFormat)
 
 
-def read(folder: str) -> dict[str, Any]:
+def read_yaml_folder(folder: str) -> dict[str, Any]:
     """Return the documents of a folder by name, in the order of the numbers that begin their file names."""
-    return {path.stem.partition("-")[2]: _load(path) for path in sorted((ROOT / folder).glob("*.yaml"))}
+    return {
+        path.stem.partition("-")[2]: _parse_yaml(path) for path in sorted((KNOWLEDGE_DIRECTORY / folder).glob("*.yaml"))
+    }
 
 
-def load(name: str) -> Any:
+def read_yaml_file(name: str) -> Any:
     """Return the document of a single file."""
-    return _load(ROOT / f"{name}.yaml")
+    return _parse_yaml(KNOWLEDGE_DIRECTORY / f"{name}.yaml")
 
 
 @cache
 def log_formats() -> dict[str, LogFormat]:
     """Return the formats of server logs by name."""
-    return msgspec.convert(load("formats"), dict[str, LogFormat])
+    return msgspec.convert(read_yaml_file("formats"), dict[str, LogFormat])
 
 
-def _load(path: Path) -> Any:
-    return yaml.load(path.read_bytes(), _LOADER)  # noqa: S506 - a safe loader
+def _parse_yaml(path: Path) -> Any:
+    return yaml.load(path.read_bytes(), _YAML_LOADER)  # noqa: S506 - a safe loader
 
 
-def pattern(written: str | Sequence[str], parts: Mapping[str, str]) -> str:
-    """Return one regular expression for a pattern or a list of alternatives, with each `${NAME}` replaced by the part
-    of that name."""
-    text = written if isinstance(written, str) else "|".join(written)
-    return _PART.sub(lambda found: parts[found[1]], text)
+def expand_pattern(alternatives: str | Sequence[str], parts: Mapping[str, str]) -> str:
+    """Return one regular expression for a pattern or a list of alternatives.
+
+    Each `${NAME}` is replaced by the part of that name.
+    """
+    text = alternatives if isinstance(alternatives, str) else "|".join(alternatives)
+    return _PLACEHOLDER_RE.sub(lambda found: parts[found[1]], text)

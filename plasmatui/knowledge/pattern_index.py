@@ -1,5 +1,7 @@
-"""Find the few of many patterns that can match a line, by words that are derived from them. Most lines have none of
-these words."""
+"""Find the few of many patterns that can match a line, by words that are derived from them.
+
+Most lines have none of these words.
+"""
 
 from __future__ import annotations
 
@@ -8,69 +10,74 @@ from collections.abc import Iterable, Iterator, Sequence
 from functools import cache
 from typing import Any, Generic, TypeVar
 
-from plasmatui.knowledge.required_substrings import PIECE, literals
+from plasmatui.knowledge.required_substrings import REGEX_ELEMENT_RE, required_substrings
 
 T = TypeVar("T")
 
-_ANY_NUMBER = 10_000
-_LETTERS = 16
+_UNLIMITED_WORDS = 10_000
+_MAX_WORD_LETTERS = 16
 """Longer words make the search no more exact, but slower to compile."""
 
 
-class WordIndex(Generic[T]):
-    """Rules by the words of their patterns. Case is ignored."""
+class PatternIndex(Generic[T]):
+    """Finds the rules that may match a line, by the fixed words of their patterns. Case is ignored."""
 
     def __init__(self, rules: Iterable[tuple[str, T]]) -> None:
         self._rules: list[T] = []
-        self._always: set[int] = set()  # rules whose patterns have no fixed text
+        self._rules_without_words: set[int] = set()  # rules whose patterns have no fixed text
         by_word: dict[bytes, set[int]] = {}
         for index, (regex, rule) in enumerate(rules):
             self._rules.append(rule)
-            words = _words(regex)
+            words = _required_words(regex)
             if not words:
-                self._always.add(index)
+                self._rules_without_words.add(index)
             for word in words:
                 by_word.setdefault(word, set()).add(index)
         # The search returns the longest word at a place, which stands for the words that it begins with, too.
-        self._by_word = {
+        self._rule_indexes_by_word = {
             word: set().union(*(by_word.get(word[:end], ()) for end in range(1, len(word) + 1))) for word in by_word
         }
-        self._search = any_of(by_word).search
+        self._search_words = compile_word_search(by_word).search
 
-    def candidates(self, raw: bytes) -> Sequence[T]:
+    def candidates_for(self, raw: bytes) -> Sequence[T]:
         """Return the rules of which the line has a word, in their order."""
         line = raw.lower() + b" "  # a terminal may have dropped the last space of a prompt
-        found = self._search(line)
-        if found is None and not self._always:
+        found = self._search_words(line)
+        if found is None and not self._rules_without_words:
             return ()
-        indexes = set(self._always)
+        indexes = set(self._rules_without_words)
         while found is not None:
-            indexes |= self._by_word[found[0]]
-            found = self._search(line, found.start() + 1)
+            indexes |= self._rule_indexes_by_word[found[0]]
+            found = self._search_words(line, found.start() + 1)
         return [self._rules[index] for index in sorted(indexes)]
 
 
-class Patterns(Generic[T]):
-    """Patterns with a value each. Only their alternatives whose words a line has are compiled and tried: `re` would try
-    each alternative at each place, which takes fifty times as long."""
+class PatternTable(Generic[T]):
+    """Patterns with a value each.
+
+    Only their alternatives whose words a line has are compiled and tried: `re` would try each alternative at each
+    place, which takes fifty times as long.
+    """
 
     def __init__(self, patterns: Iterable[tuple[str, T]]) -> None:
-        self._index = WordIndex((each, (each, value)) for regex, value in patterns for each in _alternatives(regex))
+        self._index = PatternIndex(
+            (each, (each, value)) for regex, value in patterns for each in _split_alternatives(regex)
+        )
 
-    def matching(self, line: str) -> Iterator[T]:
+    def matching_values(self, line: str) -> Iterator[T]:
         """Yield the values of the patterns that the line has, in their order."""
-        candidates = self._index.candidates(line.encode(errors="replace"))
-        return (value for regex, value in candidates if compiled(regex).search(line))
+        candidates = self._index.candidates_for(line.encode(errors="replace"))
+        return (value for regex, value in candidates if compile_cached(regex).search(line))
 
 
-compiled = cache(re.compile)
+compile_cached = cache(re.compile)
 
 
-def _alternatives(regex: str) -> Iterator[str]:
+def _split_alternatives(regex: str) -> Iterator[str]:
     """Split a pattern at each `|` outside of groups."""
     depth = 0
     pieces: list[str] = []
-    for piece in PIECE.findall(regex):
+    for piece in REGEX_ELEMENT_RE.findall(regex):
         depth += (piece[0] == "(") - (piece == ")")
         if piece == "|" and not depth:
             yield "".join(pieces)
@@ -81,31 +88,36 @@ def _alternatives(regex: str) -> Iterator[str]:
 
 
 @cache
-def _words(regex: str) -> tuple[bytes, ...]:
+def _required_words(regex: str) -> tuple[bytes, ...]:
     if not regex.isascii():
         return ()  # the line's bytes may be in another encoding
     plain = re.sub(r"\(\?(?:P<\w+>|i:)", "(?:", regex).replace(r"\.{3}", r"\.\.\.")
-    return tuple(word[:_LETTERS] for word in literals(plain, ignore_case=True, most=_ANY_NUMBER))
+    return tuple(
+        word[:_MAX_WORD_LETTERS] for word in required_substrings(plain, ignore_case=True, max_count=_UNLIMITED_WORDS)
+    )
 
 
-def any_of(words: Iterable[bytes]) -> re.Pattern[bytes]:
-    """Return a pattern that matches the longest of the words at a place. Words are grouped by their first letters,
-    which `re` does not do itself and which makes the search ten times as fast."""
-    tree: dict[bytes, Any] = {}
+def compile_word_search(words: Iterable[bytes]) -> re.Pattern[bytes]:
+    """Return a pattern that matches the longest of the words at a place.
+
+    Words are grouped by their first letters, which `re` does not do itself and which makes the search ten times as
+    fast.
+    """
+    trie: dict[bytes, Any] = {}
     for word in words:
-        branch = tree
+        branch = trie
         for letter in word:
             branch = branch.setdefault(bytes([letter]), {})
         branch[b""] = {}
-    return re.compile(_pattern(tree) if tree else b"(?!)")
+    return re.compile(_pattern_of_trie(trie) if trie else b"(?!)")
 
 
-def _pattern(tree: dict[bytes, Any]) -> bytes:
+def _pattern_of_trie(trie: dict[bytes, Any]) -> bytes:
     begin = b""
-    while len(tree) == 1 and b"" not in tree:
-        ((letter, tree),) = tree.items()
+    while len(trie) == 1 and b"" not in trie:
+        ((letter, trie),) = trie.items()
         begin += re.escape(letter)
-    parts = [re.escape(letter) + _pattern(branch) for letter, branch in tree.items() if letter]
+    parts = [re.escape(letter) + _pattern_of_trie(branch) for letter, branch in trie.items() if letter]
     if not parts:
         return begin
-    return begin + b"(?:" + b"|".join(parts) + (b")?" if b"" in tree else b")")
+    return begin + b"(?:" + b"|".join(parts) + (b")?" if b"" in trie else b")")

@@ -1,5 +1,7 @@
-"""Roles that requests and orders need. The engine enforces this table; screen and command line use it for
-explanations."""
+"""The role that each request and order needs.
+
+The engine enforces this table; the TUI and the command line use it for explanations.
+"""
 
 from __future__ import annotations
 

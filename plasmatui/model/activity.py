@@ -1,10 +1,10 @@
-"""What a machine is doing. These readings are only shown: they are not stored, and raise no alert."""
+"""A machine's CPU, memory, temperature and power draw, which are shown but not stored, and raise no alert."""
 
 import msgspec
 
 
 class Gauge(msgspec.Struct, frozen=True, array_like=True):
-    """A rounded reading, and its Unix seconds."""
+    """A rounded reading, and when it was taken (Unix seconds)."""
 
     value: int
     at: float

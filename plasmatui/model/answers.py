@@ -1,4 +1,4 @@
-"""Answers and pushes of an engine. Answers are sent in a `wire.Reply` or `wire.Item`."""
+"""Replies and pushed messages of an engine. Replies are sent in a `wire.Reply` or `wire.Item`."""
 
 import msgspec
 
@@ -22,10 +22,12 @@ from plasmatui.model.words import Power, Role
 
 
 class Problem(msgspec.Struct, frozen=True, omit_defaults=True):
-    """An error. `id` is for programs (a finding's id, "unknown-node", "read-only", "timeout", "refused", "pen-held",
-    "role", "locked", "busy", "unsupported", "no-bmc", "no-such-operation", "no-past", "inventory", "cancelled",
-    "internal"). `message` is for users: what happened, where, and what to do. `remedy` is its end that says what to
-    do, if that is known apart."""
+    """An error that the engine reports, with an id for programs and a message for users.
+
+    `id` is a finding's id, "unknown-node", "read-only", "timeout", "refused", "pen-held", "role", "locked", "busy",
+    "unsupported", "no-bmc", "no-such-operation", "no-past", "inventory", "cancelled" or "internal". `message` says what
+    happened, where, and what to do. `remedy` is its end that says what to do, if that is known separately.
+    """
 
     id: str
     message: str
@@ -33,7 +35,7 @@ class Problem(msgspec.Struct, frozen=True, omit_defaults=True):
 
 
 class Done(msgspec.Struct, frozen=True, tag="done"):
-    """`notes`: what the user should know about it."""
+    """The reply that a request has succeeded. `notes`: what the user should know about it."""
 
     notes: tuple[str, ...] = ()
 
@@ -150,8 +152,10 @@ class PlanProgress(msgspec.Struct, frozen=True, tag="plan-progress"):
 
 
 class PlanChanged(msgspec.Struct, frozen=True, tag="plan-changed"):
-    """Nothing was started, because the confirmed plan no longer holds. `plan`: the new one, to be confirmed.
-    `differences`: one line for each."""
+    """The reply that nothing was started, because the confirmed plan no longer holds.
+
+    `plan`: the new one, to be confirmed. `differences`: one line for each.
+    """
 
     plan: Plan
     differences: tuple[str, ...]
@@ -162,7 +166,7 @@ class OperationReply(msgspec.Struct, frozen=True, tag="operation"):
 
 
 class OperationLog(msgspec.Struct, frozen=True, tag="operation-log"):
-    """Lines `SECONDS TEXT` (Unix seconds). `offset` is where the next page begins."""
+    """A page of a node's output, as lines `SECONDS TEXT` (Unix seconds). `offset` is where the next begins."""
 
     offset: int
     text: str
@@ -271,8 +275,11 @@ class LogHits(msgspec.Struct, frozen=True, tag="log-hits"):
 
 
 class BundleReply(msgspec.Struct, frozen=True, tag="bundle"):
-    """`left_out`: what is missing because there was too much of it, in words. `packed`: the contents of `files`,
-    each compressed with zlib, if the client has to write them."""
+    """The directory and the files of an incident bundle.
+
+    `left_out`: what is missing because there was too much of it, in words. `packed`: the contents of `files`, each
+    compressed with zlib, if the client has to write them.
+    """
 
     directory: str
     files: tuple[str, ...]
@@ -307,8 +314,11 @@ class Journal(msgspec.Struct, frozen=True, tag="journal"):
 
 
 class Shell(msgspec.Struct, frozen=True, tag="shell"):
-    """`argv`: the command to run in a terminal on the engine's host. `installer`: whether it opens a shell on the
-    installer. `locked`: who else has locked the node, and why."""
+    """The ssh command that opens a shell on a node.
+
+    `argv`: the command to run in a terminal on the engine's host. `installer`: whether it opens a shell on the
+    installer. `locked`: who else has locked the node, and why.
+    """
 
     argv: tuple[str, ...]
     installer: bool = False
@@ -316,8 +326,10 @@ class Shell(msgspec.Struct, frozen=True, tag="shell"):
 
 
 class CommandResult(msgspec.Struct, frozen=True, tag="command-result"):
-    """One node's answer to `RunCommand`, as in `Completed`, but cleaned. With a `problem`, the status is not known.
-    `digest` stands for the whole output, if a part of it is left out."""
+    """One node's answer to `RunCommand`, as in `Completed`, but sanitised.
+
+    With a `problem`, the status is unknown. `digest` stands for the whole output, if a part of it is omitted.
+    """
 
     node: str
     status: int | None = None
@@ -382,8 +394,9 @@ class Row(msgspec.Struct, frozen=True):
 
 
 class Changes(msgspec.Struct, frozen=True, tag="changes"):
-    """Changed values, pushed at most ten times a second. Each value is complete and replaces the previous one of the
-    same key.
+    """Changed values, pushed at most ten times a second.
+
+    Each value is complete and replaces the previous one of the same key.
 
     `nodes` is set only after the inventory was read again, and then has all nodes. `groups`, `clients`, `standing`,
     `failed` and `pending` are complete if set. `notices` has only new ones, `standing` all that still apply.
@@ -414,16 +427,21 @@ class Changes(msgspec.Struct, frozen=True, tag="changes"):
 
 
 class LogLines(msgspec.Struct, frozen=True, tag="log-lines"):
-    """Lines that match the filter of `FollowLogs`. `skipped`: number of lines left out because this client reads too
-    slowly."""
+    """Pushed log lines that match the filter of `FollowLogs`.
+
+    `skipped`: number of lines dropped because this client reads too slowly.
+    """
 
     lines: tuple[LogLine, ...]
     skipped: int = 0
 
 
 class ConsoleData(msgspec.Struct, frozen=True, tag="console-data"):
-    """Bytes of a console from `offset` on. If the offset is beyond the previous end, bytes were dropped because this
-    client reads too slowly: fetch them with `ConsoleHistory`."""
+    """Bytes of a console from `offset` on.
+
+    If the offset is beyond the previous end, bytes were dropped because this client reads too slowly: fetch them with
+    `ConsoleHistory`.
+    """
 
     node: str
     offset: int

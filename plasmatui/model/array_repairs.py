@@ -1,4 +1,4 @@
-"""What to do about an array or pool. It follows from the state and the role that monitoring has read."""
+"""How to repair a disk array or pool, given the state and the role that monitoring has read."""
 
 import re
 from collections.abc import Collection, Iterable
@@ -18,21 +18,21 @@ BTRFS_DISK: Final = Recipe("disks", "Replace a btrfs disk")
 LVM_VOLUME: Final = Recipe("disks", "Repair an LVM volume")
 FULL_FILE_SYSTEM: Final = Recipe("disks", "Free a full file system")
 
-_PLAIN_NAME: Final = re.compile(r"\w[\w.:/+-]*", re.ASCII)
+_SHELL_SAFE_NAME_RE: Final = re.compile(r"\w[\w.:/+-]*", re.ASCII)
 """A name comes from the node, and only such a one may stand in a command that a person will paste."""
 
 
 @dataclass(frozen=True)
 class ArrayRepair:
-    """The work by hand, in which ARRAY stands for the array's name, and its recipe."""
+    """A manual repair, in whose text ARRAY stands for the array's name, and its recipe."""
 
     what: str
     recipe: Recipe
 
 
-_WAIT: Final = "Wait until ARRAY is rebuilt, and leave its other disks in place."
+_WAIT_FOR_REBUILD_TEXT: Final = "Wait until ARRAY is rebuilt, and leave its other disks in place."
 
-_REPAIRS: Final = {
+_REPAIR_BY_STATE_AND_ROLE: Final = {
     (ArrayState.SUSPENDED, ArrayRole.ZFS_POOL): ArrayRepair(
         "Reconnect the pool's disks, then run `zpool clear ARRAY` on the node. A reboot may hang until then.",
         DATA_POOL,
@@ -76,17 +76,17 @@ _REPAIRS: Final = {
         DATA_POOL,
     ),
     (ArrayState.REBUILDING, ArrayRole.SYSTEM_MIRROR): ArrayRepair(
-        f"{_WAIT} A new disk then still needs its boot loader.", SYSTEM_MIRROR
+        f"{_WAIT_FOR_REBUILD_TEXT} A new disk then still needs its boot loader.", SYSTEM_MIRROR
     ),
-    (ArrayState.REBUILDING, ArrayRole.ZFS_POOL): ArrayRepair(_WAIT, DATA_POOL),
-    (ArrayState.REBUILDING, ArrayRole.MD_ARRAY): ArrayRepair(_WAIT, DATA_POOL),
+    (ArrayState.REBUILDING, ArrayRole.ZFS_POOL): ArrayRepair(_WAIT_FOR_REBUILD_TEXT, DATA_POOL),
+    (ArrayState.REBUILDING, ArrayRole.MD_ARRAY): ArrayRepair(_WAIT_FOR_REBUILD_TEXT, DATA_POOL),
 }
 
-_PLAN_NOTES: Final = {
+_PLAN_NOTE_BY_STATE: Final = {
     ArrayState.DEGRADED: "{array} on {node} is degraded, so another disk failure may lose its data.",
     ArrayState.REBUILDING: "{array} on {node} is being rebuilt, and is not fully redundant until that has finished.",
 }
-_OF_SYSTEM_MIRROR: Final = " An update may fail to install the boot loader until the failed disk is replaced."
+_SYSTEM_MIRROR_NOTE: Final = " An update may fail to install the boot loader until the failed disk is replaced."
 
 
 def repair_of(part: Part | None) -> ArrayRepair | None:
@@ -94,8 +94,8 @@ def repair_of(part: Part | None) -> ArrayRepair | None:
     if part is None or part.array is None:
         return None
     status = part.array
-    repair = _REPAIRS[status.state, status.role]
-    name = status.name if _PLAIN_NAME.fullmatch(status.name) else "ARRAY"
+    repair = _REPAIR_BY_STATE_AND_ROLE[status.state, status.role]
+    name = status.name if _SHELL_SAFE_NAME_RE.fullmatch(status.name) else "ARRAY"
     return ArrayRepair(repair.what.replace("ARRAY", name), repair.recipe)
 
 
@@ -112,9 +112,9 @@ def redundancy_notes(state: NodeState, effects: Collection[Effect]) -> list[str]
         return []
     notes = []
     for status in _worst_of_each_array(fault.part for fault in judge(state).faults):
-        note = _PLAN_NOTES[status.state].format(array=status.name, node=state.name)
+        note = _PLAN_NOTE_BY_STATE[status.state].format(array=status.name, node=state.name)
         if status.role is ArrayRole.SYSTEM_MIRROR and status.state is ArrayState.DEGRADED:
-            note += _OF_SYSTEM_MIRROR
+            note += _SYSTEM_MIRROR_NOTE
         notes.append(note)
     return notes
 

@@ -10,7 +10,9 @@ SECURE_BOOT: Final = "SecureBoot"
 
 
 class Bios(msgspec.Struct, frozen=True):
-    """Values are text; switches are `true` and `false`. Passwords are left out.
+    """A machine's BIOS settings and firmware versions.
+
+    Values are text; switches are `true` and `false`. Passwords are omitted.
 
     Attributes:
         model: maker and model. pending: settings that get another value at the next boot.

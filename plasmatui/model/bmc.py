@@ -9,8 +9,10 @@ from plasmatui.model.order import Option
 
 
 class Device(StrEnum):
-    """Boot devices for an override. `none` clears the override, `bios` enters firmware setup, `http` is UEFI HTTP
-    boot."""
+    """Boot devices for an override.
+
+    `none` clears the override, `bios` enters firmware setup, `http` is UEFI HTTP boot.
+    """
 
     NONE = "none"
     PXE = "pxe"

@@ -84,8 +84,11 @@ class SignalKind(StrEnum):
 
 
 class Evidence(msgspec.Struct, frozen=True, gc=False):
-    """The place and text of an observation: name of the file or source, line number from 1 (on a console: the line
-    of text), and the line without control characters."""
+    """The location and text of an observation.
+
+    These are the name of the file or source, the line number from 1 (on a console: the line of text), and the line
+    without control characters.
+    """
 
     file: str
     line: int
@@ -97,7 +100,9 @@ class Evidence(msgspec.Struct, frozen=True, gc=False):
 
 
 class Signal(msgspec.Struct, frozen=True, kw_only=True, gc=False, omit_defaults=True):
-    """One observation. Only fields that the line shows are set. Text has no control characters.
+    """One observation about a boot, from a log line or a console.
+
+    Only fields that the line shows are set. Text has no control characters.
 
     Attributes:
         wall: Unix seconds, None if the line has no time.

@@ -1,4 +1,4 @@
-"""What a node itself says against a restart. `remote/reboot_blockers.py` asks it."""
+"""Work on a node that blocks its restart. `remote/reboot_blockers.py` queries it."""
 
 from enum import StrEnum
 

@@ -1,4 +1,4 @@
-"""The files of `knowledge/findings`, as structs."""
+"""The catalogue of findings: the files of `knowledge/findings`, as structs."""
 
 from functools import cache
 from typing import Literal
@@ -13,7 +13,7 @@ from plasmatui.model.words import Severity
 
 
 class ConsoleCause(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
-    """A message on a console that raises a finding, unless the boot goes on after it.
+    """A message on a console that raises a finding, unless the boot continues after it.
 
     Attributes:
         example: lines with the message. They are its test, and are shown in the manual.
@@ -47,7 +47,7 @@ class ConsoleCause(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
 
 
 class Entry(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
-    """All that is known about one finding.
+    """The catalogue's entry for one finding: its cause, its remedy, and how it is recognised.
 
     Attributes:
         title: its cause in a few words, for tiles and lists. A site's own findings have none, and show their id.
@@ -82,13 +82,13 @@ class Entry(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
 
     @property
     def lines(self) -> tuple[str, ...]:
-        """Its examples, or else those of its messages."""
+        """Its example lines, or else those of its console messages."""
         of_causes = ((cause.example,) if isinstance(cause.example, str) else cause.example for cause in self.console)
         return self.example or tuple(line for lines in of_causes for line in lines)
 
 
 class Section(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
-    """One file, and one section of `docs/reference/troubleshooting.md`."""
+    """One file of the catalogue, which is one section of `docs/reference/troubleshooting.md`."""
 
     title: str
     about: str
@@ -101,7 +101,7 @@ prepare_decoding(Section)
 @cache
 def sections() -> tuple[Section, ...]:
     """Return the sections in the order of a boot's stages."""
-    return msgspec.convert(list(knowledge.read("findings").values()), tuple[Section, ...])
+    return msgspec.convert(list(knowledge.read_yaml_folder("findings").values()), tuple[Section, ...])
 
 
 def entries(since: str = "") -> list[Entry]:

@@ -6,7 +6,7 @@ from typing import Final, Protocol
 
 import msgspec
 
-_SHOWN: Final = 200
+_MAX_SHOWN_COMMAND_CHARS: Final = 200
 
 
 class CommandError(Exception):
@@ -84,7 +84,7 @@ def escaped(command: str) -> str:
 def shown(argv: Sequence[str]) -> str:
     """Format a program and its arguments as one line for users. Long ones are cut."""
     line = escaped(shlex.join(argv))
-    return line if len(line) <= _SHOWN else f"{line[: _SHOWN - 1]}…"
+    return line if len(line) <= _MAX_SHOWN_COMMAND_CHARS else f"{line[: _MAX_SHOWN_COMMAND_CHARS - 1]}…"
 
 
 class CommandStream(Protocol):

@@ -1,4 +1,4 @@
-"""What a plan means for its nodes, as values."""
+"""The consequences of a plan for its nodes: reboots, moved work, losses, rollback and the guards' verdict."""
 
 from collections.abc import Collection
 from enum import StrEnum
@@ -7,7 +7,10 @@ import msgspec
 
 
 class Work(msgspec.Struct, frozen=True, omit_defaults=True):
-    """Items of work on a node. `noun`: "VM", "pod" or "job". `to`: the nodes that a drain moves them to, if known."""
+    """A number of VMs, pods or jobs on a node.
+
+    `noun`: "VM", "pod" or "job". `to`: the nodes that a drain moves them to, if known.
+    """
 
     count: int
     noun: str
@@ -39,17 +42,17 @@ class LossKind(StrEnum):
 
 
 class Loss(msgspec.Struct, frozen=True, omit_defaults=True):
-    """Something that an order interrupts or destroys on a node."""
+    """Something that an operation interrupts or destroys on a node."""
 
     kind: LossKind
     work: Work | None = None
     groups: tuple[str, ...] = ()
 
     def __str__(self) -> str:
-        return _LOSSES[self.kind].format(work=self.work, groups=", ".join(self.groups))
+        return _TEXT_BY_LOSS_KIND[self.kind].format(work=self.work, groups=", ".join(self.groups))
 
 
-_LOSSES = {
+_TEXT_BY_LOSS_KIND = {
     LossKind.WORK: "{work}, stopped without a drain",
     LossKind.VOTE: "its vote in {groups}, until it is back",
     LossKind.MEMBERSHIP: "its membership of {groups}, until it has rejoined",
@@ -73,7 +76,7 @@ class SharedDetail(msgspec.Struct, frozen=True):
 
 
 class Reboot(StrEnum):
-    """`unknown`: it is decided on the node, when the new system is there."""
+    """Whether a node will reboot. `unknown`: it is decided on the node, when the new system is there."""
 
     NO = "no"
     YES = "yes"
@@ -81,7 +84,7 @@ class Reboot(StrEnum):
 
 
 class WayBack(StrEnum):
-    """How a node returns if its new system is bad."""
+    """How a node rolls back if its new system is bad."""
 
     NOT_NEEDED = "not-needed"
     """The order changes no system."""
@@ -105,7 +108,7 @@ class Change(msgspec.Struct, frozen=True):
 
 
 class DiskLayout(msgspec.Struct, frozen=True):
-    """What an installation makes of the disks.
+    """The disk layout that an installation creates.
 
     Attributes:
         name: a value of `disk_layout`, or "" for a layout that the user has written.
@@ -117,7 +120,7 @@ class DiskLayout(msgspec.Struct, frozen=True):
 
 
 class Consequences(msgspec.Struct, frozen=True, omit_defaults=True):
-    """What will happen to a node. What is erased stands in `NodePlan.disks`.
+    """What will happen to a node. What is erased is in `NodePlan.disks`.
 
     Attributes:
         boot_changes: what differs in the parts that only a boot loads. Without a reboot the running ones stay.
@@ -156,15 +159,21 @@ class Consequences(msgspec.Struct, frozen=True, omit_defaults=True):
 
 
 class GuardName(StrEnum):
-    """`quorum`: raft groups keep their majority. `workloads`: Kubernetes, Slurm and Ceph can spare the node."""
+    """The guards that can refuse a plan.
+
+    `quorum`: raft groups keep their majority. `workloads`: Kubernetes, Slurm and Ceph can spare the node.
+    """
 
     QUORUM = "quorum"
     WORKLOADS = "workloads"
 
 
 class GuardRefusal(msgspec.Struct, frozen=True):
-    """Why a guard refuses one node. `reason` names neither the node first nor an option. `services`: the workloads
-    that refuse, each of which can be overridden by its name. `summary`: one sentence, if the reason has several."""
+    """Why a guard refuses one node.
+
+    `reason` names neither the node first nor an option. `services`: the workloads that refuse, each of which can be
+    overridden by its name. `summary`: one sentence, if the reason has several.
+    """
 
     guard: GuardName
     reason: str
@@ -173,7 +182,7 @@ class GuardRefusal(msgspec.Struct, frozen=True):
 
 
 class GuardVerdict(msgspec.Struct, frozen=True, omit_defaults=True):
-    """What the guards say of a plan. It is safe only if `refused` is empty.
+    """The guards' verdict on a plan. It is safe only if `refused` is empty.
 
     Attributes:
         refused: the nodes that would be refused at their turn. `Plan.refused` is set only if none could go.
@@ -186,5 +195,5 @@ class GuardVerdict(msgspec.Struct, frozen=True, omit_defaults=True):
     lines: tuple[str, ...] = ()
 
     def lets_one_pass(self, overridden: Collection[str]) -> bool:
-        """Whether a refused node could go if the guards of these workloads were overridden."""
+        """Whether a refused node could proceed if the guards of these workloads were overridden."""
         return any(each.services and set(each.services) <= set(overridden) for each in self.refused.values())

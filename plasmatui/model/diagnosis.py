@@ -1,4 +1,7 @@
-"""The cause of a node's trouble. `recover` and the next step both ask `diagnose`, and then read `repairs.py`."""
+"""Diagnose the cause of a node's problem.
+
+`recover` and the next step both call `diagnose`, and then read `repairs.py`.
+"""
 
 from collections.abc import Iterator
 from dataclasses import dataclass, field
@@ -10,8 +13,11 @@ from plasmatui.model.units_down import UnitsDown
 
 
 class Cause(StrEnum):
-    """In the order in which they are tried: a cause comes before its effects. A symptom stands directly before the
-    causes that direct evidence makes of it. The journal stores the values."""
+    """The possible causes of a node's problem, in the order in which they are tried.
+
+    A cause comes before its effects. A symptom stands directly before the causes that direct evidence makes of it. The
+    journal stores the values.
+    """
 
     # A person has asked for this state, or may have.
     RESCUE = auto()
@@ -58,14 +64,14 @@ class Cause(StrEnum):
 
     def precedes(self, other: "Cause") -> bool:
         """Whether this cause would hide the other one."""
-        return _RANKS[self] < _RANKS[other]
+        return _RANK_BY_CAUSE[self] < _RANK_BY_CAUSE[other]
 
     @property
     def is_of_service(self) -> bool:
         return self in (Cause.SERVICE, Cause.SERVICE_STOPPED, Cause.SERVICE_FAILED)
 
 
-_RANKS = {cause: rank for rank, cause in enumerate(Cause)}
+_RANK_BY_CAUSE = {cause: rank for rank, cause in enumerate(Cause)}
 
 
 class Boot(Enum):
@@ -89,7 +95,7 @@ class Installer(Enum):
 
 @dataclass(frozen=True, kw_only=True)
 class Evidence:
-    """What is known of a node. The defaults are those of one that is well.
+    """The observations from which a node is diagnosed. The defaults are those of a healthy node.
 
     Attributes:
         has_bmc: it has a BMC, and that answers.
@@ -152,7 +158,7 @@ class Evidence:
 
 
 def diagnose(seen: Evidence) -> Cause | None:
-    """Return the first cause that applies, or None for a node that is well, or off on purpose."""
+    """Return the first cause that applies, or None for a node that is healthy, or off on purpose."""
     return next(causes_of(seen), None)
 
 

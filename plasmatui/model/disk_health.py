@@ -1,4 +1,4 @@
-"""What a disk's own monitoring (SMART) says of it."""
+"""A disk's health according to its own monitoring (SMART)."""
 
 from enum import StrEnum
 
@@ -6,7 +6,7 @@ import msgspec
 
 
 class DiskCondition(StrEnum):
-    """The worst first. `UNKNOWN`: the disk has no SMART, sleeps, or could not be asked."""
+    """A disk's condition, the worst first. `UNKNOWN`: it has no SMART, sleeps, or could not be queried."""
 
     FAILING = "failing"
     WARNING = "warning"
@@ -15,7 +15,7 @@ class DiskCondition(StrEnum):
 
 
 class DiskHealth(msgspec.Struct, frozen=True):
-    """One disk.
+    """The SMART health of one disk.
 
     Attributes:
         device: its name in this boot, such as `sda`, `nvme0`, or `bus/0 megaraid,3` behind a controller.

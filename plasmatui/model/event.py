@@ -27,7 +27,7 @@ from plasmatui.model.words import Health, Lifecycle, OperationState, Power
 
 
 class PowerSeen(msgspec.Struct, frozen=True, tag="power"):
-    """The BMC reports a changed power state. `by`: the user whose order caused it, if any."""
+    """The BMC reports a changed power state. `by`: the user whose operation caused it, if any."""
 
     value: Power
     by: str = ""
@@ -42,8 +42,10 @@ class ConsoleChanged(msgspec.Struct, frozen=True, tag="console"):
 
 
 class BootDeviceSeen(msgspec.Struct, frozen=True, tag="bootdev"):
-    """A boot override was read from the BMC. `verified`: whether it is the one that was set; None if that cannot be
-    checked."""
+    """A boot override was read from the BMC.
+
+    `verified`: whether it is the one that was set; None if that cannot be checked.
+    """
 
     boot: BootDevice | None
     verified: bool | None = None
@@ -78,7 +80,7 @@ OF_FINDINGS = ("finding", "finding-cleared")
 
 
 class FindingCleared(msgspec.Struct, frozen=True, tag="finding-cleared"):
-    """`repaired`: False if its subject was only silenced, removed or switched off."""
+    """A finding has ended. `repaired`: False if its subject was only silenced, removed or switched off."""
 
     id: str
     repaired: bool = True
@@ -92,15 +94,17 @@ class OperationTouched(msgspec.Struct, frozen=True, tag="operation"):
 
 
 class LifecycleChanged(msgspec.Struct, frozen=True, tag="lifecycle"):
-    """A node entered another phase of its life, from new to retired. `flags` replace its previous flags ("cordoned"
-    ...)."""
+    """A node entered another phase of its life, from new to retired.
+
+    `flags` replace its previous flags ("cordoned" ...).
+    """
 
     lifecycle: Lifecycle
     flags: tuple[str, ...] = ()
 
 
 class SystemHeld(msgspec.Struct, frozen=True, tag="system"):
-    """A machine's system was seen, or its wipe has begun."""
+    """A machine was seen to hold an installed system, or its wipe has begun."""
 
     holds: bool
 
@@ -112,13 +116,13 @@ class RaftRemovalSeen(msgspec.Struct, frozen=True, tag="raft-removal"):
 
 
 class AttemptsChanged(msgspec.Struct, frozen=True, tag="attempts"):
-    """See `NodeState.attempts`."""
+    """The repairs that were tried on a node have changed; see `NodeState.attempts`."""
 
     attempts: tuple[Attempt, ...]
 
 
 class ExpectedChanged(msgspec.Struct, frozen=True, tag="expected"):
-    """See the fields of `NodeState` with these names."""
+    """What a node should be doing has changed; see the fields of `NodeState` with these names."""
 
     expected: Expected
     is_staged: bool = False
@@ -135,7 +139,7 @@ class UnitsSeen(msgspec.Struct, frozen=True, tag="units"):
 
 
 class PlansChecked(msgspec.Struct, frozen=True, tag="plan-checks"):
-    """See `NodeState.plan_checks`."""
+    """The planner has checked the commands of a node's next steps; see `NodeState.plan_checks`."""
 
     checks: tuple[PlanCheck, ...]
 
@@ -195,8 +199,10 @@ class GroupsSeen(msgspec.Struct, frozen=True, tag="groups"):
 
 
 class NodesKnown(msgspec.Struct, frozen=True, tag="nodes-known"):
-    """The complete known state, which replaces all earlier events. With `version`: an engine of that version started
-    and knows nothing yet."""
+    """The complete known state, which replaces all earlier events.
+
+    With `version`: an engine of that version started and knows nothing yet.
+    """
 
     states: tuple[NodeState, ...] = ()
     version: str = ""
@@ -275,8 +281,9 @@ class EventLine(msgspec.Struct, frozen=True, omit_defaults=True):
 
 
 class AuditLine(msgspec.Struct, frozen=True):
-    """An entry of the audit log: who gave which order, and each command that the engine sent. Clean text without
-    secrets.
+    """An entry of the audit log: who ran which operation, and each command that the engine sent.
+
+    Sanitised text without secrets.
 
     Attributes:
         uid, client: see `Origin`.

@@ -41,8 +41,10 @@ OF_LOST_STORAGE: Final = (STORAGE_MISSING, FILE_SYSTEM_FAILED)
 
 
 def end_of_wait(since: float, seconds: float, now: float) -> float:
-    """Return the Unix seconds at which a wait ends, or 0 if it is over. A start far in the future was stamped before
-    the clock was set back, and is long ago."""
+    """Return the Unix seconds at which a wait ends, or 0 if it is over.
+
+    A start far in the future was stamped before the clock was set back, and is long ago.
+    """
     return min(since, now) + seconds if abs(now - since) < seconds else 0.0
 
 
@@ -52,7 +54,7 @@ def unless_future(stamp: float, now: float) -> float:
 
 
 def end_of_boot(state: NodeState, now: float) -> float:
-    """Return until when a node's boot may still go on by itself, or 0."""
+    """Return the Unix seconds until which a node's boot may still continue by itself, or 0."""
     stage = state.stage
     if stage is None or state.power.value is Power.OFF or state.bmc.finding:
         return 0.0
@@ -80,10 +82,10 @@ def failed_services(state: NodeState) -> set[str]:
 
 def failed_workloads(state: NodeState) -> set[str]:
     """Return the clusters, such as Kubernetes, that say that the node does not work."""
-    return failed_services(state) & _clusters(state)
+    return failed_services(state) & _workload_clusters(state)
 
 
-def _clusters(state: NodeState) -> set[str]:
+def _workload_clusters(state: NodeState) -> set[str]:
     return {each.service for each in state.facts.workloads if each.kind != "plasmavmc"}
 
 
@@ -92,23 +94,31 @@ def is_cordoned(state: NodeState) -> bool:
 
 
 def is_in_trouble(state: NodeState) -> bool:
-    """Whether monitoring looks for a cause. Without an error, a silence may be a reboot, which is none."""
+    """Whether monitoring should diagnose a node.
+
+    Without an error, a node that does not respond may be rebooting, which is no problem.
+    """
     has_error = any(each.severity is Severity.ERROR for each in state.findings)
     shows_cause = state.signs.passphrase is not None or state.signs.is_locked_up
     return has_error or shows_cause or is_cordoned(state) or state.in_rescue
 
 
 def may_vote(state: NodeState, groups: Sequence[GroupState]) -> bool:
-    """Whether nothing of its own keeps a voter from voting. Without a leader, a group calls none of them healthy."""
-    seats = [(group, each) for group in groups for each in group.members if each.node == state.name]
-    if seats and all(group.leader for group, _ in seats):
-        return all(member.healthy or not member.voter for _, member in seats)
+    """Whether a voter has no fault of its own that keeps it from voting.
+
+    Without a leader, a group calls none of them healthy.
+    """
+    memberships = [(group, each) for group in groups for each in group.members if each.node == state.name]
+    if memberships and all(group.leader for group, _ in memberships):
+        return all(member.healthy or not member.voter for _, member in memberships)
     return accepts_login(state) and not state.is_drained and state.finding("service-silent") is None
 
 
 @dataclass(frozen=True, kw_only=True)
 class Readings:
-    """What monitoring reports only after a grace, and not at all during an operation. `recover` reads it anew.
+    """Readings that monitoring reports only after a grace period, and never during an operation.
+
+    `recover` reads them anew.
 
     Attributes:
         power: None if it has no BMC that answers.
@@ -149,55 +159,57 @@ def evidence_of(
     readings: Readings | None = None,
 ) -> Evidence:
     """Return the evidence of a node's state. `readings`: fresher ones than those of monitoring."""
-    read = readings or _last_readings(state)
-    seats = [each for group in groups if group.leader for each in group.members if each.node == state.name]
-    is_missed = read.expected is Expected.SERVING and not all(each.healthy for each in seats)
+    current = readings or _last_readings(state)
+    memberships = [each for group in groups if group.leader for each in group.members if each.node == state.name]
+    is_unhealthy_member = current.expected is Expected.SERVING and not all(each.healthy for each in memberships)
     is_ready = any(each.ready and each.kind != "plasmavmc" for each in state.facts.workloads)
     login = state.finding(LOGIN_LOST)
     is_denied = login is not None and any(part.level == LOGIN_REFUSED for part in login.subjects)
-    power = state.power.value if read.power is None else read.power
-    workloads = read.failed_services & _clusters(state)
-    has_failed_unit_of_service = read.has_failed_unit and bool(state.units_down.failed)
+    power = state.power.value if current.power is None else current.power
+    workloads = current.failed_services & _workload_clusters(state)
+    has_failed_unit_of_service = current.has_failed_unit and bool(state.units_down.failed)
     has_own_fault = bool(state.units_down.of_services) or not may_vote(state, groups)
     return Evidence(
-        expected=read.expected,
+        expected=current.expected,
         signs=replace(state.signs, answers=True) if is_denied else state.signs,
         holds_system=state.holds_system,
         is_rented=is_rented,
-        has_bmc=read.power is not None,
-        is_off=power is Power.OFF and not read.accepts_login,
+        has_bmc=current.power is not None,
+        is_off=power is Power.OFF and not current.accepts_login,
         has_only_lost_mains=state.why_off is not None and state.why_off.has_only_lost_mains,
-        boot=Boot.STOPPED if read.boot_has_stopped else _boot(state, now),
+        boot=Boot.STOPPED if current.boot_has_stopped else _boot_status(state, now),
         boot_may_go_on=state.stage is not None and state.stage.may_go_on,
-        installer=Installer.OF_HOSTER if read.shows_other_host_key else _installer(state, read, now),
+        installer=Installer.OF_HOSTER if current.shows_other_host_key else _installer_status(state, current, now),
         console_is_in_use=state.console.typist is not None,
         may_write_firmware=state.may_write_firmware,
         keeps_restarting=state.finding(KEEPS_RESTARTING) is not None,
         waits_for_passphrase=state.signs.passphrase is not None,
-        accepts_login=read.accepts_login,
-        is_vouched_for=is_ready or any(each.healthy for each in seats),
-        default_is_broken=read.default_is_broken,
+        accepts_login=current.accepts_login,
+        is_vouched_for=is_ready or any(each.healthy for each in memberships),
+        default_is_broken=current.default_is_broken,
         has_lost_storage=any(map(state.finding, OF_LOST_STORAGE)),
         has_full_disk=state.finding(DISK_FULL) is not None,
         was_removed_from_raft=state.removed_from_raft,
         lacks_voters=state.finding("quorum-lost") is not None and not has_own_fault,
         is_draining=state.is_draining,
         is_left_cordoned=is_cordoned(state) and not (state.is_drained or state.is_draining),
-        has_failed_service=bool(read.failed_services - workloads) or has_failed_unit_of_service or is_missed,
+        has_failed_service=bool(current.failed_services - workloads)
+        or has_failed_unit_of_service
+        or is_unhealthy_member,
         has_failed_workload=bool(workloads),
-        has_failed_unit=read.has_failed_unit,
+        has_failed_unit=current.has_failed_unit,
         units_down=state.units_down,
     )
 
 
 def accepts_login(state: NodeState) -> bool:
-    """Whether nothing says that a login to the node's system would fail."""
+    """Whether nothing indicates that a login to the node's system would fail."""
     has_stopped = state.stage is not None and state.stage.outcome == "stopped"
     is_lost = state.signs.is_silent or any(map(state.finding, (LOGIN_LOST, NODE_DOWN)))
     return not (state.power.value is Power.OFF or state.runs_installer or has_stopped or is_lost)
 
 
-def _boot(state: NodeState, now: float) -> Boot:
+def _boot_status(state: NodeState, now: float) -> Boot:
     stage = state.stage
     if end_of_boot(state, now):
         return Boot.RUNNING
@@ -208,10 +220,10 @@ def _boot(state: NodeState, now: float) -> Boot:
     return {"stopped": Boot.STOPPED, "running": Boot.OVERDUE}.get(stage.outcome, Boot.DONE)
 
 
-def _installer(state: NodeState, read: Readings, now: float) -> Installer:
+def _installer_status(state: NodeState, readings: Readings, now: float) -> Installer:
     if state.in_rescue:
         system = state.facts.system
-        has_left_it = read.accepts_login and system is not None and system.kind is not SystemKind.INSTALLER
+        has_left_it = readings.accepts_login and system is not None and system.kind is not SystemKind.INSTALLER
         return Installer.NONE if has_left_it else Installer.SEEN
     is_loading = state.stage is not None and state.stage.stage is Stage.INSTALLER_UP
-    return Installer.LOADED if is_loading and _boot(state, now) is Boot.OVERDUE else Installer.NONE
+    return Installer.LOADED if is_loading and _boot_status(state, now) is Boot.OVERDUE else Installer.NONE

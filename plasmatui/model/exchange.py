@@ -45,8 +45,10 @@ class Exchange(msgspec.Struct, frozen=True, omit_defaults=True, tag="exchange"):
 
 
 class FollowTrace(msgspec.Struct, frozen=True, tag="follow-trace"):
-    """From now on, push each `Exchange` that this client causes, and those of the operations that it starts, changes
-    or follows. Reply: `Done`."""
+    """Subscribe to the exchanges that this client causes from now on. Reply: `Done`.
+
+    Each `Exchange` is pushed, also those of the operations that the client starts, changes or follows.
+    """
 
 
 class AskTrace(msgspec.Struct, frozen=True, tag="trace"):

@@ -14,7 +14,7 @@ BOOT_ID: Final = "/proc/sys/kernel/random/boot_id"
 
 
 class Identity(msgspec.Struct, frozen=True):
-    """What one source says about which machine this is.
+    """What one source reports about which machine this is: UUID, serial number, MACs and host name.
 
     Attributes:
         source: "bmc", "ssh" or "dhcp". at: Unix seconds of the reading.
@@ -75,7 +75,7 @@ class SystemFacts(msgspec.Struct, frozen=True):
 
 
 class WorkloadFacts(msgspec.Struct, frozen=True):
-    """What a cluster that puts work on a node says about it. Text has no control characters.
+    """What Kubernetes, Slurm, Ceph or PlasmaVMC reports about a node. Text has no control characters.
 
     Attributes:
         service: its name in the inventory. kind: "kubernetes", "slurm", "ceph" or "plasmavmc".
@@ -110,7 +110,7 @@ class WorkloadFacts(msgspec.Struct, frozen=True):
 
     @property
     def state(self) -> str:
-        """All but the work, in words: "idle+drain, cordoned by ada: bad DIMM"."""
+        """Status and cordon in words, without the work: "idle+drain, cordoned by ada: bad DIMM"."""
         words = ", ".join(filter(None, (self.status, self.cordoned_by and f"cordoned by {self.cordoned_by}")))
         return without_node(self.problem, self.service) or ": ".join(filter(None, (words, self.reason)))
 
@@ -136,8 +136,10 @@ def total_load(nodes: Sequence[WorkloadFacts]) -> str:
 
 
 class NodeFacts(msgspec.Struct, frozen=True):
-    """The newest reading of each source. `identities` has one for each source, sorted by source, and `workloads` one
-    for each service, sorted by service."""
+    """The newest reading of each source.
+
+    `identities` has one for each source, sorted by source, and `workloads` one for each service, sorted by service.
+    """
 
     identities: tuple[Identity, ...] = ()
     system: SystemFacts | None = None
@@ -148,7 +150,7 @@ class NodeFacts(msgspec.Struct, frozen=True):
         return next((each for each in self.workloads if each.service == service), None)
 
     def identity(self, source: str) -> Identity | None:
-        """Return what a source said last."""
+        """Return the newest identity that a source has reported."""
         return next((each for each in self.identities if each.source == source), None)
 
     @property

@@ -26,7 +26,7 @@ JOIN_REFUSED: Final = "join-refused"
 NOT_RECOVERED: Final = "not-recovered"
 """The error of a node that a repair has not made healthy."""
 
-_OF_LOST_MACHINE: Final = frozenset(
+_LOST_MACHINE_ERRORS: Final = frozenset(
     (
         *OF_LOGIN,
         POWER_CUT,
@@ -58,7 +58,7 @@ ERRORS_WITH_JOURNAL: Final = frozenset(
 
 def may_have_lost_machine(error: str) -> bool:
     """Whether a step ends with this error when its machine stops. Any other error is a cause of its own."""
-    return error in _OF_LOST_MACHINE
+    return error in _LOST_MACHINE_ERRORS
 
 
 class FailedOperation(msgspec.Struct, frozen=True):
@@ -112,7 +112,7 @@ class FailedOperation(msgspec.Struct, frozen=True):
         return node in self.disturbed or node in self.went_back
 
     def has_turned_back(self, node: str) -> bool:
-        """Whether it has begun to undo its change, so that a retry would bring back what it has rejected."""
+        """Whether it has begun to roll back, so that a retry would bring back what it has rejected."""
         return node in self.went_back or node in self.not_back
 
     def has_unfinished_command(self, node: str) -> bool:
@@ -120,14 +120,20 @@ class FailedOperation(msgspec.Struct, frozen=True):
         return row is not None and row.error in OF_COMMAND
 
     def is_superseded_on(self, node: str, kind: str, words: str, *, succeeded: bool, runs_command: bool) -> bool:
-        """As `is_superseded_by`. But no repair of power or boot finishes an upgrade. After a failed command, only
-        another command counts, a reboot on purpose, or a new installation."""
+        """Whether a later operation takes its place on this node; see `is_superseded_by`.
+
+        No repair of power or boot finishes an upgrade. After a failed command, only another command counts, a reboot on
+        purpose, or a new installation.
+        """
         if not self.has_unfinished_command(node):
             return self.is_superseded_by(kind, words, succeeded=succeeded)
         return runs_command or (succeeded and (kind == self.kind or Subject.WHOLE_NODE in traits_of(kind).subjects))
 
     def is_superseded_by(self, kind: str, words: str, *, succeeded: bool) -> bool:
-        """Return whether a later operation on the same node takes its place. One that failed only replaces its like."""
+        """Whether a later operation on the same node takes its place.
+
+        One that failed replaces only an operation of its own kind.
+        """
         if kind == self.kind and (kind != "own" or words == self.words):
             return True
         superseding = {Subject.WHOLE_NODE, *self.traits.subjects}

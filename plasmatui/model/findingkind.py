@@ -7,15 +7,18 @@ from plasmatui.model.words import Severity
 
 
 class Recipe(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
-    """A section of the manual. `page`: the name that `plasmatui help` takes."""
+    """A reference to a section of the manual. `page`: the name that `plasmatui help` takes."""
 
     page: str
     heading: str
 
 
 class FindingKind(msgspec.Struct, frozen=True):
-    """An entry of the catalogue. `remedy` is a sentence that says what to do, with the key or command.
-    `command`, `machine`, `verdict`, `recipe`, `disk_recipe`, `title`: see `catalogue.Entry`."""
+    """An entry of the catalogue.
+
+    `remedy` is a sentence that says what to do, with the key or command. `command`, `machine`, `verdict`, `recipe`,
+    `disk_recipe`, `title`: see `catalogue.Entry`.
+    """
 
     id: str
     severity: Severity
@@ -42,8 +45,10 @@ class FindingKind(msgspec.Struct, frozen=True):
 
 
 class Sign(msgspec.Struct, frozen=True):
-    """A sign of a finding: `seen` describes it in a sentence or two, `example` has lines of logs, consoles and
-    programs."""
+    """How a finding is recognised.
+
+    `seen` describes it in a sentence or two, `example` has lines of logs, consoles and programs.
+    """
 
     seen: str
     example: tuple[str, ...]

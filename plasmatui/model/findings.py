@@ -6,7 +6,7 @@ from plasmatui.model.catalogue import Entry, entries
 from plasmatui.model.findingkind import FindingKind
 
 
-def _kind(entry: Entry) -> FindingKind:
+def _finding_kind_of(entry: Entry) -> FindingKind:
     return FindingKind(
         id=entry.id,
         severity=entry.severity,
@@ -21,13 +21,13 @@ def _kind(entry: Entry) -> FindingKind:
     )
 
 
-def _kinds(*, step_error: bool) -> dict[str, FindingKind]:
-    return {entry.id: _kind(entry) for entry in entries() if entry.step_error is step_error}
+def _finding_kinds_by_id(*, step_error: bool) -> dict[str, FindingKind]:
+    return {entry.id: _finding_kind_of(entry) for entry in entries() if entry.step_error is step_error}
 
 
-FINDINGS: dict[str, FindingKind] = _kinds(step_error=False)
+FINDINGS: dict[str, FindingKind] = _finding_kinds_by_id(step_error=False)
 
-FAILURES: dict[str, FindingKind] = _kinds(step_error=True)
+FAILURES: dict[str, FindingKind] = _finding_kinds_by_id(step_error=True)
 """Failures of operation steps and requests that are not problems of a node. They are never reported as findings."""
 
 FAILS_AGAIN: frozenset[str] = frozenset(entry.id for entry in entries() if entry.fails_again)

@@ -1,4 +1,4 @@
-"""Messages that work between all versions of client and engine: ask for its identity, and ask it to end.
+"""Messages that all versions of client and engine understand: ask the engine for its identity, or to stop.
 
 These messages never change. All others on the socket (`wire`) may change, and `PROTOCOL` tells their versions apart.
 Frames are the same: four bytes of length and one msgpack value. `Who` or `End` is the first frame of a connection; the
@@ -13,7 +13,7 @@ class Who(msgspec.Struct, frozen=True, tag="who"):
 
 
 class End(msgspec.Struct, frozen=True, tag="end"):
-    """Ask the engine to shut down in order. `force`: even while operations run. `user`: who asks, for the audit log."""
+    """Ask the engine to shut down cleanly. `force`: even while operations run. `user`: for the audit log."""
 
     force: bool = False
     user: str = ""

@@ -1,4 +1,6 @@
-"""The reasons against an effect on a node. The diagnosis says what is wrong; this says what must not be done now.
+"""The reasons that block an action on a node.
+
+The diagnosis says what is wrong; this says what must not be done now.
 
 Each reason guards every path. A proposed command becomes work by hand (`report/next_steps.py`), a person's plan names
 the reason, and an operation holds for one that its plan did not name (`operations/runner/hazard_check.py`).
@@ -24,7 +26,10 @@ from plasmatui.model.words import Power
 
 
 class HazardKind(StrEnum):
-    """Operation records store the values. That of `BUSY` is also the word for `--override`."""
+    """The kinds of reasons that block an action.
+
+    Operation records store the values. That of `BUSY` is also the word for `--override`.
+    """
 
     CONSOLE_IN_USE = auto()
     TAKEN_OUT = auto()
@@ -40,37 +45,42 @@ class HazardKind(StrEnum):
 
 
 @dataclass(frozen=True)
-class _Rule:
-    """`is_lasting`: it is a state that a person can accept in a plan, and not something that goes on just now."""
+class _HazardRule:
+    """The effects that a kind of hazard blocks, and its recipe.
 
-    effects: tuple[Effect, ...]
+    `is_lasting`: it is a state that a person can accept in a plan, and not something that is happening just now.
+    """
+
+    blocked_effects: tuple[Effect, ...]
     recipe: Recipe
     is_lasting: bool = False
 
 
-_ENDS_SYSTEM: Final = (Effect.STOPS_MACHINE, Effect.INTERRUPTS)
-_STARTS_SERVICES: Final = (*_ENDS_SYSTEM, Effect.POWERS_ON, Effect.STARTS_SERVICE)
+_SYSTEM_ENDING_EFFECTS: Final = (Effect.STOPS_MACHINE, Effect.INTERRUPTS)
+_SERVICE_STARTING_EFFECTS: Final = (*_SYSTEM_ENDING_EFFECTS, Effect.POWERS_ON, Effect.STARTS_SERVICE)
 
-_RULES: Final = {
-    HazardKind.CONSOLE_IN_USE: _Rule((Effect.STOPS_MACHINE, Effect.STARTS_SERVICE), CONSOLE),
-    HazardKind.TAKEN_OUT: _Rule(_STARTS_SERVICES, OTHER_WORK, is_lasting=True),
-    HazardKind.STOPPED_SERVICE: _Rule((*_ENDS_SYSTEM, Effect.POWERS_ON), STOPPED_SERVICE, is_lasting=True),
-    HazardKind.STAGED_SYSTEM: _Rule(_ENDS_SYSTEM, OTHER_WORK, is_lasting=True),
-    HazardKind.TESTED_SYSTEM: _Rule(_ENDS_SYSTEM, OTHER_WORK, is_lasting=True),
-    HazardKind.LOST_STORAGE: _Rule(_STARTS_SERVICES, MISSING_STORAGE, is_lasting=True),
+_RULE_BY_KIND: Final = {
+    HazardKind.CONSOLE_IN_USE: _HazardRule((Effect.STOPS_MACHINE, Effect.STARTS_SERVICE), CONSOLE),
+    HazardKind.TAKEN_OUT: _HazardRule(_SERVICE_STARTING_EFFECTS, OTHER_WORK, is_lasting=True),
+    HazardKind.STOPPED_SERVICE: _HazardRule(
+        (*_SYSTEM_ENDING_EFFECTS, Effect.POWERS_ON), STOPPED_SERVICE, is_lasting=True
+    ),
+    HazardKind.STAGED_SYSTEM: _HazardRule(_SYSTEM_ENDING_EFFECTS, OTHER_WORK, is_lasting=True),
+    HazardKind.TESTED_SYSTEM: _HazardRule(_SYSTEM_ENDING_EFFECTS, OTHER_WORK, is_lasting=True),
+    HazardKind.LOST_STORAGE: _HazardRule(_SERVICE_STARTING_EFFECTS, MISSING_STORAGE, is_lasting=True),
     # A boot leaves it unmounted again, and does with its services what the last boot did.
-    HazardKind.UNMOUNTED_STORAGE: _Rule((Effect.STARTS_SERVICE,), MISSING_STORAGE, is_lasting=True),
-    HazardKind.UNFINISHED_COMMAND: _Rule(_STARTS_SERVICES, AFTER_COMMAND, is_lasting=True),
-    HazardKind.SHARED_OUTAGE: _Rule((Effect.STOPS_MACHINE,), TOGETHER),
-    HazardKind.BUSY: _Rule((Effect.STOPS_MACHINE,), OTHER_WORK),
+    HazardKind.UNMOUNTED_STORAGE: _HazardRule((Effect.STARTS_SERVICE,), MISSING_STORAGE, is_lasting=True),
+    HazardKind.UNFINISHED_COMMAND: _HazardRule(_SERVICE_STARTING_EFFECTS, AFTER_COMMAND, is_lasting=True),
+    HazardKind.SHARED_OUTAGE: _HazardRule((Effect.STOPS_MACHINE,), TOGETHER),
+    HazardKind.BUSY: _HazardRule((Effect.STOPS_MACHINE,), OTHER_WORK),
     # A restart through the BMC switches a machine on if it is off.
-    HazardKind.UNSAFE_TO_START: _Rule((Effect.POWERS_ON, Effect.STOPS_MACHINE), DOWN),
+    HazardKind.UNSAFE_TO_START: _HazardRule((Effect.POWERS_ON, Effect.STOPS_MACHINE), DOWN),
 }
 
 
 @dataclass(frozen=True)
 class Hazard:
-    """One reason against an effect.
+    """One reason that blocks an action on a node.
 
     Attributes:
         text: whole sentences that name the node.
@@ -85,11 +95,11 @@ class Hazard:
 
     @property
     def recipe(self) -> Recipe:
-        return _RULES[self.kind].recipe
+        return _RULE_BY_KIND[self.kind].recipe
 
     @property
     def is_lasting(self) -> bool:
-        return _RULES[self.kind].is_lasting and not self.is_acute
+        return _RULE_BY_KIND[self.kind].is_lasting and not self.is_acute
 
 
 def hazards_of(
@@ -103,7 +113,7 @@ def hazards_of(
     decides_power: bool = False,
     excused_stops: Collection[str] | None = None,
 ) -> tuple[Hazard, ...]:
-    """Return all reasons against any of these effects on a node.
+    """Return all hazards that block any of these effects on a node.
 
     Args:
         failed: the failed operations that nobody has dealt with.
@@ -112,19 +122,21 @@ def hazards_of(
         excused_stops: the stopped units that an operation has accounted for. Its own cordon then excuses no other.
     """
     own_failures = [each for each in failed if each.row_of(state.name) is not None]
-    found = [
-        *_of_people(state, own_failures, excused_stops),
-        *_of_storage(state),
-        *_of_command(state, own_failures, is_silent),
+    hazards = [
+        *_hazards_from_people(state, own_failures, excused_stops),
+        *_storage_hazards(state),
+        *_unfinished_command_hazards(state, own_failures, is_silent),
     ]
     if state.signs.outage or have_others_fallen_silent:
         text = f"Other nodes became unreachable at the same time, so {state.name} may still be running."
-        found.append(Hazard(HazardKind.SHARED_OUTAGE, text))
-    found += _of_power(state, decides_power=decides_power)
-    if work := " ".join(each.sentence() for each in blockers):
+        hazards.append(Hazard(HazardKind.SHARED_OUTAGE, text))
+    hazards += _power_hazards(state, decides_power=decides_power)
+    if blocker_text := " ".join(each.sentence() for each in blockers):
         fact = "was busy, and has not answered since" if is_silent else "is busy"
-        found.append(Hazard(HazardKind.BUSY, f"{state.name} {fact}. {work}"))
-    return tuple(each for each in found if any(effect in effects for effect in _RULES[each.kind].effects))
+        hazards.append(Hazard(HazardKind.BUSY, f"{state.name} {fact}. {blocker_text}"))
+    return tuple(
+        each for each in hazards if any(effect in effects for effect in _RULE_BY_KIND[each.kind].blocked_effects)
+    )
 
 
 def is_skip_for_lost_storage(traits: Traits, error: str, *, is_disturbed: bool) -> bool:
@@ -132,7 +144,7 @@ def is_skip_for_lost_storage(traits: Traits, error: str, *, is_disturbed: bool) 
     return traits.skips_lost_storage and error in OF_LOST_STORAGE and not is_disturbed
 
 
-def _of_people(
+def _hazards_from_people(
     state: NodeState, own_failures: Sequence[FailedOperation], excused_stops: Collection[str] | None
 ) -> Iterator[Hazard]:
     node = state.name
@@ -167,7 +179,10 @@ def _stopped_by_someone(state: NodeState, excused_stops: Collection[str] | None)
 
 
 def _leaves_drain_wanted(state: NodeState, failure: FailedOperation) -> bool:
-    """A failed operation gives a node that is down a repair, although a person has taken it out of service."""
+    """Whether a node is still meant to be drained after this failed operation.
+
+    A failed operation gives a node that is down a repair, although a person has taken it out of service.
+    """
     if state.expected is Expected.DRAINED:
         return failure.kind != "undrain"
     return failure.kind == "drain"
@@ -177,7 +192,7 @@ def unsafe_start_warning(node: str) -> str:
     return f"It may be unsafe to switch {node} on."
 
 
-def _of_power(state: NodeState, *, decides_power: bool) -> Iterator[Hazard]:
+def _power_hazards(state: NodeState, *, decides_power: bool) -> Iterator[Hazard]:
     why_off = state.why_off or WhyOff()
     if why_off.is_dangerous:
         text = f"{unsafe_start_warning(state.name)} {why_off.sentence()}"
@@ -187,7 +202,7 @@ def _of_power(state: NodeState, *, decides_power: bool) -> Iterator[Hazard]:
         yield Hazard(HazardKind.TAKEN_OUT, text, keeps_off=True)
 
 
-def _of_storage(state: NodeState) -> Iterator[Hazard]:
+def _storage_hazards(state: NodeState) -> Iterator[Hazard]:
     if any(map(state.finding, OF_LOST_STORAGE)):
         text = f"{state.name} has lost a file system, array or pool, and its services must not start without it."
         yield Hazard(HazardKind.LOST_STORAGE, text)
@@ -196,8 +211,13 @@ def _of_storage(state: NodeState) -> Iterator[Hazard]:
         yield Hazard(HazardKind.UNMOUNTED_STORAGE, text)
 
 
-def _of_command(state: NodeState, own_failures: Sequence[FailedOperation], is_silent: bool) -> Iterator[Hazard]:
-    """A node can be well and in service after its command has failed, as with `--no-drain`."""
+def _unfinished_command_hazards(
+    state: NodeState, own_failures: Sequence[FailedOperation], is_silent: bool
+) -> Iterator[Hazard]:
+    """Yield the hazard of an unfinished `reboot --run` command.
+
+    A node can be healthy and in service after its command has failed, as with `--no-drain`.
+    """
     if state.may_write_firmware and is_silent:  # staged firmware is written in any later boot
         text = f"{state.name} may be writing firmware after a `reboot --run` command."
         yield Hazard(HazardKind.UNFINISHED_COMMAND, text, is_acute=True)

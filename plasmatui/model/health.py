@@ -1,5 +1,7 @@
-"""State of the cluster's services and raft groups, as the engine sends it to clients. Text has no control
-characters."""
+"""State of the cluster's services and raft groups, as the engine sends it to clients.
+
+Text has no control characters.
+"""
 
 from collections.abc import Iterable
 from typing import TYPE_CHECKING, Final
@@ -12,7 +14,11 @@ from plasmatui.model.findingkind import FindingKind
 from plasmatui.model.node import Finding, NodeState
 from plasmatui.model.words import Health, Lifecycle, Power, Severity
 
-_WHY = {"service-silent": "silent", "certificate-expired": "expired", "certificate-untrusted": "untrusted"}
+_STATUS_WORD_BY_FINDING = {
+    "service-silent": "silent",
+    "certificate-expired": "expired",
+    "certificate-untrusted": "untrusted",
+}
 
 
 NOTABLE_LAG: Final = 250
@@ -49,7 +55,10 @@ class ServiceState(msgspec.Struct, frozen=True):
 
     @property
     def has_failed(self) -> bool:
-        """One that is only degraded still works, and one whose certificate we distrust may."""
+        """Whether the service does not work.
+
+        One that is only degraded still works, and one whose certificate we distrust may.
+        """
         return self.status is Health.FAILED or (self.askable and self.finding == "service-silent")
 
 
@@ -161,8 +170,10 @@ class GroupState(msgspec.Struct, frozen=True):
 
 
 class JoinSeen(msgspec.Struct, frozen=True):
-    """Last state of a node's first-boot unit that joins a raft group. `state`: "waiting" "joining" "joined" "voter"
-    "refused" "unknown"."""
+    """Last state of a node's first-boot unit that joins a raft group.
+
+    `state`: "waiting" "joining" "joined" "voter" "refused" "unknown".
+    """
 
     group: str
     state: str
@@ -178,7 +189,7 @@ class DiskUsage(msgspec.Struct, frozen=True):
 
 
 class NodeUsage(msgspec.Struct, frozen=True):
-    """How busy and how full a node is.
+    """The load, memory and disk usage of a node.
 
     Attributes:
         load: the average of five minutes. memory, available: bytes.
@@ -244,7 +255,7 @@ class NodeSystem(msgspec.Struct, frozen=True):
 
     @property
     def unexcused(self) -> tuple[str, ...]:
-        """The failed units that count."""
+        """The failed units that `policy.ignore_units` does not name."""
         return tuple(unit for unit in self.failed if unit not in self.excused)
 
     @property
@@ -286,8 +297,10 @@ class HealthLook(msgspec.Struct, frozen=True):
 
 
 class ReplicaSeen(msgspec.Struct, frozen=True):
-    """Whether a member has a value that was written at another one. `seconds`: how long that took, 0 if it does not
-    have it; `problem`: why not."""
+    """Whether a member has a value that was written at another one.
+
+    `seconds`: how long that took, 0 if it does not have it; `problem`: why not.
+    """
 
     node: str
     ok: bool
@@ -335,7 +348,7 @@ def service_word(service: ServiceState | None, power: Power, lifecycle: Lifecycl
         return str(service.status)
     if lifecycle is Lifecycle.DRAINED and service.finding == "service-silent" and not service.has_timed_out:
         return "stopped"
-    return "off" if power is Power.OFF else _WHY.get(service.finding, "unknown")
+    return "off" if power is Power.OFF else _STATUS_WORD_BY_FINDING.get(service.finding, "unknown")
 
 
 def node_word(health: Health, power: Power) -> str:
@@ -379,7 +392,7 @@ LOGIN_SILENT: Final = 2
 ON_PURPOSE: Final = frozenset({"drained", "off", "busy", "booting", "installer"})
 """Words of `state_word` for nodes that are intentionally out of service."""
 
-_BOOTS: Final = {"running": "booting", "installer-up": "installer", "stopped": "not booted"}
+_LABEL_BY_BOOT_OUTCOME: Final = {"running": "booting", "installer-up": "installer", "stopped": "not booted"}
 """Words for nodes whose system does not run, by the outcome of their boot."""
 
 
@@ -435,8 +448,11 @@ def health_of(findings: Iterable[Finding]) -> Health:
 
 
 def state_word(state: NodeState) -> str:
-    """Return a node's health in one word like `node_word`, or why it cannot be known: "drained", "down" if it is
-    off without an order, where its boot is, or "busy" while an operation works on its services."""
+    """Return a node's health in one word like `node_word`, or why it cannot be known.
+
+    That is "drained", "down" if no operation switched it off, where its boot is, or "busy" while an operation works on
+    its services.
+    """
     if state.health is Health.UNKNOWN and state.lifecycle is Lifecycle.DRAINED:
         return "drained"
     word = node_word(state.health, state.power.value)
@@ -444,20 +460,26 @@ def state_word(state: NodeState) -> str:
         return "down"  # it was missed before its BMC told why, or after
     if word != "unknown":
         return word
-    boot = _BOOTS.get(state.stage.outcome, "") if state.stage is not None else ""
+    boot = _LABEL_BY_BOOT_OUTCOME.get(state.stage.outcome, "") if state.stage is not None else ""
     return boot if boot == "booting" else "busy" if state.operation else boot or word
 
 
 def is_excused(state: NodeState) -> bool:
-    """Whether scripts may count a node as ok although its health is not known: it was switched off, drained or
-    never a member, or an operation works on it. A node that boots without an operation does not count: scripts wait
-    until it is up."""
+    """Whether scripts may count a node as ok although its health is unknown.
+
+    It was switched off, drained or never a member, or an operation works on it. A node that boots without an operation
+    does not count: scripts wait until it is up.
+    """
     word = state_word(state)
-    return word in ("drained", "off", "busy") or (word in _BOOTS.values() and bool(state.operation))
+    return word in ("drained", "off", "busy") or (word in _LABEL_BY_BOOT_OUTCOME.values() and bool(state.operation))
 
 
 def service_of(service: ServiceState | None, state: NodeState) -> str:
     """Return a service's status in one word like `service_word`. "-" also while the node's system does not run."""
-    if service is not None and service.status is Health.UNKNOWN and state_word(state) in _BOOTS.values():
+    if (
+        service is not None
+        and service.status is Health.UNKNOWN
+        and state_word(state) in _LABEL_BY_BOOT_OUTCOME.values()
+    ):
         return "-"
     return service_word(service, state.power.value, state.lifecycle)

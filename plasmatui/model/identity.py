@@ -1,5 +1,6 @@
-"""Decides whether a node's BMC, address and name are one machine. Pure: the engine's finding, `check --online`, plans
-and steps all ask `contradictions`.
+"""Decide whether a node's BMC, address and name belong to one machine.
+
+The functions are pure: the engine's finding, `check --online`, plans and steps all call `contradictions`.
 
 Only positive evidence counts. Filler values, a value that several machines share, and a host name that belongs to no
 node prove nothing, and stop nothing.
@@ -27,30 +28,30 @@ REMEMBERED: Final = ("bmc", "ssh")
 BY_BMC: Final = ("bmc", "console")
 """Sources that the inventory's `bmc` leads to. The others are reached by address or recognised by MAC."""
 
-_HOSTS: Final = {"ssh": "system", "installer": "installer", "dhcp": "DHCP request"}
+_LABEL_BY_HOST_SOURCE: Final = {"ssh": "system", "installer": "installer", "dhcp": "DHCP request"}
 
 NEW_HARDWARE: Final = ("changed", "differs")
 """Kinds of contradictions that a replaced machine causes."""
 
-_PROVEN: Final = ("crossed", "mac", "boots", "on")
+_PROVEN_CONTRADICTION_KINDS: Final = ("crossed", "mac", "boots", "on")
 """Kinds of contradictions in which the machine is shown to be another node's. No new board or name causes them."""
 
-_SHARED: Final = 2
+_MAX_SIGNIFICANT_HOLDERS: Final = 2
 """Nodes up to which one more or less that reports the same value can change what it proves."""
 
 _FILLER_UUIDS: Final = ("03000200-0400-0500-0006-000700080009", "12345678-1234-5678-90ab-cddeefaabbcc")
 """Defaults of AMI's firmware that board makers ship unchanged."""
 
-_FILLER_TEXT: Final = re.compile(
+_FILLER_TEXT_RE: Final = re.compile(
     r"(.)\1*|0?12345678?9?0?|n/?a|none|null|unknown|empty|invalid|not .*|to be filled.*|default string|o\.?e\.?m\.?.*"
     r"|.*(serial ?(number|#)|product name).*|",
     re.IGNORECASE,
 )
-_GENERIC_NAMES: Final = frozenset({"", "localhost", "nixos", "nixos-installer", "(none)", "unnamed"})
+_GENERIC_HOST_NAMES: Final = frozenset({"", "localhost", "nixos", "nixos-installer", "(none)", "unnamed"})
 
 
 class Accepted(msgspec.Struct, frozen=True, omit_defaults=True):
-    """Which machine a node was found to be, kept in the journal.
+    """The machine that a node was found to be, as stored in the journal.
 
     Attributes:
         routes: the address at which each source was read.
@@ -83,11 +84,11 @@ class Evidence:
 
     def earlier(self, source: str) -> Identity | None:
         """Return the accepted reading that a new one must match: the newest by the same protocol."""
-        if not (self.accepted.confirmed or self._same_route(source)):
+        if not (self.accepted.confirmed or self._has_same_address(source)):
             return None
         accepted = [each for each in self.accepted.identities if each.source == source]
         now = self.facts.identity(source)
-        if now is not None and now.protocol and self._same_route(source):
+        if now is not None and now.protocol and self._has_same_address(source):
             accepted = [each for each in accepted if each.protocol in ("", now.protocol)]
         return next(iter(accepted), None)
 
@@ -96,25 +97,27 @@ class Evidence:
         now = self.facts.identity(source)
         if now is not None and (now.uuid or now.serial or now.macs or now.hostname):
             return now
-        return self.earlier(source) if self._same_route(source) else None
+        return self.earlier(source) if self._has_same_address(source) else None
 
     @functools.cached_property
     def marks(self) -> dict[str, dict[str, str]]:
         """UUID and serial number by source, in comparable form."""
-        return {source: marks_of(self.reading(source)) for source in ("bmc", *_HOSTS)}
+        return {source: marks_of(self.reading(source)) for source in ("bmc", *_LABEL_BY_HOST_SOURCE)}
 
     @property
     def model(self) -> str:
         """The machine's model, "" if no source names one."""
-        models = (each.model for source in ("bmc", *_HOSTS) if (each := self.reading(source)) is not None)
-        return next((model for model in models if not _FILLER_TEXT.fullmatch(model)), "")
+        models = (
+            each.model for source in ("bmc", *_LABEL_BY_HOST_SOURCE) if (each := self.reading(source)) is not None
+        )
+        return next((model for model in models if not _FILLER_TEXT_RE.fullmatch(model)), "")
 
     @property
     def protocol(self) -> str:
-        """By which its BMC was read."""
+        """The protocol by which its BMC was read."""
         return reading.protocol if (reading := self.reading("bmc")) is not None else ""
 
-    def _same_route(self, source: str) -> bool:
+    def _has_same_address(self, source: str) -> bool:
         return self.accepted.routes.get(source) == self.routes.get(source)
 
 
@@ -142,67 +145,71 @@ class Contradiction:
     @property
     def proven(self) -> bool:
         """Whether only a correction of the inventory can end it."""
-        return self.kind in _PROVEN
+        return self.kind in _PROVEN_CONTRADICTION_KINDS
 
 
 class Rack:
-    """The evidence of all nodes, indexed by value, so that one node is judged in constant time."""
+    """The identity evidence of all nodes, indexed by value, so that one node is judged in constant time."""
 
     def __init__(self) -> None:
         self.nodes: dict[str, Evidence] = {}
-        self._holders: dict[tuple[str, str], set[str]] = {}
-        self._keys: dict[str, set[tuple[str, str]]] = {}
-        self._changed: set[str] = set()
+        self._nodes_by_key: dict[tuple[str, str], set[str]] = {}
+        self._keys_by_node: dict[str, set[tuple[str, str]]] = {}
+        self._changed_nodes: set[str] = set()
         self._changed_keys: set[tuple[str, str]] = set()
 
     def put(self, evidence: Evidence) -> None:
         """Add or replace a node's evidence."""
         name = evidence.node.name
         self.nodes[name] = evidence
-        self._index(name, _keys(evidence))
+        self._reindex_node(name, _index_keys_of(evidence))
 
     def remove(self, name: str) -> None:
         if self.nodes.pop(name, None) is not None:
-            self._index(name, set())
-            del self._keys[name]
+            self._reindex_node(name, set())
+            del self._keys_by_node[name]
 
-    def _index(self, name: str, keys: set[tuple[str, str]]) -> None:
-        before, self._keys[name] = self._keys.get(name, set()), keys
+    def _reindex_node(self, name: str, keys: set[tuple[str, str]]) -> None:
+        before, self._keys_by_node[name] = self._keys_by_node.get(name, set()), keys
         for key in before - keys:
-            self._holders[key].discard(name)
-            if not self._holders[key]:
-                del self._holders[key]
+            self._nodes_by_key[key].discard(name)
+            if not self._nodes_by_key[key]:
+                del self._nodes_by_key[key]
         for key in keys - before:
-            self._holders.setdefault(key, set()).add(name)
-        self._changed.add(name)
+            self._nodes_by_key.setdefault(key, set()).add(name)
+        self._changed_nodes.add(name)
         self._changed_keys |= before ^ keys
 
     def take_affected(self) -> set[str]:
         """Return the nodes whose contradictions may have changed since the last call."""
-        found, keys, self._changed, self._changed_keys = self._changed, self._changed_keys, set(), set()
+        found, keys, self._changed_nodes, self._changed_keys = self._changed_nodes, self._changed_keys, set(), set()
         if any(source.startswith("agreeing ") and self.count(source, value) <= len(found) for source, value in keys):
             return set(self.nodes)  # the first or last machine of a model, which says something about all others
         for _ in range(2):  # a rule also asks whether the other node agrees with itself, which a third can change
-            values = {value for _, value in keys} | {value for name in found for _, value in self._keys.get(name, ())}
+            values = {value for _, value in keys} | {
+                value for name in found for _, value in self._keys_by_node.get(name, ())
+            }
             holders = (
-                self._holders.get((source, value), ()) for source in ("bmc", "host", *_HOSTS) for value in values
+                self._nodes_by_key.get((source, value), ())
+                for source in ("bmc", "host", *_LABEL_BY_HOST_SOURCE)
+                for value in values
             )
-            found = found.union(*(each for each in holders if len(each) <= _SHARED))
-        if ("alive", "") in self._holders or ("alive", "") in keys:
+            found = found.union(*(each for each in holders if len(each) <= _MAX_SIGNIFICANT_HOLDERS))
+        if ("alive", "") in self._nodes_by_key or ("alive", "") in keys:
             found.update(name for name, evidence in self.nodes.items() if evidence.silent)
         return found & self.nodes.keys()
 
     def count(self, source: str, value: str) -> int:
         """Return for how many nodes a source gives this value."""
-        return len(self._holders.get((source, value), ()))
+        return len(self._nodes_by_key.get((source, value), ()))
 
     def all(self, source: str, value: str) -> list[Evidence]:
         """Return the nodes for which a source gives this value, sorted by name."""
-        return [self.nodes[name] for name in sorted(self._holders.get((source, value), ()))]
+        return [self.nodes[name] for name in sorted(self._nodes_by_key.get((source, value), ()))]
 
     def only(self, source: str, value: str) -> Evidence | None:
         """Return the one node for which a source gives this value. None if there are none, or several."""
-        holders = self._holders.get((source, value), ())
+        holders = self._nodes_by_key.get((source, value), ())
         return self.nodes[next(iter(holders))] if len(holders) == 1 else None
 
 
@@ -212,37 +219,40 @@ def contradictions(name: str, rack: Rack, system: str = "") -> tuple[Contradicti
     Args:
         system: store path of a system that is about to be activated on it.
     """
-    own = rack.nodes.get(name)
-    if own is None:
+    evidence = rack.nodes.get(name)
+    if evidence is None:
         return ()
-    misaddressed = tuple(_misaddressed(own, rack))
+    misaddressed = tuple(_find_wrong_address(evidence, rack))
     found = (
         *misaddressed,
-        *_crossed(own, rack, addresses=bool(misaddressed)),
-        *_boots_as_another(own, rack),
-        *_changed(own),
-        *_off_but_alive(own),
-        *_on_but_silent(own, rack),
-        *_differs(own, rack),
-        *_renamed(own, system),
+        *_find_crossed_nodes(evidence, rack, has_wrong_addresses=bool(misaddressed)),
+        *_find_foreign_boot(evidence, rack),
+        *_find_changed_identity(evidence),
+        *_find_off_but_reachable(evidence),
+        *_find_powered_but_unreachable(evidence, rack),
+        *_find_bmc_system_mismatch(evidence, rack),
+        *_find_host_name_change(evidence, system),
     )
-    return tuple({each.key: each for each in found if each.proven or each.key not in own.accepted.waived}.values())
+    return tuple({each.key: each for each in found if each.proven or each.key not in evidence.accepted.waived}.values())
 
 
 def agreeing(own: Evidence, rack: Rack) -> str:
     """Return the source that reports the same machine as the node's BMC, "" if none does."""
-    return next((source for source in _HOSTS if _agrees(own, source, rack)), "")
+    return next((source for source in _LABEL_BY_HOST_SOURCE if _agrees_with_bmc(own, source, rack)), "")
 
 
 def is_own_host(own: Evidence, rack: Rack, here: Identity) -> bool:
-    """Whether a node is the machine `here`: its system said so when it last answered, or it has a network card of that
-    machine, or its BMC reports that machine's UUID."""
+    """Whether a node is the machine `here`.
+
+    It is if its system said so when it last answered, it has a NIC of that machine, or its BMC reports that machine's
+    UUID.
+    """
     ssh, uuid = own.reading("ssh"), marks_of(here).get("uuid", "")
     return bool(ssh and ssh.own_host) or not set(here.macs).isdisjoint(own.node.macs) or rack.only("bmc", uuid) is own
 
 
 def learned(own: Evidence, rack: Rack) -> Accepted:
-    """Return what to remember of a node without contradictions."""
+    """Return the identity to store for a node without contradictions."""
     readings = (own.reading(source) or own.earlier(source) for source in REMEMBERED)
     kept = tuple(msgspec.structs.replace(each, at=0.0, macs=()) for each in readings if each is not None)
     bmc = own.reading("bmc")
@@ -253,7 +263,7 @@ def learned(own: Evidence, rack: Rack) -> Accepted:
         for source in (each.source for each in kept)
     }
     moved = any(own.accepted.routes.get(source, route) != route for source, route in routes.items())
-    confirmed = own.accepted.confirmed or _agrees(own, "ssh", rack)
+    confirmed = own.accepted.confirmed or _agrees_with_bmc(own, "ssh", rack)
     return Accepted(kept, routes, confirmed, () if moved else own.accepted.waived)
 
 
@@ -272,16 +282,16 @@ def describe(name: str, rack: Rack) -> str:
 
 
 def machine_and_proof(name: str, rack: Rack) -> tuple[str, str]:
-    """Return the two parts of `describe`."""
-    own = rack.nodes[name]
-    read = [each for source in ("bmc", *_HOSTS) if (each := own.reading(source)) is not None]
+    """Return the two parts of `describe`: the machine's model and serial number, and how sure that is."""
+    evidence = rack.nodes[name]
+    read = [each for source in ("bmc", *_LABEL_BY_HOST_SOURCE) if (each := evidence.reading(source)) is not None]
     serial = next((each.serial for each in read if "serial" in marks_of(each)), "")
-    machine = ", ".join(filter(None, (own.model, serial and f"serial {serial}")))
-    ssh = own.reading("ssh")
-    if source := agreeing(own, rack):
-        proof = f"BMC and {_HOSTS[source]} agree"
-    elif ssh is not None and _is_named(name, ssh.hostname):
-        proof = "its system has this name" + ("; its BMC is not confirmed" if own.routes.get("bmc") else "")
+    machine = ", ".join(filter(None, (evidence.model, serial and f"serial {serial}")))
+    ssh = evidence.reading("ssh")
+    if source := agreeing(evidence, rack):
+        proof = f"BMC and {_LABEL_BY_HOST_SOURCE[source]} agree"
+    elif ssh is not None and _matches_hostname(name, ssh.hostname):
+        proof = "its system has this name" + ("; its BMC is not confirmed" if evidence.routes.get("bmc") else "")
     else:
         proof = "BMC and system could not be compared"
     return machine, proof
@@ -292,129 +302,160 @@ def marks_of(reading: Identity | None) -> dict[str, str]:
     if reading is None:
         return {}
     serial = reading.serial.strip().lower()
-    marks = {"uuid": _any_byte_order(reading.uuid), "serial": "" if _FILLER_TEXT.fullmatch(serial) else serial}
-    marks["uuid"] = "" if marks["uuid"] in map(_any_byte_order, _FILLER_UUIDS) else marks["uuid"]
+    marks = {"uuid": _canonical_uuid(reading.uuid), "serial": "" if _FILLER_TEXT_RE.fullmatch(serial) else serial}
+    marks["uuid"] = "" if marks["uuid"] in map(_canonical_uuid, _FILLER_UUIDS) else marks["uuid"]
     return {name: value for name, value in marks.items() if value}
 
 
 # --- the rules ----------------------------------------------------------------------------------------------------
 
 
-def _misaddressed(own: Evidence, rack: Rack) -> Iterator[Contradiction]:
-    """The machine at the node's address has another node's host name or network card."""
-    name = own.node.name
+def _find_wrong_address(evidence: Evidence, rack: Rack) -> Iterator[Contradiction]:
+    """The machine at the node's address has another node's host name or NIC."""
+    name = evidence.node.name
     for source in ("ssh", "installer"):
-        if (reading := own.reading(source)) is None:
+        if (reading := evidence.reading(source)) is None:
             continue
-        where = f"the {_HOSTS[source]} at its address"
+        where = f"the {_LABEL_BY_HOST_SOURCE[source]} at its address"
         host = short_host_name(reading.hostname) if source == "ssh" else ""
-        other = _namesake(name, reading.hostname, rack) if host not in _GENERIC_NAMES else None
+        other = _node_with_hostname(name, reading.hostname, rack) if host not in _GENERIC_HOST_NAMES else None
         if other is not None and not _is_clone(reading, other):
             text = f"{where} calls itself {reading.hostname}"
-            yield Contradiction(f"host:{host}", f"{text}: {_swapped('addresses', own, other)}")
+            yield Contradiction(f"host:{host}", f"{text}: {_describe_swap('addresses', evidence, other)}")
         # A host also lists the cards of its macvtap guests, so it takes a card of its own that is missing.
-        if own.node.macs and (found := _foreign_card(reading, own, rack)):
-            text = f"{where} has {found[1].node.name}'s MAC {found[0]}, not {own.node.macs[0]}"
-            lines = "`mac` lines" if _is_named(name, reading.hostname) or _agrees(own, source, rack) else "addresses"
-            yield Contradiction(f"mac:{found[0]}", f"{text}: {_swapped(lines, own, found[1])}")
+        if evidence.node.macs and (found := _find_foreign_mac(reading, evidence, rack)):
+            text = f"{where} has {found[1].node.name}'s MAC {found[0]}, not {evidence.node.macs[0]}"
+            lines = (
+                "`mac` lines"
+                if _matches_hostname(name, reading.hostname) or _agrees_with_bmc(evidence, source, rack)
+                else "addresses"
+            )
+            yield Contradiction(f"mac:{found[0]}", f"{text}: {_describe_swap(lines, evidence, found[1])}")
 
 
-def _crossed(own: Evidence, rack: Rack, *, addresses: bool) -> Iterator[Contradiction]:
-    """One node's BMC and another node's system report the same machine. `addresses`: these are known to be wrong."""
-    for source, host in _HOSTS.items():
+def _find_crossed_nodes(evidence: Evidence, rack: Rack, *, has_wrong_addresses: bool) -> Iterator[Contradiction]:
+    """One node's BMC and another node's system report the same machine.
+
+    `has_wrong_addresses`: the addresses are known to be wrong.
+    """
+    for source, host in _LABEL_BY_HOST_SOURCE.items():
         for mine, theirs in (("bmc", source), (source, "bmc")):
-            for kind, value in own.marks[mine].items():
+            for kind, value in evidence.marks[mine].items():
                 other = rack.only(theirs, value)
-                if other is None or other is own or rack.count(mine, value) != 1:
+                if other is None or other is evidence or rack.count(mine, value) != 1:
                     continue
-                bmc, system = (own, other) if mine == "bmc" else (other, own)
+                bmc, system = (evidence, other) if mine == "bmc" else (other, evidence)
                 # The value may be one that all boards have, until one of the two differs from its own BMC, or another
                 # machine of this model has a UUID of its own.
-                differs = kind in own.marks[theirs] or kind in other.marks[mine]
+                differs = kind in evidence.marks[theirs] or kind in other.marks[mine]
                 unique = kind == "uuid" and rack.count("agreeing model", system.model)
-                if not (differs or unique) or _agrees(own, source, rack) or _agrees(other, source, rack):
+                if (
+                    not (differs or unique)
+                    or _agrees_with_bmc(evidence, source, rack)
+                    or _agrees_with_bmc(other, source, rack)
+                ):
                     continue
                 text = (
                     f"the BMC of {bmc.node.name} ({bmc.routes.get('bmc', '')}) and the {host} of {system.node.name} "
-                    f"are one machine ({_named(system.reading(source), kind)})"
+                    f"are one machine ({_describe_identifier(system.reading(source), kind)})"
                 )
-                wrong = addresses or any(_misaddressed(system, rack))
+                wrong = has_wrong_addresses or any(_find_wrong_address(system, rack))
                 lines = "addresses" if wrong else "`bmc` or `mac` lines" if source == "dhcp" else "`bmc` lines"
-                yield Contradiction(f"crossed:{other.node.name}", f"{text}: {_swapped(lines, own, other)}")
+                yield Contradiction(f"crossed:{other.node.name}", f"{text}: {_describe_swap(lines, evidence, other)}")
 
 
-def _boots_as_another(own: Evidence, rack: Rack) -> Iterator[Contradiction]:
-    """The console of the node's BMC shows another node's network card."""
-    if (reading := own.reading("console")) is not None and (found := _foreign_card(reading, own, rack)):
+def _find_foreign_boot(evidence: Evidence, rack: Rack) -> Iterator[Contradiction]:
+    """The console of the node's BMC shows another node's NIC."""
+    if (reading := evidence.reading("console")) is not None and (found := _find_foreign_mac(reading, evidence, rack)):
         text = f"its console shows {found[1].node.name}'s MAC {found[0]} booting"
-        yield Contradiction(f"boots:{found[0]}", f"{text}: {_swapped('`bmc` or `mac` lines', own, found[1])}")
+        yield Contradiction(
+            f"boots:{found[0]}", f"{text}: {_describe_swap('`bmc` or `mac` lines', evidence, found[1])}"
+        )
 
 
-def _changed(own: Evidence) -> Iterator[Contradiction]:
+def _find_changed_identity(evidence: Evidence) -> Iterator[Contradiction]:
     """A source reports another machine or host name than it did before."""
     for source, who in (("bmc", "its BMC"), ("ssh", "the system at its address")):
-        before, now = own.earlier(source), own.reading(source)
+        before, now = evidence.earlier(source), evidence.reading(source)
         if before is None or now is None:
             continue
-        old, new = marks_of(before), own.marks[source]
+        old, new = marks_of(before), evidence.marks[source]
         kind = next((kind for kind in old if kind in new), "")
         if kind and old[kind] != new[kind]:
-            text = f"{who} reports {_named(now, kind)}, and reported {_named(before, kind)} before"
+            text = (
+                f"{who} reports {_describe_identifier(now, kind)}, "
+                f"and reported {_describe_identifier(before, kind)} before"
+            )
             yield Contradiction(
                 f"changed:{source}", f"{text}. Either the hardware was replaced, or the address is wrong"
             )
         names = short_host_name(before.hostname), short_host_name(now.hostname)
-        expected = names[1] in (names[0], short_host_name(own.node.name)) or f"name:{names[0]}" in own.accepted.waived
-        if not expected and _GENERIC_NAMES.isdisjoint(names):
+        expected = (
+            names[1] in (names[0], short_host_name(evidence.node.name))
+            or f"name:{names[0]}" in evidence.accepted.waived
+        )
+        if not expected and _GENERIC_HOST_NAMES.isdisjoint(names):
             text = f"{who} calls itself {now.hostname}, but its name was {before.hostname} before"
             yield Contradiction("changed:name", f"{text}. Either it was renamed, or the address is wrong")
 
 
-def _off_but_alive(own: Evidence) -> Iterator[Contradiction]:
-    if own.alive:
-        text = f"its BMC ({own.routes.get('bmc', '')}) says off, but {own.alive} at its address"
+def _find_off_but_reachable(evidence: Evidence) -> Iterator[Contradiction]:
+    if evidence.alive:
+        text = f"its BMC ({evidence.routes.get('bmc', '')}) says off, but {evidence.alive} at its address"
         yield Contradiction("off:", f"{text}. Either its `bmc` line or its address belongs to another machine")
 
 
-def _on_but_silent(own: Evidence, rack: Rack) -> Iterator[Contradiction]:
-    """The node's BMC has a running machine that does not answer, and another node runs without one. This is all that
-    shows a swap of BMCs without a UUID, or of a PDU's outlets."""
-    if not own.silent or agreeing(own, rack):
+def _find_powered_but_unreachable(evidence: Evidence, rack: Rack) -> Iterator[Contradiction]:
+    """The node's BMC has a running machine that does not answer, and another node runs without one.
+
+    This is all that shows a swap of BMCs without a UUID, or of a PDU's outlets.
+    """
+    if not evidence.silent or agreeing(evidence, rack):
         return
-    unique = {kind for kind, value in own.marks["bmc"].items() if rack.count("bmc", value) == 1}
+    unique = {kind for kind, value in evidence.marks["bmc"].items() if rack.count("bmc", value) == 1}
     for other in rack.all("alive", ""):
-        if unique.isdisjoint(other.marks["ssh"]):  # otherwise `_crossed` can tell
+        if unique.isdisjoint(other.marks["ssh"]):  # otherwise `_find_crossed_nodes` can tell
             text = (
-                f"its BMC ({own.routes.get('bmc', '')}) says on, but nothing answers at its address. The BMC of "
+                f"its BMC ({evidence.routes.get('bmc', '')}) says on, but nothing answers at its address. The BMC of "
                 f"{other.node.name} says off, but {other.alive} at that node's address"
             )
-            yield Contradiction(f"on:{other.node.name}", f"{text}: {_swapped('`bmc` lines', own, other)}")
+            yield Contradiction(f"on:{other.node.name}", f"{text}: {_describe_swap('`bmc` lines', evidence, other)}")
             return
 
 
-def _differs(own: Evidence, rack: Rack) -> Iterator[Contradiction]:
-    """BMC and system report different machines. Some boards always give their BMC a UUID of its own, so it takes the
-    serial number too, or a machine of the same model where both agree."""
-    bmc = own.marks["bmc"]
+def _find_bmc_system_mismatch(evidence: Evidence, rack: Rack) -> Iterator[Contradiction]:
+    """BMC and system report different machines.
+
+    Some boards always give their BMC a UUID of its own, so it takes the serial number too, or a machine of the same
+    model where both agree.
+    """
+    bmc = evidence.marks["bmc"]
     for source in ("ssh", "installer"):
-        host = own.marks[source]
+        host = evidence.marks[source]
         both = [kind for kind in bmc if kind in host and rack.count("bmc", bmc[kind]) == 1]
         both = [kind for kind in both if rack.count(source, host[kind]) == 1]
         if "uuid" not in both or any(bmc[kind] == host[kind] for kind in both):
             continue
-        if "serial" in both or rack.count(f"agreeing by {own.protocol}", own.model):
-            sides = (_named(own.reading(each), "uuid") for each in ("bmc", source))
-            text = f"its BMC reports {next(sides)}, but the {_HOSTS[source]} at its address reports {next(sides)}"
+        if "serial" in both or rack.count(f"agreeing by {evidence.protocol}", evidence.model):
+            sides = (_describe_identifier(evidence.reading(each), "uuid") for each in ("bmc", source))
+            text = (
+                f"its BMC reports {next(sides)}, "
+                f"but the {_LABEL_BY_HOST_SOURCE[source]} at its address reports {next(sides)}"
+            )
             yield Contradiction(
                 f"differs:{source}", f"{text}. Either its `bmc` line or its address belongs to another machine"
             )
 
 
-def _renamed(own: Evidence, system: str) -> Iterator[Contradiction]:
+def _find_host_name_change(evidence: Evidence, system: str) -> Iterator[Contradiction]:
     """The machine would get the system of another host. NixOS names a system `nixos-system-HOST-VERSION`."""
-    reading, running = own.reading("ssh"), own.facts.system
+    reading, running = evidence.reading("ssh"), evidence.facts.system
     host = short_host_name(reading.hostname) if reading is not None else ""
-    if running is None or "-nixos-system-" not in system or host in (*_GENERIC_NAMES, short_host_name(own.node.name)):
+    if (
+        running is None
+        or "-nixos-system-" not in system
+        or host in (*_GENERIC_HOST_NAMES, short_host_name(evidence.node.name))
+    ):
         return
     named = f"-nixos-system-{host}-"
     if named in running.running.lower() and named not in system.lower():
@@ -427,11 +468,11 @@ def _renamed(own: Evidence, system: str) -> Iterator[Contradiction]:
 # --- helpers ------------------------------------------------------------------------------------------------------
 
 
-def _keys(evidence: Evidence) -> set[tuple[str, str]]:
+def _index_keys_of(evidence: Evidence) -> set[tuple[str, str]]:
     marks = evidence.marks
     keys = {(source, value) for source, each in marks.items() for value in each.values()}
     keys |= {("name", short_host_name(evidence.node.name)), *(("mac", mac) for mac in evidence.node.macs)}
-    keys.add(("whole name", _spellings(evidence.node.name)[0]))
+    keys.add(("whole name", _possible_node_names(evidence.node.name)[0]))
     if (ssh := evidence.reading("ssh")) is not None and ssh.hostname:
         keys.add(("host", short_host_name(ssh.hostname)))
     if "uuid" in marks["bmc"] and marks["bmc"]["uuid"] == marks["ssh"].get("uuid") and evidence.model:
@@ -441,12 +482,14 @@ def _keys(evidence: Evidence) -> set[tuple[str, str]]:
     return keys
 
 
-def _agrees(own: Evidence, source: str, rack: Rack) -> bool:
-    host = own.marks[source]
-    return any(host.get(kind) == value and rack.count("bmc", value) == 1 for kind, value in own.marks["bmc"].items())
+def _agrees_with_bmc(evidence: Evidence, source: str, rack: Rack) -> bool:
+    host = evidence.marks[source]
+    return any(
+        host.get(kind) == value and rack.count("bmc", value) == 1 for kind, value in evidence.marks["bmc"].items()
+    )
 
 
-def _spellings(hostname: str) -> list[str]:
+def _possible_node_names(hostname: str) -> list[str]:
     """Return the node names that a host name may stand for, the longest first: web1-ams-example, web1-ams, web1."""
     labels = canonical_host(hostname).split(".")
     return ["-".join(labels[:count]) for count in range(len(labels), 0, -1)]
@@ -454,18 +497,22 @@ def _spellings(hostname: str) -> list[str]:
 
 def is_other_name(hostname: str, *names: str) -> bool:
     """Whether a host name is a machine's own, as "localhost" is not, and is none of these names."""
-    return short_host_name(hostname) not in _GENERIC_NAMES and not any(_is_named(name, hostname) for name in names)
+    return short_host_name(hostname) not in _GENERIC_HOST_NAMES and not any(
+        _matches_hostname(name, hostname) for name in names
+    )
 
 
-def _is_named(node: str, hostname: str) -> bool:
-    return _spellings(node)[0] in _spellings(hostname) or _spellings(hostname)[0] in _spellings(node)
+def _matches_hostname(node: str, hostname: str) -> bool:
+    return _possible_node_names(node)[0] in _possible_node_names(hostname) or _possible_node_names(hostname)[
+        0
+    ] in _possible_node_names(node)
 
 
-def _namesake(node: str, hostname: str, rack: Rack) -> Evidence | None:
+def _node_with_hostname(node: str, hostname: str, rack: Rack) -> Evidence | None:
     """Return the other node that a host name belongs to. Names are shortened only as far as needed."""
-    if _is_named(node, hostname):
+    if _matches_hostname(node, hostname):
         return None
-    whole = (other for each in _spellings(hostname) if (other := rack.only("whole name", each)) is not None)
+    whole = (other for each in _possible_node_names(hostname) if (other := rack.only("whole name", each)) is not None)
     return next(whole, None) or (
         rack.only("name", short_host_name(hostname)) if short_host_name(hostname) != short_host_name(node) else None
     )
@@ -474,32 +521,35 @@ def _namesake(node: str, hostname: str, rack: Rack) -> Evidence | None:
 def _is_clone(reading: Identity, other: Evidence) -> bool:
     """Whether `other` is another machine with the same host name, as after a copy of its disk."""
     theirs = other.reading("ssh")
-    if theirs is None or not _is_named(theirs.hostname, reading.hostname):
+    if theirs is None or not _matches_hostname(theirs.hostname, reading.hostname):
         return False
     mine, marks = marks_of(reading), other.marks["ssh"]
     return any(marks.get(kind, value) != value for kind, value in mine.items())
 
 
-def _foreign_card(reading: Identity, own: Evidence, rack: Rack) -> tuple[str, Evidence] | None:
+def _find_foreign_mac(reading: Identity, evidence: Evidence, rack: Rack) -> tuple[str, Evidence] | None:
     """Return a MAC of another node among a reading's, with that node, unless one of the node's own is there."""
-    if not set(own.node.macs).isdisjoint(reading.macs):
+    if not set(evidence.node.macs).isdisjoint(reading.macs):
         return None
     return next(((mac, other) for mac in reading.macs if (other := rack.only("mac", mac)) is not None), None)
 
 
-def _swapped(lines: str, one: Evidence, other: Evidence) -> str:
-    return f"the {lines} of {' and '.join(sorted((one.node.name, other.node.name)))} seem to be swapped"
+def _describe_swap(inventory_lines: str, one: Evidence, other: Evidence) -> str:
+    return f"the {inventory_lines} of {' and '.join(sorted((one.node.name, other.node.name)))} seem to be swapped"
 
 
-def _named(reading: Identity | None, kind: str) -> str:
+def _describe_identifier(reading: Identity | None, kind: str) -> str:
     assert reading is not None, "it has a mark"
     return f"UUID {reading.uuid}" if kind == "uuid" else f"serial {reading.serial}"
 
 
 @functools.lru_cache(maxsize=8192)
-def _any_byte_order(uuid: str) -> str:
-    """Return one form for all byte orders of a UUID, "" for a filler. RFC 4122 sends its first three fields big-endian,
-    SMBIOS little-endian, IPMI reverses all 16 bytes (IPMI 2.0, section 20.8), and BMCs use any of the three."""
+def _canonical_uuid(uuid: str) -> str:
+    """Return one form for all byte orders of a UUID, "" for a filler.
+
+    RFC 4122 sends its first three fields big-endian, SMBIOS little-endian, IPMI reverses all 16 bytes (IPMI 2.0,
+    section 20.8), and BMCs use any of the three.
+    """
     try:
         data = bytes.fromhex(uuid.replace("-", ""))
     except ValueError:

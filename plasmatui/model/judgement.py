@@ -1,4 +1,4 @@
-"""What is wrong with a node: the one judgement that screen, commands, plans, metrics and messages use."""
+"""Judge what is wrong with a node, once for the TUI, commands, plans, metrics and alerts."""
 
 from collections.abc import Iterator
 from typing import Final
@@ -22,8 +22,8 @@ from plasmatui.model.words import Power, Severity
 FRESH: Final = 120.0
 """Seconds for which a reading is shown without its age. A watched fault is read again within that time."""
 
-_VERDICTS: Final = tuple(Verdict)
-_KINDS: Final = tuple(PartKind)
+_VERDICTS_WORST_FIRST: Final = tuple(Verdict)
+_PART_KIND_ORDER: Final = tuple(PartKind)
 
 
 class Fault(msgspec.Struct, frozen=True):
@@ -83,22 +83,22 @@ class Judgement(msgspec.Struct, frozen=True):
         return tuple({fault.finding.id: fault.finding for fault in self.faults}.values())
 
 
-_WELL: Final = Judgement()
+_HEALTHY_JUDGEMENT: Final = Judgement()
 
 
 def judge(state: NodeState) -> Judgement:
-    """Judge a node by its findings. One that is off or drained on purpose has none, and is well."""
+    """Judge a node by its findings. One that is off or drained on purpose has none, and is healthy."""
     if not state.findings:
-        return _WELL
+        return _HEALTHY_JUDGEMENT
     faults = [fault for finding in state.findings for fault in _faults_of(finding, _verdict_of(finding, state))]
-    faults.sort(key=_urgency)
+    faults.sort(key=_fault_sort_key)
     counted = tuple(fault for fault in faults if fault.verdict is not Verdict.WELL)
     silenced = tuple(fault for fault in faults if fault.finding.id == PART_SILENCED)
     return Judgement(counted, silenced)
 
 
 def is_up(state: NodeState) -> bool:
-    """Whether nothing speaks against it that a node runs the system on its disks."""
+    """Whether a node runs the system on its disks, as far as anything shows."""
     has_booted = state.stage is None or state.stage.outcome == "healthy"
     is_on = state.power.value is not Power.OFF and not state.runs_installer
     return is_on and has_booted and judge(state).verdict is not Verdict.DOWN
@@ -143,7 +143,10 @@ def _faults_of(finding: Finding, verdict: Verdict) -> Iterator[Fault]:
         yield Fault(verdict, finding, finding.evidence[index : index + 1], part)
 
 
-def _urgency(fault: Fault) -> tuple[int, bool, int]:
-    """Of the warnings, a changed default comes first, since the next boot may fail with it."""
-    place = -1 if fault.part is None or fault.finding.id == NODE_DOWN else _KINDS.index(fault.part.kind)
-    return _VERDICTS.index(fault.verdict), fault.finding.id != GENERATION_DRIFT, place
+def _fault_sort_key(fault: Fault) -> tuple[int, bool, int]:
+    """Return a key that sorts the worst fault first.
+
+    Of the warnings, a changed default comes first, since the next boot may fail with it.
+    """
+    part_rank = -1 if fault.part is None or fault.finding.id == NODE_DOWN else _PART_KIND_ORDER.index(fault.part.kind)
+    return _VERDICTS_WORST_FIRST.index(fault.verdict), fault.finding.id != GENERATION_DRIFT, part_rank

@@ -1,4 +1,4 @@
-"""What shows whether a machine without a login lives. `engine/health/life_signs.py` collects it."""
+"""Signs that a machine is running although no login works. `engine/health/life_signs.py` collects them."""
 
 from enum import StrEnum
 
@@ -25,7 +25,7 @@ class Passphrase(StrEnum):
 
 
 class LifeSigns(msgspec.Struct, frozen=True, omit_defaults=True):
-    """Silence alone proves nothing, so these signs are kept beside it.
+    """What shows whether an unreachable machine is running. No response alone proves nothing.
 
     Attributes:
         is_silent: a login has failed, and so has a service or an operation, or the node shows why. It may have no
@@ -53,6 +53,9 @@ class LifeSigns(msgspec.Struct, frozen=True, omit_defaults=True):
 
     @property
     def reports_lock_up(self) -> bool:
-        """Whether a lock-up explains the silence. Unlike `is_locked_up`, this holds while an operation changes the
-        node, and after a single report. So it may choose words, but never justifies a reset."""
+        """Whether a lock-up explains the silence.
+
+        Unlike `is_locked_up`, this holds while an operation changes the node, and after a single report. So it may
+        choose words, but never justifies a reset.
+        """
         return self.is_locked_up or (not self.answers and SOFT_LOCK_UP in self.last_line.encode(errors="replace"))

@@ -1,4 +1,4 @@
-"""Group the messages of nodes that say the same. Commands, screen and checklist all do it here."""
+"""Group the messages of nodes that say the same, for commands, the TUI and the checklist."""
 
 from __future__ import annotations
 
@@ -8,14 +8,16 @@ from collections.abc import Callable, Iterable
 from dataclasses import dataclass
 from typing import Final
 
-_OWN_NAME: Final = "\0"
+_NODE_NAME_PLACEHOLDER: Final = "\0"
 """Stands for a node's own name in a pattern. No clean text has this character."""
 
-_ADDRESS: Final = re.compile(r"\b\d{1,3}(?:\.\d{1,3}){3}\b")
-_LITERAL: Final = re.compile(r"`[^`]*`|\b(?:plasmatui|ssh(?! to\b))(?: [^\s,;:]+)*|[/@=_-]\0|\0(?:[/_-]|\.\w)")
+_IPV4_ADDRESS_RE: Final = re.compile(r"\b\d{1,3}(?:\.\d{1,3}){3}\b")
+_COMMAND_PATH_OR_HOST_RE: Final = re.compile(
+    r"`[^`]*`|\b(?:plasmatui|ssh(?! to\b))(?: [^\s,;:]+)*|[/@=_-]\0|\0(?:[/_-]|\.\w)"
+)
 """Commands, paths and host names. In them a name becomes NODE, and everywhere else "the node"."""
 
-_STARTS_SENTENCE: Final = re.compile(r"(?:^|(?<=\. ))\0")
+_NAME_AT_SENTENCE_START_RE: Final = re.compile(r"(?:^|(?<=\. ))\0")
 
 
 @dataclass(frozen=True)
@@ -39,9 +41,11 @@ class Group:
         """One message for all of them. That of a single node is not changed."""
         if len(self.messages) == 1:
             return self.messages[0][1]
-        text = _LITERAL.sub(lambda found: found[0].replace(_OWN_NAME, "NODE"), self.pattern)
+        text = _COMMAND_PATH_OR_HOST_RE.sub(
+            lambda found: found[0].replace(_NODE_NAME_PLACEHOLDER, "NODE"), self.pattern
+        )
         return text.replace(
-            _OWN_NAME, "the file" if "/" in self.messages[0][0] else "the node"
+            _NODE_NAME_PLACEHOLDER, "the file" if "/" in self.messages[0][0] else "the node"
         )  # checks group files too
 
 
@@ -51,14 +55,19 @@ def group_messages(messages: Iterable[tuple[str, str]], *, addresses: bool = Fal
     Args:
         addresses: messages may also differ in IPv4 addresses, which then become ADDRESS.
     """
-    groups = _merge([Group([each], each[1]) for each in messages], lambda node, pattern: pattern)
-    groups = _merge(groups, without_name)
-    return _merge(groups, lambda node, pattern: _ADDRESS.sub("ADDRESS", pattern)) if addresses else groups
+    groups = _merge_groups([Group([each], each[1]) for each in messages], lambda node, pattern: pattern)
+    groups = _merge_groups(groups, without_name)
+    return (
+        _merge_groups(groups, lambda node, pattern: _IPV4_ADDRESS_RE.sub("ADDRESS", pattern)) if addresses else groups
+    )
 
 
-def _merge(groups: list[Group], generalise: Callable[[str, str], str]) -> list[Group]:
-    """Only a message that no other node shares is generalised. A name or an address that several nodes mention is not
-    their own, but that of a server or of the node that failed first."""
+def _merge_groups(groups: list[Group], generalise: Callable[[str, str], str]) -> list[Group]:
+    """Merge the groups whose patterns are equal after `generalise`.
+
+    Only a message that no other node shares is generalised. A name or an address that several nodes mention is not
+    their own, but that of a server or of the node that failed first.
+    """
     merged: dict[str, list[tuple[str, str]]] = {}
     for group in groups:
         pattern = group.pattern if group.messages[1:] else generalise(group.messages[0][0], group.pattern)
@@ -67,17 +76,22 @@ def _merge(groups: list[Group], generalise: Callable[[str, str], str]) -> list[G
 
 
 def without_name(node: str, text: str) -> str:
-    """Replace whole words only: n1 is not a part of n10. A regular expression for each node would cost far more."""
+    """Return a text with a placeholder for the node's name.
+
+    Only whole words are replaced: n1 is not a part of n10. A regular expression for each node would cost far more.
+    """
     pattern, *parts = text.split(node)
     for part in parts:
         is_word = not pattern[-1:].isalnum() and not part[:1].isalnum()
-        pattern += (_OWN_NAME if is_word else node) + part
+        pattern += (_NODE_NAME_PLACEHOLDER if is_word else node) + part
     return pattern
 
 
 def for_each(pattern: str, node_set: str) -> str:
     """Fill a pattern of `without_name` with several nodes. "Each of" agrees with its singular verbs."""
-    text = _LITERAL.sub(lambda found: found[0].replace(_OWN_NAME, shlex.quote(node_set)), pattern)
-    text = text.replace(f"{_OWN_NAME}:", f"{node_set}:")
-    text = _STARTS_SENTENCE.sub(lambda _: f"Each of {node_set}", text)
-    return text.replace(_OWN_NAME, f"each of {node_set}")
+    text = _COMMAND_PATH_OR_HOST_RE.sub(
+        lambda found: found[0].replace(_NODE_NAME_PLACEHOLDER, shlex.quote(node_set)), pattern
+    )
+    text = text.replace(f"{_NODE_NAME_PLACEHOLDER}:", f"{node_set}:")
+    text = _NAME_AT_SENTENCE_START_RE.sub(lambda _: f"Each of {node_set}", text)
+    return text.replace(_NODE_NAME_PLACEHOLDER, f"each of {node_set}")

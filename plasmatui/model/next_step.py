@@ -1,4 +1,7 @@
-"""What helps now, as a value. `report/next_steps.py` derives it, and every place that gives advice shows it."""
+"""The next step for a problem: run a command, wait, or do something by hand.
+
+`report/next_steps.py` derives it, and every place that gives advice shows it.
+"""
 
 import shlex
 
@@ -27,7 +30,7 @@ class Basis(msgspec.Struct, frozen=True):
 
 
 class Run(msgspec.Struct, frozen=True, tag="run", tag_field="kind"):
-    """Run a command.
+    """The next step is to run a command.
 
     Attributes:
         name: the command, such as "power on" or "ops retry".
@@ -63,7 +66,7 @@ class Run(msgspec.Struct, frozen=True, tag="run", tag_field="kind"):
 
 
 class Wait(msgspec.Struct, frozen=True, tag="wait", tag_field="kind"):
-    """Do nothing yet.
+    """The next step is to do nothing yet.
 
     Attributes:
         why: one sentence.
@@ -76,7 +79,7 @@ class Wait(msgspec.Struct, frozen=True, tag="wait", tag_field="kind"):
 
 
 class ByHand(msgspec.Struct, frozen=True, tag="by-hand", tag_field="kind"):
-    """A person must look or act.
+    """The next step is for a person to check or do something.
 
     Attributes:
         what: what to do, in one or two sentences. parts: the names of the parts to repair or replace.

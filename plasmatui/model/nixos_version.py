@@ -6,16 +6,19 @@ import re
 from dataclasses import dataclass
 from typing import Final
 
-_VERSION: Final = re.compile(r"(?:^|-)(\d\d\.\d\d)(?:\.(\d{8})\b|(?=[.a-z]|$))")
+_VERSION_RE: Final = re.compile(r"(?:^|-)(\d\d\.\d\d)(?:\.(\d{8})\b|(?=[.a-z]|$))")
 """A store path has the host name and any tags before it. A channel has a number of commits in place of the date."""
 
-_FIRST_YEAR: Final = 2003
+_FIRST_NIXPKGS_YEAR: Final = 2003
 """That of nixpkgs' first commit. A flake input without a commit has the date 19700101."""
 
 
 @dataclass(frozen=True)
 class NixosVersion:
-    """`release`: such as "25.05", so that texts sort like releases. `date`: of its nixpkgs, if it has a real one."""
+    """A NixOS release with the date of its nixpkgs.
+
+    `release`: such as "25.05", so that texts sort like releases. `date`: of its nixpkgs, if it has a real one.
+    """
 
     release: str
     date: datetime.date | None = None
@@ -26,19 +29,21 @@ class NixosVersion:
 
 def parse_version(text: str) -> NixosVersion | None:
     """Find the version in a system's store path, or in the output of nixos-version."""
-    found = _VERSION.findall(text)
+    found = _VERSION_RE.findall(text)
     if not found:
         return None
     release, digits = found[-1]
     with contextlib.suppress(ValueError):
-        if (date := datetime.date.fromisoformat(digits)).year >= _FIRST_YEAR:
+        if (date := datetime.date.fromisoformat(digits)).year >= _FIRST_NIXPKGS_YEAR:
             return NixosVersion(release, date)
     return NixosVersion(release)
 
 
 def downgrade_warning(old: NixosVersion | None, new: NixosVersion | None) -> str | None:
-    """Return a warning if the new version is the older one. A new release may branch off before the old one's last
-    commit, so dates count only within a release."""
+    """Return a warning if the new version is the older one.
+
+    A new release may branch off before the old one's last commit, so dates count only within a release.
+    """
     if old is None or new is None or old.date is None or new.date is None:
         return None
     if new.release < old.release:

@@ -21,12 +21,14 @@ WITH_SYSTEM = INSTALLED | {Lifecycle.JOINING, Lifecycle.INSTALLED}
 
 INSTALL_LOOP = "install-loop"
 
-_NETWORK_ATTEMPT = (Stage.DHCP_LOADER, Stage.TFTP_LOADER, Stage.DHCP_IPXE, Stage.IPXE_SCRIPT)
+_NETWORK_BOOT_STAGES = (Stage.DHCP_LOADER, Stage.TFTP_LOADER, Stage.DHCP_IPXE, Stage.IPXE_SCRIPT)
 
 
 class PowerState(msgspec.Struct, frozen=True):
-    """Power state, since when (Unix seconds), source ("ipmi", "redfish", "command") and the user who caused it ("" for
-    none)."""
+    """A machine's power state, and since when it holds (Unix seconds).
+
+    `source`: "ipmi", "redfish" or "command". `by`: the user who caused it, "" for none.
+    """
 
     value: Power = Power.UNKNOWN
     since: float = 0.0
@@ -92,10 +94,13 @@ class ConsoleState(msgspec.Struct, frozen=True):
 
 
 class Finding(msgspec.Struct, frozen=True):
-    """A problem of a node, from the catalogue in `model.findings`. `subjects`: what each line of evidence is about,
-    for findings about parts and services. `parts`: the names of the parts. `is_polled`: it comes from the answers of
-    services, and not from log lines. An expired certificate or a wrong clock can show in either.
-    `operation`: the number of the operation that it is about, such as a missed update; 0 for none."""
+    """A problem of a node, from the catalogue in `model.findings`.
+
+    `subjects`: what each line of evidence is about, for findings about parts and services. `parts`: the names of the
+    parts. `is_polled`: it comes from the answers of services, and not from log lines. An expired certificate or a wrong
+    clock can show in either. `operation`: the number of the operation that it is about, such as a missed update; 0 for
+    none.
+    """
 
     id: str
     severity: Severity
@@ -175,7 +180,7 @@ class NodeNote(msgspec.Struct, frozen=True):
 
 
 class Attempt(msgspec.Struct, frozen=True):
-    """An operation that has ended on a node.
+    """An operation that has ended on a node, as an attempt to repair it.
 
     Attributes:
         words: such as "power on". end: Unix seconds.
@@ -196,7 +201,7 @@ class Attempt(msgspec.Struct, frozen=True):
 
 
 class PlanCheck(msgspec.Struct, frozen=True):
-    """What the planner says of a command that would be a node's next step.
+    """Whether the planner would accept the command of a node's next step.
 
     Attributes:
         command: `Run.without_nodes`. refusal: why it would be refused; "" if it is accepted.
@@ -262,7 +267,7 @@ class NodeState(msgspec.Struct, frozen=True):
 
     @property
     def proven_system_fails(self) -> bool:
-        """Whether a stopped boot would be the failure of a generation that has worked, so that no older one helps."""
+        """Whether a stopped boot would be that of a generation that has worked, so that no older one helps."""
         return self.default_has_worked and not self.has_crashed
 
     @property
@@ -296,14 +301,14 @@ class NodeState(msgspec.Struct, frozen=True):
         return self.holds_system and self.runs_installer
 
     def _is_in_install_loop(self, stage: StageState) -> bool:
-        """Such a boot counts as stopped, although its installer comes up."""
+        """Whether the installer has come up in an install loop, although such a boot counts as stopped."""
         has_come_up = stage.stage is Stage.INSTALLER_UP and stage.state == "done"
         return has_come_up and self.finding(INSTALL_LOOP) is not None
 
     @property
     def tries_network(self) -> bool:
         """Whether the last sign of its boot is that the firmware asks the network for something to boot."""
-        return self.stage is not None and self.stage.stage in _NETWORK_ATTEMPT
+        return self.stage is not None and self.stage.stage in _NETWORK_BOOT_STAGES
 
     @property
     def may_go_on_to_disk(self) -> bool:
@@ -323,5 +328,5 @@ class NodeState(msgspec.Struct, frozen=True):
 
     @property
     def is_draining(self) -> bool:
-        """The same for a drain that has not ended well."""
+        """Whether a drain has begun, and has not ended successfully."""
         return self.lifecycle in (Lifecycle.DRAINING, Lifecycle.MAINTENANCE) or Lifecycle.DRAINING in self.flags

@@ -1,4 +1,4 @@
-"""Orders, plans and records of operations."""
+"""Orders (what a user asks for), their plans, and the records of the operations that carry them out."""
 
 from collections.abc import Sequence
 
@@ -77,7 +77,9 @@ class PaceChoice(msgspec.Struct, frozen=True, omit_defaults=True):
 
 
 class Basis(msgspec.Struct, frozen=True, omit_defaults=True):
-    """Short digests of what one node's plan rests on. "": unknown, or without meaning for this order.
+    """Short digests of the facts that one node's plan assumes, so that a change can be detected.
+
+    "": unknown, or without meaning for this order.
 
     Attributes:
         entry: its entry in the inventory, with BMC and SSH target.
@@ -112,7 +114,7 @@ class Basis(msgspec.Struct, frozen=True, omit_defaults=True):
 
 
 class ServiceHistory(msgspec.Struct, frozen=True, omit_defaults=True):
-    """What tells a retry whether a node has been in service since the earlier try.
+    """The facts from which a retry learns whether a node has been in service since the earlier try.
 
     Attributes:
         times: how often it has become active. serving: it is seen to work for the cluster now.
@@ -125,7 +127,7 @@ class ServiceHistory(msgspec.Struct, frozen=True, omit_defaults=True):
 
 
 class Summary(msgspec.Struct, frozen=True):
-    """What a person needs to know about a node to confirm that it is disturbed.
+    """What a person needs to know about a node before confirming that it is disrupted.
 
     Attributes:
         machine: which machine it is and who says so ("Dell R650, serial 7XK2M93; BMC and system agree").
@@ -198,7 +200,7 @@ class NodePlan(msgspec.Struct, frozen=True):
 
 
 class Plan(msgspec.Struct, frozen=True):
-    """The effect of an order. It is shown and confirmed before anything is done.
+    """What an order will do to each node. It is shown and confirmed before anything is done.
 
     Attributes:
         cli: the equivalent command line.
@@ -287,7 +289,7 @@ class NodeRecord(msgspec.Struct, frozen=True):
 
     @property
     def disturbed(self) -> bool:
-        """Whether one of `steps` has begun to disturb the node."""
+        """Whether one of `steps` has begun to disrupt the node."""
         return any(step.effect.disturbs and step.result is not StepResult.SKIPPED for step in self.steps)
 
 
@@ -337,7 +339,7 @@ class OperationSummary(msgspec.Struct, frozen=True):
 
 
 class Tally(msgspec.Struct, frozen=True, omit_defaults=True):
-    """What stands for the nodes of an ended operation in lists.
+    """The totals that replace the node records of an ended operation in lists.
 
     Attributes:
         nodes: their names as a node set. done, failed, cancelled: how many ended so.
@@ -394,12 +396,12 @@ class OperationRecord(msgspec.Struct, frozen=True):
 
     @property
     def partial(self) -> bool:
-        """Whether rows or steps are left out, as in a summary."""
+        """Whether rows or steps are omitted, as in a summary."""
         return len(self.nodes) < self.size or any(node.omitted for node in self.nodes)
 
     @property
     def mark(self) -> str:
-        """A unique mark for names of units and files on nodes. No operation of any engine has the same."""
+        """A unique id for names of units and files on nodes. No operation of any engine has the same."""
         return f"{self.engine}-{self.number}" if self.engine else str(self.number)
 
     @property

@@ -1,4 +1,4 @@
-"""Declaration of orders: a struct that is sent to the engine, with its texts and options for users.
+"""Declare orders: structs that ask the engine for an operation, with their texts and options for users.
 
 Command line, `:` line, dialogs, menus, help and documentation are made from the declarations in `model/orders/`.
 """
@@ -32,7 +32,9 @@ class BaseOrder(msgspec.Struct, frozen=True):
 
     def turns(self, copies: int) -> str:
         """Describe how many nodes are worked on at once, if the order sets that instead of the operation's pace.
-        `copies`: number of nodes that systems are copied to in parallel."""
+
+        `copies`: number of nodes that systems are copied to in parallel.
+        """
         return ""
 
 
@@ -79,7 +81,7 @@ class Option(msgspec.Struct, frozen=True):
 
 
 class Act(msgspec.Struct, frozen=True):
-    """A menu entry of the screen. Its dialog gives one order, or offers a choice of several.
+    """A menu entry of the TUI. Its dialog starts one order, or offers a choice of several.
 
     Attributes:
         id: its name in `keymap.yaml`; must never change.
@@ -149,7 +151,7 @@ def order(
     work: str = "",
     **more: Any,
 ) -> Callable[[O], O]:
-    """Declare an order: its title and a note for the screen, or the act that it shares with others."""
+    """Declare an order, with its title and a note for the TUI, or the menu entry that it shares with others."""
     if level == 3:
         more.setdefault("loss", "Destroys data.")
 
@@ -184,44 +186,46 @@ class Setting(msgspec.Struct, frozen=True):
 @cache
 def settings(kind: type[msgspec.Struct]) -> tuple[Setting, ...]:
     """Return all fields that users may set, in the order of declaration."""
-    return tuple(_settings(kind, ()))
+    return tuple(_walk_settings(kind, ()))
 
 
-def _settings(kind: type[msgspec.Struct], path: tuple[str, ...]) -> Iterator[Setting]:
+def _walk_settings(kind: type[msgspec.Struct], path: tuple[str, ...]) -> Iterator[Setting]:
     for field in msgspec.structs.fields(kind):
-        here = (*path, field.name)
+        field_path = (*path, field.name)
         options = tuple(each for each in getattr(field.type, "__metadata__", ()) if isinstance(each, Option))
         if options:
-            yield Setting(here, field.type.__origin__, field.default, options)
+            yield Setting(field_path, field.type.__origin__, field.default, options)
         elif isinstance(field.type, type) and issubclass(field.type, msgspec.Struct):
-            yield from _settings(field.type, here)
+            yield from _walk_settings(field.type, field_path)
 
 
 def filled(kind: type[B], values: Mapping[tuple[str, ...], Any], given: BaseOrder | None = None) -> B:
-    """Make an order from values by the paths of their settings. Other fields come from `given`, or have their
-    defaults."""
-    found = msgspec.to_builtins(given) if given is not None else {}
+    """Make an order from values by the paths of their settings.
+
+    Other fields come from `given`, or have their defaults.
+    """
+    fields = msgspec.to_builtins(given) if given is not None else {}
     for path, value in values.items():
-        inner = found
+        inner = fields
         for name in path[:-1]:
             inner = inner.setdefault(name, {})
         inner[path[-1]] = msgspec.to_builtins(value)
-    return msgspec.convert(found, kind)
+    return msgspec.convert(fields, kind)
 
 
 def command_line(order: BaseOrder, nodes: str) -> str:
-    """Return the command line that gives this order for a node set."""
+    """Return the command line that runs this order on a node set."""
     before, after = [ORDERS[type(order)].words], []
     for setting in settings(type(order)):
         value = setting.of(order)
         if not setting.options[0].flags:
             before.append(shlex.quote(str(value)))
         elif value != setting.usual:
-            after += _words(setting, value)
+            after += _option_words(setting, value)
     return " ".join((*before, nodes, *after))
 
 
-def _words(setting: Setting, value: Any) -> list[str]:
+def _option_words(setting: Setting, value: Any) -> list[str]:
     for option in setting.options[1:]:
         if value == option.sets:
             return [option.names[0]]
@@ -229,7 +233,7 @@ def _words(setting: Setting, value: Any) -> list[str]:
     if isinstance(value, bool):
         return [option.names[0] if value or option.flags.startswith("--no-") else option.flags.split("/")[1]]
     values = value if isinstance(value, tuple) else (value,)
-    return [word for each in values for word in (option.names[0], shell_word(_plain(each)))]
+    return [word for each in values for word in (option.names[0], shell_word(_value_text(each)))]
 
 
 def shell_word(text: str) -> str:
@@ -241,5 +245,5 @@ def shell_word(text: str) -> str:
     return f"$'{''.join(octal)}'"
 
 
-def _plain(value: Any) -> str:
+def _value_text(value: Any) -> str:
     return str(value.value if isinstance(value, Enum) else value)

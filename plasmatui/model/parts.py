@@ -1,4 +1,4 @@
-"""The subjects of a node's faults, and the readings that say whether each is well, has failed, or is unreadable."""
+"""The parts that a node's faults are about, and readings of whether each is healthy, failed or unreadable."""
 
 from enum import StrEnum
 
@@ -28,7 +28,10 @@ class Verdict(StrEnum):
 
 
 class PartKind(StrEnum):
-    """In the order in which parts are shown: what a person can pull out comes before what it belongs to."""
+    """The kinds of parts, in the order in which they are shown.
+
+    What a person can pull out comes before what it belongs to.
+    """
 
     DISK = "disk"
     SUPPLY = "supply"
@@ -80,7 +83,7 @@ class ArrayState(StrEnum):
 
 
 class ArrayRole(StrEnum):
-    """What decides an array's repair, beside its state."""
+    """The kind of an array, which decides its repair together with its state."""
 
     SYSTEM_MIRROR = "system-mirror"
     """The node boots from it, and it lacks a disk, whose replacement must be able to boot. Any other fault of such an
@@ -109,7 +112,7 @@ class ArrayStatus(msgspec.Struct, frozen=True, omit_defaults=True):
 
 
 class Part(msgspec.Struct, frozen=True, omit_defaults=True):
-    """The subject of one line of evidence.
+    """The disk, fan, unit or other part that one line of evidence is about.
 
     Attributes:
         name: tells it from the node's other parts. `ignore_sensors` takes this name.
@@ -161,7 +164,7 @@ class PartFault(msgspec.Struct, frozen=True):
 
 
 class Reading(msgspec.Struct, frozen=True):
-    """What one source says of its parts. A part that it does not name at all has been removed.
+    """What one source reports about its parts. A part that it does not name at all has been removed.
 
     Attributes:
         well, unknown: names of the parts that are well, and of those that it says nothing certain about.

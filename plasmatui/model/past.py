@@ -76,7 +76,7 @@ class PastFault(msgspec.Struct, frozen=True):
 
 
 class FaultHistory(msgspec.Struct, frozen=True, tag="fault-history"):
-    """`unmonitored`: the seconds of that time in which the nodes were not monitored."""
+    """The faults of nodes since a time. `unmonitored`: the seconds of it in which they were not monitored."""
 
     faults: tuple[PastFault, ...] = ()
     unmonitored: float = 0.0

@@ -120,7 +120,7 @@ class Footprint(msgspec.Struct, frozen=True, omit_defaults=True):
 
 
 class NodePosition(msgspec.Struct, frozen=True, omit_defaults=True):
-    """Where a node stands after a failed operation. `standing.position_of` derives it.
+    """The state in which a failed operation has left a node. `standing.position_of` derives it.
 
     Attributes:
         runs, boots: the system that is running, and the one that boots next. Unknown without a `Footprint.switch`.

@@ -1,4 +1,4 @@
-"""What a BMC keeps about its machine's power, whatever the protocol. Much of it may be old."""
+"""What a BMC records about its machine's power, whatever the protocol. Much of it may be old."""
 
 from enum import StrEnum
 
@@ -52,8 +52,11 @@ class RestorePolicy(StrEnum):
 
 
 class PowerRecord(msgspec.Struct, frozen=True):
-    """`stamp`: seconds on the BMC's clock, which may be wrong or count from the BMC's start. None if it has none.
-    `text`: the record in words."""
+    """A record of the BMC's event log that concerns power.
+
+    `stamp`: seconds on the BMC's clock, which may be wrong or count from the BMC's start. None if it has none. `text`:
+    the record in words.
+    """
 
     event: PowerEvent
     stamp: float | None
@@ -61,7 +64,7 @@ class PowerRecord(msgspec.Struct, frozen=True):
 
 
 class PowerReport(msgspec.Struct, frozen=True):
-    """One reading.
+    """One reading of a BMC's power flags and power events.
 
     Attributes:
         flags: those that the BMC reports, and whether each is set.

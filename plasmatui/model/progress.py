@@ -1,4 +1,4 @@
-"""How far an operation is, by the phases that have finished, and how long it still takes, by their times."""
+"""Estimate an operation's progress from its finished phases, and its time left from their durations."""
 
 from __future__ import annotations
 
@@ -47,8 +47,11 @@ class Overdue(msgspec.Struct, frozen=True):
 
 
 class Estimate(msgspec.Struct, frozen=True):
-    """Seconds that something takes in all, and that are left. `guessed`: most of what is left rests on `DEFAULTS`.
-    `fraction`: what has finished, from 0 to 1, None without phases. While a phase is `overdue`, `left` says nothing."""
+    """The seconds that an operation takes in all, and that are left.
+
+    `guessed`: most of what is left rests on `DEFAULTS`. `fraction`: what has finished, from 0 to 1, None without
+    phases. While a phase is `overdue`, `left` says nothing.
+    """
 
     total: float = 0.0
     left: float = 0.0
@@ -57,12 +60,12 @@ class Estimate(msgspec.Struct, frozen=True):
     overdue: Overdue | None = None
 
     def words(self, seconds: float) -> str:
-        """Return `about 22m`."""
+        """Format seconds as an approximate time: `about 22m`."""
         return f"about {rounded_time(seconds)}"
 
 
 def rounded_time(seconds: float) -> str:
-    """Return `22m`. It is rounded, so that the text seldom changes."""
+    """Format seconds as `22m`. It is rounded, so that the text seldom changes."""
     rounded = max(5, 5 * round(seconds / 5)) if seconds < 57.5 else 60 * round(seconds / 60)
     return units.age(rounded) if rounded < 3600 else units.duration(rounded)
 
@@ -83,40 +86,46 @@ def estimate(
     pace: Pace = Pace(),  # noqa: B008 - frozen
     others: Mapping[Phase, float] | None = None,
 ) -> Estimate:
-    """Return the times of nodes that work at this pace, or in waves. A phase is expected to take what it took on the
-    nodes that have passed it, else its usual time at this site, else its default. `others`: the `times_of` the
-    operation's other nodes."""
-    measured, needless = {**(others or {}), **times_of(nodes)}, _needless(nodes)
-    totals, stated, lefts = _Schedule(pace), _Schedule(pace), _Schedule(pace)
+    """Return the times of nodes that work at this pace, or in waves.
+
+    A phase is expected to take what it took on the nodes that have passed it, else its usual time at this site, else
+    its default. `others`: the `times_of` the operation's other nodes.
+    """
+    measured, skipped_phases = {**(others or {}), **times_of(nodes)}, _phases_skipped_by_all(nodes)
+    totals, stated, remaining = _DurationEstimator(pace), _DurationEstimator(pace), _DurationEstimator(pace)
     known = guessed = 0.0
-    late: list[Overdue] = []
+    overdue: list[Overdue] = []
     for node in nodes:
         whole, usual, rest = [0.0, 0.0], [0.0, 0.0], [0.0, 0.0]  # together with other nodes, and in its turn
         for phase in node.phases:
-            if phase.state is PhaseState.SKIPPED or (phase.state is PhaseState.PENDING and phase.phase in needless):
+            if phase.state is PhaseState.SKIPPED or (
+                phase.state is PhaseState.PENDING and phase.phase in skipped_phases
+            ):
                 continue
             planned = measured.get(phase.phase, phase.usual or DEFAULTS[phase.phase])
             if phase.state is PhaseState.RUNNING and spent(phase, now) > planned + GRACE:
-                late.append(Overdue(node.node, phase.phase, spent(phase, now), measured.get(phase.phase, phase.usual)))
-            turn = bool(node.wave) and phase.phase not in BEFORE_THE_TURN
-            whole[turn] += planned
-            usual[turn] += phase.usual or DEFAULTS[phase.phase]
+                overdue.append(
+                    Overdue(node.node, phase.phase, spent(phase, now), measured.get(phase.phase, phase.usual))
+                )
+            is_in_turn = bool(node.wave) and phase.phase not in BEFORE_THE_TURN
+            whole[is_in_turn] += planned
+            usual[is_in_turn] += phase.usual or DEFAULTS[phase.phase]
             if phase.state in (PhaseState.PENDING, PhaseState.RUNNING) and not node.state.ended:
                 left = max(planned - spent(phase, now), OVERDUE * planned)
-                rest[turn] += left
+                rest[is_in_turn] += left
                 if phase.usual or phase.phase in measured:
                     known += left
                 else:
                     guessed += left
-        totals.add(node.wave, *whole, begun=False)
-        stated.add(node.wave, *usual, begun=False)
-        lefts.add(node.wave, *rest, begun=bool(node.steps) or node.state.ended)
+        totals.add(node.wave, *whole, has_started=False)
+        stated.add(node.wave, *usual, has_started=False)
+        remaining.add(node.wave, *rest, has_started=bool(node.steps) or node.state.ended)
     total = max(totals.seconds, stated.seconds) if guessed > known else totals.seconds
-    latest = max(late, key=lambda each: each.seconds - each.usual, default=None)
-    return Estimate(total, lefts.seconds, guessed > known, _finished(nodes), latest)
+    latest = max(overdue, key=lambda each: each.seconds - each.usual, default=None)
+    return Estimate(total, remaining.seconds, guessed > known, _finished_fraction(nodes), latest)
 
 
-def _finished(nodes: Sequence[NodeRecord]) -> float | None:
+def _finished_fraction(nodes: Sequence[NodeRecord]) -> float | None:
     """Return the share of the phases that have ended, each weighed by its usual time. Skipped ones are no work."""
     ended = whole = 0.0
     for node in nodes:
@@ -130,7 +139,7 @@ def _finished(nodes: Sequence[NodeRecord]) -> float | None:
 
 
 def expected(node: NodePlan) -> NodeRecord:
-    """Return a node as its operation will begin, without the reboot that it will not need."""
+    """Return the record with which a node will begin its operation, without a reboot that it will not need."""
     known = node.consequences
     stays_up = known.reboots is Reboot.NO and known.way_back is not WayBack.NOT_NEEDED
     phases = (PhaseRecord(Phase(name), usual=usual) for name, usual in known.phases.items())
@@ -148,42 +157,45 @@ def estimate_of_plan(plan: Plan) -> Estimate:
 
 
 def times_of(nodes: Sequence[NodeRecord]) -> Mapping[Phase, float]:
-    """Return what the phases took. A node that had nothing to change says nothing about those that have."""
+    """Return the median seconds of each finished phase.
+
+    A node that had nothing to change says nothing about those that have.
+    """
     times: dict[Phase, list[float]] = {}
-    for node in filter(_worked, nodes):
+    for node in filter(_had_changes, nodes):
         for phase in node.phases:
             if phase.state is PhaseState.DONE:
                 times.setdefault(phase.phase, []).append(phase.seconds)
     return {phase: median(seconds) for phase, seconds in times.items()}
 
 
-def _worked(node: NodeRecord) -> bool:
+def _had_changes(node: NodeRecord) -> bool:
     return not any(each.phase is Phase.SWITCH and each.state is PhaseState.SKIPPED for each in node.phases)
 
 
-def _needless(nodes: Sequence[NodeRecord]) -> set[Phase]:
+def _phases_skipped_by_all(nodes: Sequence[NodeRecord]) -> set[Phase]:
     """Return the phases that every node skipped which is done with real work, as the reboot of a small update."""
-    done = [node for node in nodes if node.state is OperationState.DONE and node.wave and _worked(node)]
+    done = [node for node in nodes if node.state is OperationState.DONE and node.wave and _had_changes(node)]
     skipped = [{each.phase for each in node.phases if each.state is PhaseState.SKIPPED} for node in done]
     return set.intersection(*skipped) if skipped else set()
 
 
-class _Schedule:
-    """Adds up work that is shared among `pace.parallel` places, and waves that follow it one after the other."""
+class _DurationEstimator:
+    """Adds up work that is shared among `pace.parallel` slots, and the waves that follow it one by one."""
 
     def __init__(self, pace: Pace) -> None:
         self._pace = pace
-        self._sum = self._longest = 0.0
-        self._starts = 0
-        self._waves: dict[int, float] = {}
+        self._shared_seconds = self._longest_shared_seconds = 0.0
+        self._pending_starts = 0
+        self._seconds_by_wave: dict[int, float] = {}
 
-    def add(self, wave: int, shared: float, turn: float, *, begun: bool) -> None:
-        self._sum += shared
-        self._longest = max(self._longest, shared)
-        self._starts += not begun and not wave
-        self._waves[wave] = max(self._waves.get(wave, 0.0), turn)
+    def add(self, wave: int, shared_seconds: float, turn_seconds: float, *, has_started: bool) -> None:
+        self._shared_seconds += shared_seconds
+        self._longest_shared_seconds = max(self._longest_shared_seconds, shared_seconds)
+        self._pending_starts += not has_started and not wave
+        self._seconds_by_wave[wave] = max(self._seconds_by_wave.get(wave, 0.0), turn_seconds)
 
     @property
     def seconds(self) -> float:
-        last = max(0, self._starts - 1) * self._pace.stagger + self._longest
-        return max(last, self._sum / max(1, self._pace.parallel)) + sum(self._waves.values())
+        last = max(0, self._pending_starts - 1) * self._pace.stagger + self._longest_shared_seconds
+        return max(last, self._shared_seconds / max(1, self._pace.parallel)) + sum(self._seconds_by_wave.values())

@@ -1,4 +1,4 @@
-"""Version and frame size of the protocol (`wire`). They stand apart for clients that load only a few messages."""
+"""Version and frame size of the protocol (`wire`), kept separate for clients that load few messages."""
 
 PROTOCOL = 36
 """Increase this whenever a struct of `wire` changes in a way that an older side cannot read."""

@@ -1,5 +1,4 @@
-"""State of network boot as the engine sees it from its host: services, published images, rendered and deployed
-files."""
+"""The state of network boot on the engine's host: services, images, rendered and deployed files."""
 
 from enum import StrEnum
 
@@ -24,22 +23,27 @@ class PxeService(msgspec.Struct, frozen=True):
 
 
 class AskPxeServices(msgspec.Struct, frozen=True, tag="pxe-services"):
-    """Check the services that machines boot from. Reply: `PxeServices`. A result of the last seconds is reused,
-    unless `fresh`."""
+    """Check the services that machines boot from.
+
+    Reply: `PxeServices`. A result of the last seconds is reused, unless `fresh`.
+    """
 
     fresh: bool = False
 
 
 class PxeServices(msgspec.Struct, frozen=True, tag="pxe-services"):
-    """`at`: Unix seconds of the check."""
+    """The state of all services that machines boot from. `at`: Unix seconds of the check."""
 
     services: tuple[PxeService, ...]
     at: float
 
 
 class ImageState(StrEnum):
-    """`whole`: all files exist with the sizes in the manifest; `verified`: read, and all checks passed; `damaged`:
-    it cannot be booted."""
+    """What is known about a published image.
+
+    `whole`: all files exist with the sizes in the manifest; `verified`: read, and all checks passed; `damaged`: it
+    cannot be booted.
+    """
 
     WHOLE = "whole"
     VERIFIED = "verified"
@@ -55,7 +59,7 @@ class ImageFile(msgspec.Struct, frozen=True):
 
 
 class ImageCheck(msgspec.Struct, frozen=True):
-    """`ok` is False if the problem keeps machines from booting, None for a warning."""
+    """One check of an image. `ok` is False if the problem keeps machines from booting, None for a warning."""
 
     name: str
     ok: bool | None
@@ -125,8 +129,11 @@ class Images(msgspec.Struct, frozen=True, tag="images"):
 
 
 class VerifyImage(msgspec.Struct, frozen=True, tag="verify-image"):
-    """Read all bytes of a version and check them. Takes as long as the disk needs, and can be cancelled. Items:
-    `ImageProgress`, then `ImageVerified`. Reply: `ImageVerified`."""
+    """Read all bytes of a version and check them.
+
+    Takes as long as the disk needs, and can be cancelled. Items: `ImageProgress`, then `ImageVerified`. Reply:
+    `ImageVerified`.
+    """
 
     version: str
 
@@ -144,22 +151,30 @@ class ImageVerified(msgspec.Struct, frozen=True, tag="image-verified"):
 
 
 class ActivateImage(msgspec.Struct, frozen=True, tag="activate-image"):
-    """Let machines of its profile boot this version from now on. Reply: `ImageSwitched`; Problem "refused" if it is
-    incomplete or the store cannot be written."""
+    """Let machines of its profile boot this version from now on.
+
+    Reply: `ImageSwitched`; Problem "refused" if it is incomplete or the store cannot be written.
+    """
 
     version: str
 
 
 class RollBackImage(msgspec.Struct, frozen=True, tag="roll-back-image"):
-    """Let machines of a profile boot `version`, which was active before. Reply: `ImageSwitched`; Problem "refused"
-    if a rollback would now activate another version, or as in `ActivateImage`."""
+    """Let machines of a profile boot `version`, which was active before.
+
+    Reply: `ImageSwitched`; Problem "refused" if a rollback would now activate another version, or as in
+    `ActivateImage`.
+    """
 
     profile: str
     version: str
 
 
 class ImageSwitched(msgspec.Struct, frozen=True, tag="image-switched"):
-    """`warnings`: what still needs to be done, for example to the boot script."""
+    """The reply that a profile's active image has changed.
+
+    `warnings`: what still needs to be done, for example to the boot script.
+    """
 
     profile: str
     before: str
@@ -195,8 +210,10 @@ class DriftFile(msgspec.Struct, frozen=True):
 
 
 class AskDrift(msgspec.Struct, frozen=True, tag="drift"):
-    """Compare the deployed files with those rendered from the present inventory. Reply: `Drift`. `fresh`: as in
-    `AskPxeServices`."""
+    """Compare the deployed files with those rendered from the present inventory.
+
+    Reply: `Drift`. `fresh`: as in `AskPxeServices`.
+    """
 
     fresh: bool = False
 
@@ -226,8 +243,10 @@ class AskDriftDiff(msgspec.Struct, frozen=True, tag="drift-diff"):
 
 
 class DriftDiff(msgspec.Struct, frozen=True, tag="drift-diff"):
-    """A unified diff from the deployed file to the rendered one, as clean lines; empty if they are equal. `more`:
-    number of lines left out."""
+    """A unified diff from the deployed file to the rendered one, as clean lines; empty if they are equal.
+
+    `more`: number of lines left out.
+    """
 
     file: DriftFile
     lines: tuple[str, ...]

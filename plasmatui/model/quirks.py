@@ -9,7 +9,7 @@ from typing import Final
 
 @dataclass(frozen=True)
 class Quirk:
-    """A behaviour that only the maker or the inventory (`quirks:`) gives away.
+    """A BMC's behaviour that is known only from its maker or from the inventory (`quirks:`).
 
     Attributes:
         makers: the Redfish `Manufacturer` in lower case, or the IANA number in IPMI's Get Device ID.

@@ -1,4 +1,4 @@
-"""The repairs of each cause. `recover` runs them, and the next step shows the command or the work by hand."""
+"""The repairs for each cause. `recover` runs them, and the next step shows the command or the manual work."""
 
 from collections.abc import Mapping
 from dataclasses import dataclass, field, replace
@@ -81,7 +81,7 @@ class Repair(StrEnum):
 
 @dataclass(frozen=True)
 class Treatment:
-    """What helps against one cause. In the texts, NODE stands for the node.
+    """The advice and the repairs for one cause. In the texts, NODE stands for the node.
 
     Attributes:
         fact: the cause in one sentence.
@@ -115,14 +115,16 @@ class Treatment:
     title: str = ""
 
 
-_ASK: Final = "Check that nobody is working on it."
-_ON_PURPOSE: Final = "Before you power it on, rule out a UPS shutdown, fencing, and maintenance by a colleague."
-_FIX_UNIT: Final = "Read the unit's log, and correct what it reports."
-_FOR_SERVICES: Final = (Repair.RESTART, Repair.REBOOT, Repair.ROLLBACK)
-_LOCKED: Final = "NODE is waiting for its disk passphrase."
-_AT_PROMPT: Final = "waiting for passphrase"
-_CHECK_SHARED: Final = "Check the switch and the power feed."
-_IF_DEAD: Final = "Run `plasmatui power cycle NODE` only if its console shows that it has hung."
+_CHECK_NOBODY_WORKS_TEXT: Final = "Check that nobody is working on it."
+_RULE_OUT_SHUTDOWN_TEXT: Final = (
+    "Before you power it on, rule out a UPS shutdown, fencing, and maintenance by a colleague."
+)
+_FIX_UNIT_TEXT: Final = "Read the unit's log, and correct what it reports."
+_SERVICE_REPAIRS: Final = (Repair.RESTART, Repair.REBOOT, Repair.ROLLBACK)
+_LOCKED_DISK_TEXT: Final = "NODE is waiting for its disk passphrase."
+_LOCKED_DISK_TITLE: Final = "waiting for passphrase"
+_CHECK_SWITCH_AND_FEED_TEXT: Final = "Check the switch and the power feed."
+_CYCLE_IF_HUNG_TEXT: Final = "Run `plasmatui power cycle NODE` only if its console shows that it has hung."
 
 TREATMENTS: Final = {
     Cause.RESCUE: Treatment("NODE was booted for a rescue.", "Finish the rescue.", RESCUE, BOOT_DISK, needs_bmc=True),
@@ -131,9 +133,16 @@ TREATMENTS: Final = {
         "Check its console and BMC before any power action, because interrupting a flash can brick the board.",
         AFTER_COMMAND,
     ),
-    Cause.SHUT_DOWN: Treatment("NODE was shut down cleanly.", _ON_PURPOSE, DOWN, POWER_ON, repairs=(Repair.POWER_ON,)),
+    Cause.SHUT_DOWN: Treatment(
+        "NODE was shut down cleanly.", _RULE_OUT_SHUTDOWN_TEXT, DOWN, POWER_ON, repairs=(Repair.POWER_ON,)
+    ),
     Cause.FIRMWARE_SETUP: Treatment(
-        "NODE is in its firmware setup.", _ASK, DOWN, BOOT_DISK, needs_bmc=True, title="in firmware setup"
+        "NODE is in its firmware setup.",
+        _CHECK_NOBODY_WORKS_TEXT,
+        DOWN,
+        BOOT_DISK,
+        needs_bmc=True,
+        title="in firmware setup",
     ),
     Cause.CONSOLE_IN_USE: Treatment(
         "Someone is typing on the console of NODE.", "Unless that is you, let them finish.", CONSOLE, RECOVER
@@ -147,7 +156,9 @@ TREATMENTS: Final = {
         same_fact_as=(IN_INSTALLER,),
         needs_bmc=True,
     ),
-    Cause.POSSIBLE_RESCUE: Treatment("NODE has booted an installer.", _ASK, INSTALLER, BOOT_DISK, needs_bmc=True),
+    Cause.POSSIBLE_RESCUE: Treatment(
+        "NODE has booted an installer.", _CHECK_NOBODY_WORKS_TEXT, INSTALLER, BOOT_DISK, needs_bmc=True
+    ),
     Cause.HOSTERS_RESCUE: Treatment(
         "NODE has a different host key, so it may be in its provider's rescue system.",
         "Confirm that in the provider's control panel.",
@@ -156,14 +167,23 @@ TREATMENTS: Final = {
         repairs=(Repair.LAST_GOOD,),
     ),
     Cause.PASSPHRASE: Treatment(
-        _LOCKED, "Enter it on its console.", UNLOCK, RECOVER, True, (Repair.UNLOCK,), title=_AT_PROMPT
+        _LOCKED_DISK_TEXT,
+        "Enter it on its console.",
+        UNLOCK,
+        RECOVER,
+        True,
+        (Repair.UNLOCK,),
+        title=_LOCKED_DISK_TITLE,
     ),
     Cause.PASSPHRASE_NOT_STORED: Treatment(
-        _LOCKED, "No passphrase is stored for it, so enter it on its console.", UNLOCK, title=_AT_PROMPT
+        _LOCKED_DISK_TEXT,
+        "No passphrase is stored for it, so enter it on its console.",
+        UNLOCK,
+        title=_LOCKED_DISK_TITLE,
     ),
     Cause.SHARED_OUTAGE: Treatment(
         "NODE became unreachable at the same time as other nodes.",
-        f"{_CHECK_SHARED} {_IF_DEAD}",
+        f"{_CHECK_SWITCH_AND_FEED_TEXT} {_CYCLE_IF_HUNG_TEXT}",
         TOGETHER,
     ),
     Cause.DOWN_AT_HOSTER: Treatment(
@@ -183,7 +203,7 @@ TREATMENTS: Final = {
     ),
     Cause.POWER: Treatment(
         "NODE is off.",
-        _ON_PURPOSE,
+        _RULE_OUT_SHUTDOWN_TEXT,
         DOWN,
         POWER_ON,
         repairs=(Repair.POWER_ON,),
@@ -238,7 +258,7 @@ TREATMENTS: Final = {
     Cause.NEVER_SEEN: Treatment("NODE has never responded.", "Check its console.", DOWN),
     Cause.SILENT: Treatment(
         "NODE is not responding.",
-        f"Check its network link, and that it is not writing firmware or a crash dump. {_IF_DEAD}",
+        f"Check its network link, and that it is not writing firmware or a crash dump. {_CYCLE_IF_HUNG_TEXT}",
         DOWN,
         RECOVER,
         repairs=(Repair.REBOOT,),
@@ -289,23 +309,23 @@ TREATMENTS: Final = {
         "Check whether the service is still starting, or is waiting for a dependency such as its database.",
         FAILED_CHECK,
         RECOVER,
-        repairs=_FOR_SERVICES,
+        repairs=_SERVICE_REPAIRS,
         same_fact_as=OF_SERVICES,
     ),
     Cause.SERVICE_STOPPED: Treatment(
         "A service on NODE was stopped, and did not crash.",
-        _ASK,
+        _CHECK_NOBODY_WORKS_TEXT,
         STOPPED_SERVICE,
         START_UNITS,
-        repairs=_FOR_SERVICES,
+        repairs=_SERVICE_REPAIRS,
     ),
     Cause.SERVICE_FAILED: Treatment(
         "A service unit on NODE has failed.",
-        _FIX_UNIT,
+        _FIX_UNIT_TEXT,
         FAILED_UNIT,
         START_UNITS,
         is_clear=True,
-        repairs=_FOR_SERVICES,
+        repairs=_SERVICE_REPAIRS,
         same_fact_as=(UNIT_FAILED,),
     ),
     Cause.WORKLOAD: Treatment(
@@ -316,7 +336,7 @@ TREATMENTS: Final = {
     ),
     Cause.UNIT: Treatment(
         "A unit on NODE has failed.",
-        f"{_FIX_UNIT} The node's services work, so it is not rebooted for that.",
+        f"{_FIX_UNIT_TEXT} The node's services work, so it is not rebooted for that.",
         command=START_UNITS,
         repairs=(Repair.RESTART,),
         findings=(UNIT_FAILED,),
@@ -341,7 +361,9 @@ FOR_LOGIN: Final = {
 }
 """What to do for `Cause.LOGIN` if sshd answers, so that the network is not at fault."""
 
-FOR_WHOLE_OUTAGE: Final = f"{_CHECK_SHARED} Power-cycle a node only if its own console shows that it has hung."
+FOR_WHOLE_OUTAGE: Final = (
+    f"{_CHECK_SWITCH_AND_FEED_TEXT} Power-cycle a node only if its own console shows that it has hung."
+)
 """What to do about several nodes of `Cause.SHARED_OUTAGE`. It has no command, which would restart them all."""
 
 FOR_REJECTED_UPDATE: Final = "Correct the configuration before the next update."
@@ -355,14 +377,14 @@ BEFORE_POWER_ON: Final = {
     OffReason.POWER_FAULT: "Check its power supplies and cabling before you power it on.",
     OffReason.OPEN_LID: "Make sure that nobody is working inside it, and close the lid.",
     OffReason.COMMAND: "Before you power it on, rule out fencing by its cluster, and maintenance by a colleague.",
-    OffReason.BUTTON: _ASK,
+    OffReason.BUTTON: _CHECK_NOBODY_WORKS_TEXT,
     OffReason.WATCHDOG: "Check its console history for the cause of the hang.",
 }
 """What to do for `Cause.POWER` if the BMC gives one of these reasons."""
 
 ACTIONS: Final = {
     NODE_DOWN: "Check its power cords and its switch port.",
-    POWER_LOST: _ON_PURPOSE,
+    POWER_LOST: _RULE_OUT_SHUTDOWN_TEXT,
     LOGIN_LOST: "Log in on its console, and check its network and sshd.",
     IN_INSTALLER: "Check its boot order, and that its system disk is present.",
     "restarted": "If it happens again, check its kernel, memory and power.",
@@ -378,8 +400,8 @@ ACTIONS: Final = {
     "mirror-degraded": "Replace the failed disk, unless the array is already rebuilding.",
     "storage-missing": "Stop the services that use it, so that they do not write to the root disk. Then get it back.",
     "storage-not-mounted": "Unlock or connect the disk, and mount it.",
-    UNIT_FAILED: _FIX_UNIT,
-    "unit-warning": _FIX_UNIT,
+    UNIT_FAILED: _FIX_UNIT_TEXT,
+    "unit-warning": _FIX_UNIT_TEXT,
     "service-silent": "Check that the service is running, and that no firewall blocks its port.",
     "service-unhealthy": "Check the service and its dependencies.",
     "services-not-seen": "Check its address and its firewall.",

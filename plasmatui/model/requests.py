@@ -53,8 +53,11 @@ class PlanOrder(msgspec.Struct, frozen=True, tag="plan"):
 
 
 class KeepPlan(msgspec.Struct, frozen=True, tag="keep-plan"):
-    """Let this client's newest `PlanOrder` go on even if its request or connection ends. Reply: `PlanKept`, or `Done`
-    if that plan is no longer being made. `retry_of`: the operation that the plan is to retry."""
+    """Let this client's newest `PlanOrder` continue even if its request or connection ends.
+
+    Reply: `PlanKept`, or `Done` if that plan is no longer being made. `retry_of`: the operation that the plan is to
+    retry.
+    """
 
     retry_of: int = 0
 
@@ -127,8 +130,10 @@ class HoldOperation(msgspec.Struct, frozen=True, tag="hold-operation"):
 
 
 class ReleaseOperation(msgspec.Struct, frozen=True, tag="release-operation"):
-    """Continue a held operation, or answer the question of one of its nodes (`NodeRecord.answers`). Reply:
-    `OperationReply`; Problem "refused" if that node has no question or does not accept the answer."""
+    """Continue a held operation, or answer the question of one of its nodes (`NodeRecord.answers`).
+
+    Reply: `OperationReply`; Problem "refused" if that node has no question or does not accept the answer.
+    """
 
     number: int
     node: str = ""
@@ -160,8 +165,11 @@ class AskOperationLog(msgspec.Struct, frozen=True, tag="operation-log"):
 
 
 class ListOperations(msgspec.Struct, frozen=True, tag="operations"):
-    """List operations, newest first. Reply: `Operations`. `number` selects one; else only those before number
-    `before` (0: the newest). `summaries`: as for `Watch`."""
+    """List operations, newest first.
+
+    Reply: `Operations`. `number` selects one; else only those before number `before` (0: the newest). `summaries`: as
+    for `Watch`.
+    """
 
     limit: int = 50
     number: int = 0
@@ -170,8 +178,10 @@ class ListOperations(msgspec.Struct, frozen=True, tag="operations"):
 
 
 class ListEvents(msgspec.Struct, frozen=True, tag="events"):
-    """List events of one node or of all (""), newest first, older than number `before` (0: the newest). Reply:
-    `Events`."""
+    """List events of one node or of all (""), newest first, older than number `before` (0: the newest).
+
+    Reply: `Events`.
+    """
 
     node: str = ""
     before: int = 0
@@ -207,8 +217,10 @@ class ConsoleClose(msgspec.Struct, frozen=True, tag="console-close"):
 
 
 class ConsoleHistory(msgspec.Struct, frozen=True, tag="console-history"):
-    """Read at most `length` bytes of the recording from `offset`. Reply: `ConsoleChunk`, which may begin later than
-    requested."""
+    """Read at most `length` bytes of the recording from `offset`.
+
+    Reply: `ConsoleChunk`, which may begin later than requested.
+    """
 
     node: str
     offset: int
@@ -216,8 +228,10 @@ class ConsoleHistory(msgspec.Struct, frozen=True, tag="console-history"):
 
 
 class ConsolePen(msgspec.Struct, frozen=True, tag="console-pen"):
-    """Start or stop typing on a console; one client can at a time. `steal`: take over from another one. Reply:
-    `ConsoleReply`; Problem "pen-held" says who is typing."""
+    """Start or stop typing on a console; one client can at a time.
+
+    `steal`: take over from another one. Reply: `ConsoleReply`; Problem "pen-held" says who is typing.
+    """
 
     node: str
     take: bool = True
@@ -249,8 +263,10 @@ class AskEngine(msgspec.Struct, frozen=True, tag="engine"):
 
 
 class StopEngine(msgspec.Struct, frozen=True, tag="stop"):
-    """Shut the engine down cleanly. Reply: `Done`, then `Goodbye`. Problem "busy" while operations run, unless
-    `force`."""
+    """Shut the engine down cleanly.
+
+    Reply: `Done`, then `Goodbye`. Problem "busy" while operations run, unless `force`.
+    """
 
     force: bool = False
 
@@ -275,8 +291,10 @@ class AskTimeline(msgspec.Struct, frozen=True, tag="timeline"):
 
 
 class ListLogs(msgspec.Struct, frozen=True, tag="logs"):
-    """List at most `limit` matching lines before `seq` (0: the newest), or after it with `forward`. The nearest
-    lines are returned, sorted by time. Reply: `LogPage`."""
+    """List at most `limit` matching lines before `seq` (0: the newest), or after it with `forward`.
+
+    The nearest lines are returned, sorted by time. Reply: `LogPage`.
+    """
 
     filter: LogFilter = LogFilter()
     seq: int = 0
@@ -292,8 +310,10 @@ class ListOldLogs(msgspec.Struct, frozen=True, tag="old-logs"):
 
 
 class FollowLogs(msgspec.Struct, frozen=True, tag="follow-logs"):
-    """Subscribe to new lines that match a filter, which replaces an earlier one. None ends it. Reply: `Done`; then
-    `LogLines` are pushed."""
+    """Subscribe to new lines that match a filter, which replaces an earlier one.
+
+    None ends it. Reply: `Done`; then `LogLines` are pushed.
+    """
 
     filter: LogFilter | None
 
@@ -307,8 +327,9 @@ class SearchLogs(msgspec.Struct, frozen=True, tag="search-logs"):
 
 
 class MakeBundle(msgspec.Struct, frozen=True, tag="bundle"):
-    """Write an incident bundle of `nodes` into `directory`. It is created with mode 0700 and must not contain a
-    bundle yet. Reply: `BundleReply`.
+    """Write an incident bundle of `nodes` into `directory`.
+
+    It is created with mode 0700 and must not contain a bundle yet. Reply: `BundleReply`.
 
     Attributes:
         nodes: if empty, those of `operation`.
@@ -327,8 +348,10 @@ class MakeBundle(msgspec.Struct, frozen=True, tag="bundle"):
 
 
 class EnrolNode(msgspec.Struct, frozen=True, tag="enrol"):
-    """Add a machine to the inventory, or a card to a node. Reply: `EnrolReply` with the diff; written only with
-    `apply`."""
+    """Add a machine to the inventory, or a NIC to a node.
+
+    Reply: `EnrolReply` with the diff; written only with `apply`.
+    """
 
     name: str
     mac: str
@@ -339,8 +362,10 @@ class EnrolNode(msgspec.Struct, frozen=True, tag="enrol"):
 
 
 class SilenceParts(msgspec.Struct, frozen=True, tag="silence"):
-    """Add the names of faulty parts to a node's `ignore_sensors`, or remove names. Reply: `SilencedParts`. The
-    inventory is written only with `apply`."""
+    """Add the names of faulty parts to a node's `ignore_sensors`, or remove names.
+
+    Reply: `SilencedParts`. The inventory is written only with `apply`.
+    """
 
     node: str
     add: tuple[str, ...] = ()
@@ -349,21 +374,26 @@ class SilenceParts(msgspec.Struct, frozen=True, tag="silence"):
 
 
 class LookHealth(msgspec.Struct, frozen=True, tag="look-health"):
-    """Check every service and raft group now, including those that did not answer before. Reply: `Done` when all
-    have answered or timed out; the results come with `Changes`. `nodes`: only the services of these."""
+    """Check every service and raft group now, including those that did not answer before.
+
+    Reply: `Done` when all have answered or timed out; the results come with `Changes`. `nodes`: only the services of
+    these.
+    """
 
     nodes: tuple[str, ...] = ()
 
 
 class Here(msgspec.Struct, frozen=True, tag="here"):
-    """Show other clients what this one looks at ("nodes", "console node01"). Reply: `Done`."""
+    """Tell other clients which view this one shows ("nodes", "console node01"). Reply: `Done`."""
 
     place: str
 
 
 class PutNote(msgspec.Struct, frozen=True, tag="note"):
-    """Add a note to a node; with `clear`, remove all its notes. Reply: `Done`; Problem "refused" if the note is too
-    long or there are too many."""
+    """Add a note to a node; with `clear`, remove all its notes.
+
+    Reply: `Done`; Problem "refused" if the note is too long or there are too many.
+    """
 
     node: str
     text: str = ""
@@ -371,8 +401,10 @@ class PutNote(msgspec.Struct, frozen=True, tag="note"):
 
 
 class LockNodes(msgspec.Struct, frozen=True, tag="lock"):
-    """Keep other users from changing nodes, until Unix seconds `until` (0: until they are unlocked). Reply: `Done`;
-    Problem "locked" if another user has locked one of them."""
+    """Keep other users from changing nodes, until Unix seconds `until` (0: until they are unlocked).
+
+    Reply: `Done`; Problem "locked" if another user has locked one of them.
+    """
 
     nodes: tuple[str, ...]
     reason: str
@@ -393,15 +425,19 @@ class AskTrend(msgspec.Struct, frozen=True, tag="trend"):
 
 
 class CheckReplication(msgspec.Struct, frozen=True, tag="check-replication"):
-    """Write a value into the raft groups of Chainfire and FlareDB, and read it at the other members. Reply:
-    `Replications`."""
+    """Write a value into the raft groups of Chainfire and FlareDB, and read it at the other members.
+
+    Reply: `Replications`.
+    """
 
 
 class AskJournal(msgspec.Struct, frozen=True, tag="journal"):
-    """Read the newest journal lines of a service in the node's profile, including its first-boot unit. Reply:
-    `Journal`; Problem "unsupported" for other services, or the reason why the node cannot be reached over SSH.
-    Without `service`, read the lines of `units`, or of all units if there are none.
-    `failed_runs`: read only the last messages of the run in which each of `units` has failed, as bare text."""
+    """Read the newest journal lines of a service in the node's profile, including its first-boot unit.
+
+    Reply: `Journal`; Problem "unsupported" for other services, or the reason why the node cannot be reached over SSH.
+    Without `service`, read the lines of `units`, or of all units if there are none. `failed_runs`: read only the last
+    messages of the run in which each of `units` has failed, as bare text.
+    """
 
     node: str
     service: str = ""
@@ -412,9 +448,11 @@ class AskJournal(msgspec.Struct, frozen=True, tag="journal"):
 
 
 class AskShell(msgspec.Struct, frozen=True, tag="shell"):
-    """Ask for the command that opens a shell on the running system of a node. Reply: `Shell`; Problem "ssh-refused":
-    no address is known, or the installer's host key is not the one on its console. `command` is what the client will
-    run there, for the audit."""
+    """Ask for the command that opens a shell on the running system of a node.
+
+    Reply: `Shell`; Problem "ssh-refused": no address is known, or the installer's host key is not the one on its
+    console. `command` is what the client will run there, for the audit.
+    """
 
     node: str
     command: str = ""
@@ -429,8 +467,9 @@ class ShellEnded(msgspec.Struct, frozen=True, tag="shell-ended"):
 
 
 class RunCommand(msgspec.Struct, frozen=True, tag="run-command"):
-    """Run a line of `sh` on the installed systems of nodes, for at most `timeout` seconds each. No guard applies.
-    Items: a `CommandResult` for each node. Reply: `Done`; Problem "locked".
+    """Run a line of `sh` on the installed systems of nodes, for at most `timeout` seconds each.
+
+    No guard applies. Items: a `CommandResult` for each node. Reply: `Done`; Problem "locked".
 
     Attributes:
         input: the standard input for each node. With None it stays open, and `CommandInput` brings it.
@@ -448,16 +487,19 @@ class RunCommand(msgspec.Struct, frozen=True, tag="run-command"):
 
 
 class CommandInput(msgspec.Struct, frozen=True, tag="command-input"):
-    """Input for this client's `RunCommand` that began without it. With `more`, this is not its end.
-    Reply: `Done`, once the nodes are ready for more."""
+    """Input for this client's `RunCommand` that began without it.
+
+    With `more`, this is not its end. Reply: `Done`, once the nodes are ready for more.
+    """
 
     data: bytes
     more: bool = False
 
 
 class LookSystems(msgspec.Struct, frozen=True, tag="look-systems"):
-    """Query the systems of these nodes over SSH now (of all that are on if none is named). Reply: `Done` when all
-    have answered or timed out; the results come with `Changes`.
+    """Query the systems of these nodes over SSH now (of all that are on if none is named).
+
+    Reply: `Done` when all have answered or timed out; the results come with `Changes`.
 
     `declared`: also evaluate the systems that the flake declares for them, which can take minutes per node.
     `running`: leave out those of them that are off, or have no system.

@@ -35,8 +35,10 @@ def failed_nodes(record: OperationRecord) -> tuple[NodeRecord, ...]:
 
 
 def can_start_anew(record: OperationRecord) -> bool:
-    """Return whether the failed nodes need not wait for the others. A provisioning that has not reached the disks
-    has done nothing that a retry would skip."""
+    """Whether the failed nodes can be started again without waiting for the others.
+
+    A provisioning that has not reached the disks has done nothing that a retry would skip.
+    """
     if isinstance(record.order, ProvisionOrder):
         failed = failed_nodes(record)
         disks = [each for node in failed for each in node.phases if each.phase in (Phase.WIPE, Phase.INSTALL)]
@@ -57,8 +59,10 @@ def order_again(record: OperationRecord) -> Order | str:
 
 
 def kept_steps(planned: Sequence[Step], row: NodeRecord, service: ServiceHistory) -> tuple[StepRecord, ...]:
-    """Return the steps that a retry does not repeat: those that destroyed data or whose result is unknown, and all
-    steps up to the last one that settled the node.
+    """Return the steps that a retry does not repeat.
+
+    These are those that destroyed data or whose result is unknown, and all steps up to the last one that settled the
+    node.
 
     They end once the node has been in service since, because a working node is disturbed only by a whole order, with
     its drain. A retry that has nothing left but checks may still finish those.
@@ -75,20 +79,21 @@ def kept_steps(planned: Sequence[Step], row: NodeRecord, service: ServiceHistory
 
 
 def plan_of_retry(plan: Plan, failed: Mapping[str, NodeRecord], number: int) -> Plan:
-    """Return the plan of a retry, without the changes that the earlier try has made and that still count. Nodes where
-    all destructive steps are done lose no more data, so they need no typed confirmation.
+    """Return the plan of a retry, without the changes that the earlier try has made and that still count.
+
+    Nodes where all destructive steps are done lose no more data, so they need no typed confirmation.
 
     Args:
         plan: of the operation's order, for the nodes that failed.
         number: of the operation.
     """
-    nodes = tuple(_node_of_retry(node, failed[node.node]) for node in plan.nodes)
+    nodes = tuple(_retry_plan_of_node(node, failed[node.node]) for node in plan.nodes)
     if isinstance(plan.order, RebootOrder) and plan.order.run:
         nodes = tuple(_with_repeated_command(node, failed[node.node]) for node in nodes)
     wiped = [
         new.node
         for old, new in zip(plan.nodes, nodes, strict=True)
-        if plan.confirm >= 3 and not new.skipped and (_destroys(new.steps) or not _destroys(old.steps))
+        if plan.confirm >= 3 and not new.skipped and (_destroys_data(new.steps) or not _destroys_data(old.steps))
     ]
     phrase = wiped[0] if len(wiped) == 1 else f"wipe {len(wiped)}" if wiped else ""
     level = plan.confirm if plan.confirm < 3 or wiped else 2
@@ -100,25 +105,30 @@ def _with_repeated_command(plan: NodePlan, row: NodeRecord) -> NodePlan:
     return replace(plan, notes=(*plan.notes, "the retry will run the command again")) if has_run else plan
 
 
-def _destroys(steps: Sequence[Step]) -> bool:
+def _destroys_data(steps: Sequence[Step]) -> bool:
     return any(step.destroys for step in steps)
 
 
-def _node_of_retry(plan: NodePlan, row: NodeRecord) -> NodePlan:
-    """A node that a new order would skip takes part, since the earlier try may be the reason. That cannot be so if the
-    node has been in service since, or if it is refused a wipe that was never prepared."""
+def _retry_plan_of_node(plan: NodePlan, row: NodeRecord) -> NodePlan:
+    """Return one node's plan for a retry.
+
+    A node that a new order would skip takes part, since the earlier try may be the reason. That cannot be so if the
+    node has been in service since, or if it is refused a wipe that was never prepared.
+    """
     kept = kept_steps(plan.steps, row, plan.service)
-    ended = not kept and bool(kept_steps(plan.steps, replace(row, served=0), ServiceHistory()))
-    if plan.skipped and (not plan.steps or ended or (not kept and plan.error == "refused" and _destroys(plan.steps))):
+    must_start_over = not kept and bool(kept_steps(plan.steps, replace(row, served=0), ServiceHistory()))
+    if plan.skipped and (
+        not plan.steps or must_start_over or (not kept and plan.error == "refused" and _destroys_data(plan.steps))
+    ):
         return replace(plan, steps=())
     done = [step.id for step in kept if step.result is StepResult.DONE and step.effect.changes]
     steps = tuple(step for step in plan.steps if step.id not in done)
-    wiped = _destroys(plan.steps) and not _destroys(steps)
+    wiped = _destroys_data(plan.steps) and not _destroys_data(steps)
     notes = list(plan.notes)
     if done:
         was, is_ = ("were", "are") if done[1:] else ("was", "is")
         notes.append(f"{', '.join(done)} {was} done before and {is_} not done again")
-    if ended:
+    if must_start_over:
         notes.append("it has been in service since the earlier attempt, so every step will run again")
     if plan.skipped and not wiped:
         notes.append(f"not ready now: {without_node(plan.skipped, plan.node)}")
@@ -135,8 +145,11 @@ def _node_of_retry(plan: NodePlan, row: NodeRecord) -> NodePlan:
 
 
 def order_of_retry(order: Order, planned: Order | None, bases: Mapping[str, Basis]) -> Order:
-    """Return the order of the earlier try, with what the retry's plan has found: the disks, and which nodes are off,
-    unhealthy or need no reboot. What only the earlier plan could read of a disk still counts."""
+    """Return the order of the earlier try, updated with what the retry's plan has found.
+
+    That is the disks, and which nodes are off, unhealthy or need no reboot. What only the earlier plan could read of a
+    disk still counts.
+    """
     if isinstance(order, RebootOrder) and isinstance(planned, RebootOrder):
         return replace(order, unneeded=planned.unneeded)
     if isinstance(order, DrainOrder | UndrainOrder) and isinstance(planned, DrainOrder | UndrainOrder):

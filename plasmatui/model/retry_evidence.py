@@ -14,8 +14,8 @@ from plasmatui.model.operation import NodeRecord
 from plasmatui.model.traits import Retry
 from plasmatui.model.words import BmcStatus
 
-_OF_BMC: Final = ("bmc-unreachable", "bmc-auth", "bmc-login", "bmc-session-limit", "bmc-reset")
-_OF_GUARDS: Final = ("refused", "busy")
+_BMC_ERRORS: Final = ("bmc-unreachable", "bmc-auth", "bmc-login", "bmc-session-limit", "bmc-reset")
+_GUARD_ERRORS: Final = ("refused", "busy")
 
 
 def has_stopped_halfway(state: NodeState, failure: FailedOperation) -> bool:
@@ -37,10 +37,10 @@ def is_cause_gone(state: NodeState, failure: FailedOperation) -> bool:
         return not fails_again(row.error)
     if row.error in (*OF_LOGIN, POWER_CUT):
         return has_logged_in_since(state, failure.end)
-    if row.error in _OF_BMC:
+    if row.error in _BMC_ERRORS:
         return state.bmc.status is BmcStatus.UP and not state.bmc.finding
     # The guards and the hazards are asked before any command is proposed.
-    return row.error in _OF_GUARDS or was_skipped_for_storage(failure, row)
+    return row.error in _GUARD_ERRORS or was_skipped_for_storage(failure, row)
 
 
 def was_skipped_for_storage(failure: FailedOperation, row: NodeRecord) -> bool:
@@ -48,8 +48,10 @@ def was_skipped_for_storage(failure: FailedOperation, row: NodeRecord) -> bool:
 
 
 def allows_undrain(state: NodeState, failure: FailedOperation) -> bool:
-    """Whether a node may get work again after this failure. `undrain` runs no health gate. It only checks the node's
-    services, before it ends any cordon."""
+    """Whether a node may get work again after this failure.
+
+    `undrain` runs no health gate. It only checks the node's services, before it ends any cordon.
+    """
     row = failure.row_of(state.name)
     if row is None or state.name in failure.not_back or row.error in OF_LOST_STORAGE:
         return False
@@ -64,8 +66,10 @@ def has_booted_since(state: NodeState, failure: FailedOperation) -> bool:
 
 
 def unread_changes(state: NodeState, failure: FailedOperation) -> list[float]:
-    """Return the Unix seconds of a boot, and of a failed repair, after which the node was not seen to be well. A boot
-    may have left a disk locked, and a retry may start the services that need it."""
+    """Return the Unix seconds of a boot, and of a failed repair, after which the node was not seen healthy.
+
+    A boot may have left a disk locked, and a retry may start the services that need it.
+    """
     repairs = (each for each in state.attempts if each.operation == failure.number and each.cause)
     changes = [each.end for each in repairs if not each.over]
     boot = state.stage if state.holds_system else None

@@ -17,12 +17,12 @@ KEPT_OPERATIONS: Final = 50
 
 
 def brief(row: NodeRecord) -> NodeRecord:
-    """Return a row with its last step alone."""
+    """Return a node's record with only its last step."""
     return replace(row, steps=row.steps[-1:], omitted=row.omitted + len(row.steps) - 1) if row.steps else row
 
 
 def since(before: NodeRecord | None, row: NodeRecord) -> NodeRecord:
-    """Return a row without the steps that `before` has already. Its last step stays."""
+    """Return a node's record without the steps that `before` has already. Its last step stays."""
     same = 0
     for old, new in zip(before.steps if before is not None else (), row.steps[:-1], strict=False):
         if old is not new:
@@ -62,19 +62,24 @@ def summarized(record: OperationRecord) -> OperationRecord:
 def settled(
     records: Iterable[OperationRecord], whole: Iterable[int] = (), kept: int = KEPT_OPERATIONS
 ) -> dict[int, OperationRecord]:
-    """Return the `kept` newest operations, oldest first. Ended ones are summarized, unless their number is in `whole`,
-    and a failed node keeps its row in its last operation alone: so their size does not grow with the history."""
-    found: dict[int, OperationRecord] = {}
-    later: set[str] = set()
+    """Return the `kept` newest operations, oldest first.
+
+    Ended ones are summarized, unless their number is in `whole`, and a failed node keeps its row in its last operation
+    alone: so their size does not grow with the history.
+    """
+    record_by_number: dict[int, OperationRecord] = {}
+    nodes_seen_later: set[str] = set()
     whole = frozenset(whole)
     for record in sorted(records, key=lambda each: each.number, reverse=True):
         names = [row.node for row in record.nodes]
         if record.tally is not None and record.number not in whole:
-            record = summarized(replace(record, nodes=tuple(row for row in record.nodes if row.node not in later)))
-        if len(found) < kept or not record.state.ended or record.number in whole:
-            found[record.number] = record
-        later.update(names)
-    return dict(reversed(found.items()))
+            record = summarized(
+                replace(record, nodes=tuple(row for row in record.nodes if row.node not in nodes_seen_later))
+            )
+        if len(record_by_number) < kept or not record.state.ended or record.number in whole:
+            record_by_number[record.number] = record
+        nodes_seen_later.update(names)
+    return dict(reversed(record_by_number.items()))
 
 
 class Rows(Mapping[int, OperationRecord]):
@@ -83,7 +88,7 @@ class Rows(Mapping[int, OperationRecord]):
     def __init__(self, records: Iterable[OperationRecord] = ()) -> None:
         self._headers: dict[int, OperationRecord] = {}
         self._rows: dict[int, dict[str, NodeRecord]] = {}
-        self._whole: dict[int, OperationRecord] = {}
+        self._assembled_records: dict[int, OperationRecord] = {}
         for record in records:
             self.put(record)
 
@@ -91,20 +96,20 @@ class Rows(Mapping[int, OperationRecord]):
         """Replace an operation's header, and the rows that `record` has."""
         self._headers[record.number] = replace(record, nodes=())
         self._rows.setdefault(record.number, {})
-        self._whole.pop(record.number, None)
+        self._assembled_records.pop(record.number, None)
         for row in record.nodes:
             self.put_row(record.number, row)
 
     def put_row(self, number: int, row: NodeRecord) -> None:
         rows = self._rows[number]
         rows[row.node] = merged(rows.get(row.node), row)
-        self._whole.pop(number, None)
+        self._assembled_records.pop(number, None)
 
     def fill(self, record: OperationRecord) -> None:
         """Add the steps that the rows leave out, from another copy of the operation."""
         rows = self._rows[record.number]
         rows |= {row.node: merged(row, rows[row.node]) for row in record.nodes if row.node in rows}
-        self._whole.pop(record.number, None)
+        self._assembled_records.pop(record.number, None)
 
     def settle(self, whole: int) -> None:
         """Summarize all ended operations but one. See `settled`."""
@@ -121,13 +126,13 @@ class Rows(Mapping[int, OperationRecord]):
         return self._rows[number].get(node) if number in self._rows else None
 
     def remove(self, number: int) -> None:
-        for each in (self._headers, self._rows, self._whole):
+        for each in (self._headers, self._rows, self._assembled_records):
             each.pop(number, None)
 
     def __getitem__(self, number: int) -> OperationRecord:
-        if number not in self._whole:
-            self._whole[number] = replace(self._headers[number], nodes=tuple(self._rows[number].values()))
-        return self._whole[number]
+        if number not in self._assembled_records:
+            self._assembled_records[number] = replace(self._headers[number], nodes=tuple(self._rows[number].values()))
+        return self._assembled_records[number]
 
     def __contains__(self, number: object) -> bool:
         return number in self._headers

@@ -1,4 +1,4 @@
-"""Answers where a failed operation has left a node. No error message or next step says that itself."""
+"""Derive the state in which a failed operation has left a node. No error message or next step does that."""
 
 from plasmatui.model.evidence import OF_SERVICES, accepts_login, is_cordoned
 from plasmatui.model.facts import SystemFacts
@@ -11,8 +11,8 @@ from plasmatui.model.words import Lifecycle, Power
 
 
 def position_of(footprint: Footprint, state: NodeState) -> NodePosition:
-    """Return where a node stands, from what a failed operation has done to it and from its present `state`."""
-    system = _reading_since(footprint.last_change, state)
+    """Return a node's position, from what a failed operation has done to it and from its present `state`."""
+    system = _system_facts_since(footprint.last_change, state)
     machine = _machine_of(state, footprint, has_answered=system is not None)
     runs = boots = WhichSystem.UNKNOWN
     if system is not None and machine is Machine.UP and footprint.switch is not None:
@@ -37,7 +37,7 @@ def present_position(row: NodeRecord, state: NodeState) -> NodePosition | None:
     return row.position and position_of(row.position.footprint, state)
 
 
-def _reading_since(moment: float, state: NodeState) -> SystemFacts | None:
+def _system_facts_since(moment: float, state: NodeState) -> SystemFacts | None:
     """Return what the node has said about its system after `moment` and in its present boot, or None."""
     system = state.facts.system
     boot_began = state.stage.begin if state.stage is not None else 0.0

@@ -1,4 +1,4 @@
-"""From a confirmed plan to the request that starts it. Commands and dialogs use the same functions."""
+"""Turn a confirmed plan into the request that starts it. Commands and dialogs use the same functions."""
 
 from __future__ import annotations
 
@@ -15,8 +15,10 @@ TO_BMCS = tuple(kind for kind, about in ORDERS.items() if about.traits.goes_to_b
 def start_request(
     plan: Plan, override: str = "", break_lock: bool = False, *, unattended: bool = False, guards: tuple[str, ...] = ()
 ) -> StartOrder:
-    """Return the request that starts exactly this plan. For the arguments, see `StartOrder`; `guards` is its
-    `override`."""
+    """Return the request that starts exactly this plan.
+
+    For the arguments, see `StartOrder`; `guards` is its `override`.
+    """
     nodes = tuple(node.node for node in plan.nodes if not node.skipped or isinstance(plan.order, TO_BMCS))
     skipped = tuple(node.node for node in plan.nodes if node.skipped)
     return StartOrder(
@@ -38,8 +40,10 @@ def retry_request(
 
 
 def taken_back(record: OperationRecord) -> tuple[str, ...]:
-    """Return the nodes that are cancelled if the command that gave the order is interrupted: those of a power order
-    that wait for another operation, or all if no node has begun for that reason."""
+    """Return the nodes that are cancelled if the command that started the operation is interrupted.
+
+    These are those of a power order that wait for another operation, or all if no node has begun for that reason.
+    """
     waiting = tuple(node.node for node in record.nodes if node.behind and not node.state.ended)
     unended = [node for node in record.nodes if not node.state.ended]
     begun = any(node.state is not OperationState.WAITING for node in unended) or any(
@@ -51,5 +55,5 @@ def taken_back(record: OperationRecord) -> tuple[str, ...]:
 
 
 def bases_of(plan: Plan) -> dict[str, Basis]:
-    """Return what the plan rests on, for each node that takes part."""
+    """Return the facts that the plan assumes, for each node that takes part."""
     return {node.node: node.basis for node in plan.nodes if not node.skipped}

@@ -40,10 +40,10 @@ class Effect(StrEnum):
 
     @property
     def disturbs(self) -> bool:
-        return self in _DISTURBING
+        return self in _DISRUPTIVE_EFFECTS
 
 
-_DISTURBING = frozenset(
+_DISRUPTIVE_EFFECTS = frozenset(
     (
         Effect.MOVES_WORK,
         Effect.RELOADS_SERVICE,
@@ -151,8 +151,9 @@ class Step(msgspec.Struct, frozen=True):
 
 
 class StepRecord(msgspec.Struct, frozen=True):
-    """A step that was started. It is written to the journal before it starts and after it ends. Times are Unix
-    seconds.
+    """A step that was started.
+
+    It is written to the journal before it starts and after it ends. Times are Unix seconds.
 
     Attributes:
         message: for users. What a restarted engine needs is in `value`.
@@ -180,7 +181,10 @@ class StepRecord(msgspec.Struct, frozen=True):
 
 
 class PhaseState(StrEnum):
-    """`pending`: it has steps to come, and none runs now. `skipped`: it was not needed, or was never reached."""
+    """The state of a phase.
+
+    `pending`: it has steps to come, and none runs now. `skipped`: it was not needed, or was never reached.
+    """
 
     PENDING = "pending"
     RUNNING = "running"

@@ -33,8 +33,11 @@ class SwitchPort(msgspec.Struct, frozen=True, order=True):
 
 
 def remembered(before: Sequence[SwitchPort], heard: Sequence[SwitchPort], now: float) -> tuple[SwitchPort, ...]:
-    """Return the ports after a reading. A link that has just come up has no neighbour until the switch sends again,
-    and a broken one has none when its port is needed most. So a port is kept, unless its cable has moved."""
+    """Return the ports after a reading, including those that were not heard this time.
+
+    A link that has just come up has no neighbour until the switch sends again, and a broken one has none when its port
+    is needed most. So a port is kept, unless its cable has moved.
+    """
     interfaces = {each.interface for each in heard}
     ports = {(each.chassis_id, each.port) for each in heard}
     kept = []

@@ -5,7 +5,7 @@ from enum import StrEnum
 import msgspec
 
 from plasmatui.model.disk_health import DiskCondition, DiskHealth
-from plasmatui.units import first_few
+from plasmatui.units import join_first_few
 
 
 class Disk(msgspec.Struct, frozen=True):
@@ -37,7 +37,10 @@ class Disk(msgspec.Struct, frozen=True):
 
 
 class Mark(StrEnum):
-    """How a system did on its node. "untried": it got a generation for a one-time boot that showed no result."""
+    """Whether a system has worked on its node.
+
+    "untried": it got a generation for a one-time boot that showed no result.
+    """
 
     NONE = ""
     GOOD = "good"
@@ -128,7 +131,7 @@ class LockedFlake(msgspec.Struct, frozen=True):
     def warnings(self) -> tuple[str, ...]:
         text = (
             "Files of an earlier version were regenerated, without any edits that they had. Look for yours in "
-            f"{first_few(self.copies)}, and then delete these copies."
+            f"{join_first_few(self.copies)}, and then delete these copies."
         )
         return (text,) if self.copies else ()
 

@@ -33,7 +33,9 @@ class Subject(Enum):
 
 
 class Traits(msgspec.Struct, frozen=True, kw_only=True):
-    """The defaults are the cautious ones. They also stand for an operation that only a newer version knows.
+    """The properties of a kind of operation.
+
+    The defaults are the cautious ones. They also stand for an operation that only a newer version knows.
 
     Attributes:
         installs: it installs an operating system.

@@ -4,7 +4,7 @@ import msgspec
 
 
 class UnitsDown(msgspec.Struct, frozen=True, omit_defaults=True):
-    """One reading. The first three fields have the units of the node's services.
+    """The systemd units of a node that are not running. The first three fields have those of its services.
 
     Attributes:
         failed: systemd has given up on them.

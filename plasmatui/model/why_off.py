@@ -13,7 +13,7 @@ _LAST_RELATIVE_STAMP: Final = 0x20000000
 
 
 class OffReason(StrEnum):
-    """In the order in which they are named."""
+    """The reasons why a machine may be off, in the order in which they are named."""
 
     MAINS = "mains"
     HEAT = "heat"
@@ -28,7 +28,7 @@ class OffReason(StrEnum):
     WATCHDOG = "watchdog"
 
 
-_CLAUSES: Final = {
+_CLAUSE_BY_REASON: Final = {
     OffReason.MAINS: "it lost its mains power",
     OffReason.HEAT: "it overheated or its cooling failed",
     OffReason.POWER_FAULT: "it had a power fault",
@@ -41,8 +41,11 @@ _CLAUSES: Final = {
 
 
 class WhyOff(msgspec.Struct, frozen=True):
-    """The BMC's answer. `reasons`: all that apply to this time that the machine is off; none if it does not know.
-    `records`, `flags`: the evidence for them."""
+    """Why a machine is off, according to its BMC.
+
+    `reasons`: all that apply to this time that the machine is off; none if it does not know. `records`, `flags`: the
+    evidence for them.
+    """
 
     reasons: tuple[OffReason, ...] = ()
     records: tuple[PowerRecord, ...] = ()
@@ -60,7 +63,7 @@ class WhyOff(msgspec.Struct, frozen=True):
     def sentence(self) -> str:
         if not self.reasons:
             return "Its BMC does not say why it is off."
-        clauses = ", and that ".join(_CLAUSES[reason] for reason in self.reasons)
+        clauses = ", and that ".join(_CLAUSE_BY_REASON[reason] for reason in self.reasons)
         return f"Its BMC reports that {clauses}."
 
 
@@ -75,4 +78,4 @@ def bmc_lines(why_off: WhyOff) -> tuple[str, ...]:
 def _record_line(record: PowerRecord) -> str:
     if record.stamp is None or record.stamp <= _LAST_RELATIVE_STAMP:
         return f"BMC event log: {record.text}"
-    return f"BMC {units.clock(record.stamp)} {record.text}"
+    return f"BMC {units.time_of_day(record.stamp)} {record.text}"

@@ -26,8 +26,11 @@ from plasmatui.model.words import Role
 
 
 class Hello(msgspec.Struct, frozen=True, tag="hello"):
-    """First message of a client. `kind` is "tui" or "cli"; other users see `user` and `terminal` ("anna", "pts/3").
-    `address`: where the SSH session comes from, "" for none. `login`: the person behind sudo, "" for none."""
+    """First message of a client.
+
+    `kind` is "tui" or "cli"; other users see `user` and `terminal` ("anna", "pts/3"). `address`: where the SSH session
+    comes from, "" for none. `login`: the person behind sudo, "" for none.
+    """
 
     protocol: int
     version: str
@@ -41,8 +44,11 @@ class Hello(msgspec.Struct, frozen=True, tag="hello"):
 
 
 class Welcome(msgspec.Struct, frozen=True, tag="welcome"):
-    """The engine accepts the connection. `client` is its number. `notices`: warnings about inventory and engine, for
-    users. `role`: what this client may do. `actions`: the site's own commands, with descriptions."""
+    """The engine accepts the connection.
+
+    `client` is its number. `notices`: warnings about inventory and engine, for users. `role`: what this client may do.
+    `actions`: the site's own commands, with descriptions.
+    """
 
     protocol: int
     version: str
@@ -116,7 +122,7 @@ if TYPE_CHECKING:
     ENGINE_MESSAGE: msgspec.msgpack.Decoder[EngineMessage]
     CLIENT_MESSAGE: msgspec.msgpack.Decoder[ClientMessage]
 else:
-    _DECODED = {
+    _TYPE_BY_DECODER_NAME = {
         "HELLO": Hello,
         "HELLO_ANSWER": HelloAnswer,
         "ENGINE_MESSAGE": EngineMessage,
@@ -125,7 +131,7 @@ else:
 
     def __getattr__(name: str) -> object:
         """Make a decoder when it is first used. Each side of the socket needs only its own, and help none."""
-        if name not in _DECODED:
+        if name not in _TYPE_BY_DECODER_NAME:
             raise AttributeError(name)
-        globals()[name] = decoder = msgspec.msgpack.Decoder(_DECODED[name])
+        globals()[name] = decoder = msgspec.msgpack.Decoder(_TYPE_BY_DECODER_NAME[name])
         return decoder

@@ -61,7 +61,7 @@ class Lifecycle(StrEnum):
     @property
     def at_work(self) -> bool:
         """Whether it says that an operation works on the machine. Such a phase ends with that operation."""
-        return self in _AT_WORK
+        return self in _LIFECYCLES_DURING_OPERATION
 
 
 INSTALLED = frozenset(
@@ -76,7 +76,7 @@ INSTALLED = frozenset(
 )
 """The phases of a machine whose installation has gone into service."""
 
-_AT_WORK = frozenset(
+_LIFECYCLES_DURING_OPERATION = frozenset(
     (Lifecycle.DEPLOYING, Lifecycle.JOINING, Lifecycle.DRAINING, Lifecycle.UPDATING, Lifecycle.ROLLING_BACK)
 )
 
@@ -123,10 +123,10 @@ class Stage(StrEnum):
     @property
     def words(self) -> str:
         """What a machine does while the stage runs."""
-        return _STAGE_WORDS.get(self, self.value)
+        return _WORDS_BY_STAGE.get(self, self.value)
 
 
-_STAGE_WORDS = {
+_WORDS_BY_STAGE = {
     Stage.OVERRIDE_SET: "boot device set",
     Stage.POWERING_ON: "powering on",
     Stage.DHCP_LOADER: "asking DHCP",
@@ -185,8 +185,11 @@ class ConsoleStatus(StrEnum):
 
 
 class RebootRule(StrEnum):
-    """When an update reboots a node: if kernel, initrd or kernel parameters change, or the system cannot be
-    activated live; never; always; or a reboot in place of live activation."""
+    """When an update reboots a node.
+
+    `auto`: if kernel, initrd or kernel parameters change, or the system cannot be activated live; `never`; `always`;
+    `instead`: a reboot in place of live activation.
+    """
 
     AUTO = "auto"
     NEVER = "never"
@@ -207,10 +210,10 @@ class OperationState(StrEnum):
 
     @property
     def ended(self) -> bool:
-        return self in _ENDED
+        return self in _ENDED_STATES
 
 
-_ENDED = frozenset((OperationState.FAILED, OperationState.CANCELLED, OperationState.DONE))
+_ENDED_STATES = frozenset((OperationState.FAILED, OperationState.CANCELLED, OperationState.DONE))
 
 
 class StepResult(StrEnum):

@@ -39,8 +39,11 @@ def ssh_public_key_of(private: bytes) -> str:
 
 
 def recipients_of(private: bytes) -> tuple[str, ...]:
-    """Return the recipients (public keys) of a private key file: `age1...` for an age key, the public key for an SSH
-    key, and both for an Ed25519 SSH key. The result is empty for other kinds, such as keys of age's plugins."""
+    """Return the recipients (public keys) of a private key file.
+
+    The result is `age1...` for an age key, the public key for an SSH key, and both for an Ed25519 SSH key. It is empty
+    for other kinds, such as keys of age's plugins.
+    """
     if public := ssh_public_key_of(private):
         if not public.startswith("ssh-ed25519 "):
             return (public,)
@@ -57,8 +60,10 @@ def recipients_of(private: bytes) -> tuple[str, ...]:
 
 
 def can_decrypt(private: bytes, encrypted: bytes) -> bool | None:
-    """Whether the key `private` is among the recipients of the sops or age file `encrypted`. Return None if that cannot
-    be determined."""
+    """Whether the key `private` is among the recipients of the sops or age file `encrypted`.
+
+    Return None if that cannot be determined.
+    """
     names = recipients_of(private)
     if not names:
         return None

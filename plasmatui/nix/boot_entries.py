@@ -1,5 +1,6 @@
-"""Read and select boot entries of systemd-boot. They are identified by content, since their names differ between
-NixOS releases.
+"""Read and select boot entries of systemd-boot.
+
+They are identified by content, since their names differ between NixOS releases.
 
 The commands run on the node. Sources: nixpkgs `systemd-boot-builder.py`, bootctl(1), the Boot Loader Specification.
 """
@@ -111,8 +112,10 @@ def parse_bootctl_list(output: bytes) -> tuple[BootEntry, ...]:
 
 
 def find_entry(entries: Iterable[BootEntry], number: int, toplevel: str) -> BootEntry | None:
-    """Find the boot entry of generation `number`, whose system is `toplevel`. Profiles and specialisations may have
-    generations of the same number, so the init path has priority over the number."""
+    """Find the boot entry of generation `number`, whose system is `toplevel`.
+
+    Profiles and specialisations may have generations of the same number, so the init path has priority over the number.
+    """
     init = f"{toplevel}/init"
     known = sorted(entries, key=lambda entry: entry.number != number)
     return next(
@@ -122,8 +125,10 @@ def find_entry(entries: Iterable[BootEntry], number: int, toplevel: str) -> Boot
 
 
 def boot_once_argv(id_: str) -> tuple[str, ...]:
-    """Return the command that selects an entry for the next boot only. An empty `id_` cancels the selection. The
-    command does not reboot."""
+    """Return the command that selects an entry for the next boot only.
+
+    An empty `id_` cancels the selection. The command does not reboot.
+    """
     return ("bootctl", "set-oneshot", id_)
 
 
@@ -134,8 +139,10 @@ def one_shot_variable(id_: str) -> bytes:
 
 
 def set_default_argv(id_: str) -> tuple[str, ...]:
-    """Return the command that makes an entry the default. With an empty `id_`, the default of `loader.conf` applies
-    again."""
+    """Return the command that makes an entry the default.
+
+    With an empty `id_`, the default of `loader.conf` applies again.
+    """
     return ("bootctl", "set-default", id_)
 
 

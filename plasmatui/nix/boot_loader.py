@@ -50,14 +50,18 @@ class BootLoader:
 
     @property
     def default_entry(self) -> BootEntry | None:
-        """The entry that boots by default. While a one-time entry is set, systemd-boot reports that entry as the
-        default."""
+        """The entry that boots by default.
+
+        While a one-time entry is set, systemd-boot reports that entry as the default.
+        """
         return next((each for each in self.entries if each.default), None)
 
     @property
     def sum_of_newest_generations(self) -> int:
-        """The sum of the newest generation numbers of all profiles. If a node has menus of two boot loaders, the one
-        with the larger sum was written later."""
+        """The sum of the newest generation numbers of all profiles.
+
+        If a node has menus of two boot loaders, the one with the larger sum was written later.
+        """
         newest: dict[str, int] = {}
         for entry in self.entries:
             newest[entry.profile] = max(entry.number, newest.get(entry.profile, 0))
@@ -78,8 +82,10 @@ class BootLoader:
         return any(find_entry((default,), number, system) for system in systems)
 
     def boot_once_argv(self, entry: str) -> tuple[str, ...]:
-        """Return the command that selects `entry` for the next boot only. An empty `entry` cancels the selection.
-        Raises ValueError if GRUB's environment block has no room for it."""
+        """Return the command that selects `entry` for the next boot only.
+
+        An empty `entry` cancels the selection. Raises ValueError if GRUB's environment block has no room for it.
+        """
         if self.kind is LoaderKind.GRUB:
             return grub.boot_once_argv(self.grub_environment, entry, mirrored=len(self.next_entries) > 1)
         return boot_entries.boot_once_argv(entry)
@@ -90,8 +96,11 @@ def _is_top_level_entry(entry: BootEntry) -> bool:
 
 
 def parse_loader(outputs: Sequence[bytes], system: str) -> BootLoader:
-    """Parse the outputs of `READ_LOADER_ARGVS`. Where the files of a former boot loader are left, prefer the loader
-    that has an entry for `system`, and then the one that was written last."""
+    """Parse the outputs of `READ_LOADER_ARGVS`.
+
+    Where the files of a former boot loader are left, prefer the loader that has an entry for `system`, and then the one
+    that was written last.
+    """
     files, mounts, text, block, storage = (each.decode(errors="replace") for each in outputs[1:])
     listed = tuple(entry for entry in boot_entries.parse_bootctl_list(outputs[0]) if entry.number)
     read_only = "its EFI variables are read-only" if re.search(r" efivarfs ro\b", mounts) else ""
@@ -119,8 +128,10 @@ def parse_loader(outputs: Sequence[bytes], system: str) -> BootLoader:
 
 
 def count_generations_in_menu(loader: BootLoader, history: Sequence[HistoryEntry]) -> int:
-    """Return how many generations of the system profile have a boot entry. This is a lower bound for
-    `configurationLimit`."""
+    """Return how many generations of the system profile have a boot entry.
+
+    This is a lower bound for `configurationLimit`.
+    """
     numbers = {entry.number for entry in loader.entries if not entry.profile}
     return sum(1 for each in history if not each.profile and each.number in numbers)
 
@@ -149,8 +160,9 @@ def would_drop_boot_entry(
 def systems_to_add_as_generations(
     loader: BootLoader, history: Sequence[HistoryEntry], old: str, new: str, *, is_new: bool
 ) -> tuple[str, ...]:
-    """Return the systems to add as the newest generations, so that `old` and `new` both have a boot entry despite
-    `configurationLimit`.
+    """Return the systems to add as the newest generations.
+
+    They ensure that `old` and `new` both have a boot entry despite `configurationLimit`.
 
     Args:
         is_new: `new` is added in any case.
@@ -166,9 +178,11 @@ def systems_to_add_as_generations(
 
 @dataclass(frozen=True)
 class TrialBootRollbackTarget:
-    """The rollback target for a trial boot of a new system. `old_systems` is the old system, plus its specialisation if
-    one was running, and `old_generation` is its generation number. `is_loader_written` is true if the old system has
-    already rewritten the boot menu for the trial."""
+    """The rollback target for a trial boot of a new system.
+
+    `old_systems` is the old system, plus its specialisation if one was running, and `old_generation` is its generation
+    number. `is_loader_written` is true if the old system has already rewritten the boot menu for the trial.
+    """
 
     old_generation: int
     old_systems: tuple[str, ...]

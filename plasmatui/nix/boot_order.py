@@ -68,8 +68,10 @@ class BootEntries:
 
 
 def run_from_new_system_argv(argv: Sequence[str]) -> tuple[str, ...]:
-    """Wrap a command so that its program is taken from the new system below /mnt. The new system's store is mounted for
-    that process only."""
+    """Wrap a command so that its program is taken from the new system below /mnt.
+
+    The new system's store is mounted for that process only.
+    """
     return ("unshare", "--mount", "sh", "-c", _RUN_FROM_NEW_SYSTEM_SCRIPT, *argv)
 
 
@@ -94,43 +96,53 @@ def parse_entries(output: str) -> BootEntries:
 
 
 def update_entries_argvs(
-    now: BootEntries, partitions: Sequence[EfiSystemPartition], arch: str
+    entries: BootEntries, partitions: Sequence[EfiSystemPartition], arch: str
 ) -> list[tuple[str, ...]]:
-    """Return the efibootmgr commands that delete plasmatui's boot entries from earlier installations, and create an
-    entry for each of `partitions` that has none."""
-    current = {number for partition in partitions for number in now.entries_for(partition)}
+    """Return the efibootmgr commands that update plasmatui's boot entries.
+
+    They delete its entries from earlier installations, and create an entry for each of `partitions` that has none.
+    """
+    current = {number for partition in partitions for number in entries.entries_for(partition)}
     stale = [
-        number for number, text in now.entries.items() if text.startswith(BOOT_ENTRY_LABEL) and number not in current
+        number
+        for number, text in entries.entries.items()
+        if text.startswith(BOOT_ENTRY_LABEL) and number not in current
     ]
     loader = rf"\EFI\BOOT\BOOT{'AA64' if arch == 'arm64' else 'X64'}.EFI"
     create = ("efibootmgr", "--quiet", "--create-only", "--label", BOOT_ENTRY_LABEL, "--loader", loader)
     return [
         *(("efibootmgr", "--quiet", "--delete-bootnum", "--bootnum", number) for number in stale),
-        *((*create, "--disk", each.disk, "--part", each.number) for each in partitions if not now.entries_for(each)),
+        *(
+            (*create, "--disk", each.disk, "--part", each.number)
+            for each in partitions
+            if not entries.entries_for(each)
+        ),
     ]
 
 
-def wanted_boot_order(now: BootEntries, partitions: Sequence[EfiSystemPartition]) -> tuple[str, ...]:
+def wanted_boot_order(entries: BootEntries, partitions: Sequence[EfiSystemPartition]) -> tuple[str, ...]:
     """Return the boot order with the entries of `partitions` placed before the first entry that boots something local.
 
     Earlier entries keep their place. One of them may be a network boot, by which a provider starts its rescue
     system, and many firmwares do not show that in the device path. Numbers without an entry are dropped, since
     efibootmgr refuses an order that has one.
     """
-    ours = [number for partition in partitions for number in now.entries_for(partition)]
-    alive = [number for number in now.order if number in now.entries]
-    ahead = list(takewhile(lambda number: number not in ours and not _boots_locally(now, number), alive))
+    ours = [number for partition in partitions for number in entries.entries_for(partition)]
+    alive = [number for number in entries.order if number in entries.entries]
+    ahead = list(takewhile(lambda number: number not in ours and not _boots_locally(entries, number), alive))
     return (*ahead, *ours, *(number for number in alive[len(ahead) :] if number not in ours))
 
 
-def _boots_locally(now: BootEntries, number: str) -> bool:
-    """Whether an entry is known to boot a local disk, medium or EFI shell, so that the firmware never tries later
-    entries."""
-    text = now.entries[number]
-    if number in now.inactive or _NETWORK_PATH_RE.search(text):
+def _boots_locally(entries: BootEntries, number: str) -> bool:
+    """Whether an entry is known to boot a local disk, medium or EFI shell.
+
+    The firmware then never tries later entries.
+    """
+    text = entries.entries[number]
+    if number in entries.inactive or _NETWORK_PATH_RE.search(text):
         return False
     if _REMOVABLE_PATH_RE.search(text) and not _PARTITION_PATH_RE.search(text):  # such a drive is usually empty
-        return number == now.current
+        return number == entries.current
     return any(local.search(text) for local in (_DISK_PATH_RE, _PARTITION_PATH_RE, _VIRTIO_DISK_RE, _EFI_SHELL_RE))
 
 

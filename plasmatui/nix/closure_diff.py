@@ -45,8 +45,10 @@ class PackageChange(msgspec.Struct, frozen=True):
 
 
 class ClosureDiff(msgspec.Struct, frozen=True):
-    """The changed packages between two systems, and the closure sizes in bytes `before` and `after`. The kernel is
-    listed first, then the largest changes."""
+    """The changed packages between two systems, and the closure sizes in bytes `before` and `after`.
+
+    The kernel is listed first, then the largest changes.
+    """
 
     packages: tuple[PackageChange, ...]
     before: int

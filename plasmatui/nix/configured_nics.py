@@ -45,23 +45,29 @@ count, since it is off on a healthy node."""
 
 
 class NicMatch(msgspec.Struct, frozen=True):
-    """The match conditions of one network: MAC addresses, and shell patterns for the NIC's name. An empty condition
-    matches any NIC."""
+    """The match conditions of one network: MAC addresses, and shell patterns for the NIC's name.
+
+    An empty condition matches any NIC.
+    """
 
     macs: tuple[str, ...] = ()
     names: tuple[str, ...] = ()
 
 
 class ConfiguredNetworks(msgspec.Struct, frozen=True):
-    """The network definitions of a NixOS configuration. `renames` is true if the new system may give the NICs other
-    names than the installer does."""
+    """The network definitions of a NixOS configuration.
+
+    `renames` is true if the new system may give the NICs other names than the installer does.
+    """
 
     matches: tuple[NicMatch, ...] = ()
     renames: bool = False
 
     def may_configure_nic(self, mac: str, names: Iterable[str]) -> bool:
         """Whether the configuration may set up the NIC that has this MAC address, and these `names` in the installer.
-        If that is uncertain, return True."""
+
+        If that is uncertain, return True.
+        """
         names = tuple(names)
         # An installer that has the kernel's own names tells nothing about the predictable ones.
         comparable = not self.renames and not any(fnmatchcase(name, "eth[0-9]*") for name in names[:1])

@@ -17,7 +17,7 @@ import msgspec
 
 from plasmatui import units
 from plasmatui.nix.json_log import BuildLog
-from plasmatui.nix.output_lines import LineSplitter, display_line
+from plasmatui.nix.output_lines import OutputLineSplitter, display_line
 
 RATE_WINDOW_SECONDS: Final = 10.0
 """Seconds over which the rate is averaged, since paths differ much in size."""
@@ -50,7 +50,7 @@ class PlainCopyParser:
 
     def __init__(self, sizes: Mapping[str, int]) -> None:
         self._size_by_path = sizes
-        self._lines = LineSplitter()
+        self._lines = OutputLineSplitter()
         self._started_paths: list[str] = []
         self._expected_count = 0
 
@@ -76,13 +76,13 @@ class CopyRateMeter:
         self._clock = clock
         self._samples: deque[tuple[float, int]] = deque()
 
-    def format_progress(self, copied: CopyProgress) -> str:
+    def format_progress(self, progress: CopyProgress) -> str:
         """Return a text such as `412 of 1031 paths, 1.2 GB of 1.9 GB, 98 MB/s`. Unknown values are omitted."""
-        rate = self._update_rate(copied.bytes)
-        size = units.size(copied.bytes) if copied.bytes or copied.bytes_expected else ""
-        whole = f" of {units.size(copied.bytes_expected)}" if copied.bytes_expected else ""
+        rate = self._update_rate(progress.bytes)
+        size = units.size(progress.bytes) if progress.bytes or progress.bytes_expected else ""
+        whole = f" of {units.size(progress.bytes_expected)}" if progress.bytes_expected else ""
         parts = (
-            f"{copied.paths} of {copied.paths_expected} paths" if copied.paths_expected else "",
+            f"{progress.paths} of {progress.paths_expected} paths" if progress.paths_expected else "",
             f"{size}{whole}",
             f"{units.size(rate)}/s" if rate else "",
         )

@@ -1,5 +1,7 @@
-"""Turns copies of a flake into git checkouts with uncommitted changes, so that nix sets the flake's `dirtyRev`. That
-attribute cannot be passed in a flake reference."""
+"""Turns copies of a flake into git checkouts with uncommitted changes, so that nix sets the flake's `dirtyRev`.
+
+That attribute cannot be passed in a flake reference.
+"""
 
 from __future__ import annotations
 
@@ -29,11 +31,13 @@ _LIST_SUBMODULES_SCRIPT: Final = r"git config --file .gitmodules --null --get-re
 
 
 async def make_checkout(copy: Path, original: Path, revision: str) -> bool:
-    """Make `copy` a checkout of the git repository that contains `original`, at `revision`. Return whether that
-    worked."""
+    """Make `copy` a checkout of the git repository that contains `original`, at `revision`.
+
+    Return whether that worked.
+    """
     await asyncio.to_thread(remove_repositories, copy)
     cloned = await _run_in(copy, _MAKE_CHECKOUT_SCRIPT, str(original), revision)
-    if cloned.code == 0 and await _make_submodules(copy):
+    if cloned.exit_code == 0 and await _make_submodules(copy):
         return True
     await asyncio.to_thread(remove_repositories, copy)
     return False
@@ -42,7 +46,7 @@ async def make_checkout(copy: Path, original: Path, revision: str) -> bool:
 async def _make_submodules(checkout: Path) -> bool:
     """Give each submodule a repository, which nix demands of a flake with `inputs.self.submodules`."""
     for submodule in await _submodules_of(checkout):
-        if (await _run_in(submodule, _MAKE_SUBMODULE_SCRIPT)).code != 0 or not await _make_submodules(submodule):
+        if (await _run_in(submodule, _MAKE_SUBMODULE_SCRIPT)).exit_code != 0 or not await _make_submodules(submodule):
             return False
     return True
 
@@ -51,7 +55,7 @@ async def _submodules_of(checkout: Path) -> list[Path]:
     """Return the directories that `.gitmodules` names, as far as they exist within the checkout."""
     if not (checkout / ".gitmodules").is_file():
         return []
-    settings = os.fsdecode((await _run_in(checkout, _LIST_SUBMODULES_SCRIPT)).out).split("\0")
+    settings = os.fsdecode((await _run_in(checkout, _LIST_SUBMODULES_SCRIPT)).stdout).split("\0")
     paths = [setting.partition("\n")[2] for setting in settings]
     return await asyncio.to_thread(_directories_within, checkout, paths)
 
@@ -61,7 +65,7 @@ def _directories_within(parent: Path, paths: Iterable[str]) -> list[Path]:
     return sorted(path for path in resolved if parent.resolve() in path.parents and path.is_dir())
 
 
-async def _run_in(directory: Path, script: str, *arguments: str) -> process.Finished:
+async def _run_in(directory: Path, script: str, *arguments: str) -> process.FinishedProcess:
     # Within a hook of git, these variables would name the user's own repository.
     argv = ("sh", "-c", f"set -e; unset $(git rev-parse --local-env-vars)\n{script}", "sh", *arguments)
     return await process.run(argv, timeout=GIT_TIMEOUT, env=os.environ, cwd=directory)

@@ -61,11 +61,13 @@ def options_nix_function(options: Iterable[str]) -> str:
 
 async def evaluate(
     inventory: Inventory,
-    at: ConfigurationLocation,
+    location: ConfigurationLocation,
     argv: Callable[[str, ConfigurationLocation], Sequence[str]],
     show: ShowText = lambda _: None,
 ) -> bytes:
-    """Wait for a slot in the evaluation queue, run nix for the configuration `at`, and return its output. `argv` builds
+    """Wait for a slot in the evaluation queue, run nix for the configuration `location`, and return its output.
+
+    `argv` builds
     the command line from the path of nix and the location.
 
     Raises:
@@ -74,13 +76,13 @@ async def evaluate(
     nix, env = str(await asyncio.to_thread(find_tool, "nix", inventory)), nix_environment(inventory)
     messages = _StderrTail()
 
-    async def attempt(at: ConfigurationLocation) -> ProgramResult:
+    async def attempt(location: ConfigurationLocation) -> ProgramResult:
         messages.clear()
-        return await run_local(argv(nix, at), env, messages.feed)
+        return await run_local(argv(nix, location), env, messages.feed)
 
     async def within_limit() -> ProgramResult:
         async with asyncio.timeout(EVALUATION_TIMEOUT):
-            return await run_with_location_fallback(at, nix, env, attempt)
+            return await run_with_location_fallback(location, nix, env, attempt)
 
     try:
         ran = await evaluation_queue().run(within_limit, show=show, log=show)
@@ -92,26 +94,28 @@ async def evaluate(
 
 
 async def run_with_location_fallback(
-    at: ConfigurationLocation,
+    location: ConfigurationLocation,
     nix: str,
     env: Mapping[str, str],
     attempt: Callable[[ConfigurationLocation], Awaitable[ProgramResult]],
 ) -> ProgramResult:
-    """Run `attempt` for the location `at`. If it fails and the configuration is found at one of the fallback
-    attributes, run it again there.
+    """Run `attempt` for the location `location`.
+
+    If it fails and the configuration is found at one of the fallback attributes, run it again there.
 
     The fallbacks are searched only after a failure, so that the usual case needs a single call of nix.
     """
-    ran = await attempt(at)
-    if ran.code == 0 or not at.fallback_attributes:
+    ran = await attempt(location)
+    if ran.code == 0 or not location.fallback_attributes:
         return ran
-    found = await ConfigurationFinder(nix, env).find(at)
-    return ran if found is None or found.attribute == at.attribute else await attempt(found)
+    found = await ConfigurationFinder(nix, env).find(location)
+    return ran if found is None or found.attribute == location.attribute else await attempt(found)
 
 
 class ConfigurationFinder:
-    """Locates configurations by listing a flake's attribute names, without evaluating the configurations. Each
-    attribute set is listed only once.
+    """Locates configurations by listing a flake's attribute names, without evaluating the configurations.
+
+    Each attribute set is listed only once.
 
     Attributes:
         errors: nix's error for each attribute set that exists but fails to evaluate.
@@ -123,29 +127,31 @@ class ConfigurationFinder:
         self._env = env
         self._names_by_location: dict[ConfigurationLocation, tuple[str, ...]] = {}
 
-    async def find(self, at: ConfigurationLocation) -> ConfigurationLocation | None:
-        """Return the location of `at`'s attribute, or else of its first fallback attribute that exists. Return None if
+    async def find(self, location: ConfigurationLocation) -> ConfigurationLocation | None:
+        """Return the location of `location`'s attribute, or else of its first fallback attribute that exists.
+
+        Return None if
         none exists."""
-        for attribute in (at.attribute, *at.fallback_attributes):
-            place = dataclasses.replace(at, attribute=attribute, fallback_attributes=())
+        for attribute in (location.attribute, *location.fallback_attributes):
+            place = dataclasses.replace(location, attribute=attribute, fallback_attributes=())
             if not attribute or attribute[-1] in await self.list_names(
                 dataclasses.replace(place, attribute=attribute[:-1])
             ):
                 return place
         return None
 
-    async def list_names(self, at: ConfigurationLocation) -> tuple[str, ...]:
-        """Return the names in the attribute set `at`, or an empty tuple if it does not evaluate."""
-        if at not in self._names_by_location:
+    async def list_names(self, location: ConfigurationLocation) -> tuple[str, ...]:
+        """Return the names in the attribute set `location`, or an empty tuple if it does not evaluate."""
+        if location not in self._names_by_location:
             messages = _StderrTail()
-            ran = await run_local(flake.list_attributes_argv(self._nix, at), self._env, messages.feed)
+            ran = await run_local(flake.list_attributes_argv(self._nix, location), self._env, messages.feed)
             try:
-                self._names_by_location[at] = flake.parse_names(ran.out)
+                self._names_by_location[location] = flake.parse_names(ran.out)
             except OutputError as error:
-                self._names_by_location[at] = ()
+                self._names_by_location[location] = ()
                 if not _ATTRIBUTE_MISSING_RE.search(messages):
-                    self.errors[at] = messages.explain_failure(ran.code) if ran.code else str(error)
-        return self._names_by_location[at]
+                    self.errors[location] = messages.explain_failure(ran.code) if ran.code else str(error)
+        return self._names_by_location[location]
 
 
 class _StderrTail(bytearray):

@@ -49,8 +49,10 @@ def free_memory(root: Path = Path("/")) -> int:
 
 
 def has_memory_for_large_heap(memory: int) -> bool:
-    """Whether `memory` free bytes are enough to give evaluations `INITIAL_HEAP_BYTES`. That requires room for two such
-    evaluations."""
+    """Whether `memory` free bytes are enough to give evaluations `INITIAL_HEAP_BYTES`.
+
+    That requires room for two such evaluations.
+    """
     return memory >= 2 * LARGE_HEAP_EVALUATION_BYTES
 
 
@@ -67,8 +69,10 @@ def _read_text(path: Path) -> str:
 
 @dataclass(eq=False)
 class EvaluationSlot:
-    """One evaluation's place in the queue. `peak_concurrency` is the largest number of evaluations that ran at once
-    while it ran, including itself."""
+    """One evaluation's place in the queue.
+
+    `peak_concurrency` is the largest number of evaluations that ran at once while it ran, including itself.
+    """
 
     admitted: asyncio.Event = field(default_factory=asyncio.Event)
     peak_concurrency: int = 1
@@ -89,8 +93,10 @@ class EvaluationQueue:
 
     @contextlib.asynccontextmanager
     async def acquire(self, show: ShowText = lambda _: None) -> AsyncIterator[EvaluationSlot]:
-        """Wait for a free slot, and hold it for the `async with` block. `show` gets progress texts such as "12 of 30
-        evaluated"."""
+        """Wait for a free slot, and hold it for the `async with` block.
+
+        `show` gets progress texts such as "12 of 30 evaluated".
+        """
         own = EvaluationSlot()
         self._waiting[own] = show
         try:
@@ -119,8 +125,9 @@ class EvaluationQueue:
         log: ShowText = lambda _: None,
         waiting: Callable[[], contextlib.AbstractContextManager[None]] = contextlib.nullcontext,
     ) -> ProgramResult:
-        """Run an evaluation when a slot is free. If it is killed while others are running, halve the concurrency and
-        queue it again.
+        """Run an evaluation when a slot is free.
+
+        If it is killed while others are running, halve the concurrency and queue it again.
 
         Args:
             attempt: runs nix. Its timeout belongs inside it.

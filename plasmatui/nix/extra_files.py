@@ -27,7 +27,7 @@ import msgspec
 from cryptography.hazmat.primitives import serialization
 from cryptography.hazmat.primitives.asymmetric.ed25519 import Ed25519PrivateKey
 
-from plasmatui.base.files import staged, sync_directory
+from plasmatui.base.files import sync_directory, temporary_file_beside
 from plasmatui.inventory import initrd, values
 from plasmatui.inventory.inventory import Inventory
 from plasmatui.inventory.secret_paths import create_key_store, lacks_its_secrets, node_secrets, private_folder
@@ -51,8 +51,10 @@ _PRIVATE_KEY_HEADER_RE: Final = re.compile(rb"-----BEGIN [A-Z ]*PRIVATE KEY-----
 
 
 class SecretsError(Exception):
-    """The secrets cannot be used. The message lists every reason with the command that fixes it, and never contains a
-    secret."""
+    """The secrets cannot be used.
+
+    The message lists every reason with the command that fixes it, and never contains a secret.
+    """
 
     def __init__(self, problems: tuple[str, ...]) -> None:
         super().__init__("\n".join(problems))
@@ -113,17 +115,18 @@ def inspect_secrets(
     inventory: Inventory,
     keys: Sequence[str] = (),
     reads: Sequence[str] = (),
-    places: KeyLocations | None = None,
+    locations: KeyLocations | None = None,
     extra: Mapping[str, PlacedFile] = MappingProxyType({}),
     *,
     create_key: bool = False,
 ) -> NodeSecrets:
-    """Check a node's secret files, and return them with their destinations on the node. This reads files, so do not
-    call it on the event loop.
+    """Check a node's secret files, and return them with their destinations on the node.
+
+    This reads files, so do not call it on the event loop.
 
     Args:
         keys: files that disko reads in the installer. reads: files that the new system reads, by their names here.
-        places: the new system's key paths. If None, they are not known yet, and are not checked.
+        locations: the new system's key paths. If None, they are not known yet, and are not checked.
         extra: the node's `install.files`.
         create_key: if sops-nix or agenix need a missing host key, create it, so that the error can show its recipient.
 
@@ -132,7 +135,7 @@ def inspect_secrets(
             of the files is missing; the system would lack a key, or could not decrypt its secrets.
     """
     source, secrets = _read_secrets_directory(values.host_name(node), inventory, keys, reads)
-    known = places or KeyLocations()
+    known = locations or KeyLocations()
     stores, key_name = node_secrets(inventory), _host_key_path(known).rpartition("/")[2]
     for store in stores if key_name else ():
         with contextlib.suppress(OSError):
@@ -145,15 +148,17 @@ def inspect_secrets(
     source = msgspec.structs.replace(source, key_directory=str(stores[0] / node) if stores else "")
     placed = install_key_files.place_keys(extra, secrets, known)
     problems = [*install_key_files.unusable_file_problems(placed, known), *_passphrase_problems(source, known)]
-    if places is not None and inventory.install.check_keys:
+    if locations is not None and inventory.install.check_keys:
         advice = f"put it into {source.directory} or `install.files`" if source.directory else "see `install.files`"
         keyless = (
-            each for each in places.decryptors if placed.keys().isdisjoint(map(places.storage_path_of, each.key_paths))
+            each
+            for each in locations.decryptors
+            if placed.keys().isdisjoint(map(locations.storage_path_of, each.key_paths))
         )
-        if create_key and (tools := {each.tool for each in keyless if _host_key_path(places) in each.key_paths}):
+        if create_key and (tools := {each.tool for each in keyless if _host_key_path(locations) in each.key_paths}):
             advice = _create_host_key_with_advice(source, inventory, key_name, tools) or advice
-        found = [*install_key_files.key_problems(placed, places, advice)]
-        if reads and places.is_volatile(f"/{NODE_SECRETS_SUBDIR}"):
+        found = [*install_key_files.key_problems(placed, locations, advice)]
+        if reads and locations.is_volatile(f"/{NODE_SECRETS_SUBDIR}"):
             found.append(
                 f"its services read /{NODE_SECRETS_SUBDIR}, which is in memory and is empty after each boot. Make that "
                 "directory persistent"
@@ -167,13 +172,15 @@ def inspect_secrets(
     return _with_files(source, placed, known)
 
 
-def _create_host_key_with_advice(source: NodeSecrets, inventory: Inventory, name: str, tools: set[str]) -> str:
-    """Create and store a node's SSH host key, and return advice on how to encrypt the secrets for it. Return "" without
-    creating a key if it would be stored inside the flake."""
-    if not source.key_directory and inventory.flake_directory in (private_folder(inventory.path) / name).parents:
+def _create_host_key_with_advice(secrets: NodeSecrets, inventory: Inventory, name: str, tools: set[str]) -> str:
+    """Create and store a node's SSH host key, and return advice on how to encrypt the secrets for it.
+
+    Return "" without creating a key if it would be stored inside the flake.
+    """
+    if not secrets.key_directory and inventory.flake_directory in (private_folder(inventory.path) / name).parents:
         return ""
     try:
-        path = Path(source.key_directory or create_key_store(inventory.path) / source.node, name)
+        path = Path(secrets.key_directory or create_key_store(inventory.path) / secrets.node, name)
     except OSError as error:
         raise SecretsError((f"{error.filename} cannot be written: {error.strerror}",)) from error
     ways = ", and ".join(
@@ -183,22 +190,24 @@ def _create_host_key_with_advice(source: NodeSecrets, inventory: Inventory, name
     return f"a new one is now in {_display_path(path)}. Put the node's own key there if it has one, or {ways}"
 
 
-def _host_key_path(places: KeyLocations) -> str:
-    """Return the path at which the system reads a persistent Ed25519 host key, the only kind that plasmatui creates, or
-    "" if there is none."""
+def _host_key_path(locations: KeyLocations) -> str:
+    """Return the path at which the system reads a persistent Ed25519 host key, or "" if there is none.
+
+    That is the only kind of host key that plasmatui creates.
+    """
     return next(
         (
             path
-            for path, kind in places.host_key_type_by_path.items()
-            if kind == "ed25519" and not places.is_volatile(path)
+            for path, kind in locations.host_key_type_by_path.items()
+            if kind == "ed25519" and not locations.is_volatile(path)
         ),
         "",
     )
 
 
-def _passphrase_problems(source: NodeSecrets, places: KeyLocations) -> Iterator[str]:
+def _passphrase_problems(secrets: NodeSecrets, locations: KeyLocations) -> Iterator[str]:
     """Yield a problem if the disk encryption key cannot be typed at the initrd's passphrase prompt."""
-    for path in (Path(here) for _, here in source.keys if initrd.HOST_KEY_PATH in places.initrd_host_keys):
+    for path in (Path(here) for _, here in secrets.keys if initrd.HOST_KEY_PATH in locations.initrd_host_keys):
         if path.name == initrd.DISK_KEY and not initrd.passphrase_in(_read_file(path)):
             yield (
                 f"{_display_path(path)} is not one line of text, so it cannot be typed at a prompt. To create a new "
@@ -206,15 +215,15 @@ def _passphrase_problems(source: NodeSecrets, places: KeyLocations) -> Iterator[
             )
 
 
-def _with_files(source: NodeSecrets, files: FilesByPath, places: KeyLocations) -> NodeSecrets:
-    """Return a copy of `source` with `files` added. They replace any secrets at the same paths."""
-    entries = {entry.path: entry for entry in source.manifest}
+def _with_files(secrets: NodeSecrets, files: FilesByPath, locations: KeyLocations) -> NodeSecrets:
+    """Return a copy of `secrets` with `files` added. They replace any secrets at the same paths."""
+    entries = {entry.path: entry for entry in secrets.manifest}
     entries |= {
         path[1:]: ManifestEntry(path[1:], f.mode, len(f.content)) for path, f in files.items() if f.content is not None
     }
-    placed = source.placed | files
-    host_key = install_key_files.public_host_key_of(placed, places)
-    return msgspec.structs.replace(source, manifest=tuple(entries.values()), placed=placed, host_key=host_key)
+    placed = secrets.placed | files
+    host_key = install_key_files.public_host_key_of(placed, locations)
+    return msgspec.structs.replace(secrets, manifest=tuple(entries.values()), placed=placed, host_key=host_key)
 
 
 def _read_secrets_directory(
@@ -269,8 +278,10 @@ def _read_secrets_directory(
 
 
 def require_secrets(inventory: Inventory) -> None:
-    """Raise SecretsError if this management host lacks the site's secrets directory. Newly generated secrets would
-    differ from those on the other management hosts."""
+    """Raise SecretsError if this management host lacks the site's secrets directory.
+
+    Newly generated secrets would differ from those on the other management hosts.
+    """
     if lacks_its_secrets(inventory):
         top = Path(inventory.secrets)
         way = f"Copy it from the host that has it. To continue with new keys, run: mkdir -m 700 {_shell_quoted(top)}"
@@ -297,30 +308,32 @@ def _disk_key_problems(key: str, path: Path) -> Iterator[str]:
         yield f"{_display_path(path)} is a key that others can read: chmod 600 {_shell_quoted(path)}"
 
 
-def with_host_key(source: NodeSecrets, places: KeyLocations) -> NodeSecrets:
-    """Return `source` with an SSH host key, generating one if it has none, so that the system can be verified at its
-    first boot. A new key is saved in `source.key_directory`, if that is set. An initrd that is unlocked over SSH gets a
-    separate key.
+def with_host_key(secrets: NodeSecrets, locations: KeyLocations) -> NodeSecrets:
+    """Return `secrets` with an SSH host key, generating one if it has none.
+
+    With that key, the system can be verified at its first boot. A new key is saved in `secrets.key_directory`, if that
+    is set. An initrd that is unlocked over SSH gets a separate key.
 
     Raises:
         SecretsError: they cannot be written.
     """
-    if initrd.HOST_KEY_PATH in places.initrd_host_keys and source.directory:
-        key = PlacedFile(0o600, ensure_initrd_host_key(Path(source.directory)))
-        source = _with_files(source, {places.storage_path_of(initrd.HOST_KEY_PATH): key}, places)
-    path = _host_key_path(places)
-    if source.host_key or not path:
-        return source
+    if initrd.HOST_KEY_PATH in locations.initrd_host_keys and secrets.directory:
+        key = PlacedFile(0o600, ensure_initrd_host_key(Path(secrets.directory)))
+        secrets = _with_files(secrets, {locations.storage_path_of(initrd.HOST_KEY_PATH): key}, locations)
+    path = _host_key_path(locations)
+    if secrets.host_key or not path:
+        return secrets
     private = _generate_private_key()
     name = path.rpartition("/")[2]
-    if source.key_directory:
-        private = _store_key_if_missing(Path(source.key_directory) / name, private)
-    return _with_files(source, install_key_files.place_keys({}, {name: private}, places), places)
+    if secrets.key_directory:
+        private = _store_key_if_missing(Path(secrets.key_directory) / name, private)
+    return _with_files(secrets, install_key_files.place_keys({}, {name: private}, locations), locations)
 
 
 def ensure_initrd_host_key(directory: Path) -> bytes:
-    """Return the private SSH host key of a node's initrd from its secrets `directory`. Create the key there if it is
-    missing.
+    """Return the private SSH host key of a node's initrd from its secrets `directory`.
+
+    Create the key there if it is missing.
 
     Raises:
         SecretsError: it cannot be written or read, or sshd could not use it.
@@ -346,7 +359,7 @@ def _store_key_if_missing(path: Path, private: bytes) -> bytes:
         if os.path.lexists(path):
             return _read_file(path)
         # The key gets its name only when it is whole. Unlike a rename, a link never replaces another process's key.
-        with staged(path, private) as whole:
+        with temporary_file_beside(path, private) as whole:
             try:
                 os.link(whole, path)
             except FileExistsError:
@@ -360,7 +373,7 @@ def _store_key_if_missing(path: Path, private: bytes) -> bytes:
 
 
 def build_extra_files_tree(
-    source: NodeSecrets, parent: Path | None = None, *, replacements: Mapping[str, bytes] = MappingProxyType({})
+    secrets: NodeSecrets, parent: Path | None = None, *, replacements: Mapping[str, bytes] = MappingProxyType({})
 ) -> ExtraFilesTree | None:
     """Copy a node's secrets into a private tree. Return None if there are none.
 
@@ -371,18 +384,18 @@ def build_extra_files_tree(
     Raises:
         SecretsError: they cannot be read. No tree is left behind.
     """
-    if not source.directory and not source.placed:
+    if not secrets.directory and not secrets.placed:
         return None
     root = Path(tempfile.mkdtemp(prefix="plasmatui-extra-", dir=parent))
     try:
-        for entry in source.manifest:
-            name, placed = entry.path.removeprefix(f"{source.secrets_at}/"), source.placed.get(f"/{entry.path}")
+        for entry in secrets.manifest:
+            name, placed = entry.path.removeprefix(f"{secrets.secrets_at}/"), secrets.placed.get(f"/{entry.path}")
             if placed is not None:
                 _write_new_file(root / entry.path, placed.content or b"", entry.mode)
             else:
-                content = replacements[name] if name in replacements else _read_file(Path(source.directory) / name)
+                content = replacements[name] if name in replacements else _read_file(Path(secrets.directory) / name)
                 _write_new_file(root / entry.path, content, entry.mode)
-        _make_directories(root, source)
+        _make_directories(root, secrets)
     except OSError as error:
         shutil.rmtree(root, ignore_errors=True)
         name = clean_line(str(error.filename or root), 200)
@@ -390,7 +403,7 @@ def build_extra_files_tree(
     except BaseException:
         shutil.rmtree(root, ignore_errors=True)
         raise
-    return ExtraFilesTree(str(root), source.manifest, source.host_key)
+    return ExtraFilesTree(str(root), secrets.manifest, secrets.host_key)
 
 
 def _walk_regular_files(directory: Path, problems: list[str]) -> Iterator[tuple[Path, os.stat_result]]:
@@ -453,12 +466,14 @@ def _write_new_file(target: Path, data: bytes, mode: int) -> None:
     target.chmod(mode)
 
 
-def _make_directories(root: Path, source: NodeSecrets) -> None:
-    """Create the tree's empty directories, and set the modes of all its directories. The tree is copied over the node's
-    root, so /etc must be world-readable and the secrets directory must not be."""
-    given = {root / path[1:]: file.mode for path, file in source.placed.items() if file.content is None}
-    secrets = root / source.secrets_at
-    for path in (*given, *([secrets] if source.directory else [])):
+def _make_directories(root: Path, node_secrets: NodeSecrets) -> None:
+    """Create the tree's empty directories, and set the modes of all its directories.
+
+    The tree is copied over the node's root, so /etc must be world-readable and the secrets directory must not be.
+    """
+    given = {root / path[1:]: file.mode for path, file in node_secrets.placed.items() if file.content is None}
+    secrets = root / node_secrets.secrets_at
+    for path in (*given, *([secrets] if node_secrets.directory else [])):
         path.mkdir(parents=True, exist_ok=True)
     for path in root.rglob("*"):
         if path.is_dir():

@@ -11,7 +11,7 @@ from collections.abc import Sequence
 from dataclasses import dataclass, replace
 from typing import Final
 
-from plasmatui.knowledge.suspicion import suspicious
+from plasmatui.knowledge.suspicion import find_suspicious_lines
 from plasmatui.model.words import Stage
 from plasmatui.nix.output_lines import is_noise
 from plasmatui.nix.rules.failure_rule_types import FailurePlace, LineSource
@@ -184,8 +184,10 @@ class OutputTail:
 
     @property
     def warnings(self) -> list[int]:
-        """The indices of the warnings in the last phase, except retry messages and warnings that successful runs print
-        too."""
+        """The indices of the warnings in the last phase.
+
+        Retry messages, and warnings that successful runs print too, are excluded.
+        """
         last = ((at, self.lines[at]) for at in range(self.phase_start, len(self.lines))[-_MAX_SEARCHED_LINES:])
         return [at for at, line in last if _WARNING_RE.match(line) and "retrying" not in line and not is_noise(line)]
 
@@ -200,10 +202,12 @@ class OutputTail:
         return any(NEXT_STEP_RE.match(line) for line in self.lines[at + 1 :] if not _CLEANUP_COMMAND_RE.match(line))
 
     def suspect_lines(self) -> list[int]:
-        """Return the indices of the lines that report a failure, the likeliest cause first. Kernel lines are omitted,
-        because they are a dump of a log that may go back for days."""
+        """Return the indices of the lines that report a failure, the likeliest cause first.
+
+        Kernel lines are omitted, because they are a dump of a log that may go back for days.
+        """
         own = ((at, self.lines[at]) for at in self.relevant_lines if self.source_of(at) is not LineSource.KERNEL)
-        return [at for at, _ in suspicious(own)]
+        return [at for at, _ in find_suspicious_lines(own)]
 
     def was_ssh_error_resolved(self, at: int) -> bool:
         """Whether an SSH error was resolved: a later step succeeded, or failed for an unrelated reason."""
@@ -215,8 +219,10 @@ class OutputTail:
 
 
 def analyse_tail(lines: Sequence[str], where: Stage | FailurePlace | None) -> OutputTail:
-    """Find the last phase of an output, and the lines that may explain its failure. `where` is the stage or place of
-    the failure, if the caller knows it."""
+    """Find the last phase of an output, and the lines that may explain its failure.
+
+    `where` is the stage or place of the failure, if the caller knows it.
+    """
     lines = _without_indentation(lines)
     undone = _find_rollback_start(lines)
     if undone is not None:  # the activation that follows is that of the old system
@@ -243,8 +249,10 @@ def analyse_tail(lines: Sequence[str], where: Stage | FailurePlace | None) -> Ou
 
 
 def analyse_unknown_program_tail(lines: Sequence[str], stage: Stage | None) -> OutputTail:
-    """Like `analyse_tail`, but for output that may come from any program or host. The place is marked as assumed if no
-    line shows it."""
+    """Like `analyse_tail`, but for output that may come from any program or host.
+
+    The place is marked as assumed if no line shows it.
+    """
     end = analyse_tail(lines, stage)
     return replace(
         end,
@@ -254,8 +262,10 @@ def analyse_unknown_program_tail(lines: Sequence[str], stage: Stage | None) -> O
 
 
 def _find_rollback_start(lines: Sequence[str]) -> int | None:
-    """Return the index of the line at which the last run began to roll back a failed activation. Return None if there
-    was no rollback, or if it failed too."""
+    """Return the index of the line at which the last run began to roll back a failed activation.
+
+    Return None if there was no rollback, or if it failed too.
+    """
     last_run = max(
         (at for at, line in enumerate(lines) if _RUN_FINISHED_RE.match(line) or _DEPLOY_RS_STARTED_RE.match(line)),
         default=0,
@@ -314,8 +324,10 @@ _PLACE_BY_STAGE: Final = {
 
 
 def _find_relevant_lines(lines: Sequence[str], begin: int) -> tuple[int, ...]:
-    """Return the indices of the lines from `begin` on that may explain a failure. Lines that only report a consequence
-    are included only if no other line reports an error."""
+    """Return the indices of the lines from `begin` on that may explain a failure.
+
+    Lines that only report a consequence are included only if no other line reports an error.
+    """
     found: list[int] = []
     following: list[int] = []
     warned = traced = False
@@ -344,8 +356,10 @@ def _find_relevant_lines(lines: Sequence[str], begin: int) -> tuple[int, ...]:
 
 
 def _reboot_wait_lines(lines: Sequence[str]) -> range:
-    """Return the range of lines in which colmena waited for a reboot, retrying ssh until the node answered. The range
-    is empty if the wait has not ended."""
+    """Return the range of lines in which colmena waited for a reboot, retrying ssh until the node answered.
+
+    The range is empty if the wait has not ended.
+    """
     begin = next((at for at, line in enumerate(lines) if line.startswith("Waiting for reboot")), len(lines))
     end = next((at for at in range(begin, len(lines)) if lines[at].startswith("Rebooted")), begin)
     failed = any(line.startswith(("Reboot failed", "Failed to reboot")) for line in lines)
@@ -353,8 +367,10 @@ def _reboot_wait_lines(lines: Sequence[str]) -> range:
 
 
 def _is_follow_up_error(lines: Sequence[str], at: int) -> bool:
-    """Whether line `at` only reports a consequence of another failure. The next line is checked too, because nix prints
-    such a message on two lines."""
+    """Whether line `at` only reports a consequence of another failure.
+
+    The next line is checked too, because nix prints such a message on two lines.
+    """
     if _FOLLOW_UP_ERROR_RE.search(lines[at]):
         return True
     after = lines[at + 1] if at + 1 < len(lines) else ""

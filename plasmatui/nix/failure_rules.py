@@ -26,7 +26,7 @@ def rules_by_file() -> dict[str, tuple[Rule, ...]]:
     """Return the failure rules by the name of their knowledge file. The files are read on first use."""
     return {
         name: tuple(_parse_rule(entry, document.get("parts", {})) for entry in document["rules"])
-        for name, document in knowledge.read("nix").items()
+        for name, document in knowledge.read_yaml_folder("nix").items()
     }
 
 
@@ -36,5 +36,5 @@ def all_rules() -> tuple[Rule, ...]:
 
 
 def _parse_rule(entry: dict[str, Any], parts: dict[str, str]) -> Rule:
-    patterns = {key: knowledge.pattern(entry[key], parts) for key in _PATTERN_FIELDS if key in entry}
+    patterns = {key: knowledge.expand_pattern(entry[key], parts) for key in _PATTERN_FIELDS if key in entry}
     return msgspec.convert(entry | patterns, Rule)

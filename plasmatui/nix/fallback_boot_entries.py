@@ -10,14 +10,17 @@ from plasmatui.nix.boot_loader import BootLoader
 
 
 def system_of_entry(entry: BootEntry) -> str:
-    """Return the store path of the system that an entry boots. If the entry does not show it, as with a unified kernel
-    image, return the entry's id."""
+    """Return the store path of the system that an entry boots.
+
+    If the entry does not show it, as with a unified kernel image, return the entry's id.
+    """
     return entry.init.removesuffix("/init") or entry.id
 
 
 def fallback_entries(loader: BootLoader, marks: Mapping[str, Mark], booted: Sequence[str]) -> list[BootEntry]:
-    """Return the boot entries to try when the default fails to boot, the most promising one first. Each boots a
-    different system.
+    """Return the boot entries to try when the default fails to boot, the most promising one first.
+
+    Each boots a different system.
 
     Systems known to have `booted` come first, the most recent one first, because the fault may be many updates old.
     Then come the generations before the default, from the newest. As for a rollback, a system without a good or
@@ -52,8 +55,11 @@ def fallback_entries(loader: BootLoader, marks: Mapping[str, Mark], booted: Sequ
 def _one_entry_per_generation(
     loader: BootLoader, marks: Mapping[str, Mark], booted: Collection[str]
 ) -> list[BootEntry]:
-    """Return one boot entry for each generation. Specialisations share their generation's number, and one is chosen
-    only if the node has booted it. GRUB lists them after the generation's own entry."""
+    """Return one boot entry for each generation.
+
+    Specialisations share their generation's number, and one is chosen only if the node has booted it. GRUB lists them
+    after the generation's own entry.
+    """
 
     def preference(entry: BootEntry) -> tuple[bool, bool, bool]:
         system = system_of_entry(entry)

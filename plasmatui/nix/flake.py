@@ -37,8 +37,9 @@ _STORE_PATH_RE: Final = re.compile(r"/nix/store/[0-9a-z]{32}-[0-9A-Za-z+\-._?=]+
 
 
 def flake_reference(inventory: Inventory) -> str:
-    """Return the inventory's flake reference for nix. A path is made absolute, since nix may run in another
-    directory.
+    """Return the inventory's flake reference for nix.
+
+    A path is made absolute, since nix may run in another directory.
 
     Raises:
         ValueError: the inventory names no flake, or one that contains its secrets.
@@ -54,8 +55,9 @@ def flake_reference(inventory: Inventory) -> str:
 
 @dataclass(frozen=True)
 class ConfigurationLocation:
-    """The location of a NixOS configuration: a flake or file, and an attribute path. Every evaluation and build of a
-    node uses this value.
+    """The location of a NixOS configuration: a flake or file, and an attribute path.
+
+    Every evaluation and build of a node uses this value.
 
     Attributes:
         source: a flake reference; with `is_file`, the path of a Nix file, which cannot be locked.
@@ -90,7 +92,7 @@ def configuration_location(inventory: Inventory, node: str) -> ConfigurationLoca
         ValueError: the inventory names no flake, or the host name is not valid.
     """
     own = inventory.configurations.get(values.host_name(node), ConfigurationEntry())
-    options = private.nix_options(inventory.policy.nix_options)
+    options = private.register_private_nix_options(inventory.policy.nix_options)
     if own.file:
         return ConfigurationLocation(own.file, own.attribute, is_file=True, nix_options=options)
     file = default_nix_file(inventory)
@@ -104,7 +106,9 @@ def configuration_location(inventory: Inventory, node: str) -> ConfigurationLoca
 
 def default_nix_file(inventory: Inventory) -> str:
     """Return the path of `default.nix` if the inventory's `flake` is a directory that has this file and no `flake.nix`.
-    Otherwise return ""."""
+
+    Otherwise return "".
+    """
     directory = inventory.flake_directory
     if directory is None or os.path.exists(directory / "flake.nix") or not os.path.exists(directory / "default.nix"):
         return ""
@@ -112,8 +116,10 @@ def default_nix_file(inventory: Inventory) -> str:
 
 
 def installable_of(flake: str, name: str, *path: str) -> str:
-    """Return the nix installable `FLAKE#nixosConfigurations.NAME.PATH`. Raises ValueError if `name` is not a host
-    name."""
+    """Return the nix installable `FLAKE#nixosConfigurations.NAME.PATH`.
+
+    Raises ValueError if `name` is not a host name.
+    """
     return ConfigurationLocation(flake, (*CONFIGURATION_SETS[0], values.host_name(name))).nix_arguments(".".join(path))[
         0
     ]
@@ -128,15 +134,17 @@ def list_configurations_argv(nix: str, flake: str) -> tuple[str, ...]:
     return list_attributes_argv(nix, ConfigurationLocation(flake, CONFIGURATION_SETS[0]))
 
 
-def list_attributes_argv(nix: str, at: ConfigurationLocation) -> tuple[str, ...]:
+def list_attributes_argv(nix: str, location: ConfigurationLocation) -> tuple[str, ...]:
     """List the names in an attribute set."""
-    return (nix, *FEATURE_ARGUMENTS, "eval", "--json", *at.nix_arguments(), "--apply", "builtins.attrNames")
+    return (nix, *FEATURE_ARGUMENTS, "eval", "--json", *location.nix_arguments(), "--apply", "builtins.attrNames")
 
 
-def eval_apply_argv(nix: str, at: ConfigurationLocation, function: str, below: str = "config") -> tuple[str, ...]:
-    """Return the command that applies the Nix `function` to the attribute `below` of the configuration `at`, and prints
-    the result as JSON."""
-    return (nix, *FEATURE_ARGUMENTS, "eval", "--json", *at.nix_arguments(below), "--apply", function)
+def eval_apply_argv(nix: str, location: ConfigurationLocation, function: str, below: str = "config") -> tuple[str, ...]:
+    """Return the command that applies the Nix `function` to the attribute `below` of a configuration.
+
+    It prints the result as JSON.
+    """
+    return (nix, *FEATURE_ARGUMENTS, "eval", "--json", *location.nix_arguments(below), "--apply", function)
 
 
 def parse_names(output: bytes) -> tuple[str, ...]:
@@ -150,13 +158,15 @@ def install_build_attributes(*, wipe: bool) -> tuple[str, ...]:
 
 
 def out_link_arguments(link: Path | None) -> tuple[str, ...]:
-    """Return the `nix build` options that make `link` a garbage collector root for the result, or `--no-link` if `link`
-    is None."""
+    """Return the `nix build` options that make `link` a garbage collector root for the result.
+
+    Return `--no-link` if `link` is None.
+    """
     return ("--no-link",) if link is None else ("--out-link", str(link))
 
 
 def build_attributes_argv(
-    nix: str, at: ConfigurationLocation, parts: Sequence[str], link: Path | None = None
+    nix: str, location: ConfigurationLocation, parts: Sequence[str], link: Path | None = None
 ) -> tuple[str, ...]:
     """Evaluate and build attributes of a configuration's `system.build`."""
     paths = (f"config.system.build.{part}" for part in parts)
@@ -167,13 +177,13 @@ def build_attributes_argv(
         "--json",
         *out_link_arguments(link),
         *JSON_LOG_ARGUMENTS,
-        *at.nix_arguments(*paths),
+        *location.nix_arguments(*paths),
     )
 
 
-def eval_toplevel_argv(nix: str, at: ConfigurationLocation) -> tuple[str, ...]:
+def eval_toplevel_argv(nix: str, location: ConfigurationLocation) -> tuple[str, ...]:
     """Print the store path of a node's system without building it."""
-    return (nix, *FEATURE_ARGUMENTS, "eval", "--raw", *at.nix_arguments(TOPLEVEL_ATTRIBUTE))
+    return (nix, *FEATURE_ARGUMENTS, "eval", "--raw", *location.nix_arguments(TOPLEVEL_ATTRIBUTE))
 
 
 def parse_toplevel(output: bytes) -> str:
@@ -234,8 +244,11 @@ def parse_build_result(output: bytes) -> BuildResult:
 
 
 def metadata_argv(nix: str, flake: str) -> tuple[str, ...]:
-    """Print a flake's metadata, with lazy trees switched off. With lazy trees, Determinate Nix's default, a flake has
-    no copy in the store. Other implementations ignore that setting."""
+    """Print a flake's metadata, with lazy trees switched off.
+
+    With lazy trees, Determinate Nix's default, a flake has no copy in the store. Other implementations ignore that
+    setting.
+    """
     return (nix, *FEATURE_ARGUMENTS, "flake", "metadata", "--json", flake, "--option", "lazy-trees", "false")
 
 
@@ -277,8 +290,11 @@ def parse_metadata(output: bytes) -> FlakeMetadata:
 
 
 def parse_locked_flake(output: bytes) -> LockedFlake:
-    """Parse the output of `metadata_argv` into an immutable flake reference. It points to the commit if possible, so
-    that systems still know their revision, and otherwise to the flake's copy in the store. Raises OutputError."""
+    """Parse the output of `metadata_argv` into an immutable flake reference.
+
+    It points to the commit if possible, so that systems still know their revision, and otherwise to the flake's copy in
+    the store. Raises OutputError.
+    """
     found, state = decode_json(output, _MetadataJson, "the metadata of a flake"), parse_metadata(output)
     if not state.path.startswith("/"):
         raise OutputError("the path of the flake's copy in the store", output)
@@ -316,8 +332,11 @@ def copy_argv(nix: str, paths: Sequence[str], host: str, *, substitute: bool = T
 
 
 def copy_environment(environ: Mapping[str, str], *, wrapper_dir: str, path: str) -> dict[str, str]:
-    """Return the environment for programs that start ssh. `wrapper_dir` is the directory of the wrapper that knows the
-    route to the node (`remote.ssh_wrapper`), `path` the rest of PATH."""
+    """Return the environment for programs that start ssh.
+
+    `wrapper_dir` is the directory of the wrapper that knows the route to the node (`remote.ssh_wrapper`), `path` the
+    rest of PATH.
+    """
     return {**environ, "PATH": f"{wrapper_dir}{os.pathsep}{path}", "NIX_SSHOPTS": ""}
 
 

@@ -25,7 +25,7 @@ PROFILE_LINKS_ARGV: Final = (
 """List the profile's links with their times and targets, for systems without nixos-rebuild."""
 
 
-class Generation(msgspec.Struct, frozen=True):
+class ProfileGeneration(msgspec.Struct, frozen=True):
     """One generation of the system profile.
 
     Attributes:
@@ -54,9 +54,10 @@ class _GenerationJson(msgspec.Struct):
     current: bool = False
 
 
-def parse_generation_list(output: bytes) -> tuple[Generation, ...]:
-    """Parse the output of `LIST_GENERATIONS_ARGV`, newest first: JSON of either program, or the table of one without
-    `--json`.
+def parse_generation_list(output: bytes) -> tuple[ProfileGeneration, ...]:
+    """Parse the output of `LIST_GENERATIONS_ARGV`, newest first.
+
+    The output is the JSON of either program, or the table of one without `--json`.
 
     Raises:
         OutputError: it is neither.
@@ -68,7 +69,7 @@ def parse_generation_list(output: bytes) -> tuple[Generation, ...]:
     except (msgspec.DecodeError, UnicodeDecodeError, RecursionError) as error:
         raise OutputError("a list of generations as JSON", output) from error
     return _newest_first(
-        Generation(
+        ProfileGeneration(
             number=entry.generation,
             current=entry.current,
             date=_parse_date(entry.date),
@@ -87,7 +88,7 @@ _TABLE_ROW_RE: Final = re.compile(
 )
 
 
-def _parse_table(text: str) -> tuple[Generation, ...]:
+def _parse_table(text: str) -> tuple[ProfileGeneration, ...]:
     found = []
     for line in text.splitlines():
         row = _TABLE_ROW_RE.match(line)
@@ -98,7 +99,7 @@ def _parse_table(text: str) -> tuple[Generation, ...]:
         words = rest.split()
         revision = words[0] if words and words[0] not in ("*", "[]", "True", "False") else ""
         found.append(
-            Generation(
+            ProfileGeneration(
                 number=int(row[1]),
                 current=current,
                 date=_parse_date(row[3]),
@@ -115,9 +116,10 @@ def _parse_table(text: str) -> tuple[Generation, ...]:
 _GENERATION_LINK_RE: Final = re.compile(r"system-(\d+)-link")
 
 
-def parse_profile_links(output: str) -> tuple[Generation, ...]:
-    """Parse the output of `PROFILE_LINKS_ARGV`, newest first: numbers, times and paths. Versions are taken from the
-    store paths.
+def parse_profile_links(output: str) -> tuple[ProfileGeneration, ...]:
+    """Parse the output of `PROFILE_LINKS_ARGV`, newest first: numbers, times and paths.
+
+    Versions are taken from the store paths.
 
     Raises:
         OutputError: it contains no generation.
@@ -136,7 +138,7 @@ def parse_profile_links(output: str) -> tuple[Generation, ...]:
     if not found:
         raise OutputError("links of the system profile", output)
     return _newest_first(
-        Generation(
+        ProfileGeneration(
             number=number, current=number == current, date=date, version=version,
             path=clean_line(path, 300),
         )
@@ -203,8 +205,10 @@ def unit_log_argv(unit: str) -> tuple[str, ...]:
 
 
 def remove_unit_argv(unit: str) -> tuple[str, ...]:
-    """Return the command that removes an activation's systemd unit, unless the unit is still running. The command fails
-    if systemd does not answer."""
+    """Return the command that removes an activation's systemd unit, unless the unit is still running.
+
+    The command fails if systemd does not answer.
+    """
     script = f'{_UNIT_MAYBE_RUNNING_SCRIPT} || systemctl stop "$1" && systemctl reset-failed "$1" && test -n "$state"'
     return ("sh", "-c", script, "sh", _checked_unit_name(unit))
 
@@ -248,7 +252,7 @@ def _checked_unit_name(unit: str) -> str:
     return unit
 
 
-def _newest_first(found: Any) -> tuple[Generation, ...]:
+def _newest_first(found: Any) -> tuple[ProfileGeneration, ...]:
     return tuple(sorted(found, key=lambda generation: -generation.number))
 
 

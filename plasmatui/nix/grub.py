@@ -1,5 +1,6 @@
-"""Read GRUB's menu, and choose an entry for one boot, without GRUB's programs: NixOS has none in PATH with
-`device = "nodev"`.
+"""Read GRUB's menu, and choose an entry for one boot, without GRUB's programs.
+
+NixOS has none of them in PATH with `device = "nodev"`.
 
 Sources: nixpkgs `install-grub.pl`; the GRUB manual ("default", "Environment block", "Authentication and
 authorisation"); GRUB's `lib/envblk.c`.
@@ -54,8 +55,10 @@ _REMOVABLE_TEXT_RE: Final = re.compile(
 
 @dataclass
 class _MenuItem:
-    """A menu entry, or a submenu if it has `items`. `path` is its titles joined by `>`, the form that GRUB's `default`
-    expects."""
+    """A menu entry, or a submenu if it has `items`.
+
+    `path` is its titles joined by `>`, the form that GRUB's `default` expects.
+    """
 
     title: str = ""
     path: str = ""
@@ -125,8 +128,10 @@ def _to_boot_entry(item: _MenuItem, *, is_default: bool) -> BootEntry:
 
 
 def _resolve_entry(menu: _MenuItem, path: str) -> _MenuItem:
-    """Return the menu entry for `path`, a list of titles or indexes joined by `>`. Like GRUB, take the first entry if
-    there is no match."""
+    """Return the menu entry for `path`, a list of titles or indexes joined by `>`.
+
+    Like GRUB, take the first entry if there is no match.
+    """
     names = [name.replace("\0", ">") for name in path.replace(">>", "\0").split(">")]
     while menu.items:
         name = names.pop(0) if names else ""
@@ -152,6 +157,7 @@ def parse_next_entries(blocks: str) -> tuple[str, ...]:
 
 def boot_once_argv(environment: Mapping[str, str], entry: str, *, mirrored: bool = False) -> tuple[str, ...]:
     """Return the command that selects `entry` for the next boot only, and keeps the other variables of `environment`.
+
     An empty `entry` cancels the selection. With `mirrored`, the command writes to every boot disk.
 
     Raises:
@@ -175,8 +181,10 @@ def boot_once_argv(environment: Mapping[str, str], entry: str, *, mirrored: bool
 
 
 def menu_with_default(menu: str, entry: str) -> str:
-    """Return `grub.cfg` with `entry` as its default. The size stays the same, so that it can be written to a full file
-    system. If necessary, indentation and comments are removed to make room.
+    """Return `grub.cfg` with `entry` as its default.
+
+    The size stays the same, so that it can be written to a full file system. If necessary, indentation and comments are
+    removed to make room.
 
     Raises:
         ValueError: the menu sets no default, or not enough room can be made.
@@ -205,8 +213,10 @@ def overwrite_argv(path: str, buffer: str = "/run/plasmatui-grub.cfg") -> tuple[
 
 
 def unwritable_storage_name(storage: str) -> str:
-    """Return the kind of storage, such as "RAID", if GRUB cannot clear `next_entry` on it, or else "". On such storage
-    a one-time entry would boot every time. `storage` is the output of `PROBE_STORAGE_ARGV`."""
+    """Return the kind of storage, such as "RAID", if GRUB cannot clear `next_entry` on it, or else "".
+
+    On such storage a one-time entry would boot every time. `storage` is the output of `PROBE_STORAGE_ARGV`.
+    """
     words = storage.split()
     return next(
         (name for kind, name in _UNWRITABLE_STORAGE_NAMES.items() if any(re.fullmatch(kind, word) for word in words)),

@@ -103,8 +103,10 @@ class Hardware(msgspec.Struct, frozen=True):
         return tuple(sorted({*found, *(driver for card in self.cards for driver in card.drivers)}))
 
     def describe(self, disks: Collection[str]) -> str:
-        """Return a summary of firmware mode, disk drivers and NICs. `disks` are the kernel names of the disks to
-        install on."""
+        """Return a summary of firmware mode, disk drivers and NICs.
+
+        `disks` are the kernel names of the disks to install on.
+        """
         mode = {True: "UEFI", False: "BIOS", None: "unknown firmware"}[self.uefi]
         of_disks = dict.fromkeys(driver for disk in disks for driver in self.disks.get(disk, ()))
         cards = ", ".join(

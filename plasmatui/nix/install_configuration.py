@@ -109,16 +109,20 @@ class Configuration(msgspec.Struct, frozen=True):
     has_efibootmgr: bool = False
 
     def authorized_keys_for(self, user: str) -> str | None:
-        """Return the keys that may log in as `user`, in authorized_keys format. Return None if the configuration lists
-        no keys, or if sshd also reads keys from another source."""
+        """Return the keys that may log in as `user`, in authorized_keys format.
+
+        Return None if the configuration lists no keys, or if sshd also reads keys from another source.
+        """
         listed = "\n".join(self.keys.get(user, ()))
         if not listed.strip() or self.command != "none" or not _DEFAULT_AUTHORIZED_KEYS_FILES.issuperset(self.files):
             return None
         return listed
 
     def disk_key_files(self, built: str = "") -> tuple[str, ...]:
-        """Return the key files that the formatting script reads in the installer. `built` is the text of the built
-        script, which is searched too."""
+        """Return the key files that the formatting script reads in the installer.
+
+        `built` is the text of the built script, which is searched too.
+        """
         return key_files_in(f"{self.script}\n{built}")
 
     @property
@@ -144,12 +148,14 @@ class Configuration(msgspec.Struct, frozen=True):
 
 
 def configuration_argv(
-    nix: str, at: ConfigurationLocation, services: Iterable[str], *, system: bool = False
+    nix: str, location: ConfigurationLocation, services: Iterable[str], *, system: bool = False
 ) -> tuple[str, ...]:
-    """Return the command that evaluates a node's `Configuration`. Settings are read only for the `services` in
-    plasmatui's catalogue: another name may belong to a NixOS module whose `settings` is a renamed option, and reading
-    that would abort the evaluation. With `system`, the whole system is evaluated too, so that its build needs no second
-    evaluation."""
+    """Return the command that evaluates a node's `Configuration`.
+
+    Settings are read only for the `services` in plasmatui's catalogue: another name may belong to a NixOS module whose
+    `settings` is a renamed option, and reading that would abort the evaluation. With `system`, the whole system is
+    evaluated too, so that its build needs no second evaluation.
+    """
     names = " ".join(f'"{name}"' for name in services if name in SERVICES)
     apply = (
         _CONFIGURATION_NIX_FUNCTION.replace("LAYOUT", layout.LAYOUT_NIX_FUNCTION)
@@ -161,9 +167,9 @@ def configuration_argv(
         "ACCESS", ssh_lockout_prediction.ACCESS_NIX_FUNCTION
     )
     return (
-        (*eval_apply_argv(nix, at, apply + _SYSTEM_ATTRIBUTES_NIX), *JSON_LOG_ARGUMENTS)
+        (*eval_apply_argv(nix, location, apply + _SYSTEM_ATTRIBUTES_NIX), *JSON_LOG_ARGUMENTS)
         if system
-        else eval_apply_argv(nix, at, apply)
+        else eval_apply_argv(nix, location, apply)
     )
 
 

@@ -18,14 +18,15 @@ from plasmatui.nix.local_programs import run_local
 from plasmatui.nix.tools import tool_path
 from plasmatui.text import clean_line, last_lines
 from plasmatui.trace import private
-from plasmatui.trace.recording import withheld
+from plasmatui.trace.recording import withheld_from_trace
 
 _WITH_UMASK_ARGV: Final = ("sh", "-c", 'umask 022 && exec "$@"', "sh")
 
 
 async def read_install_files(node: str, inventory: Inventory) -> FilesByPath:
-    """Return a node's `install.files` by path. If they come from a command, run it in an empty private directory, which
-    is removed afterwards.
+    """Return a node's `install.files` by path.
+
+    If they come from a command, run it in an empty private directory, which is removed afterwards.
 
     Raises:
         SecretsError: they cannot be read, or the command fails.
@@ -44,11 +45,11 @@ async def read_install_files(node: str, inventory: Inventory) -> FilesByPath:
     directory = Path(tempfile.mkdtemp(prefix="plasmatui-files-", dir=_in_memory_directory()))
     try:
         env = {**os.environ, "PATH": tool_path(inventory)}
-        with withheld(f"install.files: {private.program_name(argv)}"):
+        with withheld_from_trace(f"install.files: {private.program_name(argv)}"):
             ran = await run_local((*_WITH_UMASK_ARGV, *argv), env, keep, cwd=directory)
         if ran.code != 0:
             ended, lines = f"ended with code {ran.code}", last_lines(bytes(messages))
-            ended = private.quote(f"{ended}: ", lines[-1]) if lines else ended
+            ended = private.quote_private_text(f"{ended}: ", lines[-1]) if lines else ended
             raise SecretsError((f"`install.files`: {clean_line(argv[0], 200)} {ended}",))
         return await asyncio.to_thread(_read_tree, directory, None)
     except CommandError as error:

@@ -1,5 +1,7 @@
-"""Decide which files an installation writes where, so that the new system finds its keys, and check that these keys
-open its secrets. Contents are held in memory, and never shown."""
+"""Decide which files an installation writes where, so that the new system finds its keys.
+
+Also check that these keys open its secrets. Contents are held in memory, and never shown.
+"""
 
 from __future__ import annotations
 
@@ -28,40 +30,43 @@ FilesByPath = dict[str, PlacedFile]
 """Files by their absolute path on the node's disks."""
 
 
-def place_keys(files: Mapping[str, PlacedFile], secrets: Mapping[str, bytes], places: KeyLocations) -> FilesByPath:
-    """Return the files to install, by their storage path on the node: `files`, plus each key from `secrets` that the
-    system reads, plus the public host keys.
+def place_keys(files: Mapping[str, PlacedFile], secrets: Mapping[str, bytes], locations: KeyLocations) -> FilesByPath:
+    """Return the files to install, by their storage path on the node.
+
+    They are `files`, plus each key from `secrets` that the system reads, plus the public host keys.
 
     Args:
         secrets: the node's secrets by name. A key is found there by its whole path, else by its file name.
     """
-    placed = {places.storage_path_of(path): file for path, file in files.items()}
-    for path in places.all_key_paths:
-        stored = places.storage_path_of(path)
+    placed = {locations.storage_path_of(path): file for path, file in files.items()}
+    for path in locations.all_key_paths:
+        stored = locations.storage_path_of(path)
         names = (stored[1:], path[1:], posixpath.basename(path))
         if stored not in placed and (name := next((name for name in names if name in secrets), "")):
             placed[stored] = PlacedFile(0o600, secrets[name])
-    for path in places.host_key_type_by_path:
-        if public := ssh_public_key_of(_content_at(placed, path, places)):
-            placed[f"{places.storage_path_of(path)}.pub"] = PlacedFile(0o644, f"{public}\n".encode())
+    for path in locations.host_key_type_by_path:
+        if public := ssh_public_key_of(_content_at(placed, path, locations)):
+            placed[f"{locations.storage_path_of(path)}.pub"] = PlacedFile(0o644, f"{public}\n".encode())
     return placed
 
 
-def public_host_key_of(files: Mapping[str, PlacedFile], places: KeyLocations) -> str:
-    """Return a public SSH host key that the new system will have, preferably Ed25519. Return "" if `files` has no host
-    key, so that the system generates its own."""
+def public_host_key_of(files: Mapping[str, PlacedFile], locations: KeyLocations) -> str:
+    """Return a public SSH host key that the new system will have, preferably Ed25519.
+
+    Return "" if `files` has no host key, so that the system generates its own.
+    """
     found = [
         public
-        for path in places.host_key_type_by_path
-        if (public := ssh_public_key_of(_content_at(files, path, places)))
+        for path in locations.host_key_type_by_path
+        if (public := ssh_public_key_of(_content_at(files, path, locations)))
     ]
     return min(found, key=lambda public: not public.startswith("ssh-ed25519 "), default="")
 
 
-def unusable_file_problems(files: Mapping[str, PlacedFile], places: KeyLocations) -> Iterator[str]:
+def unusable_file_problems(files: Mapping[str, PlacedFile], locations: KeyLocations) -> Iterator[str]:
     """Yield why files would keep the new system from starting, or sshd from using them."""
-    for path in places.host_key_type_by_path:
-        file = files.get(places.storage_path_of(path))
+    for path in locations.host_key_type_by_path:
+        file = files.get(locations.storage_path_of(path))
         if file is not None and not ssh_public_key_of(file.content or b""):
             yield f"the file for {clean_line(path, 200)} is not an SSH private key without a passphrase"
         elif file is not None and file.mode & 0o077:
@@ -71,22 +76,22 @@ def unusable_file_problems(files: Mapping[str, PlacedFile], places: KeyLocations
             yield f"`install.files` would close {path} to services (mode {files[path].mode:04o}): chmod 755"
 
 
-def key_problems(files: Mapping[str, PlacedFile], places: KeyLocations, advice: str) -> Iterator[str]:
+def key_problems(files: Mapping[str, PlacedFile], locations: KeyLocations, advice: str) -> Iterator[str]:
     """Yield why the new system would lack a key, or could not read its secrets. Reads the encrypted files.
 
     Args:
         advice: text for the user on where to put a missing key on this host.
     """
-    for path in places.all_key_paths:
-        needed = places.storage_path_of(path) in files or places.host_key_type_by_path.get(path) == "ed25519"
-        if needed and places.is_volatile(path):
+    for path in locations.all_key_paths:
+        needed = locations.storage_path_of(path) in files or locations.host_key_type_by_path.get(path) == "ed25519"
+        if needed and locations.is_volatile(path):
             yield (
                 f"it reads {clean_line(path, 200)}, which is in memory and is empty after each boot. Make that path "
                 "persistent"
             )
-    for each in places.decryptors:
+    for each in locations.decryptors:
         yield from _decryption_problems(
-            each, {path: key for path in each.key_paths if (key := _content_at(files, path, places))}, advice
+            each, {path: key for path in each.key_paths if (key := _content_at(files, path, locations))}, advice
         )
 
 
@@ -116,13 +121,15 @@ def add_recipient_advice(tool: str, key: bytes) -> str:
     return f"add the recipient {recipients_of(key)[-1]} and run agenix --rekey"
 
 
-def _content_at(files: Mapping[str, PlacedFile], path: str, places: KeyLocations) -> bytes:
-    return files.get(places.storage_path_of(path), PlacedFile(0)).content or b""
+def _content_at(files: Mapping[str, PlacedFile], path: str, locations: KeyLocations) -> bytes:
+    return files.get(locations.storage_path_of(path), PlacedFile(0)).content or b""
 
 
 def _read_encrypted_file(path: str) -> bytes:
-    """Return the content of an encrypted file of the flake, or empty bytes if it is not in this host's store or is too
-    large for a secret."""
+    """Return the content of an encrypted file of the flake.
+
+    Return empty bytes if it is not in this host's store or is too large for a secret.
+    """
     try:
         file = Path(path)
         return file.read_bytes() if file.is_file() and file.stat().st_size <= MAX_SECRET_BYTES else b""

@@ -1,6 +1,8 @@
-"""Checks that an installer has the programs that an installation needs. Images differ: the one that nixos-anywhere
-starts by kexec leaves out NixOS's base profile, and with it efibootmgr and smartctl (nixos-images,
-noninteractive.nix)."""
+"""Checks that an installer has the programs that an installation needs.
+
+Images differ: the one that nixos-anywhere starts by kexec leaves out NixOS's base profile, and with it efibootmgr and
+smartctl (nixos-images, noninteractive.nix).
+"""
 
 from __future__ import annotations
 
@@ -22,7 +24,9 @@ FIND_PROGRAMS_ARGV: Final = (
 
 
 def parse_missing_programs(output: bytes) -> frozenset[str]:
-    """Return the programs that the installer lacks, from the output of `FIND_PROGRAMS_ARGV`. If the output is
-    incomplete, return an empty set."""
+    """Return the programs that the installer lacks, from the output of `FIND_PROGRAMS_ARGV`.
+
+    If the output is incomplete, return an empty set.
+    """
     found = {line.rpartition("/")[2] for line in output.decode(errors="replace").splitlines()}
     return frozenset(_CHECKED_PROGRAMS).difference(found) if _END_MARKER in found else frozenset()

@@ -27,7 +27,7 @@ import msgspec
 
 from plasmatui.base import sent_commands
 from plasmatui.base.files import write_atomic
-from plasmatui.base.pidfd import open_process
+from plasmatui.base.pidfd import open_pidfd
 from plasmatui.decoding import prepare_decoding
 from plasmatui.model.command import CommandError
 from plasmatui.nix.jobscope import systemd_scope_prefixes
@@ -53,8 +53,11 @@ class ProcessIdentity(msgspec.Struct, frozen=True):
 
 
 class JobInfo(msgspec.Struct, frozen=True):
-    """The contents of a job's `job.json`. `keeper` is the process that supervises the `program`. `began` is in Unix
-    seconds, and `remove` lists the paths to delete when the job ends."""
+    """The contents of a job's `job.json`.
+
+    `keeper` is the process that supervises the `program`. `began` is in Unix seconds, and `remove` lists the paths to
+    delete when the job ends.
+    """
 
     argv: tuple[str, ...]
     began: float
@@ -64,8 +67,10 @@ class JobInfo(msgspec.Struct, frozen=True):
 
 
 class JobRequest(msgspec.Struct, frozen=True):
-    """The request that asks a supervising process (the keeper) to run a job; see `start_job`. Strings are sent as
-    bytes, because paths and environment variables need not be UTF-8."""
+    """The request that asks a supervising process (the keeper) to run a job; see `start_job`.
+
+    Strings are sent as bytes, because paths and environment variables need not be UTF-8.
+    """
 
     directory: bytes
     argv: list[bytes]
@@ -109,8 +114,10 @@ def boot_id() -> str:
 
 
 def identify_process(pid: int) -> ProcessIdentity:
-    """Return the identity of the process that currently has this `pid`. Raises OSError if there is none, or if it is a
-    zombie."""
+    """Return the identity of the process that currently has this `pid`.
+
+    Raises OSError if there is none, or if it is a zombie.
+    """
     # The name may contain blanks and parentheses: count the fields from its end.
     fields = Path(f"/proc/{pid}/stat").read_bytes().rpartition(b")")[2].split()
     if fields[0] in (b"Z", b"X"):
@@ -127,8 +134,10 @@ def is_alive(process: ProcessIdentity) -> bool:
 
 
 class Job:
-    """A handle to a detached program whose state is in a directory. It holds no open files, so it can be dropped and
-    attached again at any time, even several times."""
+    """A handle to a detached program whose state is in a directory.
+
+    It holds no open files, so it can be dropped and attached again at any time, even several times.
+    """
 
     def __init__(self, directory: Path, info: JobInfo) -> None:
         self.directory = directory
@@ -169,8 +178,11 @@ class Job:
             return None if alive else JobResult(None, uncertain=True)
 
     async def wait(self) -> JobResult:
-        """Wait until the job ends, and return its result. If the supervising keeper process died without recording a
-        result, the result is `uncertain`, and this method deletes the paths in `info.remove` in its place."""
+        """Wait until the job ends, and return its result.
+
+        If the supervising keeper process died without recording a result, the result is `uncertain`, and this method
+        deletes the paths in `info.remove` in its place.
+        """
         while (ending := self.read_result()) is None:
             orphan = self.info.program is not None and not is_alive(self.info.keeper)
             await wait_for_process(self.info.program if orphan and self.info.program else self.info.keeper)
@@ -204,8 +216,9 @@ class Job:
             yield OutputChunk(reached, time.time(), rest)
 
     def terminate(self) -> None:
-        """Ask the job to stop: the supervising keeper process sends SIGTERM to the program's process group, and SIGKILL
-        ten seconds later.
+        """Ask the job to stop.
+
+        The supervising keeper process sends SIGTERM to the program's process group, and SIGKILL ten seconds later.
 
         Returns at once; call `wait` for the end. Processes that the program started on a node may continue there.
         """
@@ -260,7 +273,7 @@ async def start_job(
         CommandError: ids "job-exists": the directory already contains a job; "job-failed": it did not start.
     """
     directory, cwd = directory.absolute(), cwd and cwd.absolute()  # noqa: ASYNC240 - it asks no disk
-    sent_commands.note(argv)
+    sent_commands.note_sent_command(argv)
     request = JobRequest(
         os.fsencode(directory),
         [os.fsencode(word) for word in argv],
@@ -307,10 +320,12 @@ def remove_all(paths: Sequence[str]) -> None:
 
 
 async def wait_for_process(process: ProcessIdentity) -> None:
-    """Wait until a process ends, without polling. If it has already ended, sleep for `POLL_INTERVAL`, so that a
-    caller's loop does not spin."""
+    """Wait until a process ends, without polling.
+
+    If it has already ended, sleep for `POLL_INTERVAL`, so that a caller's loop does not spin.
+    """
     try:
-        handle = open_process(process.pid)
+        handle = open_pidfd(process.pid)
     except OSError:
         await asyncio.sleep(POLL_INTERVAL)
         return

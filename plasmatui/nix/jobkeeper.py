@@ -1,5 +1,8 @@
-"""The keeper process, which supervises a job's program and records its output (see `job`), and the fork server from
-which keepers are forked (see `jobstarter`). The server's standard input is the socket to the engine."""
+"""The keeper process, and the fork server from which keepers are forked.
+
+A keeper supervises a job's program and records its output (see `job`). The standard input of the fork server (see
+`jobstarter`) is the socket to the engine.
+"""
 
 from __future__ import annotations
 
@@ -111,8 +114,10 @@ def run_job(
     open_log: Callable[[], JobLog],
     on_started: Callable[[], None],
 ) -> int:
-    """Run the program to its end and return its exit code. Writes the job's files. Calls `on_started` once the job can
-    be attached."""
+    """Run the program to its end and return its exit code.
+
+    Writes the job's files. Calls `on_started` once the job can be attached.
+    """
     wake, waker = os.pipe2(os.O_CLOEXEC | os.O_NONBLOCK)
     signal.set_wakeup_fd(waker)
     for number in (signal.SIGTERM, signal.SIGINT, signal.SIGHUP, signal.SIGCHLD):
@@ -188,11 +193,11 @@ def _signal_group(program: subprocess.Popen[bytes], number: signal.Signals) -> N
         os.killpg(program.pid, number)
 
 
-def _finish_job(directory: Path, log: JobLog, remove: Sequence[str], ending: JobResult) -> int:
+def _finish_job(directory: Path, log: JobLog, remove: Sequence[str], result: JobResult) -> int:
     log.close()
     remove_all(remove)
-    write_atomic(directory / RESULT_FILE, msgspec.json.encode(ending))
-    return ending.code or 0
+    write_atomic(directory / RESULT_FILE, msgspec.json.encode(result))
+    return result.code or 0
 
 
 def _run_as_job_keeper(link: socket.socket) -> None:
@@ -229,8 +234,10 @@ def _reap(*_: object) -> None:
 
 
 def _fork_job_keepers(engine: socket.socket) -> None:
-    """Fork a keeper for each socket that the engine sends, until the engine disconnects or `FORK_SERVER_IDLE_TIMEOUT`
-    passes without a job."""
+    """Fork a keeper for each socket that the engine sends.
+
+    Stop when the engine disconnects, or when `FORK_SERVER_IDLE_TIMEOUT` passes without a job.
+    """
     signal.signal(signal.SIGCHLD, _reap)
     gc.freeze()  # a collection in a keeper would copy the pages that it shares
     while select.select([engine], [], [], FORK_SERVER_IDLE_TIMEOUT)[0] and (

@@ -12,14 +12,15 @@ from pathlib import Path
 from typing import Final
 
 from plasmatui.base import logouts
-from plasmatui.base.logouts import CGROUP as CGROUP  # released under this module
+from plasmatui.base.logouts import OWN_CGROUP_PATH as OWN_CGROUP_PATH  # released under this module
 
 SYSTEM_MANAGER_SOCKET: Final = Path("/run/systemd/private")
 
 
 def systemd_scope_prefixes() -> list[tuple[tuple[str, ...], dict[str, str]]]:
-    """Return the command prefixes that run a program in a new systemd scope, each with its environment, in the order in
-    which to try them.
+    """Return the command prefixes that run a program in a new systemd scope, each with its environment.
+
+    They are in the order in which to try them.
 
     Empty if the engine is not in a service, if systemd-run is missing, or if no lasting service manager can be reached.
     The last is the case in a system service of a user other than root who has no lingering enabled.
@@ -39,12 +40,17 @@ def systemd_scope_prefixes() -> list[tuple[tuple[str, ...], dict[str, str]]]:
 
 
 def _runs_as_systemd_service() -> bool:
-    """Whether systemd runs this process as a service. Only then do jobs need a scope of their own: stopping a service
-    kills its processes, whereas a login session outlives the engine."""
+    """Whether systemd runs this process as a service.
+
+    Only then do jobs need a scope of their own: stopping a service kills its processes, whereas a login session
+    outlives the engine.
+    """
     return logouts.own_cgroup().endswith(".service")
 
 
 def _will_user_manager_outlast_engine() -> bool:
-    """Whether the user's systemd manager will run at least as long as the engine. Otherwise a logout would kill the
-    jobs in its scopes while the engine keeps running."""
-    return logouts.in_user_manager() or not logouts.logout_stops_user_manager()
+    """Whether the user's systemd manager will run at least as long as the engine.
+
+    Otherwise a logout would kill the jobs in its scopes while the engine keeps running.
+    """
+    return logouts.is_in_user_manager() or not logouts.logout_stops_user_manager()

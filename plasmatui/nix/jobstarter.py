@@ -1,5 +1,6 @@
-"""Starts the keeper processes that supervise jobs through a fork server, because starting a new Python takes fifty
-times as long.
+"""Starts the keeper processes that supervise jobs, through a fork server.
+
+Starting a new Python instead takes fifty times as long.
 
 That process is `jobkeeper`. For each job it gets one end of a new socket and forks. Only the keeper reads the request
 from it, so no job's secrets stay in the process that later keepers are forked from.
@@ -12,7 +13,7 @@ import subprocess
 import threading
 from typing import Final
 
-from plasmatui.base.launch import own_command
+from plasmatui.base.launch import python_module_argv
 from plasmatui.nix.jobscope import systemd_scope_prefixes
 from plasmatui.text import clean_line, decode
 
@@ -27,8 +28,10 @@ class ForkServerGoneError(OSError):
 
 
 class JobKeeperForkServer:
-    """Controls the fork server, which forks a supervising process (a keeper) for each job. The server is launched on
-    demand, and exits when it is idle or `close` is called. The jobs keep running."""
+    """Controls the fork server, which forks a supervising process (a keeper) for each job.
+
+    The server is launched on demand, and exits when it is idle or `close` is called. The jobs keep running.
+    """
 
     def __init__(self) -> None:
         self._socket: socket.socket | None = None
@@ -70,8 +73,10 @@ class JobKeeperForkServer:
 
 
 def _launch_fork_server() -> socket.socket:
-    """Launch a fork server for job keepers, and return the socket to it. If systemd refuses to create a scope, the
-    server runs in the engine's unit."""
+    """Launch a fork server for job keepers, and return the socket to it.
+
+    If systemd refuses to create a scope, the server runs in the engine's unit.
+    """
     why = ""
     for prefix, environment in (*systemd_scope_prefixes(), ((), None)):
         ours, theirs = socket.socketpair(type=socket.SOCK_SEQPACKET)
@@ -79,7 +84,7 @@ def _launch_fork_server() -> socket.socket:
             with theirs:
                 # The command ends once its child, the starter, runs. So no keeper is a child of this process.
                 done = subprocess.run(
-                    (*prefix, *own_command("plasmatui.nix.jobkeeper")),
+                    (*prefix, *python_module_argv("plasmatui.nix.jobkeeper")),
                     stdin=theirs.fileno(),
                     stdout=subprocess.DEVNULL,
                     stderr=subprocess.PIPE,

@@ -13,7 +13,7 @@ from typing import Any, Final
 
 import msgspec
 
-from plasmatui.nix.output_lines import LineSplitter, display_line, is_noise
+from plasmatui.nix.output_lines import OutputLineSplitter, display_line, is_noise
 from plasmatui.nix.plain_output import PlainTextConverter
 from plasmatui.text import clean_line, clean_text
 
@@ -70,8 +70,11 @@ class _Activity:
 
 
 class _ActivityTotals:
-    """Counters for one type of nix activity: the work that finished activities have done or failed, and the total that
-    running activities have announced."""
+    """Counters for one type of nix activity.
+
+    They count the work that finished activities have done or failed, and the total that running activities have
+    announced.
+    """
 
     __slots__ = ("done", "expected", "failed")
 
@@ -88,7 +91,7 @@ class BuildLog:
 
     def __init__(self, on_line: Callable[[str], None] = lambda _: None) -> None:
         self._on_line = on_line
-        self._lines = LineSplitter()
+        self._lines = OutputLineSplitter()
         self._activities: dict[int, _Activity] = {}
         self._totals_by_kind = {kind: _ActivityTotals() for kind in _COUNTED_ACTIVITIES}
         self._errors: deque[str] = deque(maxlen=MAX_KEPT_ERRORS)

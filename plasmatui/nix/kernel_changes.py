@@ -1,5 +1,6 @@
-"""Compares the parts of two systems that only take effect after a reboot: kernel, initrd, modules and kernel
-parameters.
+"""Compares the parts of two systems that only take effect after a reboot.
+
+These are the kernel, the initrd, the modules and the kernel parameters.
 
 Sources: nixpkgs `top-level.nix`, `kernel.nix`; nix3-store-ls(1).
 """
@@ -40,8 +41,10 @@ def parse_node_output(links: bytes, parameters: bytes) -> BootParts:
 
 
 def read_from_store_argvs(nix: str, system: str) -> tuple[tuple[str, ...], tuple[str, ...]]:
-    """Return the commands that print a system's symlinks and kernel parameters from this host's store; see
-    `parse_store_output`."""
+    """Return the commands that print a system's symlinks and kernel parameters from this host's store.
+
+    See `parse_store_output`.
+    """
     store = (nix, *flake.FEATURE_ARGUMENTS, "store")
     return (*store, "ls", "--json", "--recursive", system), (*store, "cat", f"{system}/{_KERNEL_PARAMS_FILE}")
 
@@ -65,8 +68,10 @@ def _split_parameters(parameters: bytes) -> tuple[str, ...]:
 
 
 def boot_changes(old: BootParts, new: BootParts) -> tuple[Change, ...]:
-    """Return the changes to the kernel, initrd, kernel modules and kernel parameters. If the kernel changes, its initrd
-    and modules are not listed separately."""
+    """Return the changes to the kernel, initrd, kernel modules and kernel parameters.
+
+    If the kernel changes, its initrd and modules are not listed separately.
+    """
     found = []
     if old.links.get("kernel") != new.links.get("kernel"):
         versions = [

@@ -1,5 +1,6 @@
-"""Where a NixOS configuration reads its keys: those of sshd, of sops-nix and of agenix. With impermanence or
-preservation, such a path is only a link or bind mount to a file in persistent storage.
+"""Where a NixOS configuration reads its keys: those of sshd, of sops-nix and of agenix.
+
+With impermanence or preservation, such a path is only a link or bind mount to a file in persistent storage.
 
 Options: NixOS, sshd.nix; sops-nix, modules/sops; agenix, modules/age.nix; impermanence, submodule-options.nix.
 """
@@ -86,8 +87,10 @@ class KeyLocations:
 
 
 def parse_key_locations(options: Mapping[str, Any]) -> KeyLocations:
-    """Return the key locations from the values of `KEY_OPTIONS`. A missing option is treated as if its module were not
-    in use."""
+    """Return the key locations from the values of `KEY_OPTIONS`.
+
+    A missing option is treated as if its module were not in use.
+    """
     paths, types = (_as_list(options.get(f"services.openssh.hostKeys.*.{part}")) for part in ("path", "type"))
     host_keys = {path: str(kind) for each, kind in zip(paths, types, strict=False) for path in _absolute_paths_in(each)}
 

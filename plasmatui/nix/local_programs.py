@@ -1,5 +1,7 @@
-"""Runs short programs on this host and waits for them. Unlike jobs, they are simply started again after an
-interruption."""
+"""Runs short programs on this host and waits for them.
+
+Unlike jobs, they are simply started again after an interruption.
+"""
 
 from __future__ import annotations
 
@@ -44,18 +46,18 @@ async def run_local(
     Raises:
         CommandError: "program-missing": it cannot be started.
     """
-    record = traced.local(argv, is_private=bool(stdin))
+    record = traced.local_command_record(argv, is_private=bool(stdin))
 
     def on_err(data: bytes) -> None:
-        record.answered(None, errors=record.errors + data)
+        record.set_answer(None, errors=record.errors + data)
         on_stderr(data)
 
     try:
         with record:
             done = await process.run(
-                argv, timeout=None, env=env, cwd=cwd, stdin=stdin, max_bytes=max_output_bytes, on_err=on_err
+                argv, timeout=None, env=env, cwd=cwd, stdin=stdin, max_bytes=max_output_bytes, on_stderr=on_err
             )
-            record.answered(done.code, done.out)
+            record.set_answer(done.exit_code, done.stdout)
     except OSError as error:
         raise CommandError("program-missing", f"{argv[0]} cannot be started: {error.strerror}", lasting=True) from error
-    return ProgramResult(done.code, done.out)
+    return ProgramResult(done.exit_code, done.stdout)

@@ -23,8 +23,10 @@ class _LockedInput(msgspec.Struct, rename="camel"):
 
 
 class _LockNode(msgspec.Struct):
-    """A node of the lock file. Each of its `inputs` is the name of a node, or a list if the input follows another
-    one."""
+    """A node of the lock file.
+
+    Each of its `inputs` is the name of a node, or a list if the input follows another one.
+    """
 
     inputs: dict[str, str | list[str]] = {}
     locked: _LockedInput | None = None
@@ -94,9 +96,11 @@ def pinned_inputs(lock: bytes) -> dict[str, Pin]:
 
 
 def unlocked_inputs(flake: LockedFlake, metadata: bytes) -> tuple[str, ...]:
-    """Return the names of the inputs that `nix flake metadata` used, but that the flake's lock file does not pin to
-    that revision. Nix never locks a local input with uncommitted changes, and reads it again at each evaluation. Raises
-    OutputError, OSError."""
+    """Return the names of the inputs that the flake's lock file does not pin to the revision in use.
+
+    That is the revision that `nix flake metadata` used. Nix never locks a local input with uncommitted changes, and
+    reads it again at each evaluation. Raises OutputError or OSError.
+    """
     used = bytes(decode_json(metadata, _Metadata, "the metadata of a flake").locks)
     return tuple(each.name for each in input_changes(read_stored_lock(flake), used) if each.new.revision)
 

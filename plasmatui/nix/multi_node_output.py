@@ -55,8 +55,10 @@ Deployment tools print a few such lines too, for failed units."""
 
 
 def detect_tool(lines: Iterable[str]) -> str:
-    """Return the name of the deployment tool that wrote the output, as used for bundle formats, or "" if none is
-    recognised."""
+    """Return the name of the deployment tool that wrote the output, or "" if none is recognised.
+
+    The name is the one that is used for bundle formats.
+    """
     seen: set[str] = set()
     nixos = False
     logged = number = 0
@@ -85,8 +87,10 @@ def nodes_in(lines: Iterable[str]) -> tuple[str, ...]:
 
 
 class LineAttributor:
-    """Works out which nodes each line of a deployment tool's output is about. Lines must be passed in order. `nodes`
-    are the candidates."""
+    """Works out which nodes each line of a deployment tool's output is about.
+
+    Lines must be passed in order. `nodes` are the candidates.
+    """
 
     def __init__(self, nodes: Collection[str]) -> None:
         self._nodes = tuple(nodes)
@@ -95,8 +99,10 @@ class LineAttributor:
         """Nodes that the output names."""
 
     def nodes_for_line(self, line: str) -> tuple[str, ...]:
-        """Return the nodes that the next line is about. A line without a node name belongs to the nodes that were
-        mentioned last, or to all nodes if none was."""
+        """Return the nodes that the next line is about.
+
+        A line without a node name belongs to the nodes that were mentioned last, or to all nodes if none was.
+        """
         label = _NODE_LABEL_RE.match(line)
         if label is not None:
             return self._find_named_nodes(label[1])

@@ -38,8 +38,11 @@ ProgressCallback = Callable[[BuildProgress], None]
 
 
 class ImageBuildError(Exception):
-    """An image could not be built. `id` is the finding that explains why, and `evidence` has the output lines that show
-    it. `remedy` is set if it is more specific than the catalogue's."""
+    """An image could not be built.
+
+    `id` is the finding that explains why, and `evidence` has the output lines that show it. `remedy` is set if it is
+    more specific than the catalogue's.
+    """
 
     def __init__(self, problem: str, message: str, evidence: Sequence[str] = (), remedy: str = "") -> None:
         super().__init__(message)
@@ -100,8 +103,9 @@ async def read_flake_metadata(nix: str, env: Mapping[str, str], reference: str) 
 async def build_image(
     nix: str, env: Mapping[str, str], reference: str, profile: str, directory: Path, on_progress: ProgressCallback
 ) -> BuiltImage:
-    """Build an image. Links and log (`result*`, `build.log`) are written to `directory`. If cancelled, nix is
-    stopped.
+    """Build an image.
+
+    Links and log (`result*`, `build.log`) are written to `directory`. If cancelled, nix is stopped.
 
     Raises:
         ImageBuildError: it cannot be built, or the result is not an image.
@@ -153,8 +157,9 @@ async def _run_nix(
 
 
 def find_image_parts(output: bytes, directory: Path) -> BuiltImage:
-    """Find the kernel, initrd, iPXE script and system among the result links in `directory`. They are identified by
-    nix's `output` and the links' targets, because nix may change their order.
+    """Find the kernel, initrd, iPXE script and system among the result links in `directory`.
+
+    They are identified by nix's `output` and the links' targets, because nix may change their order.
 
     Raises:
         ImageBuildError: a part is missing.

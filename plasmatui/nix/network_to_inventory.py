@@ -1,5 +1,7 @@
-"""Converts a running machine's network configuration to the inventory's `interfaces`, and lists what they cannot
-express."""
+"""Converts a running machine's network configuration to the inventory's `interfaces`.
+
+It also lists what they cannot express.
+"""
 
 from __future__ import annotations
 
@@ -11,7 +13,7 @@ from plasmatui.inventory.interfaces import DhcpIdentity, Interface, IpAddress, I
 from plasmatui.inventory.sections.links import MODES
 from plasmatui.nix.running_network import Address, KernelRoute, Link, RunningNetwork, is_eui64_address_of
 from plasmatui.text import clean_line
-from plasmatui.units import first_few
+from plasmatui.units import join_first_few
 
 _AUTOMATIC_ROUTE_PROTOCOLS: Final = ("kernel", "dhcp", "ra", "redirect")
 """Origins of routes that a new system gets by itself."""
@@ -27,8 +29,10 @@ _ETHERNET_MTU: Final = 1500
 
 @dataclass(frozen=True)
 class ConvertedNetwork:
-    """A running machine's network, expressed as the inventory's `interfaces`. `omissions` has a sentence for each part
-    that could not be expressed."""
+    """A running machine's network, expressed as the inventory's `interfaces`.
+
+    `omissions` has a sentence for each part that could not be expressed.
+    """
 
     interfaces: tuple[Interface, ...]
     omissions: tuple[str, ...]
@@ -39,8 +43,10 @@ class _UnsupportedError(Exception):
 
 
 def network_as_interfaces(network: RunningNetwork) -> ConvertedNetwork:
-    """Describe a running network as `interfaces`. Raises ValueError if the running system has printed an invalid
-    address."""
+    """Describe a running network as `interfaces`.
+
+    Raises ValueError if the running system has printed an invalid address.
+    """
     return _NetworkConverter(network).build()
 
 
@@ -58,7 +64,7 @@ class _NetworkConverter:
         for version in (4, 6):
             self._add_routes(version)
         if self._omitted_routes:
-            self._omissions.append(f"These routes are not reproduced: {first_few(self._omitted_routes)}.")
+            self._omissions.append(f"These routes are not reproduced: {join_first_few(self._omitted_routes)}.")
         self._add_name_servers()
         omissions = dict.fromkeys(clean_line(text, 300) for text in self._omissions)
         return ConvertedNetwork(tuple(self._interfaces.values()), tuple(omissions))
@@ -100,9 +106,11 @@ class _NetworkConverter:
         return DhcpIdentity.from_bytes(client_id or b"")
 
     def _host_address_if_subnet_routed(self, address: IpInterface, link: Link) -> IpInterface:
-        """Return `address` as a host address (/32 or /128) if its own subnet is routed through a gateway, as at
-        providers that isolate their servers. With the subnet, the kernel's direct route would take priority over the
-        route that networkd adds."""
+        """Return `address` as a host address (/32 or /128) if its own subnet is routed through a gateway.
+
+        That is the case at providers that isolate their servers. With the subnet, the kernel's direct route would take
+        priority over the route that networkd adds.
+        """
         routes = [
             route
             for route in self._network.routes[address.version]
@@ -112,8 +120,10 @@ class _NetworkConverter:
         return ip_interface(address.ip) if first is not None and first.next_hop else address
 
     def _base_interface(self, link: Link) -> Interface:
-        """Return the inventory interface for `link`, without addresses. For a VLAN, also record the bond or NIC below
-        it, if that needs settings of its own."""
+        """Return the inventory interface for `link`, without addresses.
+
+        For a VLAN, also record the bond or NIC below it, if that needs settings of its own.
+        """
         mtu = link.mtu if link.mtu >= 1280 and link.mtu != _ETHERNET_MTU else None
         if link.is_nic:
             if link.permanent_mac != link.address and not link.master:
@@ -156,8 +166,10 @@ class _NetworkConverter:
         return Interface(macs=below.macs[:1], vlan=tag)
 
     def _bridge_uplink(self, bridge: Link) -> Interface:
-        """Return the inventory interface for a bridge's only uplink, which takes over the bridge's addresses. This is
-        the usual setup of a VM host."""
+        """Return the inventory interface for a bridge's only uplink, which takes over the bridge's addresses.
+
+        This is the usual setup of a VM host.
+        """
         uplinks = [each for each in self._network.members_of(bridge) if each.is_nic or each.kind in ("bond", "vlan")]
         if len(uplinks) != 1:
             raise _UnsupportedError("a bridge without exactly one uplink")
@@ -166,8 +178,10 @@ class _NetworkConverter:
         return interface
 
     def _has_route_from(self, name: str, protocol: str, version: int) -> bool:
-        """Whether the interface `name` has a route from `protocol`, such as "dhcp" or "ra". Next hops are checked too,
-        since a multipath route names its interfaces only there."""
+        """Whether the interface `name` has a route from `protocol`, such as "dhcp" or "ra".
+
+        Next hops are checked too, since a multipath route names its interfaces only there.
+        """
         routes = (route for route in self._network.routes[version] if route.protocol == protocol)
         return any(hop.dev == name for route in routes for hop in (route, *route.nexthops))
 
@@ -199,13 +213,17 @@ class _NetworkConverter:
             self._interfaces[route.dev] = interface
 
     def _may_come_from_dhcp(self, route: KernelRoute) -> bool:
-        """Whether a route may have been added by dhclient, which does not set the protocol "dhcp". If other routes of
-        the interface do have that protocol, a route without it is static."""
+        """Whether a route may have been added by dhclient, which does not set the protocol "dhcp".
+
+        If other routes of the interface do have that protocol, a route without it is static.
+        """
         return route.protocol in ("", "boot") and not self._has_route_from(route.dev, "dhcp", 4)
 
     def _should_reproduce_route(self, route: KernelRoute, version: int) -> bool:
-        """Whether a route must be configured explicitly, and the inventory can express it. A route that it cannot
-        express is recorded as an omission."""
+        """Whether a route must be configured explicitly, and the inventory can express it.
+
+        A route that it cannot express is recorded as an omission.
+        """
         if route.table == "local" or route.protocol in _AUTOMATIC_ROUTE_PROTOCOLS:
             return False
         if route.protocol in _DAEMON_ROUTE_PROTOCOLS:
@@ -227,9 +245,11 @@ class _NetworkConverter:
         return False
 
     def _add_name_servers(self) -> None:
-        """Add the name servers to the interface of the SSH login, or to the first interface if that one is not
-        reproduced. Do nothing if the interface uses DHCP. Servers that the new system cannot reach are recorded as
-        omissions."""
+        """Add the name servers to the interface of the SSH login.
+
+        If that interface is not reproduced, add them to the first one. Do nothing if the interface uses DHCP. Servers
+        that the new system cannot reach are recorded as omissions.
+        """
         found = self._network.find_address(self._network.login.server_address)
         name = found[0].ifname if found else ""
         if name not in self._interfaces:
@@ -247,8 +267,10 @@ class _NetworkConverter:
             self._omissions.append("No name server was found that the new system can reach. Add one as `dns`.")
 
     def _omitted_interface_towards(self, address: IpAddress) -> str:
-        """Return the name of the interface through which `address` is routed, if the new system will lack that
-        interface, or else "". Default routes do not count, since the new system has its own."""
+        """Return the name of the interface through which `address` is routed, if the new system will lack it.
+
+        Otherwise return "". Default routes do not count, since the new system has its own.
+        """
         routes = [route for route in self._network.routes[address.version] if route.dev and route.dst != "default"]
         fitting = [route for route in routes if address in _destination(route, address.version)]
         best = max(fitting, key=lambda route: _destination(route, address.version).prefixlen, default=None)
@@ -260,8 +282,10 @@ def _destination(route: KernelRoute, version: int) -> IpNetwork:
 
 
 def _must_be_static(address: Address, link: Link) -> bool:
-    """Whether an address has to be configured statically. An IPv6 address from DHCPv6 or RFC 7217 depends on a secret
-    of the old system, which the new one lacks."""
+    """Whether an address has to be configured statically.
+
+    An IPv6 address from DHCPv6 or RFC 7217 depends on a secret of the old system, which the new one lacks.
+    """
     if not address.dynamic:
         return True
     own = ip_address(address.local)

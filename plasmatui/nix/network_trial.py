@@ -1,5 +1,7 @@
 """Tests a new system's network configuration in the installer, with a timer that restores the installer's network.
-`network_trial.sh` does the work there."""
+
+`network_trial.sh` does the work there.
+"""
 
 from __future__ import annotations
 
@@ -14,7 +16,7 @@ from plasmatui.nix.network_units import parse_networkd_unit
 from plasmatui.nix.running_network import KernelRoute, Link
 from plasmatui.nix.ssh_lockout_prediction import AccessSettings
 from plasmatui.text import clean_line
-from plasmatui.units import first_few
+from plasmatui.units import join_first_few
 
 TRIAL_SECONDS: Final = 180
 """Seconds until the installer restores its own network. LACP at its slow rate takes up to 90 s (IEEE 802.1AX), a port
@@ -49,8 +51,10 @@ def trial_argv(*arguments: str) -> tuple[str, ...]:
 
 
 def trial_files_of(access: AccessSettings) -> dict[str, str]:
-    """Return the network configuration files to pass to `start_argv`, by name. Tunnels that need secret keys are
-    omitted, so the SSH login must work without them."""
+    """Return the network configuration files to pass to `start_argv`, by name.
+
+    Tunnels that need secret keys are omitted, so the SSH login must work without them.
+    """
     if access.is_scripted:
         return {f"{name}.sh": text for name, text in access.scripts.items()}
     files = {name: text for name, text in access.units.items() if not parse_networkd_unit(text).has_secrets}
@@ -64,8 +68,10 @@ def start_argv(units: Mapping[str, str], duration: int) -> tuple[str, ...]:
 
 
 def parse_trial_state(output: bytes) -> TrialState | None:
-    """Return the state in the script's output, or None if it has none. A login shell may have printed other lines
-    before it."""
+    """Return the state in the script's output, or None if it has none.
+
+    A login shell may have printed other lines before it.
+    """
     words = output.decode(errors="replace").split()
     return next((state for state in TrialState if words[-1:] == [state.value]), None)
 
@@ -84,9 +90,9 @@ def describe_difference(report: bytes) -> str:
     added = [fact for fact in after if fact not in before]
     sentences = []
     if lost:
-        sentences.append(f"The new network lacked: {first_few(lost, 6)}.")
+        sentences.append(f"The new network lacked: {join_first_few(lost, 6)}.")
     if added:
-        sentences.append(f"It had instead: {first_few(added, 6)}.")
+        sentences.append(f"It had instead: {join_first_few(added, 6)}.")
     return " ".join(sentences) or "Its addresses and routes were those of the installer."
 
 

@@ -1,5 +1,7 @@
-"""Parses the files of systemd-networkd (systemd.network(5), systemd.netdev(5)), as far as they determine whether an SSH
-login can reach the node."""
+"""Parses the files of systemd-networkd (systemd.network(5), systemd.netdev(5)).
+
+They are parsed as far as they determine whether an SSH login can reach the node.
+"""
 
 from __future__ import annotations
 
@@ -18,7 +20,7 @@ _SECTIONS_WITH_SECRETS: Final = ("WireGuard", "WireGuardPeer", "MACsecTransmitAs
 
 
 @dataclass(frozen=True)
-class Route:
+class NetworkdRoute:
     destination: IpNetwork
     via: IpAddress | None = None
     is_on_link: bool = False
@@ -28,12 +30,15 @@ class Route:
 
 @dataclass(frozen=True)
 class NetworkdUnit:
-    """A unit file of systemd-networkd. `values` holds its settings by section and key. `vlan` and `is_bonded` say
-    whether a VLAN or a bond is between its interface and the physical NIC."""
+    """A unit file of systemd-networkd.
+
+    `values` holds its settings by section and key. `vlan` and `is_bonded` say whether a VLAN or a bond is between its
+    interface and the physical NIC.
+    """
 
     values: dict[tuple[str, str], list[str]]
     addresses: list[IpInterface] = field(default_factory=list)
-    routes: list[Route] = field(default_factory=list)
+    routes: list[NetworkdRoute] = field(default_factory=list)
     vlan: int | None = None
     is_bonded: bool = False
 
@@ -93,11 +98,11 @@ def parse_networkd_unit(text: str) -> NetworkdUnit:
     return unit
 
 
-def _parse_route(settings: dict[str, str]) -> Route:
+def _parse_route(settings: dict[str, str]) -> NetworkdRoute:
     via = ip_address(settings["Gateway"]) if "Gateway" in settings else None
     if via is not None and "Destination" not in settings:
         to = DEFAULT_ROUTE_BY_IP_VERSION[via.version]
     else:
         to = ip_network(settings["Destination"], strict=False)
     is_main = settings.get("Table", "main") in ("main", "254")
-    return Route(to, via, settings.get("GatewayOnLink") in TRUE_WORDS, int(settings.get("Metric", 0)), is_main)
+    return NetworkdRoute(to, via, settings.get("GatewayOnLink") in TRUE_WORDS, int(settings.get("Metric", 0)), is_main)

@@ -188,8 +188,10 @@ because nix would try them for every store path."""
 
 
 def can_reach_caches(output: str) -> bool:
-    """Whether a node may fetch from binary caches, from the output of `PROBE_CACHES_ARGV`. True if there was no
-    output."""
+    """Whether a node may fetch from binary caches, from the output of `PROBE_CACHES_ARGV`.
+
+    True if there was no output.
+    """
     return output.strip() != "none"
 
 
@@ -208,8 +210,10 @@ def is_nixos_installer(os_release: str) -> bool:
 
 
 def parse_root_mount(output: str) -> str:
-    """Return the device that is mounted at /mnt, such as `/dev/sda2 (ext4)`. Return "" if nothing or an in-memory file
-    system is mounted there. The `install` phase needs a disk."""
+    """Return the device that is mounted at /mnt, such as `/dev/sda2 (ext4)`.
+
+    Return "" if nothing or an in-memory file system is mounted there. The `install` phase needs a disk.
+    """
     words = output.split()
     if len(words) < 2 or words[-1] in ("tmpfs", "ramfs", "rootfs", "overlay"):
         return ""

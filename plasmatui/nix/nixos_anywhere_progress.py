@@ -12,7 +12,7 @@ from typing import Final
 import msgspec
 
 from plasmatui.model.words import Stage
-from plasmatui.nix.output_lines import LineSplitter, display_line, is_noise
+from plasmatui.nix.output_lines import OutputLineSplitter, display_line, is_noise
 from plasmatui.nix.plain_output import strip_tool_prefix
 
 MAX_LINE_BYTES: Final = 1 << 16
@@ -72,7 +72,7 @@ class NixosAnywhereParser:
 
     def __init__(self) -> None:
         self.state = NixosAnywhereState()
-        self._lines = LineSplitter(MAX_LINE_BYTES)
+        self._lines = OutputLineSplitter(MAX_LINE_BYTES)
 
     def feed(self, data: bytes) -> NixosAnywhereState:
         for line in self._lines.feed(data):

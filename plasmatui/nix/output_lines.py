@@ -38,7 +38,7 @@ _NOISE_RE: Final = re.compile(
 )
 
 
-class LineSplitter:
+class OutputLineSplitter:
     """Splits a byte stream into lines. A line that is longer than `max_line_bytes` bytes is cut."""
 
     def __init__(self, max_line_bytes: int = MAX_LINE_BYTES) -> None:

@@ -71,8 +71,10 @@ def plain_text_lines(lines: Iterable[bytes]) -> Iterator[tuple[int, str]]:
 
 
 class PlainTextConverter:
-    """Converts records to the text that nix would print. A failed build is reported with the end of its log, as nix
-    does."""
+    """Converts records to the text that nix would print.
+
+    A failed build is reported with the end of its log, as nix does.
+    """
 
     def __init__(self) -> None:
         self._builds: dict[int, _Build] = {}

@@ -80,8 +80,10 @@ class DiskNames:
         return any(path.startswith("/dev/disk/by-id/dm-uuid-LVM-") for path in self._device_by_link)
 
     def disk_of(self, link: str) -> str | None:
-        """Return the kernel name of the whole disk behind a /dev/disk link, which may point to a partition. Return None
-        if there is no such link."""
+        """Return the kernel name of the whole disk behind a /dev/disk link, which may point to a partition.
+
+        Return None if there is no such link.
+        """
         return self._whole_disk_of(link) if link in self._device_by_link else None
 
     def is_known_missing(self, disk: str) -> bool:
@@ -105,8 +107,10 @@ class DiskNames:
         )
 
     def array_name(self, device: str) -> str:
-        """Return the persistent name of an md array, or else `device`. The number in `device` may change at each
-        boot."""
+        """Return the persistent name of an md array, or else `device`.
+
+        The number in `device` may change at each boot.
+        """
         for path, target in self._device_by_link.items():
             if target == device and "/md-name-" in path:
                 return clean_line(path.partition("/md-name-")[2], 80)
@@ -125,8 +129,10 @@ def disk_fault(part: Part, device: str, names: DiskNames, problem: str) -> PartF
 
 
 def parse_md_faults(output: str, names: DiskNames, data_arrays: Collection[str] = ()) -> Reading:
-    """Return the faults of md arrays from the output of `MDSTAT_ARGV`. `data_arrays` are the kernel names of the arrays
-    that hold only data, not the system."""
+    """Return the faults of md arrays from the output of `MDSTAT_ARGV`.
+
+    `data_arrays` are the kernel names of the arrays that hold only data, not the system.
+    """
     lines = output.splitlines()
     faults: list[PartFault] = []
     healthy = set()
@@ -169,16 +175,20 @@ def parse_array_members(output: str, names: DiskNames) -> dict[str, tuple[str, .
 
 @dataclass(frozen=True)
 class MemberRemovalEffect:
-    """The effect of removing one member from an md array. `survives` says that the remaining members still hold all the
-    data."""
+    """The effect of removing one member from an md array.
+
+    `survives` says that the remaining members still hold all the data.
+    """
 
     name: str
     survives: bool
 
 
 def md_member_removal_effect(output: str, member: str) -> MemberRemovalEffect | None:
-    """Return the md array that contains `member`, and whether it would survive without that member. Return None if no
-    array contains it. `output` is that of `MDSTAT_ARGV`."""
+    """Return the md array that contains `member`, and whether it would survive without that member.
+
+    Return None if no array contains it. `output` is that of `MDSTAT_ARGV`.
+    """
     lines = output.splitlines()
     for number, line in enumerate(lines):
         array = _MD_ARRAY_RE.match(line)
@@ -225,8 +235,9 @@ def btrfs_argv(mount: str) -> tuple[str, ...]:
 def parse_btrfs(
     outputs: Mapping[str, str], names: DiskNames, old_errors: Mapping[str, int]
 ) -> tuple[Reading, dict[str, int]]:
-    """Parse the outputs of `btrfs_argv`, given by mount point. Return the faults, and the updated `old_errors`: the
-    baseline error count of each single-disk file system.
+    """Parse the outputs of `btrfs_argv`, given by mount point.
+
+    Return the faults, and the updated `old_errors`: the baseline error count of each single-disk file system.
 
     btrfs never resets its error counters by itself. On a single disk, the errors that were already counted when it was
     first seen are not a fault.
@@ -269,8 +280,10 @@ def parse_btrfs(
 
 
 def _missing_disks_fault(array: str, devices: list[tuple[str, str]], total: int, names: DiskNames) -> PartFault:
-    """Return the fault of a btrfs that lacks disks. `devices` has the number and path of each disk. For a missing disk,
-    btrfs prints the path by which it was mounted."""
+    """Return the fault of a btrfs that lacks disks.
+
+    `devices` has the number and path of each disk. For a missing disk, btrfs prints the path by which it was mounted.
+    """
     left = [path for _, path in devices if "MISSING" not in path]
     text = detail = f"{array} has {len(left)} of {total} disks"
     serials = []

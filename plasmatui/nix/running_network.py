@@ -47,8 +47,11 @@ _CLIENT_ID_RE: Final = re.compile(r"(?m)/([0-9]{1,10}):CLIENTID=((?:[0-9a-f]{2})
 
 
 class Address(msgspec.Struct, frozen=True):
-    """An IP address of an interface, as `ip -json` prints it. `address` is the peer of a point-to-point address.
-    `dynamic` says that it has a limited lifetime, from DHCP or a router advertisement."""
+    """An IP address of an interface, as `ip -json` prints it.
+
+    `address` is the peer of a point-to-point address. `dynamic` says that it has a limited lifetime, from DHCP or a
+    router advertisement.
+    """
 
     local: str = ""
     prefixlen: int = 0
@@ -123,8 +126,10 @@ class RoutingRule(msgspec.Struct, frozen=True):
 
 @dataclass(frozen=True)
 class SshLogin:
-    """An SSH connection as the server sees it. `gateway` is the next hop for its replies, or None if the client is on
-    the same link."""
+    """An SSH connection as the server sees it.
+
+    `gateway` is the next hop for its replies, or None if the client is on the same link.
+    """
 
     client_address: IpAddress
     server_address: IpAddress
@@ -173,8 +178,10 @@ class RunningNetwork:
 
 
 def is_eui64_address_of(address: IpAddress, mac: str) -> bool:
-    """Whether `address` is an IPv6 address that SLAAC derives from `mac` (EUI-64; RFC 4291, appendix A), so that any
-    system would get it."""
+    """Whether `address` is an IPv6 address that SLAAC derives from `mac` (EUI-64; RFC 4291, appendix A).
+
+    Any system would get such an address.
+    """
     if address.version != 6 or not re.fullmatch(r"([0-9a-f]{2}:){5}[0-9a-f]{2}", mac):
         return False
     octets = bytes.fromhex(mac.replace(":", ""))
@@ -218,8 +225,10 @@ def parse_network(output: bytes) -> RunningNetwork:
 
 
 def _parse_unmapped_address(text: str) -> IpAddress:
-    """Parse an address of the connection. A server that listens on one socket for both versions shows an IPv4 address
-    as `::ffff:ADDRESS`."""
+    """Parse an address of the connection.
+
+    A server that listens on one socket for both versions shows an IPv4 address as `::ffff:ADDRESS`.
+    """
     address = ip_address(text.partition("%")[0])
     if isinstance(address, IPv6Address) and address.ipv4_mapped is not None:
         return address.ipv4_mapped
@@ -227,8 +236,10 @@ def _parse_unmapped_address(text: str) -> IpAddress:
 
 
 def _parse_name_servers(text: str) -> tuple[IpAddress, ...]:
-    """Return the name servers in `resolv.conf` text, except local ones such as the stub of systemd-resolved, which
-    disappear with the old system."""
+    """Return the name servers in `resolv.conf` text, except local ones.
+
+    Local ones, such as the stub of systemd-resolved, disappear with the old system.
+    """
     servers = []
     for word in _NAME_SERVER_RE.findall(text):
         with contextlib.suppress(ValueError):

@@ -9,7 +9,7 @@ from typing import Final
 from plasmatui.base import masking
 
 MAX_SECRET_FILE_BYTES: Final = 4096
-STARS: Final = masking.STARS.encode()
+STARS: Final = masking.MASK_TEXT.encode()
 
 
 class OutputMasker:
@@ -17,14 +17,16 @@ class OutputMasker:
 
     def __init__(self, files: Iterable[str], texts: Iterable[bytes] = ()) -> None:
         lines = {line.strip() for name in files for line in _read_secret_file(name).splitlines()}
-        forms = {form for line in lines for form in masking.forms_of(line)}
-        forms |= {text for text in texts if len(text) >= masking.SHORTEST}
+        forms = {form for line in lines for form in masking.encodings_of(line)}
+        forms |= {text for text in texts if len(text) >= masking.MIN_SECRET_CHARS}
         self._secrets = sorted(forms, key=len, reverse=True)
         self._held_back = b""
 
     def feed(self, data: bytes) -> bytes:
-        """Return the masked output that is safe to write now. Bytes that may be the start of a secret are held back
-        until more output arrives."""
+        """Return the masked output that is safe to write now.
+
+        Bytes that may be the start of a secret are held back until more output arrives.
+        """
         data = self._held_back + data
         begun = (size for text in self._secrets for size in range(1, len(text)) if data.endswith(text[:size]))
         cut = self._move_cut_before_secrets(data, len(data) - max(begun, default=0))

@@ -42,7 +42,7 @@ _ETHERNET_NAME_PREFIXES: Final = ("en", "eth")
 _ANY_NIC_MATCH: Final = {"Type": "ether", "Kind": "!*"}
 
 
-class Link(msgspec.Struct, frozen=True):
+class IpLinkEntry(msgspec.Struct, frozen=True):
     """An interface as `ip` shows it. It has a `permaddr` only if that differs from its `address`."""
 
     ifname: str = ""
@@ -53,8 +53,11 @@ class Link(msgspec.Struct, frozen=True):
 
 @dataclass(frozen=True)
 class NetworkOverlap:
-    """Two networkd networks that match the same interface, so that `earlier_network` wins and `hidden_network` is
-    ignored. If `macs` is not empty, this happens only if the interface has one of these MAC addresses."""
+    """Two networkd networks that match the same interface.
+
+    `earlier_network` wins, and `hidden_network` is ignored. If `macs` is not empty, this happens only if the interface
+    has one of these MAC addresses.
+    """
 
     interface: str
     hidden_network: str
@@ -62,17 +65,19 @@ class NetworkOverlap:
     macs: tuple[str, ...] = ()
 
 
-def parse_links(output: bytes) -> tuple[Link, ...]:
+def parse_links(output: bytes) -> tuple[IpLinkEntry, ...]:
     """Parse the output of `IP_LINK_ARGV`. If that fails, no interface is known."""
     try:
-        return msgspec.json.decode(output, type=tuple[Link, ...])
+        return msgspec.json.decode(output, type=tuple[IpLinkEntry, ...])
     except (msgspec.DecodeError, UnicodeDecodeError, RecursionError):
         return ()
 
 
 def find_overlaps(options: Mapping[str, Any]) -> Iterator[NetworkOverlap]:
-    """Yield each case in which a network names an interface that an earlier network may already match, in networkd's
-    order."""
+    """Yield each case in which a network names an interface that an earlier network may already match.
+
+    The order is that of networkd.
+    """
     matches = _option_by_name(options, _MATCH_CONFIG_OPTION)
     enabled = _option_by_name(options, _ENABLE_OPTION)
     virtual = _option_by_name(options, _NETDEV_NAME_OPTION).values()
@@ -89,9 +94,11 @@ def find_overlaps(options: Mapping[str, Any]) -> Iterator[NetworkOverlap]:
                     yield NetworkOverlap(interface, hidden, first, macs)
 
 
-def ignored_network_warnings(options: Mapping[str, Any], links: Sequence[Link] = ()) -> tuple[str, ...]:
-    """Return a warning for each interface whose settings are ignored. `links` are the machine's interfaces, if they are
-    known."""
+def ignored_network_warnings(options: Mapping[str, Any], links: Sequence[IpLinkEntry] = ()) -> tuple[str, ...]:
+    """Return a warning for each interface whose settings are ignored.
+
+    `links` are the machine's interfaces, if they are known.
+    """
     mac_of = {name: link.permaddr or link.address for link in links for name in (link.ifname, *link.altnames)}
     settled = set()
     warnings = []
@@ -107,8 +114,10 @@ def ignored_network_warnings(options: Mapping[str, Any], links: Sequence[Link] =
 
 
 def _matching_macs(match: Mapping[str, Any], interface: str, *, is_virtual: bool) -> tuple[str, ...] | None:
-    """Return the MAC addresses for which `interface` satisfies the [Match] section `match`. Return () if it does with
-    any address, and None if it is not known to match."""
+    """Return the MAC addresses for which `interface` satisfies the [Match] section `match`.
+
+    Return () if it does with any address, and None if it is not known to match.
+    """
     if match.keys() == {"Name"}:
         return () if any(fnmatchcase(interface, pattern) for pattern in _split_words(match["Name"])) else None
     if is_virtual:
@@ -122,8 +131,10 @@ def _matching_macs(match: Mapping[str, Any], interface: str, *, is_virtual: bool
 
 
 def _is_only_wake_on_lan(options: Mapping[str, Any], network: str, interface: str) -> bool:
-    """Whether `network` is just the empty network that NixOS creates for an interface with Wake-on-LAN. Ignoring it is
-    harmless, because Wake-on-LAN is set in a `.link` file."""
+    """Whether `network` is just the empty network that NixOS creates for an interface with Wake-on-LAN.
+
+    Ignoring it is harmless, because Wake-on-LAN is set in a `.link` file.
+    """
     has_settings = any(_option_by_name(options, option).get(network) for option in _SETTING_OPTIONS)
     return _option_by_name(options, _WAKE_ON_LAN_OPTION).get(interface) is True and not has_settings
 

@@ -19,8 +19,8 @@ from plasmatui.nix import scripted_network
 from plasmatui.nix.network_units import (
     DEFAULT_ROUTE_BY_IP_VERSION,
     TRUE_WORDS,
+    NetworkdRoute,
     NetworkdUnit,
-    Route,
     parse_networkd_unit,
 )
 from plasmatui.nix.running_network import Address, Link, RunningNetwork, is_eui64_address_of
@@ -68,8 +68,9 @@ _SCRIPTED_GATEWAY_HINT: Final = " (networking.defaultGateway needs its `interfac
 
 
 class AccessSettings(msgspec.Struct, frozen=True):
-    """The settings of a NixOS configuration that determine whether it is reachable over SSH: network, sshd and
-    firewall.
+    """The settings of a NixOS configuration that determine whether it is reachable over SSH.
+
+    They cover the network, sshd and the firewall.
 
     Attributes:
         units: the texts of its `.network` and `.netdev` files, by name.
@@ -101,8 +102,10 @@ class AccessSettings(msgspec.Struct, frozen=True):
 
 @dataclass(frozen=True)
 class LoginObstacle:
-    """A reason why an SSH login to the new system would fail. If `is_certain` is false, the outcome depends on
-    something that plasmatui cannot see."""
+    """A reason why an SSH login to the new system would fail.
+
+    If `is_certain` is false, the outcome depends on something that plasmatui cannot see.
+    """
 
     text: str
     is_certain: bool
@@ -110,8 +113,10 @@ class LoginObstacle:
 
 
 def login_obstacles(access: AccessSettings, network: RunningNetwork, user: str) -> list[LoginObstacle]:
-    """Return the reasons why the current SSH login, as recorded in `network`, would fail on a new system with the
-    settings `access`."""
+    """Return the reasons why the current SSH login would fail on a new system with the settings `access`.
+
+    The current login is recorded in `network`.
+    """
     of_network = (replace(each, is_network_problem=True) for each in _network_obstacles(access, network))
     return [*_sshd_obstacles(access, network, user), *of_network]
 
@@ -154,8 +159,10 @@ def _may_have_lease_on_other_nic(networks: Sequence[NetworkdUnit], network: Runn
 
 
 def _may_route_ssh_login(tunnel: NetworkdUnit, networks: Sequence[NetworkdUnit], network: RunningNetwork) -> bool:
-    """Whether the current SSH login may go through `tunnel`: the tunnel has the login's server address, or a route to
-    the SSH client in any routing table."""
+    """Whether the current SSH login may go through `tunnel`.
+
+    It may if the tunnel has the login's server address, or a route to the SSH client in any routing table.
+    """
     login = network.login
     own = [unit for unit in networks if any(map(unit.matches_name, tunnel.setting_words("NetDev", "Name")))]
     addresses = [address for unit in own for address in unit.addresses]
@@ -172,8 +179,11 @@ def _matches_nics_by_name(networks: Sequence[NetworkdUnit], devices: Sequence[Ne
 
 
 def _may_rename_nics(access: AccessSettings, network: RunningNetwork) -> bool:
-    """Whether the NICs may have different names in the new system. This is also assumed if the running system uses
-    kernel names such as eth0, which do not reveal the predictable names."""
+    """Whether the NICs may have different names in the new system.
+
+    This is also assumed if the running system uses kernel names such as eth0, which do not reveal the predictable
+    names.
+    """
     naming = ("Name", "NamePolicy", "AlternativeName")
     if access.renames or any(unit.setting_words("Link", *naming) for unit in _parse_units(access, ".link")):
         return True
@@ -257,7 +267,7 @@ def _route_obstacles(unit: NetworkdUnit, access: AccessSettings, network: Runnin
     """Yield why the replies to this login might not reach its client."""
     login, units = network.login, _parse_units(access, ".network")
     version = login.server_address.version
-    connected = [Route(address.network) for each in units for address in each.addresses]
+    connected = [NetworkdRoute(address.network) for each in units for address in each.addresses]
     routes = [*connected, *(route for each in units for route in each.routes)]
     has_rules = any(section == "RoutingPolicyRule" for each in units for section, _ in each.values)
     fitting = [
@@ -290,7 +300,7 @@ def _route_obstacles(unit: NetworkdUnit, access: AccessSettings, network: Runnin
         yield LoginObstacle(text, is_certain=False)
 
 
-def _reaches_gateway(route: Route, routes: Sequence[Route]) -> bool:
+def _reaches_gateway(route: NetworkdRoute, routes: Sequence[NetworkdRoute]) -> bool:
     if route.via is None or route.is_on_link or route.via.is_link_local:
         return True
     return any(each.via is None and route.via in each.destination for each in routes)
@@ -348,8 +358,10 @@ def _may_match(unit: NetworkdUnit, nic: Link, devices: dict[str, NetworkdUnit]) 
 
 
 def _is_scripted_by_stable_nic_name(unit: NetworkdUnit, nic: Link, access: AccessSettings) -> bool:
-    """Whether NixOS's scripted networking configures the NIC under a name that it has now and will still have in the
-    new system. dhcpcd does not manage such a NIC."""
+    """Whether NixOS's scripted networking configures the NIC under a stable name.
+
+    That is a name that it has now and will still have in the new system. Such a NIC is not managed by dhcpcd.
+    """
     names = [name for name in (nic.ifname, *nic.altnames) if fnmatchcase(name, "eth[0-9]*") == access.renames]
     return access.is_scripted and any(map(unit.matches_name, names))
 

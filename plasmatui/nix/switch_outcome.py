@@ -53,8 +53,10 @@ class SwitchOutcome(msgspec.Struct, frozen=True):
     warning: str = ""
 
     def has_only_known_failures(self, failed_before: Collection[str]) -> bool:
-        """Whether the only failures are units in `failed_before`, which had already failed before the activation. False
-        if no failed unit is named."""
+        """Whether the only failures are units in `failed_before`, which had already failed before the activation.
+
+        False if no failed unit is named.
+        """
         return bool(self.units) and not self.other_causes and set(self.units) <= set(failed_before)
 
 
@@ -149,8 +151,11 @@ DBUS_CHANGED_OUTCOME: Final = SwitchOutcome(
 
 
 def check_same_dbus_argv(toplevel: str) -> tuple[str, ...]:
-    """Return a command that fails if the running system and `toplevel` differ in whether they use dbus-broker. Such a
-    change needs a reboot, but NixOS up to 25.11 does not record its D-Bus implementation, and would replace it live."""
+    """Return a command that fails if the running system and `toplevel` differ in whether they use dbus-broker.
+
+    Such a change needs a reboot, but NixOS up to 25.11 does not record its D-Bus implementation, and would replace it
+    live.
+    """
     script = 'test "$(ls -d "$1" "$2" | wc -l)" != 1'
     return (
         "sh",

@@ -64,8 +64,10 @@ def real_init_paths_argv(paths: Sequence[str]) -> tuple[str, ...]:
 
 
 def build_history(links: SymlinkInfoByPath, systems: Mapping[str, str]) -> tuple[HistoryEntry, ...]:
-    """Return the generations, sorted by profile and number. `systems` maps each generation's link to its system's store
-    path, or to "" if that is unknown."""
+    """Return the generations, sorted by profile and number.
+
+    `systems` maps each generation's link to its system's store path, or to "" if that is unknown.
+    """
     matches = ((path, _GENERATION_LINK_RE.fullmatch(path)) for path, system in systems.items() if system)
     found: list[HistoryEntry] = []
     for profile, number, path in sorted((match[1] or "", int(match[2]), path) for path, match in matches if match):
@@ -77,15 +79,19 @@ def build_history(links: SymlinkInfoByPath, systems: Mapping[str, str]) -> tuple
 
 
 def system_mark_of(links: SymlinkInfoByPath, system: str) -> tuple[float, Mark]:
-    """Return the time at which a system was marked, and its mark (such as good or rejected). An unmarked system gives 0
-    and `Mark.NONE`."""
+    """Return the time at which a system was marked, and its mark (such as good or rejected).
+
+    An unmarked system gives 0 and `Mark.NONE`.
+    """
     marked, word = links.get(_mark_path(system), (0.0, ""))
     return marked, Mark(word) if word in tuple(Mark) else Mark.NONE
 
 
 def generation_of(history: Sequence[HistoryEntry], system: str, current: int = 0) -> HistoryEntry | None:
-    """Return the generation that contains `system`, or None. Prefer generation `current` of the system profile, then
-    the newest one in that profile, then one in another profile."""
+    """Return the generation that contains `system`, or None.
+
+    Prefer generation `current` of the system profile, then the newest one in that profile, then one in another profile.
+    """
     fitting = [each for each in history if each.system == system]
     return max(fitting, key=lambda each: (not each.profile, each.number == current, each.number), default=None)
 
@@ -112,8 +118,10 @@ def _is_older(one: HistoryEntry, other: HistoryEntry) -> bool:
 
 
 def set_mark_argv(system: str, mark: Mark) -> tuple[str, ...]:
-    """Return the command that marks a system as good, rejected or untried, or removes the mark for `Mark.NONE`. For
-    `Mark.UNTRIED`, the command fails if the system already has a mark."""
+    """Return the command that marks a system as good, rejected or untried, or removes the mark for `Mark.NONE`.
+
+    For `Mark.UNTRIED`, the command fails if the system already has a mark.
+    """
     if mark is Mark.NONE:
         return ("rm", "-f", _mark_path(system))
     flags = "-sn" if mark is Mark.UNTRIED else "-sfn"
@@ -132,8 +140,11 @@ def _mark_path(system: str) -> str:
 
 
 def add_gc_root_argv(system: str, role: str) -> tuple[str, ...]:
-    """Return the command that adds a garbage collector root for `system`, which need not be in the store yet. `role` is
-    "old" or "new". The root names are fixed, so that an operation that could not clean up leaves two roots at most."""
+    """Return the command that adds a garbage collector root for `system`, which need not be in the store yet.
+
+    `role` is "old" or "new". The root names are fixed, so that an operation that could not clean up leaves two roots at
+    most.
+    """
     return ("ln", "-sfn", system, f"{_GC_ROOT_PREFIX}-{role}")
 
 

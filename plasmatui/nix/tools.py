@@ -38,8 +38,8 @@ class OutputError(ValueError):
     """The output of a program is not of the expected form. Raise it from the parser's error, which gives the reason."""
 
     def __init__(self, expected: str, found: bytes | str) -> None:
-        super().__init__(f"expected {expected}, found {unexpected_answers.excerpt(found)}")
-        self._origin = unexpected_answers.not_understood(found, f"expected {expected}")
+        super().__init__(f"expected {expected}, found {unexpected_answers.excerpt_of(found)}")
+        self._origin = unexpected_answers.report_not_understood(found, f"expected {expected}")
 
     def __str__(self) -> str:
         reason = f" ({clean_line(str(self.__cause__), 120)})" if self.__cause__ else ""
@@ -53,8 +53,11 @@ def tool_path(inventory: Inventory, environ: Mapping[str, str] | None = None) ->
 
 
 def nix_environment(inventory: Inventory, environ: Mapping[str, str] | None = None) -> dict[str, str]:
-    """Return the environment for nix and programs that call it, with the inventory's tools first in PATH, its
-    builders, and a larger heap if the user has set none and memory allows."""
+    """Return the environment for nix and programs that call it.
+
+    It has the inventory's tools first in PATH, the inventory's builders, and a larger heap if the user has set none and
+    memory allows.
+    """
     mask_proxy_passwords()
     given = os.environ if environ is None else environ
     found = {**given, "PATH": tool_path(inventory, given)}

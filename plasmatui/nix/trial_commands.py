@@ -36,8 +36,10 @@ def activate_argv(unit: str, toplevel: str, action: str) -> tuple[str, ...]:
 
 
 def arm_rollback_argv(unit: str, trial: str, toplevel: str, confirm_seconds: int, new: str = "") -> tuple[str, ...]:
-    """Return the command that schedules a rollback on the node. Unless it is disarmed, the node activates the old
-    system `toplevel` once `confirm_seconds` have passed after the trial activation.
+    """Return the command that schedules a rollback on the node.
+
+    Unless it is disarmed, the node activates the old system `toplevel` once `confirm_seconds` have passed after the
+    trial activation.
 
     A timer starts a service that systemd orders after the trial, so that it does not begin while the trial runs. The
     service sleeps before it rolls back, so the seconds count from the trial's end and not from the arming.
@@ -68,8 +70,10 @@ def disarm_rollback_argvs(unit: str) -> tuple[tuple[str, ...], ...]:
 
 
 def check_not_rolling_back_argv(unit: str) -> tuple[str, ...]:
-    """Return a command that fails while the rollback `unit` is activating the old system, because the unit must not be
-    stopped then. The command also fails, without output, if systemd does not answer."""
+    """Return a command that fails while the rollback `unit` is activating the old system.
+
+    The unit must not be stopped then. The command also fails, without output, if systemd does not answer.
+    """
     script = 'state=$(systemctl show "$1" --property=SubState --value); echo "$state"; test "${state:-start}" != start'
     return ("sh", "-c", script, "sh", unit)
 

@@ -36,7 +36,9 @@ def read_unit_files(toplevel: str) -> dict[str, bytes]:
 
 def unit_changes(running: str, new: Mapping[str, bytes]) -> dict[str, list[str]]:
     """Return the running services that an activation would affect, grouped under "restart", "reload" and "stop".
-    `running` is the output of `READ_RUNNING_UNITS_ARGV`, and `new` is the result of `read_unit_files`."""
+
+    `running` is the output of `READ_RUNNING_UNITS_ARGV`, and `new` is the result of `read_unit_files`.
+    """
     old = {
         path: digest
         for digest, path in re.findall(rf"^([0-9a-f]{{64}})  {_RUNNING_UNIT_DIR}/(\S+)$", running, re.MULTILINE)

@@ -23,22 +23,25 @@ from plasmatui.inventory.inventory import Inventory
 from plasmatui.journal.sqlite import SqliteJournal
 from plasmatui.model import wire
 from plasmatui.model.node_entry import Node
-from plasmatui.offline.records import is_readable
+from plasmatui.offline.records import is_journal_readable
 from plasmatui.paths import EnginePaths
 
 
-async def stored_bundle(
-    request: wire.MakeBundle, inventory: Inventory, paths: EnginePaths, why: str
+async def write_bundle_without_engine(
+    request: wire.MakeBundle, inventory: Inventory, paths: EnginePaths, engine_problem: str
 ) -> wire.BundleReply | None:
-    """Return None if the request names an operation that the journal lacks. `why`: what is wrong with the engine.
+    """Write a bundle from stored files.
+
+    Return None if the request names an operation that the journal lacks. `engine_problem` says what is wrong with the
+    engine.
 
     Raises:
         OSError: the directory cannot be written.
     """
-    journal = SqliteJournal(paths.journal) if is_readable(paths.journal) else None
+    journal = SqliteJournal(paths.journal) if is_journal_readable(paths.journal) else None
     nodes, since = request.nodes, request.since
     if request.operation:
-        found = await journal.operations(1, request.operation) if journal else ()
+        found = await journal.read_operations(1, request.operation) if journal else ()
         if not found:
             return None
         nodes = tuple(row.node for row in found[0].nodes)
@@ -55,7 +58,7 @@ async def stored_bundle(
         operations=operations,
         prints=tuple([each async for each in collect_step_outputs(StepLogs(paths.operations), operations)]),
         left_out=(
-            f"logs, consoles, events and BMCs, which need the engine: {why}",
+            f"logs, consoles, events and BMCs, which need the engine: {engine_problem}",
             *describe_removed_nodes(nodes, inventory.nodes),
             *describe_withheld_parts(operations, known_since),
         ),

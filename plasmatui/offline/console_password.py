@@ -5,8 +5,8 @@ from __future__ import annotations
 import os
 from typing import Final
 
-from plasmatui.flake.console_password import HASH_FILE, hash_password, is_our_hash, read_password
-from plasmatui.flake.deployed import text_of
+from plasmatui.flake.console_password import CONSOLE_HASH_FILE, hash_password, is_our_hash, read_password
+from plasmatui.flake.deployed import read_text_or_empty
 from plasmatui.inventory.checks import Check, place_of
 from plasmatui.inventory.fields import Problems
 from plasmatui.inventory.inventory import Inventory
@@ -19,8 +19,8 @@ def _password_problem(inventory: Inventory) -> str:
     file = console_password_file(inventory.path)
     if inventory.flake_directory is None or not os.path.isfile(file):  # it may be kept in a safer place
         return ""
-    hash_file = inventory.flake_directory / HASH_FILE
-    hashed = text_of(hash_file).strip()
+    hash_file = inventory.flake_directory / CONSOLE_HASH_FILE
+    hashed = read_text_or_empty(hash_file).strip()
     if not is_our_hash(hashed):
         return ""
     try:
@@ -34,10 +34,12 @@ def _password_problem(inventory: Inventory) -> str:
     )
 
 
-def _report(inventory: Inventory, places: Places, problems: Problems) -> None:
+def _check_console_password(inventory: Inventory, places: Places, problems: Problems) -> None:
     problem = _password_problem(inventory)
     if problem:
         problems.warning(place_of(places, "flake"), problem)
 
 
-CONSOLE_PASSWORD: Final = Check("console-password", "a console password on this host fits its hash", _report)
+CONSOLE_PASSWORD_CHECK: Final = Check(
+    "console-password", "a console password on this host fits its hash", _check_console_password
+)

@@ -13,10 +13,12 @@ from plasmatui.paths import NoHomeError, engine_paths
 from plasmatui.remote.installed_host_keys import HostKeyFile
 
 
-def _report(inventory: Inventory, places: Places, problems: Problems) -> None:
+def _check_host_keys(inventory: Inventory, places: Places, problems: Problems) -> None:
     with contextlib.suppress(NoHomeError):
         if problem := HostKeyFile(engine_paths(inventory.path).known_hosts, inventory).site_file_problem():
             problems.warning(place_of(places, "nodes"), problem)
 
 
-HOST_KEYS: Final = Check("known-hosts", "the site's folder has the host keys of its installed nodes", _report)
+HOST_KEYS_CHECK: Final = Check(
+    "known-hosts", "the site's folder has the host keys of its installed nodes", _check_host_keys
+)

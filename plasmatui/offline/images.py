@@ -30,20 +30,30 @@ from plasmatui.nix.netboot_images import (
     read_flake_metadata,
 )
 from plasmatui.nix.tools import find_tool, nix_environment
-from plasmatui.pxe.images.check import Image, check_image
-from plasmatui.pxe.images.publishing import locked
-from plasmatui.pxe.images.store import BUILD, INITRD, KERNEL, SCRIPT, BuildRecord, StoreError, profile_name
+from plasmatui.pxe.images.check import CheckedImage, check_image
+from plasmatui.pxe.images.publishing import lock_directory
+from plasmatui.pxe.images.store import (
+    BUILD_RECORD_FILE,
+    INITRD_FILE,
+    KERNEL_FILE,
+    NETBOOT_SCRIPT_FILE,
+    BuildRecord,
+    ImageStoreError,
+    validate_profile_name,
+)
 
-AT_ONCE = 2
+MAX_PARALLEL_BUILDS = 2
 """Images that are built at the same time. `nix.evaluation_queue` lets only one run where memory is short."""
 
-Progress = Callable[[str, float | None], None]
+BuildProgressCallback = Callable[[str, float | None], None]
 """Callback with the current activity and its percentage, None if it is not known."""
 
 
-class BuildsError(Exception):
-    """Nothing can be built. `id`: finding that explains it; `evidence`: lines that show it; `remedy`: as for
-    `ProfileBuild`."""
+class CannotBuildError(Exception):
+    """Nothing can be built.
+
+    `id`: finding that explains it; `evidence`: lines that show it; `remedy`: as for `ProfileBuild`.
+    """
 
     def __init__(self, problem: str, message: str, evidence: Sequence[str] = (), remedy: str = "") -> None:
         super().__init__(message)
@@ -57,40 +67,41 @@ class ProfileBuild:
     """Result of building a profile's image.
 
     Attributes:
-        image: the image with its checks; None if the build failed: `problem` is then the finding, `message` the reason.
-        seconds: duration. remedy: what to do, if more is known than in the catalogue for `problem`.
+        image: the image with its checks; None if the build failed: `finding_id` is then the finding, `message` the
+            reason.
+        seconds: duration. remedy: what to do, if more is known than in the catalogue for `finding_id`.
     """
 
     profile: str
     directory: Path
-    log: Path
+    log_file: Path
     seconds: float
-    image: Image | None
-    problem: str = ""
+    image: CheckedImage | None
+    finding_id: str = ""
     message: str = ""
     evidence: tuple[str, ...] = ()
     remedy: str = ""
 
 
 @dataclass(frozen=True)
-class Builder:
+class NetbootImageBuilder:
     """Builds images of the inventory's flake for its `profiles`."""
 
-    nix: str
+    nix_program: str
     env: dict[str, str]
-    reference: str
+    flake_reference: str
     profiles: tuple[str, ...]
-    state: flake.FlakeMetadata
+    flake_metadata: flake.FlakeMetadata
 
     async def build(
-        self, profiles: Sequence[str], output: Path, on_progress: Callable[[str], Progress]
+        self, profiles: Sequence[str], output: Path, on_progress: Callable[[str], BuildProgressCallback]
     ) -> AsyncIterator[ProfileBuild]:
         """Build the profiles, and yield the results in their order. If one fails, the others are still built."""
-        slots = asyncio.Semaphore(AT_ONCE)
+        slots = asyncio.Semaphore(MAX_PARALLEL_BUILDS)
 
         async def in_turn(profile: str) -> ProfileBuild:
             async with slots:
-                return await self._build(profile, output / profile, on_progress(profile))
+                return await self._build_profile(profile, output / profile, on_progress(profile))
 
         builds = [asyncio.create_task(in_turn(profile), name=f"build {profile}") for profile in dict.fromkeys(profiles)]
         try:
@@ -101,11 +112,15 @@ class Builder:
                 each.cancel()
             await asyncio.gather(*builds, return_exceptions=True)
 
-    async def _build(self, profile: str, directory: Path, on_progress: Progress) -> ProfileBuild:
+    async def _build_profile(self, profile: str, directory: Path, on_progress: BuildProgressCallback) -> ProfileBuild:
         begin = time.monotonic()
 
         def ended(
-            image: Image | None, problem: str = "", message: str = "", lines: tuple[str, ...] = (), remedy: str = ""
+            image: CheckedImage | None,
+            problem: str = "",
+            message: str = "",
+            lines: tuple[str, ...] = (),
+            remedy: str = "",
         ) -> ProfileBuild:
             took = time.monotonic() - begin
             return ProfileBuild(
@@ -114,33 +129,33 @@ class Builder:
 
         try:
             await asyncio.to_thread(directory.mkdir, parents=True, exist_ok=True)
-            with locked(directory, "another build of this image"):
+            with lock_directory(directory, "another build of this image"):
                 built = await build_image(
-                    self.nix,
+                    self.nix_program,
                     self.env,
-                    self.reference,
+                    self.flake_reference,
                     profile,
                     directory,
                     lambda progress: on_progress(progress.text, progress.percent),
                 )
                 on_progress("looking at what was built", None)
-                _lay_out(directory, built, self._record(profile, built))
-                return ended(await _looked_at(directory))
+                _link_image_files(directory, built, self._make_build_record(profile, built))
+                return ended(await _check_image_in_thread(directory))
         except ImageBuildError as error:
             return ended(None, error.id, str(error), error.evidence, error.remedy)
-        except (CommandError, StoreError) as error:
+        except (CommandError, ImageStoreError) as error:
             return ended(None, "build-failed", str(error))
         except OSError as error:
             return ended(None, "build-failed", f"{error.filename or directory}: {error.strerror}")
 
-    def _record(self, profile: str, built: BuiltImage) -> BuildRecord:
-        state = self.state
+    def _make_build_record(self, profile: str, built: BuiltImage) -> BuildRecord:
+        state = self.flake_metadata
         return BuildRecord(
             profile=profile, toplevel=built.toplevel, revision=state.revision, dirty=state.dirty, built=time.time()
         )
 
 
-async def open_builder(inventory: Inventory) -> Builder:
+async def open_builder(inventory: Inventory) -> NetbootImageBuilder:
     """Find out which images the inventory's flake provides.
 
     Raises:
@@ -152,41 +167,45 @@ async def open_builder(inventory: Inventory) -> Builder:
         profiles = await image_profiles(nix, env, reference)
         state = await read_flake_metadata(nix, env, reference)
     except CommandError as error:
-        raise BuildsError(error.id, str(error)) from error
+        raise CannotBuildError(error.id, str(error)) from error
     except ImageBuildError as error:
-        raise BuildsError(error.id, str(error), error.evidence, error.remedy) from error
+        raise CannotBuildError(error.id, str(error), error.evidence, error.remedy) from error
     except ValueError as error:
-        raise BuildsError("install-flake-missing", str(error)) from error
-    usable = tuple(profile for profile in profiles if _usable(profile))
+        raise CannotBuildError("install-flake-missing", str(error)) from error
+    usable = tuple(profile for profile in profiles if _is_valid_profile_name(profile))
     if not usable:
-        raise BuildsError("install-flake-missing", f"{reference} has no nixosConfigurations.netboot-PROFILE")
-    return Builder(nix, env, reference, usable, state)
+        raise CannotBuildError("install-flake-missing", f"{reference} has no nixosConfigurations.netboot-PROFILE")
+    return NetbootImageBuilder(nix, env, reference, usable, state)
 
 
-async def _looked_at(directory: Path) -> Image:
+async def _check_image_in_thread(directory: Path) -> CheckedImage:
     """Check the image in a directory. If cancelled, the thread that reads it is stopped as well."""
-    over = threading.Event()
+    cancelled = threading.Event()
 
-    def tick(_: int) -> None:
-        if over.is_set():
+    def raise_if_cancelled(_: int) -> None:
+        if cancelled.is_set():
             raise InterruptedError(errno.EINTR, os.strerror(errno.EINTR))
 
     try:
-        return await asyncio.to_thread(check_image, directory, tick)
+        return await asyncio.to_thread(check_image, directory, raise_if_cancelled)
     finally:
-        over.set()
+        cancelled.set()
 
 
-def _usable(profile: str) -> bool:
+def _is_valid_profile_name(profile: str) -> bool:
     try:
-        return bool(profile_name(profile))
-    except StoreError:
+        return bool(validate_profile_name(profile))
+    except ImageStoreError:
         return False
 
 
-def _lay_out(directory: Path, built: BuiltImage, record: BuildRecord) -> None:
-    """Create the links to the image's parts. The script comes last, so that an interrupted build is not mistaken for
-    a complete one."""
-    write_atomic(directory / BUILD, msgspec.json.format(msgspec.json.encode(record), indent=1) + b"\n", 0o644)
-    for name, target in ((KERNEL, built.kernel), (INITRD, built.initrd), (SCRIPT, built.script)):
+def _link_image_files(directory: Path, built: BuiltImage, record: BuildRecord) -> None:
+    """Create the links to the image's parts.
+
+    The script comes last, so that an interrupted build is not mistaken for a complete one.
+    """
+    write_atomic(
+        directory / BUILD_RECORD_FILE, msgspec.json.format(msgspec.json.encode(record), indent=1) + b"\n", 0o644
+    )
+    for name, target in ((KERNEL_FILE, built.kernel), (INITRD_FILE, built.initrd), (NETBOOT_SCRIPT_FILE, built.script)):
         link_atomic(directory / name, target)

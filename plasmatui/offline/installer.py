@@ -17,29 +17,31 @@ import socksio
 from plasmatui import units
 from plasmatui.inventory.catalogue import ARCHITECTURES
 from plasmatui.offline.proxy_transport import ProxyTransport
-from plasmatui.pxe.images.access import fitting_keys, grant_access, write_script
-from plasmatui.pxe.images.boot_files import CHUNK, LARGEST_INITRD, ImageError, read_initrd
-from plasmatui.pxe.images.contents import check_contents
-from plasmatui.pxe.images.store import BUILD, INITRD, KERNEL, BuildRecord
-from plasmatui.pxe.render.command_line import TooLongError
+from plasmatui.pxe.images.access import grant_access, keys_that_fit, write_script
+from plasmatui.pxe.images.boot_files import CHUNK_BYTES, INITRD_ERROR_BYTES, ImageError, read_initrd
+from plasmatui.pxe.images.contents import check_initrd_contents
+from plasmatui.pxe.images.store import BUILD_RECORD_FILE, INITRD_FILE, KERNEL_FILE, BuildRecord
+from plasmatui.pxe.render.command_line import CommandLineTooLongError
 from plasmatui.pxe.render.netboot import NetbootError, parse_netboot
 
-RELEASE: Final = "https://github.com/nix-community/nixos-images/releases/download/nixos-26.05"
-TIMEOUT: Final = 30.0
+RELEASE_URL: Final = "https://github.com/nix-community/nixos-images/releases/download/nixos-26.05"
+DOWNLOAD_TIMEOUT: Final = 30.0
 """Seconds without a connection, or without data."""
 
 _MAX_SCRIPT_BYTES: Final = 1 << 16
-_KERNELS: Final = {"x86-64": "bzImage", "arm64": "Image"}
+_KERNEL_NAME_BY_ARCHITECTURE: Final = {"x86-64": "bzImage", "arm64": "Image"}
 
-Progress = Callable[[str, int, int], None]
+DownloadProgressCallback = Callable[[str, int, int], None]
 """Gets a file's name, the bytes so far, and its size (0: unknown)."""
 
 
-class FetchError(Exception):
+class InstallerFetchError(Exception):
     """The installer cannot be fetched. The message names the file and the reason."""
 
 
-def fetch_installer(source: str, arch: str, keys: Sequence[str], directory: Path, progress: Progress) -> None:
+def fetch_installer(
+    source: str, arch: str, keys: Sequence[str], directory: Path, on_progress: DownloadProgressCallback
+) -> None:
     """Write an image that accepts `keys` into an empty directory, ready to deploy.
 
     Args:
@@ -54,98 +56,105 @@ def fetch_installer(source: str, arch: str, keys: Sequence[str], directory: Path
     script_name, initrd_name = f"netboot-{system}.ipxe", f"initrd-{system}"
 
     def read_script() -> bytes:
-        return b"".join(_chunks(source, script_name, _MAX_SCRIPT_BYTES, progress))
+        return b"".join(_read_chunks(source, script_name, _MAX_SCRIPT_BYTES, on_progress))
 
     script = read_script()
     try:
         image = parse_netboot(script.decode("utf-8", "replace"))
     except NetbootError as error:
-        raise FetchError(f"{_location(source, script_name)} is not an installer's script: {error}") from None
-    keys = fitting_keys(image, keys)
+        raise InstallerFetchError(
+            f"{_display_location(source, script_name)} is not an installer's script: {error}"
+        ) from None
+    keys = keys_that_fit(image, keys)
     try:
         write_script(directory, image, keys)  # to refuse before the long download
-    except TooLongError as error:
-        raise FetchError(str(error)) from None
-    for name, target in ((f"{_KERNELS[arch]}-{system}", KERNEL), (initrd_name, INITRD)):
+    except CommandLineTooLongError as error:
+        raise InstallerFetchError(str(error)) from None
+    for name, target in ((f"{_KERNEL_NAME_BY_ARCHITECTURE[arch]}-{system}", KERNEL_FILE), (initrd_name, INITRD_FILE)):
         with open(directory / target, "xb") as file:
-            file.writelines(_chunks(source, name, LARGEST_INITRD, progress))
+            file.writelines(_read_chunks(source, name, INITRD_ERROR_BYTES, on_progress))
     if read_script() != script:  # a release's files are replaced in place, and `init=` fits only one build
-        raise FetchError(f"{_location(source, script_name)} was replaced during the download; fetch it again")
+        raise InstallerFetchError(
+            f"{_display_location(source, script_name)} was replaced during the download; fetch it again"
+        )
     try:
-        with open(directory / INITRD, "rb") as initrd:
+        with open(directory / INITRD_FILE, "rb") as initrd:
             read_initrd(initrd, os.fstat(initrd.fileno()).st_size)
-        progress(f"checking {initrd_name}", 0, 0)
-        check_contents(directory / INITRD, PurePath(image.init).parent.name)
+        on_progress(f"checking {initrd_name}", 0, 0)
+        check_initrd_contents(directory / INITRD_FILE, PurePath(image.init).parent.name)
     except ImageError as error:
-        raise FetchError(f"{_location(source, initrd_name)}: {error}") from None
+        raise InstallerFetchError(f"{_display_location(source, initrd_name)}: {error}") from None
     grant_access(directory, image, keys)
     record = BuildRecord(profile="", toplevel=image.init.removesuffix("/init"), authorized_keys=tuple(keys))
-    (directory / BUILD).write_bytes(msgspec.json.encode(record))
+    (directory / BUILD_RECORD_FILE).write_bytes(msgspec.json.encode(record))
 
 
-def _chunks(source: str, name: str, max_bytes: int, progress: Progress) -> Iterator[bytes]:
-    done, where = 0, _location(source, name)
+def _read_chunks(source: str, name: str, max_bytes: int, on_progress: DownloadProgressCallback) -> Iterator[bytes]:
+    done, where = 0, _display_location(source, name)
     try:
-        with (_download if "://" in source else _read)(source, name) as (size, chunks):
+        with (_open_url if "://" in source else _open_local_file)(source, name) as (size, chunks):
             for chunk in chunks:
                 done += len(chunk)
                 if max(done, size) > max_bytes:
-                    raise FetchError(f"{where} is larger than {units.size(max_bytes)}")
-                progress(name, done, size)
+                    raise InstallerFetchError(f"{where} is larger than {units.size(max_bytes)}")
+                on_progress(name, done, size)
                 yield chunk
     except httpx.TimeoutException:
-        raise FetchError(f"{where}: no answer within {TIMEOUT:g} s") from None
+        raise InstallerFetchError(f"{where}: no answer within {DOWNLOAD_TIMEOUT:g} s") from None
     except (httpx.ProxyError, socksio.SOCKSError) as error:
-        raise FetchError(f"{where}: the proxy does not pass the request on: {error}") from None
+        raise InstallerFetchError(f"{where}: the proxy does not pass the request on: {error}") from None
     except httpx.ConnectError as error:
         hint = "; check the proxy that this shell names" if getproxies().keys() - {"no"} else ""
-        raise FetchError(f"{where}: {error}{hint}") from None
+        raise InstallerFetchError(f"{where}: {error}{hint}") from None
     except (httpx.HTTPError, httpx.InvalidURL, ValueError) as error:
-        raise FetchError(f"{where}: {error}") from None
+        raise InstallerFetchError(f"{where}: {error}") from None
     except OSError as error:
-        raise FetchError(f"{where}: {error.strerror or error}") from None
+        raise InstallerFetchError(f"{where}: {error.strerror or error}") from None
 
 
-def _client(on_request: Callable[[httpx.Request], None]) -> httpx.Client:
+def _make_http_client(on_request: Callable[[httpx.Request], None]) -> httpx.Client:
     """Return a client with the proxy and the certificates that the environment names."""
     try:
         return httpx.Client(
-            transport=ProxyTransport(), timeout=TIMEOUT, follow_redirects=True, event_hooks={"request": [on_request]}
+            transport=ProxyTransport(),
+            timeout=DOWNLOAD_TIMEOUT,
+            follow_redirects=True,
+            event_hooks={"request": [on_request]},
         )
     except (ValueError, httpx.InvalidURL):  # its message can quote the proxy's password
-        raise FetchError(
+        raise InstallerFetchError(
             "the proxy settings cannot be used: check http_proxy, https_proxy, all_proxy and no_proxy. A proxy's "
             "address must begin with http://, https://, socks5:// or socks5h://"
         ) from None
     except OSError as error:
-        raise FetchError(f"the certificates of SSL_CERT_FILE cannot be read: {error.strerror}") from None
+        raise InstallerFetchError(f"the certificates of SSL_CERT_FILE cannot be read: {error.strerror}") from None
 
 
 @contextlib.contextmanager
-def _download(source: str, name: str) -> Iterator[tuple[int, Iterator[bytes]]]:
+def _open_url(source: str, name: str) -> Iterator[tuple[int, Iterator[bytes]]]:
     url = httpx.URL(f"{source.rstrip('/')}/{name}")
 
     def require_tls(request: httpx.Request) -> None:
         # A release has no signature or checksum, so only TLS vouches for what the machines will boot.
         if url.scheme == "https" and request.url.scheme != "https":
-            raise FetchError(f"{_location(source, name)} is redirected to an address without TLS")
+            raise InstallerFetchError(f"{_display_location(source, name)} is redirected to an address without TLS")
 
     with (
-        _client(require_tls) as client,
+        _make_http_client(require_tls) as client,
         client.stream("GET", url, headers={"Accept-Encoding": "identity"}) as response,
     ):
         if response.status_code != httpx.codes.OK:
-            raise FetchError(f"{_location(source, name)}: the server answers {response.status_code}")
+            raise InstallerFetchError(f"{_display_location(source, name)}: the server answers {response.status_code}")
         yield int(response.headers.get("Content-Length", 0)), response.iter_raw()
 
 
 @contextlib.contextmanager
-def _read(source: str, name: str) -> Iterator[tuple[int, Iterator[bytes]]]:
+def _open_local_file(source: str, name: str) -> Iterator[tuple[int, Iterator[bytes]]]:
     with open(Path(source).expanduser() / name, "rb") as file:
-        yield os.fstat(file.fileno()).st_size, iter(lambda: file.read(CHUNK), b"")
+        yield os.fstat(file.fileno()).st_size, iter(lambda: file.read(CHUNK_BYTES), b"")
 
 
-def _location(source: str, name: str) -> str:
+def _display_location(source: str, name: str) -> str:
     """Return where a file is, without the login that a URL may contain."""
     with contextlib.suppress(ValueError):
         if login := urlsplit(source).netloc.rpartition("@")[0]:

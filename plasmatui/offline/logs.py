@@ -1,5 +1,7 @@
-"""Explain boots from files of any kind: logs, consoles, archives, pasted text. Formats and machines are detected, so
-no description of the files is needed."""
+"""Explain boots from files of any kind: logs, consoles, archives, pasted text.
+
+Formats and machines are detected, so no description of the files is needed.
+"""
 
 from __future__ import annotations
 
@@ -21,109 +23,134 @@ from plasmatui.model.catalogue import Entry
 from plasmatui.nix.failures import MAX_ANALYSED_LINES, is_explained_by_rule, last_clean_lines
 from plasmatui.nix.multi_node_output import MULTI_NODE_TOOLS, detect_tool, nodes_in
 from plasmatui.replay import join_installations
-from plasmatui.units import first_few
-from plasmatui.watch.bundle.bundle import INSTALLATIONS, Bundle, BundleError, BundleFile, read_bundle
-from plasmatui.watch.bundle.cache import NO_CACHE, Cache, MissingError, edges, name_of
-from plasmatui.watch.bundle.input_files import gather
-from plasmatui.watch.bundle.progress import Progress
-from plasmatui.watch.bundle.recognise import CONSOLE, Likeness, Recognised, likeness, machines, recognise
-from plasmatui.watch.bundle.recordings import load
+from plasmatui.units import join_first_few
+from plasmatui.watch.bundle.bundle import INSTALLER_FORMATS, Bundle, BundleError, BundleFile, read_bundle
+from plasmatui.watch.bundle.cache import NO_CACHE, CacheMissError, ReplayCache, cache_key_of, hash_file_edges
+from plasmatui.watch.bundle.input_files import collect_input_files
+from plasmatui.watch.bundle.progress import ReadProgress
+from plasmatui.watch.bundle.recognise import (
+    CONSOLE_FORMAT,
+    ConsoleLikeness,
+    RecognisedFormat,
+    find_machines,
+    rate_console_likeness,
+    recognise_format,
+)
+from plasmatui.watch.bundle.recordings import load_recordings
 from plasmatui.watch.bundle.replay import replay_recordings
-from plasmatui.watch.bundle.serverlog import WORTH
+from plasmatui.watch.bundle.serverlog import MIN_BYTES_TO_CACHE
 from plasmatui.watch.console.rulebook import Rulebook
 from plasmatui.watch.identity import NodeIdentity
-from plasmatui.watch.newest_boots import newest
+from plasmatui.watch.newest_boots import read_newest_boots
 
-_TITLES: Final = {
-    CONSOLE: "console of {node}",
-    **dict.fromkeys(INSTALLATIONS, "output of an installation or update"),
+_TITLE_BY_FORMAT: Final = {
+    CONSOLE_FORMAT: "console of {node}",
+    **dict.fromkeys(INSTALLER_FORMATS, "output of an installation or update"),
     **{name: format_.title for name, format_ in log_formats().items() if format_.title},
 }
-_UNKNOWN: Final = Recognised(CONSOLE, sure=False)
+_UNRECOGNISED_TEXT: Final = RecognisedFormat(CONSOLE_FORMAT, sure=False)
 """Text of no known kind. It is read like a console, for its suspicious lines."""
-_TIMINGS: Final = (".timing", ".time")
-_KINDS: Final = tuple(log_formats())
-_ROTATED: Final = re.compile(r"(.+)\.([0-9]{1,4})(?:\.(?:gz|xz|bz2|zst|lz4))?")
+_TIMING_SUFFIXES: Final = (".timing", ".time")
+_FORMAT_ORDER: Final = tuple(log_formats())
+_ROTATED_NAME_RE: Final = re.compile(r"(.+)\.([0-9]{1,4})(?:\.(?:gz|xz|bz2|zst|lz4))?")
 
-Say = Callable[[str], None]
+MessageCallback = Callable[[str], None]
 
 
-class Wait(Protocol):
+class LogReadingObserver(Protocol):
     """Callback for progress: first with the newest boots, before everything is read, then with the progress."""
 
-    def first(self, boots: Mapping[str, BootTimeline]) -> None: ...
+    def show_newest_boots(self, boots: Mapping[str, BootTimeline]) -> None: ...
 
-    def progress(self, text: str) -> None: ...
+    def show_progress(self, text: str) -> None: ...
 
 
-def examine(
+def read_boots_from_files(
     paths: Iterable[Path],
     stdin: IO[bytes],
-    say: Say,
-    warn: Say,
-    known: Sequence[NodeIdentity] = (),
-    wait: Wait | None = None,
-    cache: Cache = NO_CACHE,
-    good: Sequence[Path] = (),
-    own: Sequence[Entry] = (),
+    notify: MessageCallback,
+    warn: MessageCallback,
+    known_nodes: Sequence[NodeIdentity] = (),
+    observer: LogReadingObserver | None = None,
+    cache: ReplayCache = NO_CACHE,
+    good_consoles: Sequence[Path] = (),
+    site_findings: Sequence[Entry] = (),
 ) -> dict[str, tuple[BootTimeline, ...]]:
     """Return all boots of each machine in the files under `paths`, the latest last.
 
     Args:
         stdin: file to read for the path "-".
-        say: called with the detected format of each file. warn: called with problems of a file.
-        known: machines whose names are used.
-        wait: called with the progress while large logs are read.
+        notify: called with the detected format of each file. warn: called with problems of a file.
+        known_nodes: machines whose names are used.
+        observer: called with the progress while large logs are read.
         cache: where results are kept between runs.
-        good: consoles of boots that went well, whose lines are not suspicious. own: a site's own findings.
+        good_consoles: consoles of boots that went well, whose lines are not suspicious. site_findings: a site's own
+            findings.
 
     Raises:
         BundleError: a file cannot be read, or no file has anything that is known or reports a failure.
-        KeyboardInterrupt: ctrl+c. `say` was called with what was not read.
+        KeyboardInterrupt: ctrl+c. `notify` was called with what was not read.
     """
     with TemporaryDirectory(prefix="plasmatui-") as scratch:
-        brought = gather(paths, Path(scratch), stdin)
-        if brought.bundle is not None and brought.files:
+        input_files = collect_input_files(paths, Path(scratch), stdin)
+        if input_files.bundle_directory is not None and input_files.files:
             raise BundleError(
-                f"{brought.bundle}: a bundle cannot be read together with other files. Name the files inside it instead"
+                f"{input_files.bundle_directory}: a bundle cannot be read together with other files. "
+                "Name the files inside it instead"
             )
-        bundle = read_bundle(brought.bundle) if brought.bundle is not None else None
-        name = "" if good else _name(bundle, brought.files, (known, own), Path(scratch))
-        rules = Rulebook(own) if own else None
-        if name:
-            with contextlib.suppress(MissingError):
-                return _recall(cache.read(name), say, warn)
-        told = _Told([], [])
-        say, warn = _both(told.said.append, say), _both(told.warned.append, warn)
-        bundle = bundle or Bundle((), _described(_short_names(brought.files), known, say, rules))
-        found = _read(bundle, known, say, warn, wait, Path(scratch), cache if name else NO_CACHE, good, rules)
-        if name:
-            cache.write(name, map(msgspec.msgpack.encode, chain((told,), found.values())))
-        return found
+        bundle = read_bundle(input_files.bundle_directory) if input_files.bundle_directory is not None else None
+        cache_key = (
+            ""
+            if good_consoles
+            else _cache_key_of(bundle, input_files.files, (known_nodes, site_findings), Path(scratch))
+        )
+        rules = Rulebook(site_findings) if site_findings else None
+        if cache_key:
+            with contextlib.suppress(CacheMissError):
+                return _load_cached_boots(cache.read(cache_key), notify, warn)
+        messages = _FileMessages([], [])
+        notify, warn = _call_both(messages.said.append, notify), _call_both(messages.warned.append, warn)
+        bundle = bundle or Bundle((), _classify_files(_short_names(input_files.files), known_nodes, notify, rules))
+        boots_by_node = _read_boots(
+            bundle,
+            known_nodes,
+            notify,
+            warn,
+            observer,
+            Path(scratch),
+            cache if cache_key else NO_CACHE,
+            good_consoles,
+            rules,
+        )
+        if cache_key:
+            cache.write(cache_key, map(msgspec.msgpack.encode, chain((messages,), boots_by_node.values())))
+        return boots_by_node
 
 
-class _Told(msgspec.Struct):
-    """What was said about the files."""
+class _FileMessages(msgspec.Struct):
+    """The messages about the files, for the cache."""
 
     said: list[str]
     warned: list[str]
 
 
-_TOLD: Final = msgspec.msgpack.Decoder(_Told)
-_BOOTS: Final = msgspec.msgpack.Decoder(tuple[BootTimeline, ...])
+_MESSAGES_DECODER: Final = msgspec.msgpack.Decoder(_FileMessages)
+_BOOTS_DECODER: Final = msgspec.msgpack.Decoder(tuple[BootTimeline, ...])
 
 
-def _both(one: Say, other: Say) -> Say:
-    def say(text: str) -> None:
+def _call_both(one: MessageCallback, other: MessageCallback) -> MessageCallback:
+    def notify(text: str) -> None:
         one(text)
         other(text)
 
-    return say
+    return notify
 
 
-def _name(bundle: Bundle | None, brought: Sequence[tuple[str, Path]], settings: object, scratch: Path) -> str:
+def _cache_key_of(
+    bundle: Bundle | None, input_files: Sequence[tuple[str, Path]], settings: object, scratch: Path
+) -> str:
     """Return the name under which the result for these files is kept, or "" for small files and archives."""
-    files = brought
+    files = input_files
     if bundle is not None:
         files = [(file.name, path) for file in bundle.files for path in (file.path, file.timing) if path is not None]
     marks = []
@@ -132,92 +159,109 @@ def _name(bundle: Bundle | None, brought: Sequence[tuple[str, Path]], settings: 
         for name, path in files:
             info = path.stat()
             total += info.st_size
-            marks.append((name, str(path), info.st_ino, info.st_size, info.st_mtime_ns, edges(path, info.st_size)))
+            marks.append(
+                (name, str(path), info.st_ino, info.st_size, info.st_mtime_ns, hash_file_edges(path, info.st_size))
+            )
     except OSError:
         return ""  # reading it will say why
-    if total < WORTH or any(path.is_relative_to(scratch) for _, path in files):
+    if total < MIN_BYTES_TO_CACHE or any(path.is_relative_to(scratch) for _, path in files):
         return ""
-    return name_of(marks, bundle, settings)
+    return cache_key_of(marks, bundle, settings)
 
 
-def _recall(pieces: Iterator[bytes], say: Say, warn: Say) -> dict[str, tuple[BootTimeline, ...]]:
+def _load_cached_boots(
+    pieces: Iterator[bytes], notify: MessageCallback, warn: MessageCallback
+) -> dict[str, tuple[BootTimeline, ...]]:
     """Return the boots that a former run found in the same files. Raises MissingError."""
     try:
-        told = _TOLD.decode(next(pieces, b""))
-        found = {boots[0].node: boots for boots in map(_BOOTS.decode, pieces)}
+        messages = _MESSAGES_DECODER.decode(next(pieces, b""))
+        found = {boots[0].node: boots for boots in map(_BOOTS_DECODER.decode, pieces)}
     except msgspec.MsgspecError as error:
-        raise MissingError from error
-    for text in told.said:
-        say(text)
-    for text in told.warned:
+        raise CacheMissError from error
+    for text in messages.said:
+        notify(text)
+    for text in messages.warned:
         warn(text)
     return found
 
 
-def _read(
+def _read_boots(
     bundle: Bundle,
-    known: Sequence[NodeIdentity],
-    say: Say,
-    warn: Say,
-    wait: Wait | None,
+    known_nodes: Sequence[NodeIdentity],
+    notify: MessageCallback,
+    warn: MessageCallback,
+    observer: LogReadingObserver | None,
     scratch: Path,
-    cache: Cache,
-    good: Sequence[Path],
+    cache: ReplayCache,
+    good_consoles: Sequence[Path],
     rules: Rulebook | None,
 ) -> dict[str, tuple[BootTimeline, ...]]:
     files, nodes = bundle.files, bundle.nodes
-    progress = Progress(files, wait.progress if wait else lambda _: None)
+    progress = ReadProgress(files, observer.show_progress if observer else lambda _: None)
     try:
-        if wait is not None and (first := newest(files, nodes, known, scratch)):
-            wait.first(first)
-        normal = load(tuple(map(_good_console, good)), warn, rules=rules)
-        recordings = load(files, warn, progress, cache, rules)
-        nodes = nodes or _with_installed(machines(recordings, known), files)
+        if observer is not None and (first := read_newest_boots(files, nodes, known_nodes, scratch)):
+            observer.show_newest_boots(first)
+        normal = load_recordings(tuple(map(_good_console_file, good_consoles)), warn, rules=rules)
+        recordings = load_recordings(files, warn, progress, cache, rules)
+        nodes = nodes or _with_installed_nodes(find_machines(recordings, known_nodes), files)
         boots = replay_recordings(nodes, recordings, normal, rules)
         return join_installations(Bundle(nodes, files), boots, warn)
     except KeyboardInterrupt:
-        say(f"Stopped. Not read: {progress.unread() or 'nothing, but the boots are not put together'}")
+        notify(f"Stopped. Not read: {progress.describe_unread() or 'nothing, but the boots are not put together'}")
         raise
 
 
-def _good_console(path: Path) -> BundleFile:
+def _good_console_file(path: Path) -> BundleFile:
     if not path.is_file():
         raise BundleError(f"{path}: no such file")
-    return BundleFile(path.name, path, CONSOLE, "", None)
+    return BundleFile(path.name, path, CONSOLE_FORMAT, "", None)
 
 
-def _short_names(brought: Sequence[tuple[str, Path]]) -> list[tuple[str, Path]]:
+def _short_names(input_files: Sequence[tuple[str, Path]]) -> list[tuple[str, Path]]:
     """Return each file with its base name, unless two files share it."""
-    count = Counter(Path(name).name for name, _ in brought)
-    return [(Path(name).name if count[Path(name).name] == 1 else name, path) for name, path in brought]
+    count = Counter(Path(name).name for name, _ in input_files)
+    return [(Path(name).name if count[Path(name).name] == 1 else name, path) for name, path in input_files]
 
 
-def _described(
-    brought: Sequence[tuple[str, Path]], known: Sequence[NodeIdentity], say: Say, rules: Rulebook | None
+def _classify_files(
+    input_files: Sequence[tuple[str, Path]],
+    known_nodes: Sequence[NodeIdentity],
+    notify: MessageCallback,
+    rules: Rulebook | None,
 ) -> tuple[BundleFile, ...]:
     """Return each file with its format and, for a console, its machine."""
-    timings = {path.with_suffix(""): path for _, path in brought if path.suffix in _TIMINGS}
+    timings = {path.with_suffix(""): path for _, path in input_files if path.suffix in _TIMING_SUFFIXES}
     files: list[BundleFile] = []
     unknown: list[str] = []
-    texts = [(name, path) for name, path in brought if not _is_timing(path, brought)]
+    texts = [(name, path) for name, path in input_files if not _is_timing_file(path, input_files)]
     found = [
-        _recognised(name, path, rules, guess=False, macs=bool(known) or _bare(Path(name)).name == name)
+        _detect_format(
+            name,
+            path,
+            rules,
+            guess=False,
+            macs=bool(known_nodes) or _without_compression_suffix(Path(name)).name == name,
+        )
         for name, path in texts
     ]
     if not any(found):  # beside known logs, other files are notes and configurations
-        found = [_recognised(name, path, rules, guess=True) for name, path in texts]
-    for (name, path), taken in zip(texts, found, strict=True):
-        if taken is None:
+        found = [_detect_format(name, path, rules, guess=True) for name, path in texts]
+    for (name, path), recognised in zip(texts, found, strict=True):
+        if recognised is None:
             unknown.append(name)
             continue
-        node = _machine(name, taken.macs, known) if taken.format == CONSOLE else ""
-        title = _TITLES.get(taken.format, "log of {format}") if taken is not _UNKNOWN else "unknown text"
-        title = title.format(node=node, format=taken.format)
-        say(f"{name}: {title}")
-        timing = timings.get(_bare(path)) if taken.format == CONSOLE else None
-        files.append(BundleFile(name, path, taken.format, node, timing, taken is _UNKNOWN))
+        node = _machine_of_console(name, recognised.macs, known_nodes) if recognised.format == CONSOLE_FORMAT else ""
+        title = (
+            _TITLE_BY_FORMAT.get(recognised.format, "log of {format}")
+            if recognised is not _UNRECOGNISED_TEXT
+            else "unknown text"
+        )
+        title = title.format(node=node, format=recognised.format)
+        notify(f"{name}: {title}")
+        timing = timings.get(_without_compression_suffix(path)) if recognised.format == CONSOLE_FORMAT else None
+        files.append(BundleFile(name, path, recognised.format, node, timing, recognised is _UNRECOGNISED_TEXT))
     if unknown:
-        say(f"not understood: {first_few(unknown, 5)}")
+        notify(f"not understood: {join_first_few(unknown, 5)}")
     if not files:
         raise BundleError(
             "no line is recognised, and none reports a failure. Give logs of DHCP, TFTP or web servers, a serial "
@@ -231,71 +275,84 @@ def _reading_order(file: BundleFile) -> tuple[int, str, int, str]:
 
     It matters for lines without a time. Leases come before downloads, and `a.log.2` before `a.log.1` and `a.log`.
     """
-    rotated = _ROTATED.fullmatch(file.name)
+    rotated = _ROTATED_NAME_RE.fullmatch(file.name)
     name, age = (rotated[1], int(rotated[2])) if rotated else (file.name, 0)
-    return _KINDS.index(file.format) if file.format in _KINDS else len(_KINDS), name, -age, str(file.path)
+    return (
+        _FORMAT_ORDER.index(file.format) if file.format in _FORMAT_ORDER else len(_FORMAT_ORDER),
+        name,
+        -age,
+        str(file.path),
+    )
 
 
-def _is_timing(path: Path, brought: Sequence[tuple[str, Path]]) -> bool:
-    others = (other for _, other in brought if other != path)
-    return path.suffix in _TIMINGS and any(_bare(other) == path.with_suffix("") for other in others)
+def _is_timing_file(path: Path, input_files: Sequence[tuple[str, Path]]) -> bool:
+    others = (other for _, other in input_files if other != path)
+    return path.suffix in _TIMING_SUFFIXES and any(
+        _without_compression_suffix(other) == path.with_suffix("") for other in others
+    )
 
 
-def _recognised(name: str, path: Path, rules: Rulebook | None, *, guess: bool, macs: bool = False) -> Recognised | None:
-    """Return the format of a file. `guess`: it may be a fragment without a sign of its program, so ask all readers.
-    `macs`: those of a console are needed to name its machine."""
+def _detect_format(
+    name: str, path: Path, rules: Rulebook | None, *, guess: bool, macs: bool = False
+) -> RecognisedFormat | None:
+    """Return the format of a file.
+
+    `guess`: it may be a fragment without a sign of its program, so ask all readers. `macs`: those of a console are
+    needed to name its machine.
+    """
     try:
         if guess:
-            return _fragment(path, rules)
-        taken = recognise(path, rules, macs=macs)
+            return _guess_fragment_format(path, rules)
+        taken = recognise_format(path, rules, with_macs=macs)
         if taken is not None and taken.sure:
             return taken
-        taken = _installation(path) or taken
-        return taken or (Recognised(CONSOLE) if likeness(path, rules) is Likeness.BOOT else None)
+        taken = _detect_installation_output(path) or taken
+        return taken or (
+            RecognisedFormat(CONSOLE_FORMAT) if rate_console_likeness(path, rules) is ConsoleLikeness.BOOT else None
+        )
     except OSError as error:
         raise BundleError(f"{name}: {error.strerror}") from error
 
 
-def _fragment(path: Path, rules: Rulebook | None) -> Recognised | None:
+def _guess_fragment_format(path: Path, rules: Rulebook | None) -> RecognisedFormat | None:
     """Return the format whose rules know a text. Where those of consoles and of nix both do, nix needs its `error:`."""
-    like = likeness(path, rules)
+    like = rate_console_likeness(path, rules)
     with open_lines(path) as lines:
         last = last_clean_lines("\n".join(line.rstrip("\n") for line in deque(lines, MAX_ANALYSED_LINES)))
-    if (like < Likeness.COMMON or any(line.lstrip().startswith("error:") for line in last)) and is_explained_by_rule(
-        last
-    ):
-        return Recognised("nixos-rebuild")
-    return Recognised(CONSOLE) if like >= Likeness.KNOWN else _UNKNOWN if like else None
+    if (
+        like < ConsoleLikeness.COMMON or any(line.lstrip().startswith("error:") for line in last)
+    ) and is_explained_by_rule(last):
+        return RecognisedFormat("nixos-rebuild")
+    return RecognisedFormat(CONSOLE_FORMAT) if like >= ConsoleLikeness.KNOWN else _UNRECOGNISED_TEXT if like else None
 
 
-def _installation(path: Path) -> Recognised | None:
+def _detect_installation_output(path: Path) -> RecognisedFormat | None:
     with open_lines(path) as lines:
         kind = detect_tool(lines)
-    return Recognised(kind) if kind else None
+    return RecognisedFormat(kind) if kind else None
 
 
-def _machine(name: str, macs: Sequence[str], known: Sequence[NodeIdentity]) -> str:
-    """Return the machine of a console file: by a network card in its text, by the file's name, or else a new
-    machine."""
-    stem = _bare(Path(name)).name
-    for node in known:
+def _machine_of_console(name: str, macs: Sequence[str], known_nodes: Sequence[NodeIdentity]) -> str:
+    """Return the machine of a console file: by a MAC in its text, by the file's name, or else a new one."""
+    stem = _without_compression_suffix(Path(name)).name
+    for node in known_nodes:
         if set(node.macs) & set(macs) or node.name == stem:
             return node.name
     return stem if name != stem or not macs else macs[0]
 
 
-def _bare(path: Path) -> Path:
+def _without_compression_suffix(path: Path) -> Path:
     """Return a path without extensions for compression and copies."""
     while path.suffix.lower() in (".log", ".txt", ".raw", ".out", ".gz", ".xz", ".bz2", ".zst", ".lz4"):
         path = path.with_suffix("")
     return path
 
 
-def _with_installed(nodes: tuple[NodeIdentity, ...], files: Iterable[BundleFile]) -> tuple[NodeIdentity, ...]:
+def _with_installed_nodes(nodes: tuple[NodeIdentity, ...], files: Iterable[BundleFile]) -> tuple[NodeIdentity, ...]:
     """Return the machines, including those that only occur in an installation's output."""
-    alone = next((file for file in files if file.format in INSTALLATIONS), None)
+    alone = next((file for file in files if file.format in INSTALLER_FORMATS), None)
     if nodes or alone is None:
         return nodes
     with open_lines(alone.path) as lines:
         named = nodes_in(lines) if alone.format in MULTI_NODE_TOOLS else ()
-    return tuple(map(NodeIdentity, named or (_bare(Path(alone.name)).name,)))
+    return tuple(map(NodeIdentity, named or (_without_compression_suffix(Path(alone.name)).name,)))

@@ -16,27 +16,29 @@ class ProxyTransport(httpx.BaseTransport):
 
     def __init__(self) -> None:
         settings = getproxies()
-        self._exceptions = settings.get("no", "").replace(",", " ").split()
-        self._direct = httpx.HTTPTransport()
-        self._proxies: dict[str, httpx.HTTPTransport] = {}
+        self._no_proxy_entries = settings.get("no", "").replace(",", " ").split()
+        self._direct_transport = httpx.HTTPTransport()
+        self._proxy_by_scheme: dict[str, httpx.HTTPTransport] = {}
         for scheme in ("http", "https"):
             address = settings.get(scheme) or settings.get("all")
-            if address and "*" not in self._exceptions:
+            if address and "*" not in self._no_proxy_entries:
                 url = address if "://" in address else f"http://{address}"
-                self._proxies[scheme] = httpx.HTTPTransport(proxy=url)
+                self._proxy_by_scheme[scheme] = httpx.HTTPTransport(proxy=url)
 
     def handle_request(self, request: httpx.Request) -> httpx.Response:
         url = request.url
-        if proxy_bypass(url.netloc.decode()) or any(_is_in(url.host, entry) for entry in self._exceptions):
-            return self._direct.handle_request(request)
-        return self._proxies.get(url.scheme, self._direct).handle_request(request)
+        if proxy_bypass(url.netloc.decode()) or any(
+            _is_in_network(url.host, entry) for entry in self._no_proxy_entries
+        ):
+            return self._direct_transport.handle_request(request)
+        return self._proxy_by_scheme.get(url.scheme, self._direct_transport).handle_request(request)
 
     def close(self) -> None:
-        for transport in (self._direct, *self._proxies.values()):
+        for transport in (self._direct_transport, *self._proxy_by_scheme.values()):
             transport.close()
 
 
-def _is_in(host: str, network: str) -> bool:
+def _is_in_network(host: str, network: str) -> bool:
     try:
         return ip_address(host) in ip_network(network, strict=False)
     except ValueError:  # one of them is a name

@@ -1,4 +1,4 @@
-"""Reads the journal of an engine that does not run, so that a look at the past starts none."""
+"""Read the journal of an engine that does not run, so that viewing the history starts none."""
 
 from __future__ import annotations
 
@@ -8,34 +8,36 @@ from pathlib import Path
 
 import msgspec
 
-from plasmatui.journal.memory import Memory
-from plasmatui.journal.schema import VERSION
+from plasmatui.journal.memory import JournalKeyValueStore
+from plasmatui.journal.schema import SCHEMA_VERSION
 from plasmatui.journal.sqlite import SqliteJournal
 from plasmatui.journal.step_output import output_file, read_page
 from plasmatui.model import wire
 from plasmatui.model.exchange import AskTrace, Exchanges
 from plasmatui.model.node import NodeNote
 from plasmatui.paths import EnginePaths
-from plasmatui.trace.files import read_operation
+from plasmatui.trace.files import read_operation_exchanges
 
-_notes = msgspec.msgpack.Decoder(tuple[NodeNote, ...])
+_NOTES_DECODER = msgspec.msgpack.Decoder(tuple[NodeNote, ...])
 
 
-class StoredRecords:
+class OfflineJournalReader:
     """Answers requests for operations, their output and the audit log as an engine does."""
 
     def __init__(self, paths: EnginePaths) -> None:
         self._journal = SqliteJournal(paths.journal)
-        self._output = paths.operations
+        self._output_directory = paths.operations
 
     async def ask(self, body: wire.ListOperations | wire.AskOperationLog | wire.ListAudit | AskTrace) -> wire.ReplyBody:
         if isinstance(body, AskTrace):
-            return Exchanges(read_operation(self._output, body.number))
+            return Exchanges(read_operation_exchanges(self._output_directory, body.number))
         if isinstance(body, wire.AskOperationLog):
-            return wire.OperationLog(*read_page(output_file(self._output, body.number, body.node), body.offset))
+            return wire.OperationLog(
+                *read_page(output_file(self._output_directory, body.number, body.node), body.offset)
+            )
         if isinstance(body, wire.ListAudit):
-            return wire.Audit(await self._journal.audit(body.limit, body.nodes, body.since, body.user, body.until))
-        read = self._journal.summaries if body.summaries else self._journal.operations
+            return wire.Audit(await self._journal.read_audit(body.limit, body.nodes, body.since, body.user, body.until))
+        read = self._journal.read_operation_summaries if body.summaries else self._journal.read_operations
         return wire.Operations(await read(body.limit, body.number, body.before))
 
     async def engines(self) -> tuple[wire.EngineInfo, ...]:
@@ -44,22 +46,24 @@ class StoredRecords:
 
     async def notes(self, node: str) -> tuple[NodeNote, ...]:
         """Return the notes of a node."""
-        memory = Memory(self._journal)
-        await memory.recall()
-        return memory.read_one(f"notes:{node}", _notes.decode, ()) or ()
+        memory = JournalKeyValueStore(self._journal)
+        await memory.load()
+        return memory.get_decoded(f"notes:{node}", _NOTES_DECODER.decode, ()) or ()
 
-    async def unfinished(self) -> bool:
+    async def has_unfinished_operations(self) -> bool:
         """Return whether the next engine continues an operation."""
-        return bool(await self._journal.unfinished())
+        return bool(await self._journal.read_unfinished_operations())
 
 
-def is_readable(journal: Path) -> bool:
-    """Return whether the journal can be read as it is, or does not exist yet. Only an engine repairs a damaged one, or
-    updates one of an older version."""
+def is_journal_readable(journal: Path) -> bool:
+    """Return whether the journal can be read as it is, or does not exist yet.
+
+    Only an engine repairs a damaged one, or updates one of an older version.
+    """
     if not journal.exists():
         return True
     try:
         with closing(sqlite3.connect(f"{journal.absolute().as_uri()}?mode=ro", uri=True)) as connection:
-            return bool(connection.execute("PRAGMA user_version").fetchone() == (VERSION,))
+            return bool(connection.execute("PRAGMA user_version").fetchone() == (SCHEMA_VERSION,))
     except sqlite3.Error:
         return False

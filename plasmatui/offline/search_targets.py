@@ -14,25 +14,25 @@ from plasmatui.inventory.fields import Problems, Section, WrongError
 from plasmatui.inventory.sections.bmcs import BmcDefaults, read_bmcs
 from plasmatui.inventory.text.tree import Scalar
 
-MOST: Final = 4096
+MAX_SEARCH_ADDRESSES: Final = 4096
 """Most addresses of one search. At a rate that is safe for any network, more would take too long."""
 
-_RANGE: Final = re.compile(r"([0-9.]+)-([0-9.]+)")
-_NETWORK: Final = re.compile(r"[0-9./-]+|[0-9A-Fa-f:]+/[0-9]+")
-_PLAIN_URL: Final = re.compile(r"http://", re.IGNORECASE)
+_ADDRESS_RANGE_RE: Final = re.compile(r"([0-9.]+)-([0-9.]+)")
+_NETWORK_RE: Final = re.compile(r"[0-9./-]+|[0-9A-Fa-f:]+/[0-9]+")
+_HTTP_URL_RE: Final = re.compile(r"http://", re.IGNORECASE)
 
 
-class NetworkError(ValueError):
+class SearchTargetError(ValueError):
     """A network is not valid, or too large."""
 
 
 @dataclass(frozen=True)
-class Place:
+class BmcSearchTarget:
     """Where a BMC may be. What the user did not say is searched for.
 
     Attributes:
         driver, system: as a URL gives them. needs_tls: the URL promises TLS, so no password is sent without.
-        named: the user has named this very host, and not a network around it.
+        is_named_by_user: the user has named this very host, and not a network around it.
     """
 
     host: str
@@ -40,7 +40,7 @@ class Place:
     driver: str = ""
     system: str = ""
     needs_tls: bool = False
-    named: bool = field(default=False, compare=False)
+    is_named_by_user: bool = field(default=False, compare=False)
 
     def __str__(self) -> str:
         return host_and_port(self.host, self.port)
@@ -50,39 +50,41 @@ def host_and_port(host: str, port: int | None) -> str:
     return host if port is None else f"[{host}]:{port}" if ":" in host else f"{host}:{port}"
 
 
-def read_places(words: Sequence[str]) -> tuple[Place, ...]:
-    """Return the places that these words name, each once. Raises NetworkError."""
-    found: dict[Place, None] = {}
+def parse_search_targets(words: Sequence[str]) -> tuple[BmcSearchTarget, ...]:
+    """Return the targets that these words name, each once. Raises SearchTargetError."""
+    found: dict[BmcSearchTarget, None] = {}
     for word in words:
-        is_network = _NETWORK.fullmatch(word) and ("/" in word or "-" in word)
-        for place in map(Place, addresses((word,))) if is_network else (_place(word),):
+        is_network = _NETWORK_RE.fullmatch(word) and ("/" in word or "-" in word)
+        for place in map(BmcSearchTarget, expand_networks((word,))) if is_network else (_parse_single_target(word),):
             found[place] = None
-        if len(found) > MOST:
-            raise NetworkError(f"a search takes up to {MOST} addresses; name fewer")
+        if len(found) > MAX_SEARCH_ADDRESSES:
+            raise SearchTargetError(f"a search takes up to {MAX_SEARCH_ADDRESSES} addresses; name fewer")
     return tuple(found)
 
 
-def _place(word: str) -> Place:
+def _parse_single_target(word: str) -> BmcSearchTarget:
     """Read one BMC as the inventory does. That takes `http://` only in the form `redfish+http://`."""
-    plain = _PLAIN_URL.match(word) is not None
+    plain = _HTTP_URL_RE.match(word) is not None
     node = Scalar(f"redfish+{word}" if plain else word, "", False, (0, 0, 0, 0))
     try:
         (bmc,) = read_bmcs(node, lambda each: Section(each, "", Problems("")), BmcDefaults(driver=""), Path(), 1)
     except WrongError as error:
-        raise NetworkError(str(error)) from None  # not with the word, which may contain a password
+        raise SearchTargetError(str(error)) from None  # not with the word, which may contain a password
     if bmc is None or word.endswith("+"):
-        raise NetworkError(f"{word}: expected an address, or a range such as 10.0.10.50-90")
+        raise SearchTargetError(f"{word}: expected an address, or a range such as 10.0.10.50-90")
     port = bmc.port or (None if bmc.tls else 80)
-    return Place(bmc.address, port, bmc.driver, bmc.system, bmc.driver == "redfish" and bool(bmc.tls), named=True)
+    return BmcSearchTarget(
+        bmc.address, port, bmc.driver, bmc.system, bmc.driver == "redfish" and bool(bmc.tls), is_named_by_user=True
+    )
 
 
-def first_public(places: Sequence[Place]) -> str:
+def first_public_host(targets: Sequence[BmcSearchTarget]) -> str:
     """Return the first host that has an address of the internet, or "". Raises NetworkError for an unknown name."""
-    hosts = dict.fromkeys(place.host for place in places)
-    return next((host for host in hosts if any(ip_address(each).is_global for each in resolve(host))), "")
+    hosts = dict.fromkeys(place.host for place in targets)
+    return next((host for host in hosts if any(ip_address(each).is_global for each in resolve_host(host))), "")
 
 
-def resolve(host: str) -> list[str]:
+def resolve_host(host: str) -> list[str]:
     try:
         return [str(ip_address(host))]
     except ValueError:
@@ -90,39 +92,41 @@ def resolve(host: str) -> list[str]:
     try:
         return [str(each[4][0]) for each in socket.getaddrinfo(host, None, type=socket.SOCK_STREAM)]
     except OSError:
-        raise NetworkError(f"{host}: this is neither an address nor a known host name") from None
+        raise SearchTargetError(f"{host}: this is neither an address nor a known host name") from None
 
 
-def addresses(networks: Sequence[str]) -> tuple[str, ...]:
+def expand_networks(networks: Sequence[str]) -> tuple[str, ...]:
     """Return the addresses of networks (`10.0.10.0/24`), ranges (`10.0.10.50-90`) and single hosts, each once.
 
     Raises:
         NetworkError
     """
     found: dict[str, None] = {}
-    for written in networks:
-        for address in _of(written):
+    for network_text in networks:
+        for address in _addresses_of_network(network_text):
             found[str(address)] = None
-            if len(found) > MOST:
-                raise NetworkError(f"{written}: a search takes up to {MOST} addresses; name a smaller network")
+            if len(found) > MAX_SEARCH_ADDRESSES:
+                raise SearchTargetError(
+                    f"{network_text}: a search takes up to {MAX_SEARCH_ADDRESSES} addresses; name a smaller network"
+                )
     return tuple(found)
 
 
-def _of(written: str) -> Iterator[object]:
+def _addresses_of_network(network_text: str) -> Iterator[object]:
     try:
-        if match := _RANGE.fullmatch(written):
+        if match := _ADDRESS_RANGE_RE.fullmatch(network_text):
             first = IPv4Address(match[1])
             tail = match[2].split(".")
             last = IPv4Address(".".join([*match[1].split(".")[: 4 - len(tail)], *tail]))
             if last < first:
-                raise NetworkError(f"{written}: the range ends before it begins")
+                raise SearchTargetError(f"{network_text}: the range ends before it begins")
             return (IPv4Address(number) for number in range(int(first), int(last) + 1))
-        if "/" not in written:
-            return iter((ip_address(written),))
-        return iter(ip_network(written, strict=False).hosts())
-    except NetworkError:
+        if "/" not in network_text:
+            return iter((ip_address(network_text),))
+        return iter(ip_network(network_text, strict=False).hosts())
+    except SearchTargetError:
         raise
     except ValueError:
-        raise NetworkError(
-            f"{written}: expected a network (10.0.10.0/24), a range (10.0.10.50-90) or an address"
+        raise SearchTargetError(
+            f"{network_text}: expected a network (10.0.10.0/24), a range (10.0.10.50-90) or an address"
         ) from None

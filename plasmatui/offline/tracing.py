@@ -15,7 +15,7 @@ T = TypeVar("T")
 async def with_trace(work: Awaitable[T], show: Callable[[Exchange], None]) -> T:
     """Await `work`, and pass each exchange of this process to `show`, masked as the engine masks it."""
 
-    def listener(record: recording.Record) -> None:
+    def listener(record: recording.TraceRecord) -> None:
         show(to_masked_exchange(record))
 
     recording.subscribe(listener)

@@ -13,7 +13,7 @@ from plasmatui.inventory.inventory import Inventory, OwnCommand
 from plasmatui.model.operation import NodePlan, Order, Step
 from plasmatui.model.orders.own import OwnOrder
 from plasmatui.model.step import Effect, Phase
-from plasmatui.nix.output_lines import LineSplitter, display_line
+from plasmatui.nix.output_lines import OutputLineSplitter, display_line
 from plasmatui.operations.kind import implements
 from plasmatui.operations.runner.errors import NodeFailedError
 from plasmatui.operations.runner.local_jobs import StepJob
@@ -39,7 +39,7 @@ def installed_hook_steps(node: str, site: SiteAccess) -> tuple[Step, ...]:
 
 
 def _command_step(id_: str, text: str, own: OwnCommand, node: str, site: SiteAccess, *, disruptive: bool) -> Step:
-    command = clean_line(private.command(command_argv(own, node, site.inventory())))
+    command = clean_line(private.format_private_command(command_argv(own, node, site.inventory())))
     effect = Effect.INTERRUPTS if disruptive else Effect.HARMLESS
     proof = "it exits with status 0"
     return Step(id_, text, command, own.limit, proof=proof, delayed=disruptive, effect=effect, phase=Phase.RUN)
@@ -59,8 +59,10 @@ def why_command_unusable(label: str, own: OwnCommand, node: str, inventory: Inve
 async def complete_plans(
     order: OwnOrder, plans: tuple[NodePlan, ...], site: SiteAccess
 ) -> tuple[Order, tuple[NodePlan, ...]]:
-    """Skip the nodes that lack a value for one of the action's placeholders. If the inventory has no such action, skip
-    all nodes with a message that lists the existing actions."""
+    """Skip the nodes that lack a value for one of the action's placeholders.
+
+    If the inventory has no such action, skip all nodes with a message that lists the existing actions.
+    """
     actions = site.inventory().actions
     if order.name in actions:
         own, label = actions[order.name], f"actions.{order.name}"
@@ -107,14 +109,16 @@ async def _run_command_step(work: NodeWork, id_: str, own: OwnCommand) -> None:
 
 
 class CustomCommandJob:
-    """Runs a custom command as a detached job, which survives an engine restart. `error_id` is the id of the error that
-    is raised if the command fails."""
+    """Runs a custom command as a detached job, which survives an engine restart.
+
+    `error_id` is the id of the error that is raised if the command fails.
+    """
 
     def __init__(self, work: NodeWork, id_: str, own: OwnCommand, error_id: str) -> None:
         self._work = work
         self._error_id = error_id
         self._argv = command_argv(own, work.node, work.site.inventory())
-        self._lines = LineSplitter()
+        self._lines = OutputLineSplitter()
         self._job = StepJob(
             work,
             id_,
@@ -127,8 +131,10 @@ class CustomCommandJob:
         self._raise_if_failed((await self._job.start(self._argv, dict(os.environ), parsed=False)).code)
 
     async def attach(self) -> bool:
-        """Attach to the job that an earlier engine started, and wait for it to end. Return False if there is no such
-        job. Raises NodeFailedError if it fails."""
+        """Attach to the job that an earlier engine started, and wait for it to end.
+
+        Return False if there is no such job. Raises NodeFailedError if it fails.
+        """
         ending = await self._job.attach()
         if ending is not None:
             self._raise_if_failed(ending.code)
@@ -143,7 +149,10 @@ class CustomCommandJob:
             last = _last_output_lines(self._job.tail())
             ended = f"exited with status {code}" if code is not None else "exited with an unknown status"
             ended += proxy_hint()
-            text = f"{self._work.node}: {self._argv[0]} {private.quote(f'{ended}: ', last[-1]) if last else ended}"
+            text = (
+                f"{self._work.node}: "
+                f"{self._argv[0]} {private.quote_private_text(f'{ended}: ', last[-1]) if last else ended}"
+            )
             raise NodeFailedError(self._error_id, text, last)
 
 
@@ -161,7 +170,9 @@ def _check_placeholders(work: NodeWork, label: str, own: OwnCommand) -> None:
 def health_hooks(work: NodeWork) -> dict[str, OwnCommand]:
     """Return the node's `healthy` hooks, keyed by their path in the inventory."""
     found = hooks.hooks_of(work.site.inventory(), work.node).items()
-    return {hooks.label(service, "healthy"): each["healthy"] for service, each in found if "healthy" in each}
+    return {
+        hooks.inventory_key_of_hook(service, "healthy"): each["healthy"] for service, each in found if "healthy" in each
+    }
 
 
 async def run_health_hooks(work: NodeWork) -> str:
@@ -180,8 +191,10 @@ async def run_health_hooks(work: NodeWork) -> str:
 async def try_command(work: NodeWork, own: OwnCommand) -> str:
     """Run a command once for the node. Return why it failed, or ""."""
     argv = command_argv(own, work.node, work.site.inventory())
-    private.command(argv)
-    return clean_line(await process.failure_of(argv, timeout=own.limit, quote=private.quote), 400)
+    private.format_private_command(argv)
+    return clean_line(
+        await process.run_and_describe_failure(argv, timeout=own.limit, quote=private.quote_private_text), 400
+    )
 
 
 def _last_output_lines(output: bytes) -> tuple[str, ...]:

@@ -102,8 +102,10 @@ class OperationKind:
 
     @property
     def is_rollout(self) -> bool:
-        """Whether the operation changes or reboots running systems in waves, so that a node's turn may come long after
-        its plan was made."""
+        """Whether the operation changes or reboots running systems in waves.
+
+        A node's turn may then come long after its plan was made.
+        """
         return self.depends_on_running_system and self.waves is not None
 
 
@@ -123,8 +125,10 @@ class _Decorator(Protocol):
 def _make_decorator(
     make: Callable[Concatenate[Any, StepPlanner, Properties], OperationKind],
 ) -> Callable[Concatenate[type[Order], StepPlanner, Properties], _Decorator]:
-    """Return the `implements` decorator. It is built this way so that type checkers see the fields of `OperationKind`
-    as its keyword arguments."""
+    """Return the `implements` decorator.
+
+    It is built this way so that type checkers see the fields of `OperationKind` as its keyword arguments.
+    """
 
     def implements(
         order: type[Order], steps: StepPlanner, /, *args: Properties.args, **more: Properties.kwargs

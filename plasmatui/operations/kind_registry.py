@@ -51,8 +51,10 @@ def confirmation_level_of(order: Order) -> int:
 
 
 def order_of(record: OperationRecord) -> Order:
-    """Return the order of an operation's record, which must be of a type that this version knows. The engine does not
-    resume operations of unknown types."""
+    """Return the order of an operation's record, which must be of a type that this version knows.
+
+    The engine does not resume operations of unknown types.
+    """
     assert not isinstance(record.order, UnknownOrder)
     return record.order
 

@@ -1,6 +1,8 @@
-"""Shared state for learning the MAC addresses of nodes that boot from the network. So that the cost per node does not
-grow with their number, all nodes share one reading of the PXE requests, one decision on which node owns each NIC, and
-one inventory edit."""
+"""Shared state for learning the MAC addresses of nodes that boot from the network.
+
+So that the cost per node does not grow with their number, all nodes share one reading of the PXE requests, one decision
+on which node owns each NIC, and one inventory edit.
+"""
 
 from __future__ import annotations
 
@@ -61,8 +63,10 @@ class _LearnedNic:
 
 
 class SharedMacLearningState:
-    """Caches the list of NICs that ask to boot from the network for all booting nodes, and batches the inventory edits
-    that record their MAC addresses. Each engine has one instance."""
+    """Caches the list of NICs that ask to boot from the network, for all booting nodes.
+
+    It also batches the inventory edits that record their MAC addresses. Each engine has one instance.
+    """
 
     def __init__(self) -> None:
         self._reading = NetbootingNicsSnapshot()
@@ -76,8 +80,10 @@ class SharedMacLearningState:
     def read_arrivals(
         self, node: str, inventory: Inventory, read_again: Callable[[Inventory], NetbootingNicsSnapshot]
     ) -> NetbootingNicsSnapshot:
-        """Return the NICs that have asked to boot, calling `read_again` if the cached reading is stale. Also record
-        that `node` is still looking for its NIC."""
+        """Return the NICs that have asked to boot, calling `read_again` if the cached reading is stale.
+
+        Also record that `node` is still looking for its NIC.
+        """
         now = self._polled_at_by_node[node] = time.monotonic()
         if now - self._read_at >= MAX_READING_AGE or inventory is not self._inventory_of_snapshot:
             self._reading = read_again(inventory)
@@ -85,8 +91,10 @@ class SharedMacLearningState:
         return self._reading
 
     def is_learning(self, node: str) -> bool:
-        """Whether an operation is currently learning this node's MAC address: it has polled for it recently, or is
-        writing it to the inventory."""
+        """Whether an operation is currently learning this node's MAC address.
+
+        That is the case if the operation has polled for it recently, or is writing it to the inventory.
+        """
         return (
             node in self._writing_nodes
             or time.monotonic() - self._polled_at_by_node.get(node, -math.inf) < LEARNING_IDLE_TIMEOUT
@@ -95,8 +103,9 @@ class SharedMacLearningState:
     async def write_to_inventory(
         self, node: str, mac: str, address: str, inventory: Callable[[], Inventory], edit_inventory: _EditInventory
     ) -> bool:
-        """Write a node's MAC address and provisioning address to the inventory, batched into one edit with those of
-        other nodes.
+        """Write a node's MAC address and provisioning address to the inventory.
+
+        They are batched into one edit with those of other nodes.
 
         Return False if the edit failed. The cause may be another node in the same batch.
         """
@@ -125,8 +134,10 @@ class SharedMacLearningState:
 
 
 def _write_nics(editor: Editor, inventory: Inventory, nics: Mapping[str, _LearnedNic]) -> None:
-    """Write the learned NICs with `editor`. Nodes without a MAC address are filled in one step, because the editor
-    reloads the whole inventory after each step."""
+    """Write the learned NICs with `editor`.
+
+    Nodes without a MAC address are filled in one step, because the editor reloads the whole inventory after each step.
+    """
     blank: dict[str, dict[str, Value]] = {}
     for name, nic in nics.items():
         node = inventory.nodes[name]

@@ -32,13 +32,13 @@ class NoHomeError(Exception):
     """This user has no home directory. The message says what to set."""
 
 
-def _xdg(variable: str, fallback: str) -> Path:
+def _xdg_directory(variable: str, fallback: str) -> Path:
     value = os.environ.get(variable, "")
-    base = Path(value) if os.path.isabs(value) else _home(variable) / fallback
+    base = Path(value) if os.path.isabs(value) else _home_directory(variable) / fallback
     return base / "plasmatui"
 
 
-def _home(variable: str) -> Path:
+def _home_directory(variable: str) -> Path:
     value = os.environ.get("HOME", "")
     if os.path.isabs(value):
         return Path(value)
@@ -53,33 +53,38 @@ def _home(variable: str) -> Path:
 
 def config_dir() -> Path:
     """Return the directory of the user's settings: `keymap.yaml`, `themes/`, `zone`."""
-    return _xdg("XDG_CONFIG_HOME", ".config")
+    return _xdg_directory("XDG_CONFIG_HOME", ".config")
 
 
 def state_root() -> Path:
     """Return the directory of all data that must survive a reboot: journals, console recordings, crash files."""
-    return _xdg("XDG_STATE_HOME", ".local/state")
+    return _xdg_directory("XDG_STATE_HOME", ".local/state")
 
 
 def cache_root() -> Path:
     """Return the directory of data that can be made again."""
-    return _xdg("XDG_CACHE_HOME", ".cache")
+    return _xdg_directory("XDG_CACHE_HOME", ".cache")
 
 
 def runtime_root() -> Path:
-    """Return the directory for sockets and process files, which a reboot removes: below XDG_RUNTIME_DIR, else below
-    /run/user/UID (cron and `su - USER` do not set the variable), else a private directory below the temporary one."""
+    """Return the directory for sockets and process files, which a reboot removes.
+
+    It is below XDG_RUNTIME_DIR, else below /run/user/UID (cron and `su - USER` do not set the variable), else a private
+    directory below the temporary one.
+    """
     for directory in (os.environ.get("XDG_RUNTIME_DIR", ""), str(RUN_USER / str(os.getuid()))):
-        if os.path.isabs(directory) and _is_own(directory):
+        if os.path.isabs(directory) and _is_own_writable_directory(directory):
             return Path(directory) / "plasmatui"
     import tempfile  # with random, bz2 and lzma, which most commands do not need: 10 ms
 
     return Path(tempfile.gettempdir()) / f"plasmatui-{os.getuid()}"
 
 
-def _is_own(directory: str) -> bool:
-    """Whether a directory belongs to this user and is writable. After `su USER`, the variable is still the other
-    user's."""
+def _is_own_writable_directory(directory: str) -> bool:
+    """Whether a directory belongs to this user and is writable.
+
+    After `su USER`, the variable is still the other user's.
+    """
     try:
         info = os.stat(directory)
     except OSError:
@@ -89,8 +94,9 @@ def _is_own(directory: str) -> bool:
 
 @contextlib.contextmanager
 def socket_name(path: Path) -> Iterator[str]:
-    """Return a name for a Unix socket's address, which is limited to 107 bytes (unix(7)). A longer path is replaced
-    by one through its directory's file descriptor, which is open meanwhile.
+    """Return a name for a Unix socket's address, which is limited to 107 bytes (unix(7)).
+
+    A longer path is replaced by one through its directory's file descriptor, which is open meanwhile.
 
     Raises:
         OSError: that directory cannot be opened.
@@ -106,8 +112,10 @@ def socket_name(path: Path) -> Iterator[str]:
 
 
 def shared_root() -> Path:
-    """Return the directory for sockets of engines that several Unix users share. An administrator creates it. Its
-    owner is the engine's user, and its group has access."""
+    """Return the directory for sockets of engines that several Unix users share.
+
+    An administrator creates it. Its owner is the engine's user, and its group has access.
+    """
     value = os.environ.get("PLASMATUI_SHARED", "")
     return Path(value) if os.path.isabs(value) else Path("/run/plasmatui")
 
@@ -121,10 +129,11 @@ def check_shared(directory: Path) -> int:
     try:
         info = os.lstat(directory)
     except OSError as error:
-        raise UnsafeDirectoryError(f"{directory}: {error.strerror}; {_make_shared(directory)}") from None
+        raise UnsafeDirectoryError(f"{directory}: {error.strerror}; {_shared_directory_hint(directory)}") from None
     if stat.S_ISDIR(info.st_mode) and not os.access(directory, os.X_OK):
         raise UnsafeDirectoryError(
-            f"{directory}, where this inventory's engine is reached, lets in the group {_group(info.st_gid)} only: "
+            f"{directory}, where this inventory's engine is reached, "
+            f"lets in the group {_group_name(info.st_gid)} only: "
             f"have user {os.getuid()} added to it, and log in again"
         )
     if stat.S_ISDIR(info.st_mode) and info.st_uid != os.getuid() and not info.st_mode & 0o022:
@@ -135,25 +144,28 @@ def check_shared(directory: Path) -> int:
     if not stat.S_ISDIR(info.st_mode) or info.st_uid != os.getuid() or info.st_mode & 0o022:
         raise UnsafeDirectoryError(
             f"{directory} must be a directory of user {os.getuid()} that nobody else may write to; it belongs to user "
-            f"{info.st_uid} with mode {stat.S_IMODE(info.st_mode):04o}; {_make_shared(directory)}"
+            f"{info.st_uid} with mode {stat.S_IMODE(info.st_mode):04o}; {_shared_directory_hint(directory)}"
         )
     return info.st_gid
 
 
-def _group(number: int) -> str:
+def _group_name(number: int) -> str:
     try:
         return grp.getgrgid(number).gr_name
     except KeyError:
         return str(number)
 
 
-def _make_shared(directory: Path) -> str:
+def _shared_directory_hint(directory: Path) -> str:
     return f"an administrator makes it: install -d -m 2750 -o ENGINE_USER -g GROUP {directory}"
 
 
 def is_there(path: Path) -> bool:
-    """Return whether a file or directory exists. Raises PermissionError if that may not be known: since Python 3.14,
-    `Path.exists` is False then, and what cannot be read would be taken for missing."""
+    """Return whether a file or directory exists.
+
+    Raises PermissionError if that may not be known: since Python 3.14, `Path.exists` is False then, and what cannot be
+    read would be taken for missing.
+    """
     try:
         path.stat()
     except PermissionError:
@@ -175,9 +187,10 @@ def make_directory(directory: Path) -> None:
 
 
 def make_private(directory: Path) -> Path:
-    """Create `directory` with mode 0700, and check that it is private. Missing parent directories get the same mode
-    (XDG Base Directory Specification, "Referencing this specification"). A directory of plasmatui's own state that
-    others could read, as 0.2.0 made some, is closed.
+    """Create `directory` with mode 0700, and check that it is private.
+
+    Missing parent directories get the same mode (XDG Base Directory Specification, "Referencing this specification"). A
+    directory of plasmatui's own state that others could read, as 0.2.0 made some, is closed.
 
     Raises:
         UnsafeDirectoryError: it exists and belongs to another user, is a link, or others have access.
@@ -196,8 +209,10 @@ def make_private(directory: Path) -> Path:
 
 
 def _is_own_state(directory: Path, info: os.stat_result) -> bool:
-    """Whether a directory is plasmatui's, and nobody else could put files into it. With a umask of 002, the user's own
-    group could."""
+    """Whether a directory is plasmatui's, and nobody else could put files into it.
+
+    With a umask of 002, the user's own group could.
+    """
     others = stat.S_IWOTH | (stat.S_IWGRP if info.st_gid != os.getgid() else 0)
     if not stat.S_ISDIR(info.st_mode) or info.st_uid != os.getuid() or info.st_mode & others:
         return False
@@ -214,8 +229,10 @@ class EnginePaths:
     key: str
 
     def current(self) -> Path:
-        """Return the real path of the cluster's inventory now: `inventory`, unless a link to it has moved on. Reads
-        files."""
+        """Return the real path of the cluster's inventory now: `inventory`, unless a link to it has moved on.
+
+        Reads files.
+        """
         linked = self.linked()
         links = [link for link in (linked.links if linked is not None else ()) if os.path.isfile(link)]
         if linked is None or not links:
@@ -228,7 +245,7 @@ class EnginePaths:
 
     def linked(self) -> Linked | None:
         """Return the record of the links through which the inventory was reached, None if there were none."""
-        return next((each for each in _linked() if each.key == self.key), None)
+        return next((each for each in _link_records() if each.key == self.key), None)
 
     @property
     def socket(self) -> Path:
@@ -248,7 +265,9 @@ class EnginePaths:
     @property
     def lock(self) -> Path:
         """Second lock of the running engine, besides `state_lock`, for older programs that only know this one.
-        Contains its process id."""
+
+        Contains its process id.
+        """
         return runtime_root() / f"{self.key}.lock"
 
     @property
@@ -302,7 +321,7 @@ class EnginePaths:
 
     @property
     def screen(self) -> Path:
-        """Last view of this user's screen, restored at the next start."""
+        """File with the last view of this user's TUI, which is restored at the next start."""
         return state_root() / "screens" / f"{self.key}.json"
 
     @property
@@ -317,16 +336,16 @@ def engine_paths(inventory: Path | str) -> EnginePaths:
     digest = hashlib.sha256(os.fsencode(path)).hexdigest()[:10]
     stem = "".join(c if c.isalnum() or c in "-_" else "-" for c in path.stem)[:24]
     key = f"{stem}-{digest}"
-    link = _as_given(inventory)
+    link = _absolute_keeping_links(inventory)
     if link != path and link.resolve() == path and os.path.isfile(path) and link.parts[1] not in ("dev", "proc"):
         from plasmatui.paths import symlinks
 
         with contextlib.suppress(NoHomeError):
             return EnginePaths(path, symlinks.follow(link, path, key, state_root(), shared_root()).key)
-    return EnginePaths(path, next((each.key for each in _linked() if str(path) in each.targets), key))
+    return EnginePaths(path, next((each.key for each in _link_records() if str(path) in each.targets), key))
 
 
-def _as_given(path: Path | str) -> Path:
+def _absolute_keeping_links(path: Path | str) -> Path:
     """Return an absolute path that keeps its links, also those through which the shell entered this directory."""
     path = os.path.expanduser(path)
     here = os.environ.get("PWD", "")
@@ -336,7 +355,7 @@ def _as_given(path: Path | str) -> Path:
     return Path(os.path.abspath(path))
 
 
-def _linked() -> Iterator[Linked]:
+def _link_records() -> Iterator[Linked]:
     with contextlib.suppress(NoHomeError):
         if os.path.isdir(state_root() / "links") or os.path.isdir(shared_root()):  # most people have neither
             from plasmatui.paths import symlinks
@@ -345,19 +364,23 @@ def _linked() -> Iterator[Linked]:
 
 
 def boot_states(source: Path | str) -> Path:
-    """Return the file with the installed machines of an inventory, or of a boot service's data directory. It may not
-    exist yet."""
+    """Return the file with the installed machines of an inventory, or of a boot service's data directory.
+
+    It may not exist yet.
+    """
     return state_root() / "serve" / f"{engine_paths(source).key}.json"
 
 
 def site_known_hosts(inventory: Path) -> Path:
-    """Return the file with the SSH host keys of the nodes that plasmatui installed. It is named after the inventory,
-    because a folder may hold several inventories, and a `known_hosts` of the user."""
+    """Return the file with the SSH host keys of the nodes that plasmatui installed.
+
+    It is named after the inventory, because a folder may hold several inventories, and a `known_hosts` of the user.
+    """
     return inventory.with_name(f"{inventory.stem}.known_hosts")
 
 
 def portable(path: Path, folder: Path | None) -> str:
-    """Return a path as the inventory in `folder` names it: relative if it lies there, so that the folder can move."""
+    """Return a path as the inventory in `folder` names it: relative if it is inside, so the folder can move."""
     return f"./{path.relative_to(folder)}" if folder is not None and path.is_relative_to(folder) else str(path)
 
 

@@ -1,5 +1,8 @@
-"""SSH agents of the engine's user. An agent ends with its login and the engine does not, so each client leaves a link
-to its own in a directory that only this user can write."""
+"""Pass the user's SSH agents on to the engine.
+
+An agent ends with its login and the engine does not, so each client leaves a link to its own in a directory that only
+this user can write.
+"""
 
 from __future__ import annotations
 
@@ -14,8 +17,10 @@ VARIABLE: Final = "SSH_AUTH_SOCK"
 
 
 def offer(directory: Path) -> None:
-    """Offer this process's agent to the engine, if there is one of each. Offers of agents that have ended are
-    removed."""
+    """Offer this process's agent to the engine, if there is one of each.
+
+    Offers of agents that have ended are removed.
+    """
     agent = os.environ.get(VARIABLE, "")
     if not os.path.isabs(agent):
         return
@@ -30,8 +35,11 @@ def offer(directory: Path) -> None:
 
 
 def adopt(directory: Path) -> None:
-    """If this process has no agent that answers, take the newest offer that does. Programs that are started from now
-    on get it, too. An agent that works is never replaced: people may share the account."""
+    """If this process has no agent that answers, take the newest offer that does.
+
+    Programs that are started from now on get it, too. An agent that works is never replaced: people may share the
+    account.
+    """
     with contextlib.suppress(OSError):
         offers = [str(link.readlink()) for link in sorted(directory.iterdir(), key=lambda link: -link.lstat().st_mtime)]
         current = os.environ.get(VARIABLE, "")

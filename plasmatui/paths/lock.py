@@ -83,8 +83,11 @@ def holder(paths: EnginePaths) -> Holder | None:
 
 
 def stray(paths: EnginePaths) -> Holder | None:
-    """Find an engine of this user by its process only. An engine of an old release has a lock only in its runtime
-    directory, which may differ from this one or be deleted. If it was deleted, `socket` is ""."""
+    """Find an engine of this user by its process only.
+
+    An engine of an old release has a lock only in its runtime directory, which may differ from this one or be deleted.
+    If it was deleted, `socket` is "".
+    """
     for name in os.listdir("/proc"):
         if not name.isdecimal() or int(name) == os.getpid():
             continue
@@ -92,7 +95,7 @@ def stray(paths: EnginePaths) -> Holder | None:
         try:
             if process.stat().st_uid != os.getuid() or b"\0engine\0run\0" not in (process / "cmdline").read_bytes():
                 continue
-            lock = _lock_of(process, f"{paths.key}.lock")
+            lock = _find_locked_file(process, f"{paths.key}.lock")
         except OSError:  # it has ended
             continue
         if lock is not None:
@@ -114,7 +117,7 @@ def runs_already(other: Holder, lock: Path) -> str:
     )
 
 
-def _lock_of(process: Path, name: str) -> Path | None:
+def _find_locked_file(process: Path, name: str) -> Path | None:
     """Return the file called `name` that a process has locked (proc_pid_fdinfo(5))."""
     for handle in os.listdir(process / "fd"):
         path = os.readlink(process / "fd" / handle)

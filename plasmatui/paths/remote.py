@@ -11,15 +11,15 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import Final
 
-from plasmatui.base.quoting import for_login_shell
+from plasmatui.base.quoting import quote_for_login_shell
 from plasmatui.paths import state_root
 
 _SCHEME: Final = "ssh:/"  # a `Path` keeps only one of the two slashes
-_ADDRESS: Final = (
+_ADDRESS_PATTERN: Final = (
     r"ssh://?(?:(?P<user>\w[\w.@-]*)@)?(?:(?P<name>\w[\w.-]*)|\[(?P<ip>[0-9A-Fa-f:.]+)\])"
     r"(?::(?P<port>[1-9][0-9]{0,4}))?(?P<path>/[^\x00-\x1f]*)?"
 )
-_PROGRAM: Final = 'PATH="$PATH:$HOME/.local/bin:/usr/local/bin"; exec plasmatui "$@"'
+_REMOTE_START_SCRIPT: Final = 'PATH="$PATH:$HOME/.local/bin:/usr/local/bin"; exec plasmatui "$@"'
 """ssh runs a command without the login's profile, which is what puts the directories of pipx and uv into PATH."""
 
 
@@ -39,7 +39,7 @@ class Remote:
 
     @classmethod
     def of(cls, inventory: Path | str | None) -> Remote | None:
-        """Return the address that a value of `-i` names, or None if it names a file.
+        """Parse a value of `-i` as the address of another host, or return None if it names a file.
 
         Raises:
             ValueError: it begins with `ssh://`, and is not a valid address.
@@ -47,7 +47,7 @@ class Remote:
         text = str(inventory)
         if not text.startswith(_SCHEME):
             return None
-        found = re.fullmatch(_ADDRESS, text, re.ASCII)
+        found = re.fullmatch(_ADDRESS_PATTERN, text, re.ASCII)
         if found is None or int(found["port"] or 0) > 65535:
             given = f"ssh://{text.removeprefix(_SCHEME).lstrip('/')}"
             raise ValueError(f"found {given!r}, expected ssh://[USER@]HOST[:PORT]/PATH")
@@ -71,11 +71,11 @@ class Remote:
 
     def command(self, argv: Sequence[str], *options: str) -> tuple[str, ...]:
         """Return the command that runs a program on the host, with its arguments unchanged."""
-        return (*self.login(*options), for_login_shell(argv))
+        return (*self.login(*options), quote_for_login_shell(argv))
 
     def plasmatui(self, *words: str) -> tuple[str, ...]:
         """Return the arguments that run plasmatui for this inventory, on its host."""
-        return ("sh", "-c", _PROGRAM, "sh", *(("-i", self.path) if self.path else ()), *words)
+        return ("sh", "-c", _REMOTE_START_SCRIPT, "sh", *(("-i", self.path) if self.path else ()), *words)
 
     def needs_files(self, what: str) -> str:
         """Return the message for something that only works on the engine's host."""

@@ -23,15 +23,17 @@ from plasmatui.decoding import prepare_decoding
 
 SUFFIX: Final = ".links"
 
-_LARGEST: Final = 16 << 20
-_MAC: Final = re.compile(r"\b[0-9a-f]{2}(?:[:-][0-9a-f]{2}){5}\b")
-_KEPT_MACS: Final = 64
-_KEPT_TARGETS: Final = 100
-_SERVING: Final = re.compile(r" serving (/.*) on /")  # the line with which every released engine starts its log
+_MAX_INVENTORY_BYTES: Final = 16 << 20
+_MAC_RE: Final = re.compile(r"\b[0-9a-f]{2}(?:[:-][0-9a-f]{2}){5}\b")
+_MAX_STORED_MACS: Final = 64
+_MAX_STORED_TARGETS: Final = 100
+_SERVING_LOG_LINE_RE: Final = re.compile(
+    r" serving (/.*) on /"
+)  # the line with which every released engine starts its log
 
 
 class Identity(msgspec.Struct, frozen=True):
-    """What tells one cluster from another: `cluster` of its inventory, and some of its MAC addresses."""
+    """What distinguishes one cluster from another: `cluster` of its inventory, and some MAC addresses."""
 
     name: str
     environment: str
@@ -72,26 +74,31 @@ def follow(link: Path, target: Path, key: str, state: Path, shared: Path) -> Lin
         state: this user's state directory. shared: where the engines of other users publish their records.
     """
     known = list(records(state, shared))
-    through = [each for each in known if str(link) in each.links]
-    if through and through[0].links[str(link)] == str(target):
-        return through[0]
-    identity = _identity(target)
+    records_of_link = [each for each in known if str(link) in each.links]
+    if records_of_link and records_of_link[0].links[str(link)] == str(target):
+        return records_of_link[0]
+    identity = _read_cluster_identity(target)
     # A broken file is a mistake in the cluster that was there before: its engine must stay reachable.
-    same = [each for each in through if identity is None or each.identity is None or each.identity.is_same(identity)]
-    found = next(iter(same or [each for each in known if str(target) in each.targets]), None)
-    if found is not None and identity is None:
-        return found
-    if found is None:
+    same = [
+        each for each in records_of_link if identity is None or each.identity is None or each.identity.is_same(identity)
+    ]
+    record = next(iter(same or [each for each in known if str(target) in each.targets]), None)
+    if record is not None and identity is None:
+        return record
+    if record is None:
         if identity is not None and not (state / key).exists():
-            key = _earlier_key(link, target, identity, state) or key
-        found = Linked(key, identity, (), {})
+            key = _state_key_of_former_target(link, target, identity, state) or key
+        record = Linked(key, identity, (), {})
     with contextlib.suppress(OSError):  # without a record, the state is named after the target
-        return _record(found, link, target, identity, state / "links")
-    return found
+        return _store_link_record(record, link, target, identity, state / "links")
+    return record
 
 
 def records(state: Path, shared: Path) -> Iterator[Linked]:
-    """Yield the clusters that other users share, then this user's own. Of each, the one that was used last is first."""
+    """Yield the link records of clusters that other users share, then this user's own.
+
+    Of each, the one that was used last is first.
+    """
     for directory in (shared, state / "links"):
         found = []
         with contextlib.suppress(OSError):
@@ -108,30 +115,30 @@ def write(linked: Linked, directory: Path, mode: int = 0o600) -> None:
     write_atomic(directory / (linked.key + SUFFIX), msgspec.json.encode(linked), mode)
 
 
-def _record(found: Linked, link: Path, target: Path, identity: Identity | None, directory: Path) -> Linked:
+def _store_link_record(record: Linked, link: Path, target: Path, identity: Identity | None, directory: Path) -> Linked:
     for each in (directory.parent, directory):
         each.mkdir(mode=0o700, parents=True, exist_ok=True)
     with open(directory / "lock", "wb") as lock:
         fcntl.flock(lock, fcntl.LOCK_EX)
-        links = dict(found.links)
+        links = dict(record.links)
         with contextlib.suppress(OSError, ValueError):  # another command may have added a link meanwhile
-            links |= msgspec.json.decode((directory / (found.key + SUFFIX)).read_bytes(), type=Linked).links
-        targets = found.targets
+            links |= msgspec.json.decode((directory / (record.key + SUFFIX)).read_bytes(), type=Linked).links
+        targets = record.targets
         if str(link) in links or str(target) not in targets:  # a new link to an old target moves nothing
-            targets = (*(each for each in targets[-_KEPT_TARGETS:] if each != str(target)), str(target))
+            targets = (*(each for each in targets[-_MAX_STORED_TARGETS:] if each != str(target)), str(target))
         if identity is not None:
-            identity = replace(identity, macs=_spread(identity.macs))
-        linked = Linked(found.key, identity, targets, links | {str(link): str(target)})
+            identity = replace(identity, macs=_sample_macs(identity.macs))
+        linked = Linked(record.key, identity, targets, links | {str(link): str(target)})
         write(linked, directory)
     return linked
 
 
-def _spread(macs: Iterable[str]) -> frozenset[str]:
+def _sample_macs(macs: Iterable[str]) -> frozenset[str]:
     ordered = sorted(macs)
-    return frozenset(ordered[:: len(ordered) // _KEPT_MACS + 1])
+    return frozenset(ordered[:: len(ordered) // _MAX_STORED_MACS + 1])
 
 
-def _identity(path: Path) -> Identity | None:
+def _read_cluster_identity(path: Path) -> Identity | None:
     """Read the identity, None if the file names no cluster. The rest of the file may be wrong."""
     import yaml
 
@@ -140,7 +147,7 @@ def _identity(path: Path) -> Identity | None:
         if not path.is_file():
             return None
         with path.open(encoding="utf-8-sig") as file:
-            text = file.read(_LARGEST)
+            text = file.read(_MAX_INVENTORY_BYTES)
         levels: list[list[str]] = []  # keys and values so far of each open collection
         for event in yaml.parse(text, getattr(yaml, "CSafeLoader", yaml.SafeLoader)):
             if isinstance(event, yaml.CollectionStartEvent):
@@ -154,24 +161,28 @@ def _identity(path: Path) -> Identity | None:
                 levels[-1].append(getattr(event, "value", ""))
     if "name" not in cluster:
         return None
-    macs = frozenset(mac.replace("-", ":") for mac in _MAC.findall(re.sub(r"(?m)(^|\s)#.*", "", text).lower()))
+    macs = frozenset(mac.replace("-", ":") for mac in _MAC_RE.findall(re.sub(r"(?m)(^|\s)#.*", "", text).lower()))
     return Identity(cluster["name"], cluster.get("environment", ""), macs)
 
 
-def _earlier_key(link: Path, target: Path, identity: Identity, state: Path) -> str:
-    """Return the newest state of an earlier target of `link`, "" if there is none. Versions up to 0.2.0 recorded no
-    links, and the link may have moved with the upgrade."""
+def _state_key_of_former_target(link: Path, target: Path, identity: Identity, state: Path) -> str:
+    """Return the newest state of an earlier target of `link`, "" if there is none.
+
+    Versions up to 0.2.0 recorded no links, and the link may have moved with the upgrade.
+    """
     found = []
     for log in state.glob("*/engine.log"):
         with contextlib.suppress(OSError):
-            for served in _SERVING.findall(log.read_text(errors="replace"))[-1:]:
-                if _is_sibling(Path(served), target, link) and (other := _identity(Path(served))):
+            for served in _SERVING_LOG_LINE_RE.findall(log.read_text(errors="replace"))[-1:]:
+                if _is_sibling_target(Path(served), target, link) and (other := _read_cluster_identity(Path(served))):
                     found += [(log.stat().st_mtime, log.parent.name)] if other.is_same(identity) else []
     return max(found, default=(0.0, ""))[1]
 
 
-def _is_sibling(other: Path, target: Path, link: Path) -> bool:
-    """Whether two paths differ only in one part that the link supplies: `releases/41/` and `releases/42/`, but not
-    a copy under another name in a linked home directory."""
+def _is_sibling_target(other: Path, target: Path, link: Path) -> bool:
+    """Whether two paths differ only in one part that the link supplies.
+
+    `releases/41/` and `releases/42/` do, but not a copy under another name in a linked home directory.
+    """
     differing = [ours for theirs, ours in zip(other.parts, target.parts, strict=False) if theirs != ours]
     return len(other.parts) == len(target.parts) and len(differing) == 1 and differing[0] not in link.parts

@@ -21,7 +21,7 @@ def use_kept() -> None:
     with contextlib.suppress(OSError, UnicodeDecodeError, NoHomeError):
         if path().read_text("utf-8").strip().upper() == Zone.UTC:
             found = Zone.UTC
-    units.show_in(found)
+    units.set_display_zone(found)
 
 
 def keep(chosen: Zone) -> None:
@@ -30,6 +30,6 @@ def keep(chosen: Zone) -> None:
     Raises:
         OSError, NoHomeError: it cannot be stored; it still applies to this process.
     """
-    units.show_in(chosen)
+    units.set_display_zone(chosen)
     path().parent.mkdir(mode=0o700, parents=True, exist_ok=True)
     path().write_text(f"{chosen}\n", "utf-8")

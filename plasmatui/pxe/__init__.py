@@ -1,2 +1,1 @@
-"""Network boot: render the configuration of PXE servers from the inventory, and serve boot scripts and images over
-HTTP."""
+"""Network boot: render PXE server configuration from the inventory, and serve scripts and images over HTTP."""

@@ -8,11 +8,11 @@ from ipaddress import IPv4Address, IPv4Interface
 from plasmatui.inventory.inventory import Inventory
 from plasmatui.inventory.machines import BootWay
 from plasmatui.model.node import Node
-from plasmatui.pxe.builtin.status import Mode, last_status
+from plasmatui.pxe.builtin.status import DhcpMode, last_status
 
 
 @dataclass(frozen=True)
-class OwnAddress:
+class StaticAddress:
     """An address with the length of its network, and that network's router and name servers."""
 
     address: IPv4Interface
@@ -20,16 +20,16 @@ class OwnAddress:
     name_servers: tuple[IPv4Address, ...]
 
 
-def own_address(inventory: Inventory, node: Node) -> OwnAddress | None:
+def static_address_of(inventory: Inventory, node: Node) -> StaticAddress | None:
     """Return the node's `provisioning_ip` if the built-in servers gave it out, or if the node boots without DHCP.
 
     Return None if the address belongs to another DHCP server, or lies in no network of the inventory.
     """
-    owned = inventory.boot_way(node.name) is BootWay.CD or we_give_addresses(inventory)
-    return provisioning_address(inventory, node) if owned else None
+    is_static = inventory.boot_way(node.name) is BootWay.CD or is_own_dhcp_server(inventory)
+    return provisioning_address(inventory, node) if is_static else None
 
 
-def provisioning_address(inventory: Inventory, node: Node) -> OwnAddress | None:
+def provisioning_address(inventory: Inventory, node: Node) -> StaticAddress | None:
     """Return the node's `provisioning_ip` with its network, whoever gave it out. None if either is unknown."""
     if not node.provisioning_ip:
         return None
@@ -38,12 +38,12 @@ def provisioning_address(inventory: Inventory, node: Node) -> OwnAddress | None:
     if not containing:
         return None
     network = max(containing, key=lambda each: each.cidr.prefixlen)
-    return OwnAddress(IPv4Interface((address, network.cidr.prefixlen)), network.gateway, network.dns)
+    return StaticAddress(IPv4Interface((address, network.cidr.prefixlen)), network.gateway, network.dns)
 
 
-def we_give_addresses(inventory: Inventory) -> bool:
+def is_own_dhcp_server(inventory: Inventory) -> bool:
     """Whether the machines get their addresses from our DHCP server, and not from a router."""
     pxe = inventory.pxe
     if pxe.proxy is not None:
         return not pxe.proxy
-    return pxe.builtin and last_status(pxe).mode is Mode.DHCP
+    return pxe.builtin and last_status(pxe).mode is DhcpMode.DHCP

@@ -38,8 +38,10 @@ class MustSucceed(StopIfFails):
 
 
 class MustProduceOutput(tuple[str, ...]):
-    """Marks a batch command that always prints something, even when it fails. If it fails silently, `run_batch` raises
-    `NoAnswerError`."""
+    """Marks a batch command that always prints something, even when it fails.
+
+    If it fails silently, `run_batch` raises `NoAnswerError`.
+    """
 
     __slots__ = ()
 
@@ -47,8 +49,10 @@ class MustProduceOutput(tuple[str, ...]):
 async def run_batch_with_retries(
     host: Host, programs: Sequence[Sequence[str]], *, timeout: float, sudo: bool | None = None
 ) -> list[Completed]:
-    """Run `programs` as `run_batch` does, and repeat the whole batch while the result is inconclusive. They must be
-    safe to run twice."""
+    """Run `programs` as `run_batch` does, and repeat the whole batch while the result is inconclusive.
+
+    They must be safe to run twice.
+    """
 
     async def attempt() -> list[Completed]:
         results = await run_batch(host, programs, timeout=timeout, sudo=sudo)
@@ -64,8 +68,9 @@ async def run_batch_with_retries(
 async def run_batch(
     host: Host, programs: Sequence[Sequence[str]], *, timeout: float, sudo: bool | None = None
 ) -> list[Completed]:
-    """Run `programs` in order in one SSH command, and return their results. A failure does not stop the batch, unless
-    the program is a `StopIfFails`; the list then ends with its result.
+    """Run `programs` in order in one SSH command, and return their results.
+
+    A failure does not stop the batch, unless the program is a `StopIfFails`; the list then ends with its result.
 
     Raises:
         CommandFailedError: one that is `MustSucceed` has failed.
@@ -82,7 +87,7 @@ async def run_batch(
     command.marker, command.programs = end, programs
     begun = len(programs)
     try:
-        with sent_commands.listening(None):  # the audit gets the programs, not the script around them
+        with sent_commands.reporting_commands_to(None):  # the audit gets the programs, not the script around them
             ran = await host.run(command, timeout=timeout, sudo=sudo)
         _greeting, has_begun, output = ran.out.partition(f"{end}\n".encode())
         if not has_begun:
@@ -95,13 +100,13 @@ async def run_batch(
         begun = len(outputs)
     finally:
         for argv in programs[:begun]:
-            sent_commands.note(argv, host=host.node)
+            sent_commands.note_sent_command(argv, host=host.node)
     # Only the end of standard error is kept.
     errors = ([b""] * len(outputs) + ran.err.split(f"{end}\n".encode())[:-1])[-len(outputs) :]
     results = [Completed(int(status), out, err) for (status, out), err in zip(outputs, errors, strict=False)]
     for argv, result in zip(programs, results, strict=False):
-        with traced.ssh(host.node, argv) as record:
-            record.answered(result.status, result.out, result.err)
+        with traced.ssh_record(host.node, argv) as record:
+            record.set_answer(result.status, result.out, result.err)
     for argv, result in zip(programs, results, strict=False):
         if isinstance(argv, MustProduceOutput | MustSucceed) and failed_without_reason(result):
             raise NoAnswerError(host.node, argv, result)

@@ -26,8 +26,10 @@ TAIL_BYTES: Final = 8192
 
 @dataclass(frozen=True)
 class LiveInput:
-    """Standard input that is streamed to a program while it runs. With `restarts_timeout`, each chunk restarts the
-    program's timeout."""
+    """Standard input that is streamed to a program while it runs.
+
+    With `restarts_timeout`, each chunk restarts the program's timeout.
+    """
 
     chunks: AsyncIterator[bytes]
     restarts_timeout: bool = False
@@ -112,8 +114,10 @@ class RunningProgram(asyncssh.SSHClientSession[bytes]):
             self.channel.write_eof()
 
     def stream_input_in_background(self, source: AsyncIterator[bytes], on_piece: Callable[[], None]) -> None:
-        """Start a task that streams `source` to the program's standard input, and calls `on_piece` for each chunk. The
-        task is cancelled when the program ends."""
+        """Start a task that streams `source` to the program's standard input, and calls `on_piece` for each chunk.
+
+        The task is cancelled when the program ends.
+        """
 
         async def pieces() -> AsyncIterator[bytes]:
             async for data in source:
@@ -150,15 +154,19 @@ class RunningProgram(asyncssh.SSHClientSession[bytes]):
             self._finished.set_exception(error)
 
     def terminate(self) -> None:
-        """Send SIGTERM to the program. OpenSSH forwards signals only if it runs as a user other than root (session.c,
-        `session_signal_req`)."""
+        """Send SIGTERM to the program.
+
+        OpenSSH forwards signals only if it runs as a user other than root (session.c, `session_signal_req`).
+        """
         if self.channel is not None and not self._finished.done():
             with contextlib.suppress(OSError):
                 self.channel.terminate()
 
     async def close(self) -> None:
-        """Close the channel. OpenSSH lets the program keep running after that (session.c,
-        `session_close_by_channel`)."""
+        """Close the channel.
+
+        OpenSSH lets the program keep running after that (session.c, `session_close_by_channel`).
+        """
         if not self._finished.done():
             self._finished.cancel()
         elif not self._finished.cancelled():

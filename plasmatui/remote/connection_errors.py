@@ -49,18 +49,20 @@ class ConnectError(CommandError):
         self,
         id: str,  # noqa: A002
         message: str,
-        why: ConnectFailure,
+        failure: ConnectFailure,
         *,
         lasting: bool = False,
         remedy: str = "",
     ) -> None:
         super().__init__(id, message, lasting=lasting, remedy=remedy)
-        self.why = why
+        self.why = failure
 
 
 class AgentGoneError(ConnectError):
-    """A login was refused, and the SSH agent that held the keys has ended. Callers keep retrying, because a client may
-    offer a new agent."""
+    """A login was refused, and the SSH agent that held the keys has ended.
+
+    Callers keep retrying, because a client may offer a new agent.
+    """
 
     def __init__(self, where: str, agent: str) -> None:
         super().__init__(
@@ -141,8 +143,10 @@ def explain_connect_error(error: Exception, where: str, login: str, timeout: flo
 
 
 def explain_proxy_failure(where: str, output: str) -> ConnectError:
-    """Return the error for a host that `ssh -W` or a `ProxyCommand` could not reach. `output` is that program's last
-    error line."""
+    """Return the error for a host that `ssh -W` or a `ProxyCommand` could not reach.
+
+    `output` is that program's last error line.
+    """
     text = clean_line(output, 200) or "the connection ended before the login"
     if "open failed" not in text and "refused by peer" not in text:  # the jump host did not get as far as to try
         return _make_connect_error(where, f"the jump host or proxy failed: {text}", ConnectFailure.DROPPED)
@@ -151,6 +155,6 @@ def explain_proxy_failure(where: str, output: str) -> ConnectError:
 
 
 def _make_connect_error(
-    where: str, what: str, why: ConnectFailure, remedy: str = "", *, lasting: bool = False
+    where: str, what: str, failure: ConnectFailure, remedy: str = "", *, lasting: bool = False
 ) -> ConnectError:
-    return ConnectError("ssh-refused", f"ssh to {where}: {what}", why, lasting=lasting, remedy=remedy)
+    return ConnectError("ssh-refused", f"ssh to {where}: {what}", failure, lasting=lasting, remedy=remedy)

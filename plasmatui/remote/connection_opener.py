@@ -1,5 +1,7 @@
-"""Opens SSH connections: resolves targets, limits parallel handshakes, goes through jump hosts, and checks host keys
-by the caller's policy."""
+"""Opens SSH connections.
+
+It resolves targets, limits parallel handshakes, goes through jump hosts, and checks host keys by the caller's policy.
+"""
 
 from __future__ import annotations
 
@@ -40,7 +42,7 @@ from plasmatui.remote.jump_hosts import JumpHost, JumpHostControlMasters, SshCom
 from plasmatui.remote.known_hosts import KnownHosts, default_known_hosts, removal_command
 from plasmatui.remote.ssh_config import SshConfig
 from plasmatui.remote.ssh_target_completion import TargetResolver
-from plasmatui.remote.target import NoAddressError, Role, SshTarget
+from plasmatui.remote.target import NoAddressError, SshTarget, TargetRole
 from plasmatui.remote.transport import ProxyError, Transport, connect_tcp, connect_via_program
 
 CONNECT_LIMIT: Final = 15.0
@@ -64,9 +66,11 @@ _DIFFERENCES_FROM_SSH_HINT: Final = (
 
 
 @dataclass(frozen=True)
-class Route:
-    """How a host was reached: its resolved target, the accepted `host_key` (`TYPE BASE64`), and the last jump host, if
-    any."""
+class ConnectionRoute:
+    """How a host was reached.
+
+    This holds its resolved target, the accepted `host_key` (`TYPE BASE64`), and the last jump host, if any.
+    """
 
     target: SshTarget
     host_key: str
@@ -78,7 +82,7 @@ class AuthenticatedConnection:
     """An authenticated SSH connection, with its route and its host key checker."""
 
     connection: asyncssh.SSHClientConnection
-    route: Route
+    route: ConnectionRoute
     host_key_checker: HostKeyChecker
 
 
@@ -128,14 +132,15 @@ class ConnectionOpener:
             CommandError: id "ssh-refused": a node has no address, and nothing shows that `ssh NODE` is in use.
         """
         found = await self._resolver.resolve(target)
-        nameless = "address" in target.defaulted_fields and target.role is not Role.OTHER
+        nameless = "address" in target.defaulted_fields and target.role is not TargetRole.OTHER
         if nameless and not await self._resolver.has_host_block(target) and not self.knows_host_key(found):
             raise NoAddressError(target.node, target.role, found.settings.problem)
         return found
 
     async def open(self, target: SshTarget, trust: HostKeyPolicy, remembered: str) -> AuthenticatedConnection:
-        """Connect to `target`, verify its host key by the policy `trust`, and log in. `remembered` is the key that
-        `AcceptNew` accepted earlier, or "".
+        """Connect to `target`, verify its host key by the policy `trust`, and log in.
+
+        `remembered` is the key that `AcceptNew` accepted earlier, or "".
 
         Raises:
             ConnectError: ids "ssh-refused", "ssh-hostkey-changed".
@@ -158,16 +163,19 @@ class ConnectionOpener:
         return await self._jump_masters.open(target)
 
     async def shared_connection(self, target: SshTarget) -> AuthenticatedConnection:
-        """Return the cached connection to a host that is not a node, opening it if needed. Its host key must be known.
-        Raises the same errors as `open`."""
+        """Return the cached connection to a host that is not a node, opening it if needed.
+
+        Its host key must be known. Raises the same errors as `open`.
+        """
         async with self._shared_connection_locks.setdefault(target, asyncio.Lock()):
             if target not in self._shared_connections or self._shared_connections[target].connection.is_closed():
                 self._shared_connections[target] = await self.open(target, KnownKeysOnly(), "")
             return self._shared_connections[target]
 
     async def read_host_fingerprint(self, target: SshTarget) -> Fingerprint:
-        """Connect to `target`, and return the fingerprint of the host key that it presents. The key is not verified, so
-        the user must compare the fingerprint before it is trusted.
+        """Connect to `target`, and return the fingerprint of the host key that it presents.
+
+        The key is not verified, so the user must compare the fingerprint before it is trusted.
 
         Raises:
             CommandError: "ssh-refused": nothing answers.
@@ -176,8 +184,10 @@ class ConnectionOpener:
         return Fingerprint(key.get_fingerprint("sha256"), key.get_algorithm())
 
     def knows_host_key(self, target: SshTarget) -> bool:
-        """Whether a host key or a certificate authority is known for `target`, or it has a `KnownHostsCommand`. Raises
-        `CommandError` if a host-key file cannot be read."""
+        """Whether a host key or a certificate authority is known for `target`, or it has a `KnownHostsCommand`.
+
+        Raises `CommandError` if a host-key file cannot be read.
+        """
         return bool(target.settings.host_key_rules.known_hosts_command) or any(
             self._make_host_key_checker(target, KnownKeysOnly(), "", "").known_hosts[:2]
         )
@@ -188,8 +198,10 @@ class ConnectionOpener:
             agents.adopt(self._client_agents_dir)
 
     def needs_agent(self, target: SshTarget) -> bool:
-        """Whether logging in to `target` depends on the SSH agent of the user's session, because there is no usable key
-        file."""
+        """Whether logging in to `target` depends on the SSH agent of the user's session.
+
+        It does if there is no usable key file.
+        """
         self.replace_dead_ssh_agent()
         return (
             not target.settings.identity_agent
@@ -209,8 +221,10 @@ class ConnectionOpener:
         await self._jump_masters.close()
 
     def apply_ssh_settings(self, ssh: Ssh) -> None:
-        """Use the inventory's new `ssh` settings, including its host-key files, for future connections. Running
-        programs continue."""
+        """Use the inventory's new `ssh` settings, including its host-key files, for future connections.
+
+        Running programs continue.
+        """
         if ssh.config != self._ssh.config:
             self._resolver = TargetResolver(SshConfig(ssh.config))
         self._ssh = ssh
@@ -234,7 +248,7 @@ class ConnectionOpener:
         finally:
             self.nodes_logging_in.discard(target.node)
         return AuthenticatedConnection(
-            connection, Route(target, " ".join(key.export_public_key().decode().split()[:2]), jump), checker
+            connection, ConnectionRoute(target, " ".join(key.export_public_key().decode().split()[:2]), jump), checker
         )
 
     async def _open_transport(self, target: SshTarget) -> tuple[Transport, JumpHost | None]:
@@ -341,12 +355,14 @@ class ConnectionOpener:
             raise
 
     async def _can_openssh_log_in(self, target: SshTarget, error: ConnectError) -> bool:
-        """Try the login that failed with `error` again with the OpenSSH client, and return whether that works. It is
-        tried only for errors where the two clients may differ, and is cached and rate-limited."""
+        """Try the login that failed with `error` again with the OpenSSH client, and return whether that works.
+
+        It is tried only for errors where the two clients may differ, and is cached and rate-limited.
+        """
         if (
             error.why not in (ConnectFailure.DENIED, ConnectFailure.UNKNOWN_KEY, ConnectFailure.PROTOCOL)
             or isinstance(error, AgentGoneError)
-            or target.role is Role.INSTALLER
+            or target.role is TargetRole.INSTALLER
             or target.exclusive_key
             or not target.settings.user  # ssh was not asked for its settings, because there are none
         ):
@@ -397,7 +413,9 @@ class ConnectionOpener:
         if not isinstance(trust, KnownKeysOnly):
             return HostKeyChecker(target, trust, (asyncssh.import_public_key(remembered),) if remembered else ())
         installed = (
-            self._host_keys.keys_of(target.host_key_name) if self._host_keys and target.role is not Role.OTHER else ()
+            self._host_keys.keys_of(target.host_key_name)
+            if self._host_keys and target.role is not TargetRole.OTHER
+            else ()
         )
         files = self._known_hosts_files_of(target)
         sources = (self._known_hosts.setdefault(files, KnownHosts(files)).read(), *([more] if more else ()))
@@ -420,7 +438,7 @@ class ConnectionOpener:
             checker.removal_command = partial(self._host_keys.removal_command, target.host_key_name)
         else:
             checker.removal_command = partial(removal_command, files, (name, peer), names.get(name))
-        checker.runs_installer = target.role is Role.SYSTEM and self._runs_installer(target.node)
+        checker.runs_installer = target.role is TargetRole.SYSTEM and self._runs_installer(target.node)
         # ssh does not check a loopback address either: there it may be a tunnel to any host.
         if target.settings.host_key_rules.check_ip and peer and not installed and not ip_address(peer).is_loopback:
             checker.keys_known_for_ip = match(peer, "", port)[0]
@@ -428,8 +446,10 @@ class ConnectionOpener:
 
 
 def _algorithm_options(target: SshTarget, checker: HostKeyChecker) -> dict[str, Any]:
-    """Return the asyncssh options that restrict the algorithms to those allowed by ssh_config. Raise `ConnectError` if
-    none of one kind is supported."""
+    """Return the asyncssh options that restrict the algorithms to those allowed by ssh_config.
+
+    Raise `ConnectError` if none of one kind is supported.
+    """
     settings, options = target.settings, {}
     for option, keyword, allowed, supported in (
         ("kex_algs", "KexAlgorithms", settings.key_exchanges, get_kex_algs()),
@@ -447,7 +467,9 @@ def _algorithm_options(target: SshTarget, checker: HostKeyChecker) -> dict[str, 
 
 
 async def is_connection_broken(connection: asyncssh.SSHClientConnection) -> bool:
-    """Whether the connection has closed. This first yields to the event loop, because asyncssh notices a break one
-    iteration after the error."""
+    """Whether the connection has closed.
+
+    This first yields to the event loop, because asyncssh notices a break one iteration after the error.
+    """
     await asyncio.sleep(0)
     return connection.is_closed()

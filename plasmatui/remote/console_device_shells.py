@@ -135,14 +135,14 @@ def _client_key_files(ssh: Ssh) -> list[str]:
 
 
 def _explain_login_error(
-    error: Exception, login: DeviceLogin, client: _HostKeyValidator, by_password: bool
+    error: Exception, login: DeviceLogin, validator: _HostKeyValidator, by_password: bool
 ) -> CommandError:
     detail = clean_line(str(error), 300)
     if isinstance(error, asyncssh.HostKeyNotVerifiable):
         what = "does not match host_key in the inventory" if isinstance(login.host_key, str) else "is unknown"
         return CommandError(
             "ssh-refused",
-            f"its host key {client.presented_fingerprint} {what}. Compare it with the "
+            f"its host key {validator.presented_fingerprint} {what}. Compare it with the "
             "BMC's web page, then set it as host_key",
         )
     if isinstance(error, asyncssh.KeyExchangeFailed) and not login.allows_legacy_algorithms:

@@ -98,8 +98,10 @@ def _fingerprint_in_line(line: str) -> Fingerprint | None:
 
 
 def _key_type_name(kind: str, bits: int) -> str:
-    """Return the protocol's name for the key type that ssh-keygen prints in brackets, or "" if type and size do not
-    match."""
+    """Return the protocol's name for the key type that ssh-keygen prints in brackets.
+
+    Return "" if type and size do not match.
+    """
     if kind == "ED25519" and bits == 256:
         return "ssh-ed25519"
     if kind == "RSA" and bits in _ALLOWED_RSA_BITS:

@@ -1,5 +1,6 @@
-"""Reads evidence of how a node's previous boot ended: the kernel's crash log in pstore, and the watchdog's reset
-status.
+"""Reads evidence of how a node's previous boot ended.
+
+The evidence is the kernel's crash log in pstore, and the watchdog's reset status.
 
 At a panic or an oops, Linux writes the end of its log to EFI variables, ACPI's ERST or reserved memory (ramoops). The
 next kernel shows each record as a file `dmesg-BACKEND-ID`. Its first line is `REASON#COUNT PartN`, and part 1 has the
@@ -48,8 +49,10 @@ _RECORD_HEADER_RE: Final = re.compile(r"(Panic|Oops)#(\d{1,9}) Part(\d{1,9})\n")
 
 
 class CrashDump(msgspec.Struct, frozen=True):
-    """The end of the kernel log that pstore saved at a panic or an oops. `at` is its time in Unix seconds, on the clock
-    of the boot that crashed. A kernel may keep running after an oops."""
+    """The end of the kernel log that pstore saved at a panic or an oops.
+
+    `at` is its time in Unix seconds, on the clock of the boot that crashed. A kernel may keep running after an oops.
+    """
 
     at: float
     is_panic: bool
@@ -57,8 +60,10 @@ class CrashDump(msgspec.Struct, frozen=True):
 
 
 class CrashTraces(msgspec.Struct, frozen=True):
-    """Evidence of how a node's previous boot ended: a crash dump, or a watchdog reset. `uptime` is that of the current
-    boot in seconds, or 0 if unknown."""
+    """Evidence of how a node's previous boot ended: a crash dump, or a watchdog reset.
+
+    `uptime` is that of the current boot in seconds, or 0 if unknown.
+    """
 
     dump: CrashDump | None = None
     was_reset_by_watchdog: bool = False
@@ -66,8 +71,9 @@ class CrashTraces(msgspec.Struct, frozen=True):
 
 
 async def read_crash_traces(host: Host, boot_id: str, seen_ago: float, known_dump: float) -> CrashTraces:
-    """Return the crash dump and watchdog status left by the boot `boot_id`, which was last seen running `seen_ago`
-    seconds ago.
+    """Return the crash dump and watchdog status left by the boot `boot_id`.
+
+    That boot was last seen running `seen_ago` seconds ago.
 
     Args:
         known_dump: the time of an earlier boot's dump, which is ignored.
@@ -98,8 +104,10 @@ async def read_crash_traces(host: Host, boot_id: str, seen_ago: float, known_dum
 
 
 async def read_watchdog_reset(host: Host) -> bool:
-    """Whether a watchdog reports that it caused the last reset. Many watchdogs never report this. Raises
-    `CommandError`."""
+    """Whether a watchdog reports that it caused the last reset.
+
+    Many watchdogs never report this. Raises `CommandError`.
+    """
     (boot_status,) = await run_isolated_queries(host, [_BOOT_STATUS_ARGV])
     return _shows_watchdog_reset(output_of(boot_status))
 
@@ -138,8 +146,10 @@ def _split_by_file(output: str) -> dict[str, str]:
 
 
 def _assemble_last_dump(at: float, headers: Mapping[str, str], ends: Mapping[str, str]) -> CrashDump | None:
-    """Join the pstore records of the last panic, or else of the last oops, into one dump. Skip records without a
-    header, which the kernel could not decompress, and those of a normal shutdown."""
+    """Join the pstore records of the last panic, or else of the last oops, into one dump.
+
+    Skip records without a header, which the kernel could not decompress, and those of a normal shutdown.
+    """
     dumps: dict[tuple[bool, int], dict[int, str]] = {}
     for path, header in headers.items():
         if found := _RECORD_HEADER_RE.match(header):

@@ -71,8 +71,11 @@ class CommandOutput:
 
 @dataclass(frozen=True)
 class CommandProgress:
-    """The state and the new output of a command. `children`: the processes that remain after the command itself has
-    ended with `exit_status`. `is_output_truncated`: the node could not store the end of the output."""
+    """The state and the new output of a command.
+
+    `children`: the processes that remain after the command itself has ended with `exit_status`. `is_output_truncated`:
+    the node could not store the end of the output.
+    """
 
     state: CommandState
     exit_status: int = 0
@@ -108,8 +111,10 @@ def describe_children(children: tuple[ChildProcess, ...]) -> str:
 
 
 async def release_earlier_command(host: Host) -> None:
-    """Stop the supervisor of an earlier command that has exited, so that another can start. Its children keep running.
-    Raises `CommandError`, also if that command is still running."""
+    """Stop the supervisor of an earlier command that has exited, so that another can start.
+
+    Its children keep running. Raises `CommandError`, also if that command is still running.
+    """
     await run_batch_with_retries(
         host,
         (MustSucceed(("sh", "-c", scripts.RELEASE_COMMAND_UNIT_SCRIPT, "free-unit", COMMAND_UNIT)),),
@@ -127,8 +132,10 @@ async def require_root(host: Host) -> None:
 
 @dataclass(frozen=True)
 class DetachedCommand:
-    """A user's command on a node, identified by its operation (`unique_operation_mark`) and by the boot in which it
-    runs (`boot_id`)."""
+    """A user's command on a node.
+
+    It is identified by its operation (`unique_operation_mark`) and by the boot in which it runs (`boot_id`).
+    """
 
     unique_operation_mark: str
     boot_id: str
@@ -138,8 +145,10 @@ class DetachedCommand:
         return f"/run/plasmatui-run-{self.unique_operation_mark}"
 
     async def start(self, host: Host, text: str) -> None:
-        """Start the shell command `text` in `COMMAND_UNIT`. Do nothing if it was already started or the node has
-        rebooted. Raises `CommandError`."""
+        """Start the shell command `text` in `COMMAND_UNIT`.
+
+        Do nothing if it was already started or the node has rebooted. Raises `CommandError`.
+        """
         from plasmatui.remote.host import (
             RUN_MARKER_VARIABLE,  # monitoring imports this module, and must not load asyncssh with it
         )
@@ -163,8 +172,10 @@ class DetachedCommand:
             ),
             MustSucceed((*systemd_run, *unit, "/bin/sh", supervisor, "supervise")),
         )
-        sent_commands.note(("systemd-run", f"--unit={COMMAND_UNIT}", "/bin/sh", "-c", text), host=host.node)
-        with sent_commands.listening(None):
+        sent_commands.note_sent_command(
+            ("systemd-run", f"--unit={COMMAND_UNIT}", "/bin/sh", "-c", text), host=host.node
+        )
+        with sent_commands.reporting_commands_to(None):
             # As an argument, the text would grow fivefold with each level of quotes.
             await host.write_file(f"{text}\n".encode(), arrived, mode=0o600, timeout=QUERY_TIMEOUT)
             await run_batch(host, programs, timeout=QUERY_TIMEOUT)

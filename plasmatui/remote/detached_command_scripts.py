@@ -1,5 +1,6 @@
-"""The shell scripts with which `detached_command.py` runs a command and reads its state. They need only POSIX and
-systemd.
+"""The shell scripts with which `detached_command.py` runs a command and reads its state.
+
+They need only POSIX and systemd.
 
 The command's directory has these files:
 

@@ -1,5 +1,7 @@
-"""Reads the last journal messages of a systemd unit's failed run. Messages of its other runs are left out, because they
-do not explain the failure."""
+"""Reads the last journal messages of a systemd unit's failed run.
+
+Messages of its other runs are left out, because they do not explain the failure.
+"""
 
 from __future__ import annotations
 
@@ -63,8 +65,10 @@ _ENTRY_DECODER: Final = msgspec.json.Decoder(_JournalEntry, strict=False)
 
 
 async def read_failed_unit_logs(host: Host, units: Sequence[str], lines: int) -> Journal:
-    """Return the last journal messages of each unit's failed run. The total of `lines` is shared equally among the
-    `units`. Raises `CommandError`."""
+    """Return the last journal messages of each unit's failed run.
+
+    The total of `lines` is shared equally among the `units`. Raises `CommandError`.
+    """
     reader = JournalReader(host)
     lines = max(1, min(lines, MAX_LINES))
     shown = tuple(units[:lines])
@@ -92,8 +96,10 @@ async def read_unit_evidence(host: Host, unit: str, *, has_failed: bool) -> list
 
 
 async def _read_failure_entries(reader: JournalReader, unit: str) -> list[_JournalEntry]:
-    """Return the journal entries of the unit's last finished run if it failed. Otherwise return systemd's own entries
-    about the unit."""
+    """Return the journal entries of the unit's last finished run if it failed.
+
+    Otherwise return systemd's own entries about the unit.
+    """
     endings = await _read_entries(reader, 1, journal_filter_for_unit_exits(unit))
     if not endings or endings[-1].message_id != UNIT_FAILURE_MESSAGE_ID:
         return await _read_entries(reader, MAX_ENTRIES_SEARCHED, ("_PID=1", f"UNIT={unit}"))
@@ -114,8 +120,11 @@ async def _read_entries(reader: JournalReader, count: int, selection: Sequence[s
 
 
 def _entries_of_run(entries: Iterable[_JournalEntry], run: str) -> Iterator[_JournalEntry]:
-    """Yield the entries with the systemd invocation id `run`. An entry without an id counts as part of the previous
-    entry's invocation, because journald often cannot look up the id of a program that exits at once."""
+    """Yield the entries with the systemd invocation id `run`.
+
+    An entry without an id counts as part of the previous entry's invocation, because journald often cannot look up the
+    id of a program that exits at once.
+    """
     current = run
     for entry in entries:
         current = entry.about_run or entry.from_run or current

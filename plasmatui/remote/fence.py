@@ -1,9 +1,9 @@
 """Fencing: a node refuses commands of an engine that was suspended and lost its claim to another engine.
 
-The node stores the highest token that it has seen (`coordination.Coordinator.token`) in `/var/lib`, which survives a
-reboot. A command that changes a voter runs inside a script, which refuses it if the engine's token is lower than the
-stored one. The script holds the file's lock until the command ends, so an engine that raises the token knows that no
-older command is still running.
+The node stores the highest token that it has seen (`coordination.Coordinator.fencing_token`) in `/var/lib`, which
+survives a reboot. A command that changes a voter runs inside a script, which refuses it if the engine's token is lower
+than the stored one. The script holds the file's lock until the command ends, so an engine that raises the token knows
+that no older command is still running.
 
 A node without flock, or on which the file cannot be written, refuses nothing.
 """
@@ -43,8 +43,10 @@ _current_token: ContextVar[tuple[str, int]] = ContextVar("token", default=("", 0
 
 @contextmanager
 def with_fencing_token(node: str, token: int) -> Iterator[None]:
-    """Attach the fencing `token` to all commands that run as root on `node` within the block. The node refuses them if
-    it has seen a higher token."""
+    """Attach the fencing `token` to all commands that run as root on `node` within the block.
+
+    The node refuses them if it has seen a higher token.
+    """
     before = _current_token.set((node, token))
     try:
         yield

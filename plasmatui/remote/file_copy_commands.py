@@ -15,8 +15,10 @@ _PUT_SCRIPT: Final = (
 
 
 def put_argv(path: str, mode: int, size: int, token: str) -> list[str]:
-    """Return a command that writes its input of `size` bytes to `path` atomically, through a private temporary file
-    beside it."""
+    """Return a command that writes its input of `size` bytes to `path` atomically.
+
+    It writes through a private temporary file beside that path.
+    """
     beside = f"{path}.{token}.part"
     return ["sh", "-c", _PUT_SCRIPT, "sh", beside, f"{mode:04o}", path, str(size)]
 

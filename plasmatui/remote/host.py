@@ -1,5 +1,7 @@
-"""SSH access to a node's installer or installed system: runs programs, copies files, reads the boot id, and waits for
-it to come up or go down."""
+"""SSH access to a node's installer or installed system.
+
+It runs programs, copies files, reads the boot id, and waits for the node to come up or go down.
+"""
 
 from __future__ import annotations
 
@@ -16,14 +18,14 @@ from typing import Final
 import asyncssh
 
 from plasmatui.base import sent_commands
-from plasmatui.base.quoting import for_login_shell
-from plasmatui.base.routing import source_towards
+from plasmatui.base.quoting import quote_for_login_shell
+from plasmatui.base.routing import source_ipv4_towards
 from plasmatui.model.command import CommandError, CommandFailedError, Completed, ProgramTimeoutError, shown
 from plasmatui.model.facts import BOOT_ID as BOOT_ID  # released under this module
 from plasmatui.remote import file_copy_commands
 from plasmatui.remote.channel import LiveInput, OutputCallback, OutputCollector, RunningProgram
 from plasmatui.remote.connection_errors import ConnectError, ConnectFailure
-from plasmatui.remote.connection_opener import ConnectionOpener, Route, is_connection_broken
+from plasmatui.remote.connection_opener import ConnectionOpener, ConnectionRoute, is_connection_broken
 from plasmatui.remote.fence import STALE_TOKEN_MESSAGE, STALE_TOKEN_STATUS, wrap_in_fence
 from plasmatui.remote.host_key_policy import AcceptNew, HostKeyPolicy
 from plasmatui.remote.inconclusive_results import retry_while_inconclusive
@@ -37,7 +39,7 @@ from plasmatui.remote.tracing import traced_program
 from plasmatui.remote.waiting import AttemptCallback, wait_until_down, wait_until_up
 from plasmatui.text import clean_line, decode, last_lines
 from plasmatui.trace import traced
-from plasmatui.trace.recording import withheld
+from plasmatui.trace.recording import withheld_from_trace
 
 MAX_OUTPUT_BYTES: Final = 16 * 1024 * 1024
 """Maximum bytes of standard output that `Host.run` keeps."""
@@ -71,8 +73,9 @@ _KILL_TIMEOUT: Final = 10.0
 
 
 class Host:
-    """SSH access to a node's installer or installed system. All programs share one connection, which is opened on first
-    use and again after it is lost.
+    """SSH access to a node's installer or installed system.
+
+    All programs share one connection, which is opened on first use and again after it is lost.
 
     Arguments reach the program unchanged: they are quoted for the login shell to which sshd passes them. Never put
     secrets in arguments, because every user of the node can read them. Use `input` instead.
@@ -89,7 +92,7 @@ class Host:
         self._opener = opener
         self._connect_lock = asyncio.Lock()
         self._shared_connection: SharedConnection | None = None
-        self._route: Route | None = None
+        self._route: ConnectionRoute | None = None
         self._closed_reason = ""
         self._has_sudo: bool | None = None  # only for `SshTarget.sudo_optional`; None: not tried
 
@@ -108,8 +111,11 @@ class Host:
         return self._route.host_key if self._route else ""
 
     async def write_ssh_wrapper(self, directory: Path, path: str, later_port: int | None = None) -> None:
-        """Connect, then write an `ssh` wrapper script into `directory`, so that nix and nixos-anywhere use the same
-        route and host key (`write_wrapper`). Raises the same errors as `run`."""
+        """Connect, then write an `ssh` wrapper script into `directory`.
+
+        With it, nix and nixos-anywhere use the same route and host key (`write_wrapper`). Raises the same errors as
+        `run`.
+        """
         await self.require_working_shell()
         assert self._route is not None
         self._opener.replace_dead_ssh_agent()
@@ -121,8 +127,10 @@ class Host:
 
     @property
     def has_stopped_answering(self) -> bool:
-        """Whether the last connection ended by a keepalive timeout. A system that shuts down cleanly closes the
-        connection instead."""
+        """Whether the last connection ended by a keepalive timeout.
+
+        A system that shuts down cleanly closes the connection instead.
+        """
         return self._shared_connection is not None and self._shared_connection.host_key_checker.keepalive_timed_out
 
     @property
@@ -173,8 +181,11 @@ class Host:
         sudo: bool | None = None,
         check: bool = False,
     ) -> Completed:
-        """Run a program as `run` does, but call `output(data, is_stderr)` as its output arrives. The result's `err`
-        holds the last 8 KiB of both streams. `input` may be a `LiveInput` that is streamed while the program runs."""
+        """Run a program as `run` does, but call `output(data, is_stderr)` as its output arrives.
+
+        The result's `err` holds the last 8 KiB of both streams. `input` may be a `LiveInput` that is streamed while the
+        program runs.
+        """
         kept = OutputCollector(0)
 
         def both(data: bytes, error: bool) -> None:
@@ -190,8 +201,9 @@ class Host:
     async def run_into_sink(
         self, argv: Sequence[str], sink: OutputSink, *, timeout: float, sudo: bool | None = None
     ) -> Completed:
-        """Run a program as `run` does, but pass standard output to `sink`, which is awaited: a slow sink slows the
-        program down.
+        """Run a program as `run` does, but pass standard output to `sink`.
+
+        The sink is awaited, so a slow sink slows the program down.
 
         Raises: as `run`, and whatever `sink` raises; the program is ended then.
         """
@@ -220,8 +232,9 @@ class Host:
         return Completed(status, kept.out, kept.err, kept.dropped_bytes)
 
     async def run_in_background(self, argv: Sequence[str], output: OutputCallback, first_input: bytes = b"") -> None:
-        """Run a long-lived, read-only program at low priority and wait until it ends, without sudo or a timeout. Its
-        standard input stays open after `first_input`, and it must exit when that input closes.
+        """Run a long-lived, read-only program at low priority and wait until it ends, without sudo or a timeout.
+
+        Its standard input stays open after `first_input`, and it must exit when that input closes.
 
         It neither opens a connection nor keeps one open, and is ended if another program needs its session. Neither
         the audit nor the trace records it. If it cannot be started, this returns at once.
@@ -230,7 +243,9 @@ class Host:
             CommandError: the connection was lost, or another program needed the session.
         """
         if self._shared_connection is not None and self.is_connected:
-            command = for_login_shell(("exec", *argv))  # otherwise dash stays behind, and keeps the home directory busy
+            command = quote_for_login_shell(
+                ("exec", *argv)
+            )  # otherwise dash stays behind, and keeps the home directory busy
             await self._shared_connection.run_in_background(
                 command, RunningProgram(str(self._target), output), first_input
             )
@@ -250,7 +265,7 @@ class Host:
         """
         content = data if isinstance(data, bytes) else await asyncio.to_thread(data.read_bytes)
         argv = file_copy_commands.put_argv(path, mode, len(content), secrets.token_hex(4))
-        with withheld(f"upload of {path}"):
+        with withheld_from_trace(f"upload of {path}"):
             done = await self.run(argv, timeout=timeout, input=content, sudo=sudo)
         if done.status != 0:
             lines = last_lines(done.err) or ("not all of it arrived",)
@@ -265,7 +280,7 @@ class Host:
             CommandFailedError: it cannot be read.
             CommandError: as `run`; id "command-failed": the file has more than `max_bytes` bytes.
         """
-        with withheld(f"download of {path}"):
+        with withheld_from_trace(f"download of {path}"):
             done = await self.run(
                 file_copy_commands.get_argv(path), timeout=timeout, sudo=sudo, check=True, most=max_bytes
             )
@@ -291,8 +306,11 @@ class Host:
         return output
 
     async def require_working_shell(self) -> None:
-        """Check that the login shell runs a command, and adds nothing to its output. Call this before parsing the
-        output of `run`, which would take a greeting for the program's answer. Raises as `read_boot_id`."""
+        """Check that the login shell runs a command, and adds nothing to its output.
+
+        Call this before parsing the output of `run`, which would take a greeting for the program's answer. Raises as
+        `read_boot_id`.
+        """
         await retry_while_inconclusive(self.read_boot_id)
 
     async def connection(self) -> asyncssh.SSHClientConnection:
@@ -300,15 +318,17 @@ class Host:
         return (await self._ensure_connected()).connection
 
     async def check_sudo(self) -> None:
-        """Check that sudo works, if this host uses it. Raises the same errors as `run`, including "sudo-refused" even
-        if sudo is optional."""
+        """Check that sudo works, if this host uses it.
+
+        Raises the same errors as `run`, including "sudo-refused" even if sudo is optional.
+        """
         await self._ensure_connected()  # only then is it known who logs in
         if self._target.user != "root" and self._target.sudo:
             await retry_while_inconclusive(self._try_sudo)
 
     async def _try_sudo(self) -> None:
         try:
-            with sent_commands.listening(None):
+            with sent_commands.reporting_commands_to(None):
                 await self.run(("true",), timeout=QUICK_COMMAND_TIMEOUT, sudo=True, check=True)
         except CommandError as error:
             self._has_sudo = False if error.id == "sudo-refused" else None
@@ -318,13 +338,17 @@ class Host:
     async def wait_until_up(
         self, timeout: float, *, other_than: str = "", on_try: AttemptCallback | None = None
     ) -> str:
-        """Wait up to `timeout` seconds until the host runs commands in a boot whose id is not `other_than`. Return the
-        boot id. See `waiting.wait_until_up`."""
+        """Wait up to `timeout` seconds until the host runs commands in a boot whose id is not `other_than`.
+
+        Return the boot id. See `waiting.wait_until_up`.
+        """
         return await wait_until_up(self, timeout, other_than, on_try)
 
     async def wait_until_down(self, timeout: float, *, on_try: AttemptCallback | None = None) -> str:
-        """Wait up to `timeout` seconds until the host stops answering or has rebooted. Return the evidence as one line.
-        See `waiting.wait_until_down`."""
+        """Wait up to `timeout` seconds until the host stops answering or has rebooted.
+
+        Return the evidence as one line. See `waiting.wait_until_down`.
+        """
         return await wait_until_down(self, timeout, on_try)
 
     async def abort_connection(self) -> None:
@@ -339,18 +363,22 @@ class Host:
         self._retire_connection()
 
     def disconnect_if_rerouted(self) -> None:
-        """Close the connection once it is idle if the management host now uses another source address to reach the
-        node. Keepalives would take a minute to notice that."""
+        """Close the connection if the management host now uses another source address to reach the node.
+
+        It is closed once it is idle. Keepalives would take a minute to notice the change.
+        """
         if self._shared_connection is None:
             return
         own, peer = map(self._shared_connection.connection.get_extra_info, ("sockname", "peername"))
-        source = source_towards(peer[0]) if peer else None
+        source = source_ipv4_towards(peer[0]) if peer else None
         if source is not None and str(source) != own[0]:
             self._retire_connection()
 
     def set_target(self, target: SshTarget) -> None:
-        """Use `target` for future connections. Running programs continue over the old connection, which closes when
-        they have ended."""
+        """Use `target` for future connections.
+
+        Running programs continue over the old connection, which closes when they have ended.
+        """
         if target != self._declared_target:
             self._declared_target = self._target = target
             self._retire_connection()
@@ -418,13 +446,13 @@ class Host:
             link.reserve_channel(f"{self.node}: {shown(argv)}", timeout),
             traced_program(self.node, argv, output, has_input=data != b"") as record,
         ):
-            sent_commands.note((*prefix, *argv), host=self.node)
+            sent_commands.note_sent_command((*prefix, *argv), host=self.node)
             running = RunningProgram(str(self._target), output)
             if isinstance(output, OutputRelay):
                 output.attach_program(running)
             try:
                 async with asyncio.timeout(timeout) as deadline:
-                    await self._start_session(link, running, for_login_shell([*prefix, "env", mark, *asked]))
+                    await self._start_session(link, running, quote_for_login_shell([*prefix, "env", mark, *asked]))
                     if isinstance(data, bytes):
                         running.send_whole_input(data)
                     elif isinstance(data, LiveInput):
@@ -455,37 +483,39 @@ class Host:
                 )
             return running, status
 
-    async def _start_session(self, link: SharedConnection, running: RunningProgram, command: str) -> None:
+    async def _start_session(self, connection: SharedConnection, running: RunningProgram, command: str) -> None:
         try:
             for pause in _SESSION_RETRY_DELAYS:
                 try:
-                    await link.connection.create_session(lambda: running, command, encoding=None)
+                    await connection.connection.create_session(lambda: running, command, encoding=None)
                     return
                 except asyncssh.ChannelOpenError:
-                    if running.channel is not None or link.connection.is_closed():
+                    if running.channel is not None or connection.connection.is_closed():
                         raise
-                    link.end_background_programs()
+                    connection.end_background_programs()
                     await asyncio.sleep(pause)  # the server may still count ended sessions
-            await link.connection.create_session(lambda: running, command, encoding=None)
+            await connection.connection.create_session(lambda: running, command, encoding=None)
         except (asyncssh.Error, OSError) as error:
             why = f"ssh to {self._target}: {clean_line(str(error), 200)}"
             if running.channel is None:
                 raise _NotStartedError(
-                    f"{why}; nothing was started there", await is_connection_broken(link.connection)
+                    f"{why}; nothing was started there", await is_connection_broken(connection.connection)
                 ) from error
             raise CommandError("ssh-lost", f"{why}; it is unknown whether the program was started there") from error
 
     async def _kill_program(
-        self, link: SharedConnection, running: RunningProgram, prefix: Sequence[str], mark: str
+        self, connection: SharedConnection, running: RunningProgram, prefix: Sequence[str], mark: str
     ) -> str:
-        """Kill a remote program and all its children, which are found by `mark` in their environment. Return a phrase
-        for error messages that says whether they are known to have ended."""
+        """Kill a remote program and all its children, which are found by `mark` in their environment.
+
+        Return a phrase for error messages that says whether they are known to have ended.
+        """
         running.terminate()
         killer = RunningProgram(str(self._target), lambda data, error: None)
         argv = [*prefix, "sh", "-c", _KILL_SCRIPT, "sh", mark, str(_KILL_CHECKS)]
         try:
             async with asyncio.timeout(_KILL_TIMEOUT):
-                await self._start_session(link, killer, for_login_shell(argv))
+                await self._start_session(connection, killer, quote_for_login_shell(argv))
                 if await killer.wait_for_exit() == 0:
                     return "it was ended there"
         except (CommandError, asyncssh.Error, OSError):  # TimeoutError is an OSError
@@ -495,10 +525,10 @@ class Host:
         return "the program was asked to end, but may still be running there"
 
     async def _kill_despite_cancel(
-        self, link: SharedConnection, running: RunningProgram, prefix: Sequence[str], mark: str
+        self, connection: SharedConnection, running: RunningProgram, prefix: Sequence[str], mark: str
     ) -> str:
         ending = asyncio.create_task(
-            self._kill_program(link, running, prefix, mark), name=f"end a program on {self._target.node}"
+            self._kill_program(connection, running, prefix, mark), name=f"end a program on {self._target.node}"
         )
         while not ending.done():
             with contextlib.suppress(asyncio.CancelledError):  # a second cancel must not interrupt ending the program
@@ -512,7 +542,7 @@ class Host:
             if self._closed_reason:
                 raise CommandError("ssh-refused", f"ssh to {self._target}: {self._closed_reason}", lasting=True)
             declared = self._declared_target
-            with traced.login("ssh", self.node):
+            with traced.login_record("ssh", self.node):
                 target = await self._opener.resolve(declared)
                 remembered = self.host_key if isinstance(self.trust, AcceptNew) else ""
                 try:
@@ -558,7 +588,7 @@ class _NotStartedError(CommandError):
         self.connection_gone = connection_gone
 
 
-def _extend_deadline(feed: LiveInput, deadline: asyncio.Timeout, timeout: float) -> None:
-    if feed.restarts_timeout:
+def _extend_deadline(live_input: LiveInput, deadline: asyncio.Timeout, timeout: float) -> None:
+    if live_input.restarts_timeout:
         with contextlib.suppress(RuntimeError):  # the program is being ended already
             deadline.reschedule(asyncio.get_running_loop().time() + timeout)

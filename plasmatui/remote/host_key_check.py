@@ -12,7 +12,7 @@ from plasmatui.remote.connection_errors import MAX_BANNER_CHARACTERS, ConnectErr
 from plasmatui.remote.console_fingerprints import Fingerprint
 from plasmatui.remote.host_key_policy import AcceptNew, HostKeyPolicy, KnownKeysOnly, PinnedKeys
 from plasmatui.remote.host_key_settings import PresentedHostKey, why_forbidden
-from plasmatui.remote.target import Role, SshTarget
+from plasmatui.remote.target import SshTarget, TargetRole
 from plasmatui.text import clean_line
 
 _SIGNATURE_ALGORITHMS: Final = (
@@ -42,8 +42,11 @@ def is_host_key_error(error: Exception) -> bool:
 
 
 def algorithms_to_offer(known: Collection[str]) -> list[str]:
-    """Return the host key algorithms to offer, with those for the `known` key types first. The others are offered too,
-    because a server that has only keys of other types would otherwise disconnect without saying why."""
+    """Return the host key algorithms to offer, with those for the `known` key types first.
+
+    The others are offered too, because a server that has only keys of other types would otherwise disconnect without
+    saying why.
+    """
     return [name for name, _ in sorted(_SIGNATURE_ALGORITHMS, key=lambda pair: pair[1] not in known)]
 
 
@@ -90,8 +93,11 @@ class HostKeyChecker(asyncssh.SSHClient):
         self.algorithms = [name for name in (*signed, *plain) if not allowed or name in allowed]
 
     def connection_made(self, conn: asyncssh.SSHClientConnection) -> None:
-        """Hook into asyncssh's host key validation, because its public callbacks do not show certificates. The hooked
-        method is not stable API (2.25 added an argument), so `accepted_key` also works if the hook is never called."""
+        """Hook into asyncssh's host key validation, because its public callbacks do not show certificates.
+
+        The hooked method is not stable API (2.25 added an argument), so `accepted_key` also works if the hook is never
+        called.
+        """
         check = getattr(conn, _ASYNCSSH_VALIDATE_METHOD, None)
 
         def validate(blob: bytes, *more: object, **named: object) -> asyncssh.SSHKey:
@@ -129,8 +135,10 @@ class HostKeyChecker(asyncssh.SSHClient):
 
     @property
     def may_lack_common_algorithm(self) -> bool:
-        """Whether the handshake may have failed for lack of a common host key algorithm: the server presented no key,
-        and `HostKeyAlgorithms` excludes some usual ones."""
+        """Whether the handshake may have failed for lack of a common host key algorithm.
+
+        That is the case if the server presented no key, and `HostKeyAlgorithms` excludes some usual ones.
+        """
         return self._presented_key is None and not set(self.algorithms) >= set(algorithms_to_offer(()))
 
     def _validate(self, blob: bytes, check: Callable[[], object]) -> asyncssh.SSHKey:
@@ -166,8 +174,10 @@ class HostKeyChecker(asyncssh.SSHClient):
         return key
 
     def validate_host_public_key(self, host: str, addr: str, port: int, key: asyncssh.SSHKey) -> bool:
-        """Whether to accept a host key that is not among the known ones: it is pinned, or is the first key under
-        `AcceptNew`. Called by asyncssh."""
+        """Whether to accept a host key that is not among the known ones.
+
+        It is accepted if it is pinned, or is the first key under `AcceptNew`. This method is called by asyncssh.
+        """
         self._presented_key = key
         if isinstance(self._trust, PinnedKeys):
             return key.get_fingerprint() in {pin.sha256 for pin in self._trust.fingerprints}
@@ -212,7 +222,7 @@ class HostKeyChecker(asyncssh.SSHClient):
             return f"is not one that its console showed in this boot: {another}", look
         if isinstance(self._trust, AcceptNew):
             return f"has changed since the last login to this installer: the node was booted again, {another}", look
-        if self._target.role is Role.INSTALLER:
+        if self._target.role is TargetRole.INSTALLER:
             return "is not the known one", (
                 "An installer has a new key at every boot, so it must print the fingerprint on the serial console, or "
                 f"{_ACCEPT_NEW_HINT}"
@@ -223,7 +233,7 @@ class HostKeyChecker(asyncssh.SSHClient):
 
     def _how_to_trust_key(self) -> str:
         target = self._target
-        if target.role is Role.INSTALLER:
+        if target.role is TargetRole.INSTALLER:
             return f"Its image must print the fingerprint on the serial console, or {_ACCEPT_NEW_HINT}"
         port = "" if target.port == DEFAULT_SSH_PORT else f"-p {target.port} "
         host = target.config_host or target.address

@@ -21,8 +21,9 @@ class PinnedKeys:
 
 @dataclass(frozen=True)
 class AcceptNew:
-    """Trust on first use: accept the first host key seen, and then only that one. Used only for installers, if the
-    inventory allows it.
+    """Trust on first use: accept the first host key seen, and then only that one.
+
+    Used only for installers, if the inventory allows it.
 
     Attributes:
         boot_identifier: identifies this boot, for example by the id of its operation. Another boot may have another

@@ -1,5 +1,7 @@
-"""Applies the ssh_config settings that reject host keys (`RevokedHostKeys`, `RequiredRSASize`) or supply more trusted
-ones (`KnownHostsCommand`)."""
+"""Applies the ssh_config settings that reject host keys or supply more trusted ones.
+
+`RevokedHostKeys` and `RequiredRSASize` reject keys, and `KnownHostsCommand` supplies them.
+"""
 
 from __future__ import annotations
 
@@ -13,7 +15,7 @@ from typing import Final
 
 import asyncssh
 
-from plasmatui.base.files import stamp_of
+from plasmatui.base.files import change_stamp_of
 from plasmatui.remote.connection_errors import ConnectError, ConnectFailure
 from plasmatui.remote.ssh_config import LOOKUP_TIMEOUT, HostKeyRules, expand_path
 from plasmatui.remote.target import SshTarget
@@ -26,8 +28,9 @@ _KEY_TOKENS: Final = ("%f", "%K", "%t")
 
 
 class PresentedHostKey:
-    """The host key or host certificate that a server presents. For a certificate, `authority` is the CA's key and
-    `signature_algorithm` the algorithm that it signed with.
+    """The host key or host certificate that a server presents.
+
+    For a certificate, `authority` is the CA's key and `signature_algorithm` the algorithm that it signed with.
 
     Raises:
         ValueError: `blob` is neither a key nor a certificate.
@@ -48,8 +51,10 @@ class PresentedHostKey:
 
 
 def why_forbidden(presented: PresentedHostKey, rules: HostKeyRules) -> str:
-    """Return the reason why `rules` reject the host key even if it is otherwise trusted (revoked, or RSA too short),
-    else ""."""
+    """Return the reason why `rules` reject the host key even if it is otherwise trusted, else "".
+
+    A key is rejected if it is revoked, or is an RSA key that is too short.
+    """
     for file in rules.revoked_key_files:
         try:
             if _is_revoked(presented, file):
@@ -71,8 +76,9 @@ def command_needs_host_key(target: SshTarget) -> bool:
 
 
 async def run_known_hosts_command(target: SshTarget, key: asyncssh.SSHKey | None) -> asyncssh.SSHKnownHosts:
-    """Run the target's `KnownHostsCommand`, and return the known hosts that it prints. As in ssh, its failure fails the
-    connection.
+    """Run the target's `KnownHostsCommand`, and return the known hosts that it prints.
+
+    As in ssh, its failure fails the connection.
 
     Raises:
         ConnectError: it failed.
@@ -106,7 +112,7 @@ async def run_known_hosts_command(target: SshTarget, key: asyncssh.SSHKey | None
 
 
 def _is_revoked(presented: PresentedHostKey, file: str) -> bool:
-    stamp = stamp_of(Path(file))
+    stamp = change_stamp_of(Path(file))
     listed = _revoked_keys(file, stamp)
     if listed is None:
         return _is_in_krl(presented.openssh_line, file, stamp)
@@ -117,8 +123,10 @@ def _is_revoked(presented: PresentedHostKey, file: str) -> bool:
 
 @functools.lru_cache(maxsize=8)
 def _revoked_keys(file: str, _stamp: object) -> frozenset[bytes] | None:
-    """Return the base64 keys in a `RevokedHostKeys` text file, or None if the file is a binary key revocation list
-    (KRL)."""
+    """Return the base64 keys in a `RevokedHostKeys` text file.
+
+    Return None if the file is a binary key revocation list (KRL).
+    """
     data = Path(file).read_bytes()
     if data.startswith(_KRL_MAGIC):
         return None
@@ -135,8 +143,10 @@ def _revoked_keys(file: str, _stamp: object) -> frozenset[bytes] | None:
 
 @functools.lru_cache(maxsize=4096)
 def _is_in_krl(line: str, file: str, _stamp: object) -> bool:
-    """Whether `ssh-keygen -Q` finds the key in a key revocation list. This blocks for milliseconds, once per key,
-    because asyncssh's host key check is synchronous."""
+    """Whether `ssh-keygen -Q` finds the key in a key revocation list.
+
+    This blocks for milliseconds, once per key, because asyncssh's host key check is synchronous.
+    """
     argv = ("ssh-keygen", "-Q", "-f", file, "/dev/stdin")
     done = subprocess.run(argv, input=f"{line}\n".encode(), capture_output=True, timeout=LOOKUP_TIMEOUT)
     if done.returncode and b"REVOKED" not in done.stdout:

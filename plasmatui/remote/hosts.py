@@ -16,7 +16,7 @@ from plasmatui.remote.host import Host
 from plasmatui.remote.host_key_policy import AcceptNew, HostKeyPolicy, KnownKeysOnly, PinnedKeys
 from plasmatui.remote.installed_host_keys import HostKeyFile
 from plasmatui.remote.jump_hosts import JumpHost
-from plasmatui.remote.target import Role, SshTarget, kexec_target, other_host_target, target_of
+from plasmatui.remote.target import SshTarget, TargetRole, kexec_target, other_host_target, target_of
 
 _KEXEC_ROLE = "kexec"
 """A pseudo-role for an installer or rescue system that answers at the installed system's address, as after kexec."""
@@ -55,8 +55,10 @@ class Hosts:
         self._hosts: dict[tuple[str, str], Host] = {}
 
     def installer(self, node: str, trust: HostKeyPolicy) -> Host:
-        """Return the `Host` for the installer that the node is running. The same `trust` returns the same object. A
-        different one, as after the next boot, creates a new `Host` and blocks new connections on the old one.
+        """Return the `Host` for the installer that the node is running.
+
+        The same `trust` returns the same object. A different one, as after the next boot, creates a new `Host` and
+        blocks new connections on the old one.
 
         Raises:
             CommandError: id "ssh-refused": the node or its address is unknown, or `AcceptNew` is not allowed.
@@ -69,11 +71,12 @@ class Hosts:
                 f"{{host_keys: accept-new}}`",
                 lasting=True,
             )
-        return self._get_or_create_host(node, Role.INSTALLER, trust)
+        return self._get_or_create_host(node, TargetRole.INSTALLER, trust)
 
     def kexec_installer_host(self, node: str, host_key: str) -> Host:
-        """Return the `Host` for an installer started by kexec. It must present `host_key`, the key of the system that
-        it replaced.
+        """Return the `Host` for an installer started by kexec.
+
+        It must present `host_key`, the key of the system that it replaced.
 
         Raises:
             CommandError: id "ssh-refused": the node is unknown.
@@ -81,9 +84,11 @@ class Hosts:
         return self._get_or_create_host(node, _KEXEC_ROLE, PinnedKeys(frozenset((fingerprint_of(host_key),))))
 
     def rescue_system(self, node: str, fingerprint: str) -> Host:
-        """Return the `Host` for the hosting provider's rescue system, pinned to a `fingerprint` that the user has
-        confirmed. It logs in as root at the installed system's address. Raises the same errors as
-        `kexec_installer_host`."""
+        """Return the `Host` for the hosting provider's rescue system.
+
+        It is pinned to a `fingerprint` that the user has confirmed, and logs in as root at the installed system's
+        address. Raises the same errors as `kexec_installer_host`.
+        """
         return self._get_or_create_host(node, _KEXEC_ROLE, PinnedKeys(frozenset((Fingerprint(fingerprint),))))
 
     async def read_rescue_fingerprint(self, node: str) -> Fingerprint:
@@ -91,28 +96,30 @@ class Hosts:
         return await self._opener.read_host_fingerprint(await self._opener.resolve(kexec_target(self._inventory, node)))
 
     def initrd(self, node: str, host_key: str, port: int) -> Host:
-        """Return a new `Host` for the sshd in the node's initrd, on `port`. Only `host_key` is trusted, whatever the
-        host-key files say. The caller must close it (`close_permanently`).
+        """Return a new `Host` for the sshd in the node's initrd, on `port`.
+
+        Only `host_key` is trusted, whatever the host-key files say. The caller must close it (`close_permanently`).
 
         Raises:
             CommandError: id "ssh-refused": the node is unknown.
         """
-        system = target_of(self._inventory, node, Role.SYSTEM)
+        system = target_of(self._inventory, node, TargetRole.SYSTEM)
         target = replace(
             system, user="root", sudo=False, port=port, defaulted_fields=system.defaulted_fields - {"user", "port"}
         )
         return Host(target, PinnedKeys(frozenset((fingerprint_of(host_key),))), self._opener)
 
-    async def read_host_fingerprint(self, node: str, role: Role) -> Fingerprint:
-        """Return the fingerprint of the host key that the node presents now. It is not verified: the user must compare
-        it.
+    async def read_host_fingerprint(self, node: str, role: TargetRole) -> Fingerprint:
+        """Return the fingerprint of the host key that the node presents now.
+
+        It is not verified: the user must compare it.
 
         Raises:
             CommandError: "ssh-refused": the node or its address is unknown, or nothing answers.
         """
         return await self._opener.read_host_fingerprint(await self.resolve_target(node, role))
 
-    async def resolve_target(self, node: str, role: Role) -> SshTarget:
+    async def resolve_target(self, node: str, role: TargetRole) -> SshTarget:
         """Return the SSH address, login and jump hosts of the node's `role`, from the inventory and ssh_config.
 
         Raises:
@@ -121,20 +128,26 @@ class Hosts:
         return await self._opener.resolve(target_of(self._inventory, node, role))
 
     async def open_jump_host(self, via: SshTarget) -> JumpHost:
-        """Open or reuse the master connection to the jump host `via`, the `last_jump` of a resolved target. Raises
-        `CommandError`."""
+        """Open or reuse the master connection to the jump host `via`, the `last_jump` of a resolved target.
+
+        Raises `CommandError`.
+        """
         return await self._opener.open_jump_host(via)
 
     def knows_host_key(self, target: SshTarget) -> bool:
-        """Whether a host key is known for `target`, a result of `resolve_target`. Raises `CommandError` if a host-key
-        file cannot be read."""
+        """Whether a host key is known for `target`, a result of `resolve_target`.
+
+        Raises `CommandError` if a host-key file cannot be read.
+        """
         return self._opener.knows_host_key(target)
 
     async def needs_agent(self, node: str) -> bool:
-        """Whether logging in to the node depends on the user's SSH agent, and so stops working when the user logs
-        out."""
+        """Whether logging in to the node depends on the user's SSH agent.
+
+        If so, it stops working when the user logs out.
+        """
         try:
-            return self._opener.needs_agent(await self.resolve_target(node, Role.SYSTEM))
+            return self._opener.needs_agent(await self.resolve_target(node, TargetRole.SYSTEM))
         except CommandError:
             return False
 
@@ -144,11 +157,12 @@ class Hosts:
         Raises:
             CommandError: id "ssh-refused": the node or its address is unknown.
         """
-        return self._get_or_create_host(node, Role.SYSTEM, KnownKeysOnly())
+        return self._get_or_create_host(node, TargetRole.SYSTEM, KnownKeysOnly())
 
     def system_host_using_key(self, node: str, key: str) -> Host:
-        """Return a new `Host` for the node's installed system that logs in only with the private key `key`. The caller
-        must close it (`close_permanently`).
+        """Return a new `Host` for the node's installed system that logs in only with the private key `key`.
+
+        The caller must close it (`close_permanently`).
 
         Args:
             key: file of the private key.
@@ -157,12 +171,15 @@ class Hosts:
             CommandError: id "ssh-refused": the node or its address is unknown.
         """
         return Host(
-            replace(target_of(self._inventory, node, Role.SYSTEM), exclusive_key=key), KnownKeysOnly(), self._opener
+            replace(target_of(self._inventory, node, TargetRole.SYSTEM), exclusive_key=key),
+            KnownKeysOnly(),
+            self._opener,
         )
 
     async def accepts_key(self, host: str, key: str) -> bool:
-        """Try to log in to `host` (`[user@]host[:port]`, such as a jump or log host) with only the private key file
-        `key`. Return whether it is accepted.
+        """Try to log in to `host` with only the private key file `key`, and return whether it is accepted.
+
+        `host` has the form `[user@]host[:port]`, and is, for example, a jump or log host.
 
         Raises:
             CommandError: it cannot be reached.
@@ -200,7 +217,9 @@ class Hosts:
 
     def _declared_target(self, node: str, role: str) -> SshTarget:
         return (
-            kexec_target(self._inventory, node) if role == _KEXEC_ROLE else target_of(self._inventory, node, Role(role))
+            kexec_target(self._inventory, node)
+            if role == _KEXEC_ROLE
+            else target_of(self._inventory, node, TargetRole(role))
         )
 
     def _get_or_create_host(self, node: str, role: str, trust: HostKeyPolicy) -> Host:

@@ -1,5 +1,7 @@
-"""Detects remote commands that failed without a definite answer, for example while systemd restarts, and retries
-them."""
+"""Detects remote commands that failed without a definite answer, and retries them.
+
+Such failures happen, for example, while systemd restarts.
+"""
 
 from __future__ import annotations
 
@@ -45,14 +47,19 @@ def failed_without_reason(ran: Completed) -> bool:
 
 
 def has_unexplained_failure(ran: Completed) -> bool:
-    """Whether a program, or one query of a `multi_query_argv`, failed without any output. Such a failure may be a real
-    answer, as from `grep` without a match, so callers retry once and accept the second result."""
+    """Whether a program, or one query of a `multi_query_argv`, failed without any output.
+
+    Such a failure may be a real answer, as from `grep` without a match, so callers retry once and accept the second
+    result.
+    """
     return failed_without_reason(ran) or f"{_BEGIN_MARKER}\n{_FAILED_MARKER}\n".encode() in ran.err
 
 
 def multi_query_argv(*questions: str) -> tuple[str, ...]:
-    """Return one `sh` command that runs several shell commands in order, and separates their outputs with a `--`
-    line."""
+    """Return one `sh` command that runs several shell commands in order.
+
+    It separates their outputs with a `--` line.
+    """
     marked = (f"echo {_BEGIN_MARKER} >&2; {question} || echo {_FAILED_MARKER} >&2" for question in questions)
     return ("sh", "-c", "; echo --; ".join(marked))
 
@@ -70,8 +77,10 @@ def script_errors_of(ran: Completed) -> str:
 
 
 def is_inconclusive_error(error: CommandError) -> bool:
-    """Whether `error` is inconclusive and worth a retry: the connection was lost, or the command failed without an
-    explanation."""
+    """Whether `error` is inconclusive and worth a retry.
+
+    It is if the connection was lost, or the command failed without an explanation.
+    """
     if isinstance(error, CommandNotRunError):
         return error.is_unexplained
     silent = isinstance(error, CommandFailedError) and failed_without_reason(
@@ -81,8 +90,9 @@ def is_inconclusive_error(error: CommandError) -> bool:
 
 
 async def retry_while_inconclusive(query: Callable[[], Awaitable[T]]) -> T:
-    """Call `query`, and retry with `RETRY_DELAYS` while its error is inconclusive (`is_inconclusive_error`). It must be
-    safe to run twice.
+    """Call `query`, and retry with `RETRY_DELAYS` while its error is inconclusive (`is_inconclusive_error`).
+
+    It must be safe to run twice.
 
     Raises:
         CommandError: that of the last attempt.

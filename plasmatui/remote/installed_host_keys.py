@@ -1,5 +1,6 @@
-"""The host keys of the systems that plasmatui installed. They belong to the site, so they are stored beside its
-inventory.
+"""The host keys of the systems that plasmatui installed.
+
+They belong to the site, so they are stored beside its inventory.
 
 The engine also keeps them in its state directory, because the site's folder may be read-only, or may be replaced by
 an older copy. Each system's keys have a date, and the newer ones win. Edits by hand or by version 0.6.0 do not update
@@ -25,7 +26,7 @@ from dataclasses import dataclass, replace
 from pathlib import Path
 from typing import Final
 
-from plasmatui.base.files import stamp_of, write_atomic
+from plasmatui.base.files import change_stamp_of, write_atomic
 from plasmatui.inventory.inventory import Inventory
 from plasmatui.inventory.nodesets import fold
 from plasmatui.inventory.renames import Machine, identify, machine_of, machines_of
@@ -43,8 +44,11 @@ _FILE_HEADER: Final = "# Host keys of systems that plasmatui installed; written 
 
 @dataclass(frozen=True)
 class _KeyEntry:
-    """The host keys of one system. `hardware_ids` are its MAC addresses and its BMC, which identify it after a rename.
-    `changed_at` is in Unix seconds, or 0 if unknown. `former_keys` are no longer trusted."""
+    """The host keys of one system.
+
+    `hardware_ids` are its MAC addresses and its BMC, which identify it after a rename. `changed_at` is in Unix seconds,
+    or 0 if unknown. `former_keys` are no longer trusted.
+    """
 
     keys: tuple[str, ...] = ()
     hardware_ids: frozenset[str] = frozenset()
@@ -59,8 +63,10 @@ _KeyEntries = dict[str, _KeyEntry]
 
 
 class HostKeyFile:
-    """A known_hosts file that lists system names (`SshTarget.host_key_name`) instead of addresses, because an address
-    may move to another node. OpenSSH can use `path` with UserKnownHostsFile and HostKeyAlias, after `sync_files`.
+    """A known_hosts file that lists system names (`SshTarget.host_key_name`) instead of addresses.
+
+    The reason is that an address may move to another node. OpenSSH can use `path` with UserKnownHostsFile and
+    HostKeyAlias, after `sync_files`.
 
     Args:
         path: the engine's own file. inventory: if given, the keys are also written to the folder of that site.
@@ -97,8 +103,10 @@ class HostKeyFile:
         return frozenset(name for name, entry in self._current_entries().items() if entry.keys)
 
     def hardware_ids_by_name(self) -> dict[str, frozenset[str]]:
-        """Return the hardware ids (MAC addresses, BMC) of each machine that has host keys, by its name as stored in the
-        files, before any rename. Raises the same errors as `keys_of`."""
+        """Return the hardware ids (MAC addresses, BMC) of each machine that has host keys, by its name.
+
+        The name is the one stored in the files, before any rename. Raises the same errors as `keys_of`.
+        """
         entries = dict(self._engine_file_entries())
         for name, entry in self._site_file_entries().items():
             entries.setdefault(name, entry)
@@ -107,8 +115,10 @@ class HostKeyFile:
         }
 
     def site_file_problem(self) -> str:
-        """Return a message if the site's known_hosts file is unreadable, has a git conflict, or lacks keys that another
-        management host would need. Otherwise return ""."""
+        """Return a message if the site's known_hosts file has a problem, else "".
+
+        It has one if it is unreadable, has a git conflict, or lacks keys that another management host would need.
+        """
         if self.inventory is None:
             return ""
         site = site_known_hosts(self.inventory.path)
@@ -146,17 +156,22 @@ class HostKeyFile:
         await self._change_keys(name, lambda _: ())
 
     async def sync_files(self, *, to_site: bool = True) -> None:
-        """Merge the engine's and the site's host-key files, and write the result to both. With `to_site` false, as for
-        a read-only query, the site's file is not written. Raises the same errors as `replace`."""
+        """Merge the engine's and the site's host-key files, and write the result to both.
+
+        With `to_site` false, as for a read-only query, the site's file is not written. Raises the same errors as
+        `replace`.
+        """
         async with self._write_lock:
             entries = self._current_entries()
             if entries or self.path.exists():
                 await asyncio.to_thread(self._write, entries, to_site=to_site)
 
     async def apply_renames(self, moves: Mapping[str, str], machines: Mapping[str, Machine]) -> None:
-        """Move the keys in the engine's file from old to new node names, as given by `moves`. From the first call on,
-        renames in that file come only from this method and are no longer guessed from hardware ids, because the engine
-        knows the machines better. Raises the same errors as `replace`."""
+        """Move the keys in the engine's file from old to new node names, as given by `moves`.
+
+        From the first call on, renames in that file come only from this method and are no longer guessed from hardware
+        ids, because the engine knows the machines better. Raises the same errors as `replace`.
+        """
         async with self._write_lock:
             self._tracked_machines = None
             self._cached = None
@@ -191,15 +206,17 @@ class HostKeyFile:
     def _current_entries(self) -> _KeyEntries:
         inventory = self.inventory
         files = (self.path, *((self._site_file_snapshot_path, site_known_hosts(inventory.path)) if inventory else ()))
-        stamps = tuple(map(stamp_of, files))
+        stamps = tuple(map(change_stamp_of, files))
         if self._cached is None or self._cached[0] != stamps or self._cached[1] is not inventory:
             entries = self._engine_file_entries() if inventory is None else self._merged_entries(inventory)
             self._cached = stamps, inventory, entries
         return self._cached[2]
 
     def _merged_entries(self, inventory: Inventory) -> _KeyEntries:
-        """Merge the entries of the engine's and the site's file, and return them under the current names of their
-        machines."""
+        """Merge the entries of the engine's and the site's file.
+
+        Return them under the current names of their machines.
+        """
         own = self._engine_file_entries()
         site = self._site_file_entries()
         incoming = _new_site_entries(site, _read_entries(self._site_file_snapshot_path), own)
@@ -240,8 +257,10 @@ class HostKeyFile:
 
 
 def _is_shared_with_site(name: str) -> bool:
-    """Whether the keys of the system `name` belong in the site's file. Names with a dot (installers, and machines that
-    have lost their name) stay on this host."""
+    """Whether the keys of the system `name` belong in the site's file.
+
+    Names with a dot (installers, and machines that have lost their name) stay on this host.
+    """
     return "." not in name
 
 
@@ -253,7 +272,9 @@ def _hardware_ids_of(name: str, inventory: Inventory | None) -> frozenset[str]:
 
 def _new_site_entries(site: _KeyEntries, seen: _KeyEntries, own: _KeyEntries) -> _KeyEntries:
     """Return the site file's entries that have changed since they were last `seen`, or have keys unknown to the engine.
-    The rest are skipped, because they may still have old node names."""
+
+    The rest are skipped, because they may still have old node names.
+    """
     known = {key for entry in own.values() for key in (*entry.keys, *entry.former_keys)}
     return {
         name: entry
@@ -281,8 +302,11 @@ def _newer_entry(ours: _KeyEntry, theirs: _KeyEntry) -> _KeyEntry:
 
 
 def _was_edited_without_date(ours: _KeyEntry, theirs: _KeyEntry) -> bool:
-    """Whether the site's entry `theirs` was changed without updating its date, by hand or by version 0.6.0, as opposed
-    to being the same as `ours` or an older copy."""
+    """Whether the site's entry `theirs` was changed without updating its date.
+
+    Such a change is made by hand or by version 0.6.0. Return False if the entry is the same as `ours`, or an older
+    copy.
+    """
     if theirs.keys == ours.keys:
         return False
     if theirs.changed_at == ours.changed_at:
@@ -344,8 +368,10 @@ def _conflict_line_number(path: Path) -> int:
 
 
 def _read_entries(path: Path) -> _KeyEntries:
-    """Parse a host-key file into entries by system name. If a git merge has left two entries for a system, the newer
-    one is used."""
+    """Parse a host-key file into entries by system name.
+
+    If a git merge has left two entries for a system, the newer one is used.
+    """
     entries: _KeyEntries = {}
     dates: dict[str, int] = {}
     for number, line in enumerate(_read_lines(path), 1):
@@ -371,8 +397,10 @@ def _read_entries(path: Path) -> _KeyEntries:
 
 
 def _write_if_changed(path: Path, entries: _KeyEntries, mode: int = 0o600) -> None:
-    """Write `entries` to the file atomically, unless it already has them. Each key's comment holds the hardware ids of
-    its machine. Raises `OSError`."""
+    """Write `entries` to the file atomically, unless it already has them.
+
+    Each key's comment holds the hardware ids of its machine. Raises `OSError`.
+    """
     if _read_entries(path) != entries:
         lines = []
         for name, entry in sorted(entries.items()):

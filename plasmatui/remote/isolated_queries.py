@@ -25,8 +25,9 @@ channel too."""
 
 
 async def run_isolated_queries(host: Host, programs: Sequence[Sequence[str]]) -> list[Completed | None]:
-    """Run `programs` as one batch; if that times out, run each again separately. Return the result of each, or None for
-    one that hangs. They run without sudo if the node refuses it.
+    """Run `programs` as one batch; if that times out, run each again separately.
+
+    Return the result of each, or None for one that hangs. They run without sudo if the node refuses it.
 
     timeout(1) on the node would hang too: it waits for its child, and a program that is blocked on a dead disk cannot
     be killed.
@@ -59,12 +60,14 @@ def output_of(done: Completed | None) -> str:
 
 
 def why_failed(program: str, done: Completed | None) -> str:
-    """Return a message that explains an unusable result of `run_isolated_queries`: a timeout, a non-zero exit status,
-    or output that was not understood."""
+    """Return a message that explains an unusable result of `run_isolated_queries`.
+
+    The cause is a timeout, a non-zero exit status, or output that was not understood.
+    """
     if done is None:
         return f"{program} did not answer within {QUERY_TIMEOUT:g} s"
     if done.status == 0:
-        origin = unexpected_answers.not_understood(done.out, f"the output of {program}")
+        origin = unexpected_answers.report_not_understood(done.out, f"the output of {program}")
         return f"the output of {program} is not understood{origin}"
     last_line = last_lines(done.err or done.out)[-1:]
     return clean_line(": ".join((f"{program} ended with status {done.status}", *last_line)), 200)

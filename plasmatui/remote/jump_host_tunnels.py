@@ -1,5 +1,7 @@
-"""Makes TCP ports behind a jump host available as local Unix sockets. The sockets are in a private directory, so other
-users cannot use them."""
+"""Makes TCP ports behind a jump host available as local Unix sockets.
+
+The sockets are in a private directory, so other users cannot use them.
+"""
 
 from __future__ import annotations
 
@@ -20,8 +22,10 @@ _TunnelKey = tuple[str, str, int]
 
 
 class Tunnels:
-    """Forwards local Unix sockets to ports behind jump hosts. Each connection to a socket starts an `ssh -W` over the
-    jump host's shared master connection."""
+    """Forwards local Unix sockets to ports behind jump hosts.
+
+    Each connection to a socket starts an `ssh -W` over the jump host's shared master connection.
+    """
 
     def __init__(self, ssh: Ssh) -> None:
         self._ssh = ssh
@@ -32,8 +36,9 @@ class Tunnels:
         self._ssh_processes: list[subprocess.Popen[bytes]] = []
 
     async def socket_path(self, jump: str, host: str, port: int) -> str:
-        """Return the path of a Unix socket that forwards to `host` and `port` through `jump`. Log in to the jump host
-        and create the socket if needed.
+        """Return the path of a Unix socket that forwards to `host` and `port` through `jump`.
+
+        Log in to the jump host and create the socket if needed.
 
         Raises:
             CommandError: the jump host cannot be used.

@@ -1,5 +1,8 @@
-"""Manages master connections to jump hosts. The OpenSSH client makes the login, so all of ssh_config applies, and a
-master connection that the user opened with a second factor is reused."""
+"""Manages master connections to jump hosts.
+
+The OpenSSH client makes the login, so all of ssh_config applies, and a master connection that the user opened with a
+second factor is reused.
+"""
 
 from __future__ import annotations
 
@@ -56,8 +59,10 @@ class SshCommandLine:
     def for_target(
         cls, target: SshTarget, config: Sequence[str], known_hosts: Sequence[Path], proxy: str = ""
     ) -> SshCommandLine:
-        """Build the `ssh` command line for `target`. `config` has the arguments that select the ssh_config file, and
-        `proxy` is an optional `ProxyCommand`."""
+        """Build the `ssh` command line for `target`.
+
+        `config` has the arguments that select the ssh_config file, and `proxy` is an optional `ProxyCommand`.
+        """
         keys = (os.path.expanduser(target.key), *target.settings.identity_files) if target.key else ()
         settings = (
             *_UNATTENDED_OPTIONS,
@@ -70,13 +75,17 @@ class SshCommandLine:
         return cls((*source, *options, "-l", target.user, "-p", str(target.port)), target.config_host or target.address)
 
     def argv(self, *options: str) -> tuple[str, ...]:
-        """Return the full command line. The extra `options` come first and therefore take precedence, because ssh uses
-        the first value of a setting."""
+        """Return the full command line.
+
+        The extra `options` come first and therefore take precedence, because ssh uses the first value of a setting.
+        """
         return ("ssh", *options, *self.options, "-o", "ControlMaster=no", "--", self.host)
 
     async def succeeds(self, *options: str, command: Sequence[str] = (), seconds: float) -> bool:
-        """Run ssh with `options` and the remote `command`, and return whether it exits with 0. Raises `TimeoutError`
-        after `seconds`, and `OSError` if ssh is missing."""
+        """Run ssh with `options` and the remote `command`, and return whether it exits with 0.
+
+        Raises `TimeoutError` after `seconds`, and `OSError` if ssh is missing.
+        """
         nothing = subprocess.DEVNULL
         process = await asyncio.create_subprocess_exec(
             *self.argv(*options), *command, stdin=nothing, stdout=nothing, stderr=nothing, start_new_session=True
@@ -92,15 +101,19 @@ class SshCommandLine:
 
 @dataclass(frozen=True)
 class JumpHost:
-    """A jump host with an open master connection. `master_log` is the master's log file, or None if the user opened the
-    master."""
+    """A jump host with an open master connection.
+
+    `master_log` is the master's log file, or None if the user opened the master.
+    """
 
     ssh_call: SshCommandLine
     master_log: Path | None = None
 
     def forward_command(self, host: str, port: int) -> str:
-        """Return the `ssh -W` shell command that connects its standard input and output to `host` and `port` through
-        the jump host."""
+        """Return the `ssh -W` shell command that connects to `host` and `port` through the jump host.
+
+        The command connects its standard input and output to that port.
+        """
         return shlex.join(self.ssh_call.argv("-W", f"[{host}]:{port}"))
 
     @property
@@ -110,8 +123,10 @@ class JumpHost:
         return shlex.join((program, "-W", "[%h]:%p", *rest))
 
     def last_failure(self) -> str:
-        """Return why the jump host last failed to open a forwarded connection, or "" if unknown. It is read from the
-        master's log, because only the master receives that message."""
+        """Return why the jump host last failed to open a forwarded connection, or "" if unknown.
+
+        It is read from the master's log, because only the master receives that message.
+        """
         found = _OPEN_FAILED_RE.findall(_read_log(self.master_log)) if self.master_log else []
         return found[-1].strip() if found else ""
 
@@ -153,8 +168,10 @@ class JumpHostControlMasters:
                 raise
 
     async def close(self) -> None:
-        """Tell the engine's master connections to exit when their last session ends. They are not killed, because a
-        build that outlives the engine may be using one."""
+        """Tell the engine's master connections to exit when their last session ends.
+
+        They are not killed, because a build that outlives the engine may be using one.
+        """
         sockets, self._control_sockets = self._control_sockets, {}
         for ssh, socket in sockets.items():
             with contextlib.suppress(OSError, TimeoutError):

@@ -9,13 +9,18 @@ from pathlib import Path
 
 import asyncssh
 
-from plasmatui.base.files import stamp_of
+from plasmatui.base.files import change_stamp_of
 from plasmatui.inventory.inventory import Ssh
 from plasmatui.model.command import CommandError
 from plasmatui.remote.installed_host_keys import HostKeyFile
 from plasmatui.text import clean_line
 
-__all__ = ["HostKeyFile", "KnownHosts", "default_known_hosts", "stamp_of"]  # scripts import two of them from here
+__all__ = [
+    "HostKeyFile",
+    "KnownHosts",
+    "change_stamp_of",
+    "default_known_hosts",
+]  # scripts import two of them from here
 
 
 def default_known_hosts(ssh: Ssh) -> tuple[Path, ...]:
@@ -59,7 +64,7 @@ class KnownHosts:
         Raises:
             CommandError: id "ssh-refused": a file exists but cannot be read.
         """
-        stamp = tuple(stamp_of(path) for path in self._files)
+        stamp = tuple(change_stamp_of(path) for path in self._files)
         if self._file_stamps != stamp:
             keys = asyncssh.SSHKnownHosts()
             skipped: list[str] = []

@@ -1,5 +1,7 @@
-"""The command that asks systemd-networkd and lldpd on a node for their LLDP neighbours, and the parsers of its
-output."""
+"""The command that asks systemd-networkd and lldpd on a node for their LLDP neighbours.
+
+This module also has the parsers of its output.
+"""
 
 from __future__ import annotations
 
@@ -37,8 +39,10 @@ _NETWORKCTL_COLUMNS: Final = ("LINK", "CHASSIS-ID", "SYSTEM-NAME", "CAPS", "PORT
 
 
 def parse_switch_ports(output: str) -> list[SwitchPort]:
-    """Parse the output of `LLDP_ARGV` into the switch ports that the node's NICs are connected to. Output that is not
-    understood is ignored."""
+    """Parse the output of `LLDP_ARGV` into the switch ports that the node's NICs are connected to.
+
+    Output that is not understood is ignored.
+    """
     sections = re.split(r"^--\n", output, flags=re.MULTILINE)
     if len(sections) != 3:
         return []
@@ -76,8 +80,11 @@ def _parse_networkctl_json(text: str) -> Iterator[SwitchPort]:
 
 
 def _parse_networkctl_table(text: str) -> Iterator[SwitchPort]:
-    """Parse the table of `networkctl lldp` into switch ports. Cells are cut at the positions of the headings, which
-    works because networkctl escapes everything except printable ASCII."""
+    """Parse the table of `networkctl lldp` into switch ports.
+
+    Cells are cut at the positions of the headings, which works because networkctl escapes everything except printable
+    ASCII.
+    """
     header, *rows = text.partition("\n\n")[0].splitlines()
     starts = [header.index(column) for column in _NETWORKCTL_COLUMNS]
     for row in rows:

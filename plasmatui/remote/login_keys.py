@@ -17,7 +17,7 @@ from typing import Any, Final, TypeVar
 import asyncssh
 from asyncssh.sk import sk_available
 
-from plasmatui.base.files import stamp_of
+from plasmatui.base.files import change_stamp_of
 from plasmatui.paths import agents
 from plasmatui.remote.connection_errors import ConnectError, ConnectFailure
 from plasmatui.remote.target import SshTarget
@@ -105,8 +105,9 @@ def check_inventory_key(target: SshTarget) -> None:
 
 @contextlib.asynccontextmanager
 async def open_login_keys(target: SshTarget, agent: LoginAgent | None) -> AsyncIterator[list[asyncssh.SSHKeyPair]]:
-    """Yield the key pairs to offer, in order. The connection to the SSH agent stays open until the block ends, so that
-    its keys can sign.
+    """Yield the key pairs to offer, in order.
+
+    The connection to the SSH agent stays open until the block ends, so that its keys can sign.
 
     Raises:
         ConnectError: the key that the inventory names cannot be used.
@@ -123,8 +124,11 @@ async def open_login_keys(target: SshTarget, agent: LoginAgent | None) -> AsyncI
 
 
 def _keys_in_offer_order(target: SshTarget, agent_keys: dict[bytes, asyncssh.SSHKeyPair]) -> list[asyncssh.SSHKeyPair]:
-    """Return the login keys in the order in which they are offered: certificates, the inventory's key, identity files
-    that the agent also holds, the agent's other keys, and the remaining identity files."""
+    """Return the login keys in the order in which they are offered.
+
+    The order is certificates, the inventory's key, identity files that the agent also holds, the agent's other keys,
+    and the remaining identity files.
+    """
     identities = _identity_files_of(target)
     if target.key and identities[0].private_key is None and identities[0].public_blob not in agent_keys:
         raise _unusable_key_error(target, identities[0])
@@ -173,9 +177,11 @@ def _is_security_key(key: asyncssh.SSHKey | asyncssh.SSHKeyPair) -> bool:
 
 
 def _read_cached(reader: Callable[[str], T], path: str) -> T | str:
-    """Parse the file at `path` with `reader`, and return the result, or an error message if that fails. The result is
-    cached until the file changes."""
-    found: T | str = _parse_key_file(reader, path, stamp_of(Path(path)))  # type: ignore[assignment]
+    """Parse the file at `path` with `reader`, and return the result, or an error message if that fails.
+
+    The result is cached until the file changes.
+    """
+    found: T | str = _parse_key_file(reader, path, change_stamp_of(Path(path)))  # type: ignore[assignment]
     return found
 
 

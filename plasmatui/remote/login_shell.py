@@ -13,8 +13,9 @@ _MAX_QUOTED_LINES = 2
 
 
 class CommandNotRunError(CommandError):
-    """The login shell ended without running the command: it is nologin or cannot fork, the password has expired, or
-    sshd forces another command.
+    """The login shell ended without running the command.
+
+    The shell is nologin or cannot fork, the password has expired, or sshd forces another command.
 
     Attributes:
         is_unexplained: the node printed nothing, as when a session is ended from outside.

@@ -28,9 +28,11 @@ _RANGE_RE: Final = re.compile(r"([\d./]+)(?:-([\d.]+))?")
 
 
 async def read_source_address(host: Host, address: str) -> IPv4Address | None:
-    """Return the source address that the node sees when this host connects to its `address`, or None if unknown. Raises
-    `CommandError`."""
-    with sent_commands.listening(None):
+    """Return the source address that the node sees when this host connects to its `address`, or None if unknown.
+
+    Raises `CommandError`.
+    """
+    with sent_commands.reporting_commands_to(None):
         # sudo drops the variable.
         ran = await host.run(("printenv", "SSH_CONNECTION"), timeout=QUERY_TIMEOUT, sudo=False)
     login = as_ipv4(decode(ran.out).partition(" ")[0])
@@ -46,8 +48,10 @@ async def read_source_address(host: Host, address: str) -> IPv4Address | None:
 async def read_source_addresses(
     inventory: Inventory, nodes: Iterable[str], host_of: Callable[[str], Host]
 ) -> dict[str, IPv4Address]:
-    """Return, for each node, the source address that it sees when this host connects to its services. Nodes that do not
-    answer in time, and loopback addresses, are omitted."""
+    """Return, for each node, the source address that it sees when this host connects to its services.
+
+    Nodes that do not answer in time, and loopback addresses, are omitted.
+    """
 
     async def read(node: str) -> IPv4Address | None:
         try:
@@ -62,16 +66,21 @@ async def read_source_addresses(
 
 
 async def read_firewall_allow_list(host: Host, port: int) -> frozenset[IPv4Network]:
-    """Read the node's nftables ruleset, and return the source networks that may connect to TCP `port`
-    (`parse_allow_list`). Raises `CommandError`."""
-    with sent_commands.listening(None):
+    """Read the node's nftables ruleset, and return the source networks that may connect to TCP `port`.
+
+    See `parse_allow_list`. Raises `CommandError`.
+    """
+    with sent_commands.reporting_commands_to(None):
         ran = await host.run(("nft", "--stateless", "list", "ruleset"), timeout=QUERY_TIMEOUT, check=True)
     return await asyncio.to_thread(parse_allow_list, decode(ran.out), port)
 
 
 def parse_allow_list(ruleset: str, port: int) -> frozenset[IPv4Network]:
-    """Return the source networks that plasmatui's generated accept rules allow on TCP `port`. Return an empty set if
-    any drop or reject rule names that port, because such a rule may also block the allowed networks."""
+    """Return the source networks that plasmatui's generated accept rules allow on TCP `port`.
+
+    Return an empty set if any drop or reject rule names that port, because such a rule may also block the allowed
+    networks.
+    """
     sources: set[IPv4Network] = set()
     table = ""
     try:

@@ -11,7 +11,7 @@ from typing import Final
 
 import asyncssh
 
-from plasmatui.base.quoting import for_login_shell
+from plasmatui.base.quoting import quote_for_login_shell
 from plasmatui.inventory.inventory import Ssh
 from plasmatui.model.command import CommandError, CommandStream
 from plasmatui.remote.channel import CLOSE_TIMEOUT
@@ -26,8 +26,10 @@ _STDERR_TAIL_BYTES: Final = 4096
 
 
 class Connections:
-    """Keeps one SSH connection to each host that is not a node. `ssh` gives the user and key. Hosts are
-    `[user@]host[:port]` or aliases from ssh_config."""
+    """Keeps one SSH connection to each host that is not a node.
+
+    `ssh` gives the user and key. Hosts are `[user@]host[:port]` or aliases from ssh_config.
+    """
 
     def __init__(
         self, ssh: Ssh, *, known_hosts: Sequence[Path] | None = None, connect_timeout: float = CONNECT_LIMIT
@@ -61,12 +63,14 @@ class HostCommands:
         self.name = host
 
     async def run(self, argv: Sequence[str]) -> CommandStream:
-        """Start a program on the host, and return the stream of its output. The arguments are quoted, because sshd
-        passes them to the user's shell."""
+        """Start a program on the host, and return the stream of its output.
+
+        The arguments are quoted, because sshd passes them to the user's shell.
+        """
         connection = await self._connections.connection(self.name)
         stream = _SshCommandStream(self.name)
         try:
-            channel, _ = await connection.create_session(lambda: stream, for_login_shell(argv), encoding=None)
+            channel, _ = await connection.create_session(lambda: stream, quote_for_login_shell(argv), encoding=None)
         except (asyncssh.Error, OSError) as error:
             raise CommandError(
                 "ssh-lost", f"ssh to {self.name}: {clean_line(str(error), 200)}; the connection is opened again"
@@ -76,8 +80,10 @@ class HostCommands:
 
 
 class _SshCommandStream(asyncssh.SSHClientSession[bytes]):
-    """The output stream of a remote program. It receives bytes by callback, and pauses the program while more than
-    `_MAX_BUFFERED_BYTES` are unread."""
+    """The output stream of a remote program.
+
+    It receives bytes by callback, and pauses the program while more than `_MAX_BUFFERED_BYTES` are unread.
+    """
 
     def __init__(self, host: str) -> None:
         self.channel: asyncssh.SSHClientChannel[bytes] | None = None

@@ -53,8 +53,10 @@ class OutputRelay:
         self._wakeup.set()
 
     async def feed_sink(self) -> None:
-        """Pass buffered output to the sink until `close` is called. If the sink raises an exception, the program is
-        ended too."""
+        """Pass buffered output to the sink until `close` is called.
+
+        If the sink raises an exception, the program is ended too.
+        """
         try:
             while True:
                 self._wakeup.clear()

@@ -1,5 +1,6 @@
-"""Reads the kernel settings that decide whether a node reboots automatically after a panic or a hang: `kernel.panic`,
-the crash kernel and the watchdogs.
+"""Reads the kernel settings that decide whether a node reboots automatically after a panic or a hang.
+
+These are `kernel.panic`, the crash kernel and the watchdogs.
 
 Only sysfs is read. Opening a watchdog's device would arm it (Linux, Documentation/watchdog/watchdog-api.rst).
 """
@@ -60,8 +61,10 @@ class Watchdog:
 
 @dataclass(frozen=True)
 class AutoRebootSettings:
-    """The settings that decide whether a node reboots after a panic or a hang. `panic_timeout` is the seconds from a
-    panic to the reboot: 0 means never, and a negative value means at once."""
+    """The settings that decide whether a node reboots after a panic or a hang.
+
+    `panic_timeout` is the seconds from a panic to the reboot: 0 means never, and a negative value means at once.
+    """
 
     panic_timeout: int
     has_crash_kernel: bool = False
@@ -69,8 +72,10 @@ class AutoRebootSettings:
 
 
 async def read_auto_reboot_settings(host: Host) -> AutoRebootSettings | None:
-    """Read a node's panic timeout, crash kernel and watchdogs. Return None if it does not report them. Raises
-    `CommandError`."""
+    """Read a node's panic timeout, crash kernel and watchdogs.
+
+    Return None if it does not report them. Raises `CommandError`.
+    """
     (done,) = await run_isolated_queries(host, (SETTINGS_ARGV,))
     return parse_auto_reboot_settings(output_of(done))
 

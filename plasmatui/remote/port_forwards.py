@@ -1,5 +1,7 @@
-"""Forwards TCP ports over SSH to local Unix sockets. The sockets are in a private directory, so other users cannot use
-them."""
+"""Forwards TCP ports over SSH to local Unix sockets.
+
+The sockets are in a private directory, so other users cannot use them.
+"""
 
 from __future__ import annotations
 
@@ -31,8 +33,10 @@ RemotePortConnector: TypeAlias = Callable[[], contextlib.AbstractAsyncContextMan
 
 @contextlib.asynccontextmanager
 async def connect_from_node(hosts: Hosts, node: str, address: str, port: int) -> AsyncIterator[tuple[_Reader, _Writer]]:
-    """Open a TCP connection from the node to `address` and `port` by SSH port forwarding, and yield its reader and
-    writer. Raises `CommandError` or `OSError`."""
+    """Open a TCP connection from the node to `address` and `port` by SSH port forwarding.
+
+    Yield its reader and writer. Raises `CommandError` or `OSError`.
+    """
     connection = await hosts.system(node).connection()
     try:
         async with asyncio.timeout(_OPEN_TIMEOUT):
@@ -51,8 +55,10 @@ async def connect_from_node(hosts: Hosts, node: str, address: str, port: int) ->
 async def connect_from_jump_host(
     hosts: Hosts, via: SshTarget, address: str, port: int
 ) -> AsyncIterator[tuple[_Reader, _Writer]]:
-    """Open a TCP connection from the jump host `via` to `address` and `port`, and yield its reader and writer. `ssh -W`
-    does not confirm success, so a failure is raised only when the block ends."""
+    """Open a TCP connection from the jump host `via` to `address` and `port`, and yield its reader and writer.
+
+    `ssh -W` does not confirm success, so a failure is raised only when the block ends.
+    """
     jump = await hosts.open_jump_host(via)
     ours, theirs = socket.socketpair()
     with contextlib.closing(Transport(ours)) as transport, tempfile.TemporaryFile() as errors:
@@ -75,8 +81,10 @@ async def connect_from_jump_host(
 
 
 class PortForward:
-    """Listens on the Unix socket `socket_path`, and relays each connection to a remote port. `last_error` is the most
-    recent failure to reach that port."""
+    """Listens on the Unix socket `socket_path`, and relays each connection to a remote port.
+
+    `last_error` is the most recent failure to reach that port.
+    """
 
     def __init__(self, path: str, connect: RemotePortConnector) -> None:
         self.socket_path = path

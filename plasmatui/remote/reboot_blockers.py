@@ -1,5 +1,8 @@
-"""Finds the work on a node that a reboot would interrupt: shutdown inhibitors, package managers, and the processes of
-`reboot --run`. It only reads, and takes no lock."""
+"""Finds the work on a node that a reboot would interrupt.
+
+This covers shutdown inhibitors, package managers, and the processes of `reboot --run`. The module only reads, and takes
+no lock.
+"""
 
 from __future__ import annotations
 
@@ -80,8 +83,9 @@ _ESCAPE_RE: Final = re.compile(rb"\\(?:x([0-9a-f]{2})|([0-3][0-7]{2})|(.))")
 
 
 async def read_blockers(host: Host, timeout: float) -> tuple[Blocker, ...]:
-    """Return the inhibitors, package managers and commands that a reboot of the node would interrupt now. sudo is used,
-    because only root sees other users' locks.
+    """Return the inhibitors, package managers and commands that a reboot of the node would interrupt now.
+
+    sudo is used, because only root sees other users' locks.
 
     Raises:
         CommandError: the node is unreachable, or no blocker was found but one of the queries failed.
@@ -134,8 +138,10 @@ def _command_blockers(output: bytes) -> Iterator[Blocker]:
 
 
 def _parse_inhibitors(output: bytes) -> list[Blocker] | None:
-    """Parse busctl's ListInhibitors output into the inhibitors that block a shutdown. Return None if the output is
-    missing or incomplete."""
+    """Parse busctl's ListInhibitors output into the inhibitors that block a shutdown.
+
+    Return None if the output is missing or incomplete.
+    """
     answer = _INHIBITOR_LIST_RE.search(output)
     rows = _INHIBITOR_RE.findall(answer[2]) if answer else []
     if answer is None or len(rows) != int(answer[1]):
@@ -149,7 +155,9 @@ def _parse_inhibitors(output: bytes) -> list[Blocker] | None:
 
 def _lock_holders(output: bytes) -> Iterator[Blocker]:
     """Yield a blocker for each process in lslocks' `output` that holds a write lock on one of `UPGRADE_LOCK_FILES`.
-    Readers, such as `rpm -q`, are ignored."""
+
+    Readers, such as `rpm -q`, are ignored.
+    """
     seen = set()
     for line in sorted(output.splitlines()):
         fields = line.split(b" ")
@@ -176,8 +184,10 @@ def _running_upgrades(output: bytes) -> Iterator[Blocker]:
 
 
 def _decode_escaped(escaped: bytes) -> str:
-    """Decode the C escapes of busctl and the hexadecimal escapes of lslocks, and return text that is safe to
-    display."""
+    """Decode the C escapes of busctl and the hexadecimal escapes of lslocks.
+
+    Return text that is safe to display.
+    """
     return clean_line(decode(_ESCAPE_RE.sub(_unescape_match, escaped)), MAX_TEXT_CHARS)
 
 

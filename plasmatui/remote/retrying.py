@@ -21,8 +21,11 @@ if TYPE_CHECKING:
 async def run_with_retries(
     host: Host, argv: Sequence[str], *, timeout: float, check: bool = False, **options: Any
 ) -> Completed:
-    """Run a program as `Host.run` does, and retry if the connection is lost, systemd is unavailable, or it fails
-    without output. It must be safe to run twice."""
+    """Run a program as `Host.run` does, with retries.
+
+    Retry if the connection is lost, systemd is unavailable, or the program fails without output. It must be safe to run
+    twice.
+    """
 
     async def attempt() -> Completed:
         if has_unexplained_failure(ran := await host.run(argv, timeout=timeout, **options)):

@@ -18,12 +18,14 @@ CHANNEL_WAIT_TIMEOUT: Final = 60.0
 
 
 class SharedConnection:
-    """An SSH connection that at most `max_channels` programs use at a time. It counts the running and waiting ones, so
-    that it can close when idle."""
+    """An SSH connection that at most `max_channels` programs use at a time.
 
-    def __init__(self, opened: AuthenticatedConnection, max_channels: int) -> None:
-        self.connection = opened.connection
-        self.host_key_checker = opened.host_key_checker
+    It counts the running and waiting ones, so that it can close when idle.
+    """
+
+    def __init__(self, connection: AuthenticatedConnection, max_channels: int) -> None:
+        self.connection = connection.connection
+        self.host_key_checker = connection.host_key_checker
         self._max_channels = max_channels
         self._channel_slots = asyncio.Semaphore(max_channels)
         self._program_count = 0
@@ -58,8 +60,10 @@ class SharedConnection:
             self._close_if_idle()
 
     async def run_in_background(self, command: str, running: RunningProgram, first_input: bytes) -> None:
-        """Run a low-priority program until it ends. It takes no channel slot, and is ended if another program needs its
-        SSH session. See `Host.run_in_background`."""
+        """Run a low-priority program until it ends.
+
+        It takes no channel slot, and is ended if another program needs its SSH session. See `Host.run_in_background`.
+        """
         self._background_programs.add(running)
         try:
             with contextlib.suppress(asyncssh.Error, OSError):

@@ -50,8 +50,10 @@ def last_entry_argv(boot_id: str) -> tuple[str, ...]:
 
 
 async def read_shutdown_evidence(host: Host, boot_id: str) -> ShutdownEvidence:
-    """Return whether the node's journal shows that the boot `boot_id` ended with a clean shutdown. Raises
-    `CommandError` if the connection fails."""
+    """Return whether the node's journal shows that the boot `boot_id` ended with a clean shutdown.
+
+    Raises `CommandError` if the connection fails.
+    """
     boot = _boot_id_match(boot_id)
     if boot is None:
         return ShutdownEvidence.UNKNOWN
@@ -68,7 +70,9 @@ async def read_shutdown_evidence(host: Host, boot_id: str) -> ShutdownEvidence:
 
 async def why_shutdown_is_not_recorded(host: Host) -> str:
     """Return the reason why the node's journal will not show whether the current boot ends cleanly, or "" if it will.
-    Raises `CommandError`."""
+
+    Raises `CommandError`.
+    """
     of_this_boot = (*_JOURNALCTL_ARGV, "--boot", *_SYSTEMD_INFO_MATCHES)
     questions = (of_this_boot, (*of_this_boot, f"--directory={_PERSISTENT_JOURNAL_DIR}"), JOURNAL_FILE_SYSTEM_ARGV)
     anywhere, persistent, file_system = await run_isolated_queries(host, questions)

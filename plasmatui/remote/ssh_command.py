@@ -8,14 +8,16 @@ from pathlib import Path
 from typing import Final
 
 from plasmatui.inventory.catalogue import DEFAULT_SSH_PORT
-from plasmatui.remote.target import Role, SshTarget
+from plasmatui.remote.target import SshTarget, TargetRole
 
 _USER_KNOWN_HOSTS: Final = "~/.ssh/known_hosts"
 
 
 class BatchScript(tuple[str, ...]):
-    """The argv of the shell script that runs a batch of `programs`. The script prints the random `marker` after each
-    program."""
+    """The argv of the shell script that runs a batch of `programs`.
+
+    The script prints the random `marker` after each program.
+    """
 
     marker = ""
     programs: Sequence[Sequence[str]] = ()
@@ -48,7 +50,7 @@ def build_ssh_argv(
     elif keys is not None:
         options = [f"HostKeyAlias={target.host_key_name}", f"UserKnownHostsFile={_quote_path(keys)}"]
         options += ["GlobalKnownHostsFile=/dev/null", "StrictHostKeyChecking=yes"]
-    elif target.role is Role.INSTALLER:  # it has a new key at each boot, so a remembered one would not match
+    elif target.role is TargetRole.INSTALLER:  # it has a new key at each boot, so a remembered one would not match
         options = ["UserKnownHostsFile=/dev/null", *(["StrictHostKeyChecking=accept-new"] if accept else [])]
     elif site:
         options = [f"UserKnownHostsFile={_USER_KNOWN_HOSTS} {_quote_path(site)}"]

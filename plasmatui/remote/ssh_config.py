@@ -1,5 +1,7 @@
-"""Reads the user's ssh_config settings for a host by running `ssh -G`, so that `Match`, `Include` and future keywords
-work exactly as in ssh."""
+"""Reads the user's ssh_config settings for a host by running `ssh -G`.
+
+In this way, `Match`, `Include` and future keywords work exactly as in ssh.
+"""
 
 from __future__ import annotations
 
@@ -17,7 +19,7 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import Final
 
-from plasmatui.base.files import stamp_of
+from plasmatui.base.files import change_stamp_of
 from plasmatui.text import clean_line
 
 CONFIG_ENV_VARIABLE: Final = "PLASMATUI_SSH_CONFIG"
@@ -51,8 +53,9 @@ _ENV_REFERENCE_RE: Final = re.compile(r"\$\{(\w+)\}")
 
 @dataclass(frozen=True)
 class HostKeyRules:
-    """The ssh_config settings that decide which host keys are trusted, apart from the known_hosts files. An empty value
-    means not set.
+    """The ssh_config settings that decide which host keys are trusted, apart from the known_hosts files.
+
+    An empty value means not set.
 
     Attributes:
         revoked_key_files: files of `RevokedHostKeys`. known_hosts_command: `KnownHostsCommand`. min_rsa_bits:
@@ -72,8 +75,9 @@ class HostKeyRules:
 
 @dataclass(frozen=True)
 class HostSettings:
-    """The settings of ssh_config(5) that decide which machine is reached, and with which login. An empty value means
-    not set.
+    """The settings of ssh_config(5) that decide which machine is reached, and with which login.
+
+    An empty value means not set.
 
     Attributes:
         identity_files, certificate_files, identity_agent, proxy_command: as ssh prints them, with tokens; see
@@ -104,8 +108,9 @@ class HostSettings:
 
 
 class SshConfig:
-    """Looks up and caches the ssh_config settings of each host on first use. `ssh -G` is not run at all if no config
-    file has a setting that plasmatui uses.
+    """Looks up and caches the ssh_config settings of each host on first use.
+
+    `ssh -G` is not run at all if no config file has a setting that plasmatui uses.
 
     Args:
         file: as `Ssh.config`.
@@ -148,11 +153,13 @@ class SshConfig:
         return ("-F", own if os.path.exists(own) else _SYSTEM_CONFIG_FILE)  # ssh ignores HOME
 
     def _invalidate_if_stale(self) -> None:
-        """Clear the cache and scan the config files again if one has changed, or if the cache is older than
-        `CACHE_MAX_AGE`."""
+        """Clear the cache and scan the config files again if the cache is stale.
+
+        It is stale if a config file has changed, or if it is older than `CACHE_MAX_AGE`.
+        """
         if self.file == "none":
             return
-        unchanged = all(stamp_of(Path(path)) == stamp for path, stamp in self._file_stamps.items())
+        unchanged = all(change_stamp_of(Path(path)) == stamp for path, stamp in self._file_stamps.items())
         if unchanged and time.monotonic() < self._read_at + CACHE_MAX_AGE:
             return
         self._settings_cache, self._file_stamps, self._has_relevant_settings, self._read_at = (
@@ -166,7 +173,7 @@ class SshConfig:
         for path, base in files:
             if path in self._file_stamps or len(self._file_stamps) >= _MAX_CONFIG_FILES:
                 continue
-            self._file_stamps[path] = stamp_of(Path(path))
+            self._file_stamps[path] = change_stamp_of(Path(path))
             text = _read_text_or_empty(path)
             self._has_relevant_settings |= _RELEVANT_KEYWORD_RE.search(text) is not None
             for line in _INCLUDE_RE.findall(text):
@@ -241,8 +248,10 @@ def parse_settings(output: str) -> HostSettings:
 
 
 def expand_tokens(text: str, tokens: Mapping[str, str]) -> str:
-    """Expand the `%` tokens of ssh_config(5) in `text`. `tokens` gives the host-specific values, such as `h` and
-    `p`."""
+    """Expand the `%` tokens of ssh_config(5) in `text`.
+
+    `tokens` gives the host-specific values, such as `h` and `p`.
+    """
     host = socket.gethostname()
     local = {"%": "%", "d": os.path.expanduser("~"), "i": str(os.getuid()), "l": host, "L": host.partition(".")[0]}
     known = {**local, "u": local_user(), **tokens}

@@ -1,5 +1,7 @@
-"""Completes an SSH target from the user's ssh_config. The inventory takes precedence, and ssh_config fills in the
-rest."""
+"""Completes an SSH target from the user's ssh_config.
+
+The inventory takes precedence, and ssh_config fills in the rest.
+"""
 
 from __future__ import annotations
 
@@ -10,15 +12,17 @@ from typing import Final
 
 from plasmatui.remote.connection_errors import ConnectError, ConnectFailure
 from plasmatui.remote.ssh_config import HostSettings, SshConfig, expand_path, expand_tokens, local_user
-from plasmatui.remote.target import Role, SshTarget, other_host_target
+from plasmatui.remote.target import SshTarget, TargetRole, other_host_target
 from plasmatui.remote.target_settings import find_settings, jump_hosts_of
 
 MAX_JUMPS: Final = 8
 
 
 class TargetResolver:
-    """Merges SSH targets from the inventory with ssh_config. asyncssh and the ssh that nix runs both use only the
-    merged result, so they cannot disagree."""
+    """Merges SSH targets from the inventory with ssh_config.
+
+    asyncssh and the ssh that nix runs both use only the merged result, so they cannot disagree.
+    """
 
     def __init__(self, config: SshConfig) -> None:
         self.config = config
@@ -37,7 +41,7 @@ class TargetResolver:
             settings=settings,
             defaulted_fields=frozenset(),
         )
-        if target.role is not Role.INSTALLER:  # the settings describe the installed system
+        if target.role is not TargetRole.INSTALLER:  # the settings describe the installed system
             user = await self._resolve_user(target, settings)
             port = settings.port if "port" in target.defaulted_fields else None
             found = replace(found, user=user, port=port or target.port, sudo=user != "root" and target.sudo)
@@ -74,19 +78,25 @@ class TargetResolver:
 
 
 def _last_jump_target(target: SshTarget, jump: str) -> SshTarget:
-    """Return the target for the last hop in `jump` (`[user@]host[:port],...`). The earlier hops become its own jump
-    hosts."""
+    """Return the target for the last hop in `jump` (`[user@]host[:port],...`).
+
+    The earlier hops become its own jump hosts.
+    """
     before, _, last = jump.rpartition(",")
     gate = other_host_target(last.removeprefix("ssh://"), target.jump_user, target.key, prefer_config_user=True)
     unset = gate.defaulted_fields - {"jump"} if before else gate.defaulted_fields
     # A jump host of ssh's settings is exactly `ssh NAME`, and so are those before it.
-    from_ssh = "jump" in target.defaulted_fields or (target.role is Role.OTHER and "address" in target.defaulted_fields)
+    from_ssh = "jump" in target.defaulted_fields or (
+        target.role is TargetRole.OTHER and "address" in target.defaulted_fields
+    )
     return replace(gate, jump=before, defaulted_fields=unset | {"address"} if from_ssh else unset)
 
 
 def _expand_settings(target: SshTarget, *, has_inventory_route: bool) -> HostSettings:
-    """Return the target's ssh_config settings with tokens and paths expanded, and missing files dropped. With
-    `has_inventory_route`, the inventory sets the jump host, so `ProxyJump` and `ProxyCommand` are cleared."""
+    """Return the target's ssh_config settings with tokens and paths expanded, and missing files dropped.
+
+    With `has_inventory_route`, the inventory sets the jump host, so `ProxyJump` and `ProxyCommand` are cleared.
+    """
     settings, tokens = target.settings, target.config_tokens
 
     def files(names: tuple[str, ...]) -> tuple[str, ...]:
@@ -96,7 +106,7 @@ def _expand_settings(target: SshTarget, *, has_inventory_route: bool) -> HostSet
     quoted = {token: shlex.quote(value) for token, value in tokens.items()}
     return replace(
         settings,
-        identity_files=() if target.key and target.role is not Role.OTHER else files(settings.identity_files),
+        identity_files=() if target.key and target.role is not TargetRole.OTHER else files(settings.identity_files),
         certificate_files=files(settings.certificate_files),
         extra_known_hosts=files(settings.extra_known_hosts),
         host_key_rules=replace(

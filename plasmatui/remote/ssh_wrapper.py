@@ -1,5 +1,8 @@
-"""Writes the `ssh` wrapper script that nix and nixos-anywhere run. It reaches a node exactly as the engine did: same
-address, jump hosts and keys, and only the host key that the engine has just accepted."""
+"""Writes the `ssh` wrapper script that nix and nixos-anywhere run.
+
+It reaches a node exactly as the engine did: same address, jump hosts and keys, and only the host key that the engine
+has just accepted.
+"""
 
 from __future__ import annotations
 
@@ -13,14 +16,14 @@ from typing import Final
 
 from plasmatui.base.files import write_atomic
 from plasmatui.model.command import CommandError
-from plasmatui.remote.connection_opener import Route
+from plasmatui.remote.connection_opener import ConnectionRoute
 from plasmatui.remote.jump_hosts import quote_config_value
 
 SERVER_ALIVE_INTERVAL: Final = 15
 """Seconds between two keep-alive messages of an SSH connection. It is closed after four without an answer."""
 
 
-def write_wrapper(directory: Path, route: Route, path: str, later_port: int | None = None) -> None:
+def write_wrapper(directory: Path, route: ConnectionRoute, path: str, later_port: int | None = None) -> None:
     """Write the program `ssh` and its files into a private directory, which the caller puts first in PATH.
 
     nixos-anywhere, its ssh-copy-id and nix find ssh by PATH (their packages add their own ssh at the end). Options of
@@ -57,7 +60,7 @@ def write_wrapper(directory: Path, route: Route, path: str, later_port: int | No
         )
 
 
-def _ssh_options(route: Route, known_hosts: Path) -> list[tuple[str, str]]:
+def _ssh_options(route: ConnectionRoute, known_hosts: Path) -> list[tuple[str, str]]:
     target, settings = route.target, route.target.settings
     proxy = route.jump.proxy_command if route.jump else settings.proxy_command.replace("%", "%%")
     keys = ((os.path.expanduser(target.key),) if target.key else ()) + settings.identity_files

@@ -1,5 +1,7 @@
-"""Builds the command prefix for sudo or a replacement such as doas, and distinguishes its refusal from a failure of the
-command."""
+"""Builds the command prefix for sudo or a replacement such as doas.
+
+It also distinguishes a refusal by that program from a failure of the command.
+"""
 
 from __future__ import annotations
 
@@ -14,8 +16,10 @@ _REFUSAL_PREFIXES: Final = (*(f"{name}: " for name in _KNOWN_SUDO_PROGRAMS), "So
 
 
 def sudo_prefix(sudo: bool | str) -> tuple[str, ...]:
-    """Return the command prefix for the inventory's `sudo` setting. sudo, sudo-rs and doas get `-n`, so that they never
-    prompt for a password."""
+    """Return the command prefix for the inventory's `sudo` setting.
+
+    The programs sudo, sudo-rs and doas get `-n`, so that they never prompt for a password.
+    """
     argv = sudo.split() if isinstance(sudo, str) else ["sudo"]
     return (*argv, "-n", "--") if argv[-1].rpartition("/")[2] in _KNOWN_SUDO_PROGRAMS else tuple(argv)
 

@@ -65,14 +65,18 @@ Symlinks = dict[str, tuple[float, str]]
 
 
 def sudo_option_for_query(host: Host) -> bool | None:
-    """Return the `sudo` argument of `Host.run` for a query that is useful even without root: False if sudo has refused
-    `read_facts` on this host, else None (the inventory decides)."""
+    """Return the `sudo` argument of `Host.run` for a query that is useful even without root.
+
+    It is False if sudo has refused `read_facts` on this host, else None (the inventory decides).
+    """
     return False if host in _HOSTS_REFUSING_SUDO else None
 
 
 async def read_facts(host: Host, *, require_quiet_shell: bool = False) -> tuple[Identity, SystemFacts]:
-    """Read the machine's identity and the facts of its running system. sudo is used where available, because only root
-    can read the UUID. With `require_quiet_shell`, a login shell that prints text is an error.
+    """Read the machine's identity and the facts of its running system.
+
+    sudo is used where available, because only root can read the UUID. With `require_quiet_shell`, a login shell that
+    prints text is an error.
 
     Raises:
         CommandError: it cannot be reached, or its answer is not understood.
@@ -98,7 +102,7 @@ def facts_from_result(node: str, ran: Completed) -> tuple[Identity, SystemFacts]
     output = ran.out.decode(errors="replace")
     if (found := parse_facts(output, time.time())) is None:
         shown = clean_line(script_errors_of(ran) or output, 120)
-        origin = unexpected_answers.not_understood(ran.out, "a part is missing")
+        origin = unexpected_answers.report_not_understood(ran.out, "a part is missing")
         raise CommandError("command-failed", f"{node}: what it runs cannot be read: {shown or 'no output'}{origin}")
     return found
 
@@ -160,8 +164,10 @@ def parse_facts(output: str, at: float) -> tuple[Identity, SystemFacts] | None:
 
 
 def toplevel_of_init(init: str) -> str:
-    """Return the NixOS system's store path, given the resolved path of its `init`. Return "" if that is not in the Nix
-    store."""
+    """Return the NixOS system's store path, given the resolved path of its `init`.
+
+    Return "" if that is not in the Nix store.
+    """
     return init.removesuffix("/init") if re.fullmatch(r"/nix/store/[^/\s]+/init", init) else ""
 
 
@@ -180,8 +186,10 @@ def _find_specialisation(running: str, *parents: tuple[str, list[str]]) -> tuple
 
 
 def _is_in_newer_profile(system: str, links: Symlinks) -> bool:
-    """Whether `system` is the current generation of a named profile (in `system-profiles`) that was updated no earlier
-    than the system profile."""
+    """Whether `system` is the current generation of a newer named profile (in `system-profiles`).
+
+    A profile counts as newer if it was updated no earlier than the system profile.
+    """
 
     def current(profile: str) -> tuple[float, str]:
         name = links.get(profile, (0.0, ""))[1].rpartition("/")[2]

@@ -11,9 +11,12 @@ from plasmatui.model.command import CommandError
 from plasmatui.remote.ssh_config import HostSettings
 
 
-class Role(enum.StrEnum):
-    """Which system an SSH target is: a node's installer or its installed system. Both may answer at the same address,
-    with different host keys. `OTHER` is a host that is not a node, such as a jump host or a log host."""
+class TargetRole(enum.StrEnum):
+    """Which system an SSH target is: a node's installer or its installed system.
+
+    Both may answer at the same address, with different host keys. `OTHER` is a host that is not a node, such as a jump
+    host or a log host.
+    """
 
     INSTALLER = "installer"
     SYSTEM = "system"
@@ -22,8 +25,9 @@ class Role(enum.StrEnum):
 
 @dataclass(frozen=True)
 class SshTarget:
-    """The SSH address and login of a node's installer or installed system. It is built from the inventory, then
-    completed from ssh_config by `ssh_target_completion.TargetResolver`.
+    """The SSH address and login of a node's installer or installed system.
+
+    It is built from the inventory, then completed from ssh_config by `ssh_target_completion.TargetResolver`.
 
     Attributes:
         key: the inventory's private key file. sudo: used unless the user is root; a string names the program.
@@ -36,7 +40,7 @@ class SshTarget:
     """
 
     node: str
-    role: Role
+    role: TargetRole
     address: str
     port: int
     user: str
@@ -53,8 +57,10 @@ class SshTarget:
 
     @property
     def host_key_name(self) -> str:
-        """The name under which the engine's host-key file lists this system. It is not the address, because a system
-        keeps its key when its address changes."""
+        """The name under which the engine's host-key file lists this system.
+
+        It is not the address, because a system keeps its key when its address changes.
+        """
         return host_key_name(self.node, self.role)
 
     @property
@@ -75,32 +81,34 @@ class SshTarget:
         }
 
     def __str__(self) -> str:
-        if self.role is Role.OTHER:
+        if self.role is TargetRole.OTHER:
             return self.node
         port = "" if self.port == DEFAULT_SSH_PORT else f" port {self.port}"
-        what = "installer, " if self.role is Role.INSTALLER else ""
+        what = "installer, " if self.role is TargetRole.INSTALLER else ""
         return f"{self.node} ({what}{self.address}{port})"
 
 
-def host_key_name(node: str, role: Role) -> str:
+def host_key_name(node: str, role: TargetRole) -> str:
     """Return a system's name in the engine's host-key file; see `SshTarget.host_key_name`."""
-    return node if role is Role.SYSTEM else f"{node}.installer"
+    return node if role is TargetRole.SYSTEM else f"{node}.installer"
 
 
 class NoAddressError(CommandError):
     """Neither the inventory nor ssh_config gives an address for the node, so retrying is useless."""
 
-    def __init__(self, node: str, role: Role, problem: str = "") -> None:
-        wanted = "provisioning_ip" if role is Role.INSTALLER else "production_ip"
-        advice = "" if role is Role.INSTALLER else f", or make `ssh {node}` work"
+    def __init__(self, node: str, role: TargetRole, problem: str = "") -> None:
+        wanted = "provisioning_ip" if role is TargetRole.INSTALLER else "production_ip"
+        advice = "" if role is TargetRole.INSTALLER else f", or make `ssh {node}` work"
         text = f"{node} has no {wanted} and no ssh.address in the inventory; add one of them{advice}"
         super().__init__("ssh-refused", f"{text} ({problem})" if problem else text, lasting=True)
 
 
-def target_of(inventory: Inventory, node: str, role: Role) -> SshTarget:
-    """Build the SSH target for the node's `role` from the inventory. An installer is reached as root at
-    provisioning_ip. An installed system is at production_ip, else at provisioning_ip, else wherever `ssh NODE` goes.
-    The node's own `ssh` entry overrides these addresses and the global settings.
+def target_of(inventory: Inventory, node: str, role: TargetRole) -> SshTarget:
+    """Build the SSH target for the node's `role` from the inventory.
+
+    An installer is reached as root at provisioning_ip. An installed system is at production_ip, else at
+    provisioning_ip, else wherever `ssh NODE` goes. The node's own `ssh` entry overrides these addresses and the global
+    settings.
 
     Raises:
         CommandError: id "ssh-refused": the inventory has no such node, or no address for its installer.
@@ -109,15 +117,15 @@ def target_of(inventory: Inventory, node: str, role: Role) -> SshTarget:
     if entry is None:
         raise CommandError("ssh-refused", f"{node} is not in the inventory (any more)", lasting=True)
     ssh, own = inventory.ssh, inventory.ssh_entries.get(node, SshEntry())
-    at_home = entry.provisioning_ip if role is Role.INSTALLER else entry.production_ip or entry.provisioning_ip
+    at_home = entry.provisioning_ip if role is TargetRole.INSTALLER else entry.production_ip or entry.provisioning_ip
     address = own.address or at_home
-    if not address and role is Role.INSTALLER:
+    if not address and role is TargetRole.INSTALLER:
         raise NoAddressError(node, role)
-    user = "root" if role is Role.INSTALLER else own.user or ssh.user
+    user = "root" if role is TargetRole.INSTALLER else own.user or ssh.user
     given = {
         "address": address,
         "port": own.port or ssh.port,
-        "user": own.user or ssh.user != "root" or "user" in ssh.given or role is Role.INSTALLER,
+        "user": own.user or ssh.user != "root" or "user" in ssh.given or role is TargetRole.INSTALLER,
         "jump": own.jump or ssh.jump,
     }
     jump = own.jump or ssh.jump
@@ -132,17 +140,24 @@ def target_of(inventory: Inventory, node: str, role: Role) -> SshTarget:
         sudo=(user != "root" or not given["user"]) and inventory.sudo_of(node),
         defaulted_fields=frozenset(name for name, value in given.items() if not value),
         jump_user=ssh.user,
-        sudo_optional=role is Role.SYSTEM and inventory.sudo_is_optional(node),
+        sudo_optional=role is TargetRole.SYSTEM and inventory.sudo_is_optional(node),
     )
 
 
 def kexec_target(inventory: Inventory, node: str) -> SshTarget:
-    """Return the SSH target of an installer started by kexec: root at the installed system's address, on the kexec
-    port. Raises the same errors as `target_of`."""
-    system = target_of(inventory, node, Role.SYSTEM)
+    """Return the SSH target of an installer started by kexec.
+
+    It is root at the installed system's address, on the kexec port. Raises the same errors as `target_of`.
+    """
+    system = target_of(inventory, node, TargetRole.SYSTEM)
     unset = system.defaulted_fields - {"user", "port"}
     return replace(
-        system, role=Role.INSTALLER, user="root", sudo=False, port=inventory.install.kexec_port, defaulted_fields=unset
+        system,
+        role=TargetRole.INSTALLER,
+        user="root",
+        sudo=False,
+        port=inventory.install.kexec_port,
+        defaulted_fields=unset,
     )
 
 
@@ -155,7 +170,7 @@ def other_host_target(host: str, user: str, key: str, *, prefer_config_user: boo
     named, address, port = split_host(host, "")
     unset = {"jump": True, "port": port is None, "user": prefer_config_user and not named}
     return SshTarget(
-        host, Role.OTHER, address, port or DEFAULT_SSH_PORT, named or user, key,
+        host, TargetRole.OTHER, address, port or DEFAULT_SSH_PORT, named or user, key,
         defaulted_fields=frozenset(name for name, value in unset.items() if value), jump_user=user,
     )  # fmt: skip
 

@@ -7,15 +7,17 @@ from dataclasses import replace
 
 from plasmatui.base.hostnames import is_same_host
 from plasmatui.remote.ssh_config import HostSettings, SshConfig
-from plasmatui.remote.target import Role, SshTarget
+from plasmatui.remote.target import SshTarget, TargetRole
 
 
 async def find_settings(config: SshConfig, target: SshTarget) -> tuple[str, HostSettings]:
-    """Return the ssh_config host name that applies to `target` (its node name or its address), and the settings for
-    that name."""
+    """Return the ssh_config host name that applies to `target`, and the settings for that name.
+
+    The name is the target's node name or its address.
+    """
     user = "" if "user" in target.defaulted_fields else target.user
     port = None if "port" in target.defaulted_fields else target.port
-    if not _is_ip(target.address) or target.role is Role.OTHER:
+    if not _is_ip(target.address) or target.role is TargetRole.OTHER:
         return target.address, await config.settings_for(target.address, user, port)
     # Another site may have a host of the same name, so the node's block counts only if it has the node's address.
     named = await config.settings_for(target.node, user, port)
@@ -31,8 +33,10 @@ async def find_settings(config: SshConfig, target: SshTarget) -> tuple[str, Host
 
 
 def jump_hosts_of(target: SshTarget, settings: HostSettings) -> str:
-    """Return the target's comma-separated jump hosts, or "". The inventory's `jump` overrides `ProxyJump`, even if it
-    is `none`."""
+    """Return the target's comma-separated jump hosts, or "".
+
+    The inventory's `jump` overrides `ProxyJump`, even if it is `none`.
+    """
     if "jump" in target.defaulted_fields:
         return settings.proxy_jump
     return target.jump

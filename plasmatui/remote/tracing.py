@@ -10,24 +10,26 @@ from functools import lru_cache
 from plasmatui.remote.channel import OutputCallback, OutputCollector
 from plasmatui.remote.ssh_command import BatchScript
 from plasmatui.trace import traced
-from plasmatui.trace.recording import Record
+from plasmatui.trace.recording import TraceRecord
 
 
 @asynccontextmanager
 async def traced_program(
     node: str, argv: Sequence[str], output: OutputCallback, *, has_input: bool
-) -> AsyncIterator[Record]:
-    """Record the SSH command that runs within the block in the trace, with its output so far even if it fails or times
-    out. The caller sets the record's status."""
+) -> AsyncIterator[TraceRecord]:
+    """Record the SSH command that runs within the block in the trace.
+
+    Its output so far is recorded even if it fails or times out. The caller sets the record's status.
+    """
     collected = output if isinstance(output, OutputCollector) else None
     batch = argv if isinstance(argv, BatchScript) else None
     command = _batch_argv_for_trace(tuple(map(tuple, batch.programs))) if batch else argv
-    with traced.ssh(node, command, is_private=has_input or collected is None) as record:
+    with traced.ssh_record(node, command, is_private=has_input or collected is None) as record:
         try:
             yield record
         finally:
             if collected is not None:
-                record.answered(record.status, collected.out, collected.err)
+                record.set_answer(record.status, collected.out, collected.err)
         if batch and collected and record.status == 0:
             has_result = f"\n{batch.marker} ".encode() in collected.out
             record.is_redundant = has_result  # `run_batch` records each program

@@ -20,8 +20,9 @@ class ProxyError(Exception):
 
 @dataclass
 class Transport:
-    """A connected socket on which the SSH server has already sent data. The handshake starts only after that data, so
-    that a dead host does not occupy a handshake slot.
+    """A connected socket on which the SSH server has already sent data.
+
+    The handshake starts only after that data, so that a dead host does not occupy a handshake slot.
 
     Attributes:
         peer_ip: the server's IP address; "" behind a program.
@@ -66,7 +67,9 @@ async def connect_tcp(host: str, port: int) -> Transport:
 
 async def connect_via_program(command: str) -> Transport:
     """Start `command` as a `ProxyCommand`, and return the transport once the SSH server has sent data through it.
-    Raises `ProxyError` or `OSError`."""
+
+    Raises `ProxyError` or `OSError`.
+    """
     ours, theirs = socket.socketpair()
     transport = Transport(ours)
     try:

@@ -1,5 +1,6 @@
-"""Distinguishes a systemd unit that crashes from one that exits normally and is restarted. Monitoring and the health
-gate both use this.
+"""Distinguishes a systemd unit that crashes from one that exits normally and is restarted.
+
+Monitoring and the health gate both use this.
 
 systemd's `NRestarts` counts both kinds. Only the journal has the result of each run.
 """
@@ -54,8 +55,10 @@ class UnitRunOutcomes:
 
 
 def restarts_between(earlier: UnitsSnapshot | None, units: UnitsSnapshot) -> dict[str, int]:
-    """Return how often systemd has restarted each unit since the `earlier` snapshot, or its total count if there is
-    none. Units without restarts are omitted."""
+    """Return how often systemd has restarted each unit since the `earlier` snapshot.
+
+    If there is no such snapshot, return each unit's total count. Units without restarts are omitted.
+    """
     found = {}
     for name, unit in units.loaded.items():
         before = units.earlier_state(unit, earlier)
@@ -66,8 +69,9 @@ def restarts_between(earlier: UnitsSnapshot | None, units: UnitsSnapshot) -> dic
 
 
 def classify_runs(unit: Unit, runs: int, journal: str, since: float = 0.0) -> UnitRunOutcomes:
-    """Decide from `journal` whether the unit's last `runs` runs crashed or succeeded. If it has no such messages, infer
-    that from the unit's state and `Restart=`.
+    """Decide from `journal` whether the unit's last `runs` runs crashed or succeeded.
+
+    If it has no such messages, infer that from the unit's state and `Restart=`.
 
     Args:
         journal: systemd's last messages about the unit's exits, as JSON lines, the oldest first.
@@ -97,8 +101,10 @@ def classify_runs(unit: Unit, runs: int, journal: str, since: float = 0.0) -> Un
 
 
 def _parse_entry(line: str) -> tuple[object, object, float]:
-    """Parse a JSON journal line into (MESSAGE_ID, UNIT_RESULT, seconds since boot). Return (None, None, 0.0) if it is
-    malformed."""
+    """Parse a JSON journal line into (MESSAGE_ID, UNIT_RESULT, seconds since boot).
+
+    Return (None, None, 0.0) if it is malformed.
+    """
     try:
         entry = json.loads(line)
         return entry["MESSAGE_ID"], entry.get("UNIT_RESULT"), int(entry.get("__MONOTONIC_TIMESTAMP", 0)) / 1e6
@@ -107,8 +113,10 @@ def _parse_entry(line: str) -> tuple[object, object, float]:
 
 
 def journal_filter_for_unit_exits(unit: str) -> tuple[str, ...]:
-    """Return the journalctl filter arguments that select systemd's "Deactivated successfully" and "Failed with result"
-    messages for `unit`."""
+    """Return the journalctl filter arguments that select systemd's exit messages for `unit`.
+
+    These are the "Deactivated successfully" and "Failed with result" messages.
+    """
     of_unit = ("_PID=1", f"UNIT={unit}")
     return (*of_unit, f"MESSAGE_ID={UNIT_SUCCESS_MESSAGE_ID}", "+", *of_unit, f"MESSAGE_ID={UNIT_FAILURE_MESSAGE_ID}")
 
@@ -128,8 +136,10 @@ def _journal_argv(unit: str, runs: int, *options: str) -> tuple[str, ...]:
 async def read_run_outcomes(
     host: Host, units: UnitsSnapshot, restarts: Mapping[str, int], earlier: UnitsSnapshot | None = None
 ) -> dict[str, UnitRunOutcomes]:
-    """For each unit in `restarts`, read from the journal whether its runs since the `earlier` snapshot crashed or
-    succeeded. Raises `CommandError`."""
+    """For each unit in `restarts`, read from the journal whether its runs crashed or succeeded.
+
+    Only the runs since the `earlier` snapshot count. Raises `CommandError`.
+    """
     names = sorted(restarts)[:MAX_UNITS]
     answers = await run_isolated_queries(host, [_journal_argv(name, restarts[name]) for name in names]) if names else []
     journals = dict(zip(names, map(output_of, answers), strict=True))
@@ -142,8 +152,10 @@ async def read_run_outcomes(
 
 
 async def find_crash_loops(host: Host, units: UnitsSnapshot) -> set[str]:
-    """Return the units that have crashed in a loop during the last `STABLE_RUN_SECONDS` seconds. Raises
-    `CommandError`."""
+    """Return the units that have crashed in a loop during the last `STABLE_RUN_SECONDS` seconds.
+
+    Raises `CommandError`.
+    """
     names = sorted(name for name, unit in units.loaded.items() if unit.restarts >= MIN_RESTARTS_FOR_LOOP)[:MAX_UNITS]
     if not names:
         return set()
@@ -157,8 +169,9 @@ async def find_crash_loops(host: Host, units: UnitsSnapshot) -> set[str]:
 
 
 async def without_portless_gettys(host: Host, units: UnitsSnapshot) -> UnitsSnapshot:
-    """Return `units` without the serial gettys that fail only because the machine lacks their serial port, which is
-    tested with stty on the node. Raises `CommandError`.
+    """Return `units` without the serial gettys that fail only because the machine lacks their port.
+
+    The serial port is tested with stty on the node. Raises `CommandError`.
 
     `console=ttyS0` starts a getty even if the port is missing. It then exits, which NixOS's unit counts as a failure,
     unlike systemd's own.

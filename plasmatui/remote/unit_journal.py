@@ -74,8 +74,9 @@ class JournalReader:
         self._needs_sudo = False
 
     async def read(self, argv_for: Callable[[int], Sequence[str]], entries: int) -> list[str]:
-        """Run the command `argv_for(entries)`, and return its raw output lines. Retry with fewer entries if the output
-        is too large.
+        """Run the command `argv_for(entries)`, and return its raw output lines.
+
+        Retry with fewer entries if the output is too large.
 
         Raises:
             CommandError: as `Host.run`.
@@ -100,8 +101,9 @@ class JournalReader:
 async def read_journal(
     host: Host, groups: Sequence[Sequence[str]], lines: int, *, previous_boot: bool = False
 ) -> Journal:
-    """Read the newest `lines` journal lines, shared equally among the `groups` of units and merged by time. If `groups`
-    is empty, read from the whole journal.
+    """Read the newest `lines` journal lines, shared equally among the `groups` of units and merged by time.
+
+    If `groups` is empty, read from the whole journal.
 
     Raises:
         CommandError: as `Host.run`.

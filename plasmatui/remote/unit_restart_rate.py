@@ -1,5 +1,6 @@
-"""Detects that a previously steady systemd unit has begun to restart every few seconds. Monitoring and the health gate
-both use this. It does no I/O.
+"""Detects that a previously steady systemd unit has begun to restart every few seconds.
+
+Monitoring and the health gate both use this. It does no I/O.
 
 The unit's exit status is ignored, because a pipe in a start script hides it, and the journal may not keep it.
 """
@@ -22,8 +23,9 @@ QUICK_RESTART_FRACTION: Final = 2 / 3
 
 
 def steady_seconds_by_unit(units: UnitsSnapshot, earlier: Mapping[str, int]) -> dict[str, int]:
-    """Return, for each service, the longest time in seconds that it is known to have run without a restart, capped at
-    `STEADY_RUN_SECONDS`.
+    """Return, for each service, the longest time that it is known to have run without a restart.
+
+    The time is in seconds, and is capped at `STEADY_RUN_SECONDS`.
 
     Args:
         earlier: this function's result at the previous reading. A unit's value never decreases.
@@ -64,8 +66,10 @@ class RestartRateTracker:
         self._quick_restart_streaks: dict[str, int] = {}
 
     def observe(self, units: UnitsSnapshot, steady: Mapping[str, int]) -> None:
-        """Update the sets of restarting units from a new reading. `steady` is the result of `steady_seconds_by_unit`
-        for the node's earlier readings."""
+        """Update the sets of restarting units from a new reading.
+
+        `steady` is the result of `steady_seconds_by_unit` for the node's earlier readings.
+        """
         restarts = restarts_between(self.last_reading, units)
         series = {}
         for name, seconds in steady.items():

@@ -1,5 +1,7 @@
-"""Reads the state of a node's systemd units: which have failed, how often each has restarted, and whether the boot has
-finished."""
+"""Reads the state of a node's systemd units.
+
+The state says which have failed, how often each has restarted, and whether the boot has finished.
+"""
 
 from __future__ import annotations
 
@@ -86,8 +88,11 @@ class Unit:
     has_timer: bool = False
 
     def ended_by_runtime_limit(self, result: object) -> bool:
-        """Whether a run that ended with `result` merely reached its `RuntimeMaxSec=`. systemd reports both that and a
-        start timeout as "timeout", but after a start timeout the unit has never become active."""
+        """Whether a run that ended with `result` merely reached its `RuntimeMaxSec=`.
+
+        systemd reports both that and a start timeout as "timeout", but after a start timeout the unit has never become
+        active.
+        """
         return result == "timeout" and self.has_runtime_limit and (self.is_up or self.has_started)
 
     @property
@@ -97,8 +102,11 @@ class Unit:
 
     @property
     def is_running(self) -> bool:
-        """Whether the unit has processes, or will have without further ado: it is up, starting, waiting for its
-        restart, or still stopping. Otherwise it `is_stopped` or `has_crashed`."""
+        """Whether the unit has processes, or will have them without further action.
+
+        That is the case if it is up, starting, waiting for its restart, or still stopping. Otherwise it `is_stopped` or
+        `has_crashed`.
+        """
         # Old versions of systemd say "unknown" for a missing unit.
         return self.active_state not in ("inactive", "failed", "unknown")
 
@@ -118,9 +126,11 @@ class Unit:
 
     @property
     def is_stopped(self) -> bool:
-        """Whether the unit is inactive or was stopped deliberately, as opposed to having crashed. After `systemctl
-        stop`, systemd still says "failed" if the program exits with an error, as Java does with 143, or has to be
-        killed."""
+        """Whether the unit is inactive or was stopped deliberately, as opposed to having crashed.
+
+        After `systemctl stop`, systemd still says "failed" if the program exits with an error, as Java does with 143,
+        or has to be killed.
+        """
         if not self.has_failed:
             return self.is_inactive
         return (
@@ -131,8 +141,10 @@ class Unit:
 
     @property
     def waits_to_restart(self) -> bool:
-        """Whether the unit has exited and is waiting for `Restart=` to start it again. systemd calls that "activating",
-        never "failed"."""
+        """Whether the unit has exited and is waiting for `Restart=` to start it again.
+
+        systemd calls that "activating", never "failed".
+        """
         return self.sub_state.startswith(_AUTO_RESTART_SUBSTATE)
 
     @property
@@ -160,8 +172,10 @@ class UnitsSnapshot:
 
     @property
     def waits_for_passphrase(self) -> bool:
-        """Whether the boot has reached multi-user.target, but is still waiting for the passphrase of an optional
-        encrypted disk."""
+        """Whether the boot has reached multi-user.target, but is still waiting for a passphrase.
+
+        The passphrase is that of an optional encrypted disk.
+        """
         target = self.loaded.get(_MULTI_USER_TARGET)
         starting = (name for name, unit in self.loaded.items() if unit.active_state == "activating")
         is_unlocking = any(name.startswith("systemd-cryptsetup@") for name in starting)
@@ -181,8 +195,10 @@ class UnitsSnapshot:
         return self.uptime - unit.started_at_uptime if 0 < unit.started_at_uptime <= self.uptime else None
 
     def earlier_state(self, unit: Unit, earlier: UnitsSnapshot | None) -> Unit | None:
-        """Return `unit` as it was in the `earlier` snapshot. Return None if it is not there, or if a reboot or a user
-        has reset its restart counter since."""
+        """Return `unit` as it was in the `earlier` snapshot.
+
+        Return None if it is not there, or if a reboot or a user has reset its restart counter since.
+        """
         if earlier is None or earlier.uptime > self.uptime:
             return None
         found = earlier.loaded.get(unit.id)
@@ -190,8 +206,11 @@ class UnitsSnapshot:
 
 
 def is_ignored(unit: str, patterns: Iterable[str]) -> bool:
-    """Whether to ignore a failure of `unit`, because it matches one of the user's glob `patterns` or belongs to a
-    single login, connection or command. Patterns may omit ".service"."""
+    """Whether to ignore a failure of `unit`.
+
+    It is ignored if the unit matches one of the user's glob `patterns`, or belongs to a single login, connection or
+    command. Patterns may omit ".service".
+    """
     if _SESSION_UNIT_RE.fullmatch(unit):
         return True
     names = (unit, unit.removesuffix(".service"))
@@ -207,8 +226,11 @@ def parse_failed_units(output: bytes) -> tuple[str, ...]:
 
 
 def units_argv(wanted: Iterable[str]) -> tuple[str, ...]:
-    """Return the command whose output `parse_units` reads. It shows all loaded services and the `wanted` units, which
-    are listed by name because a pattern matches only units in memory."""
+    """Return the command whose output `parse_units` reads.
+
+    It shows all loaded services and the `wanted` units, which are listed by name because a pattern matches only units
+    in memory.
+    """
     show = ("systemctl", "show", f"--property={_SHOW_PROPERTIES}", "--", "*.service", _MULTI_USER_TARGET, *wanted)
     parts = ("systemctl is-system-running", shlex.join(FAILED_UNITS_ARGV), shlex.join(show))
     # The uptime comes last, so that no unit is younger. The exit status stays that of systemctl.
@@ -216,8 +238,10 @@ def units_argv(wanted: Iterable[str]) -> tuple[str, ...]:
 
 
 async def read_units(host: Host, wanted: Iterable[str], timeout: float) -> UnitsSnapshot:
-    """Read the state of the node's services and of the `wanted` units. The snapshot is empty if the node has no
-    systemd. Raises `CommandError`."""
+    """Read the state of the node's services and of the `wanted` units.
+
+    The snapshot is empty if the node has no systemd. Raises `CommandError`.
+    """
     argv = units_argv(wanted)
 
     async def attempt() -> UnitsSnapshot:
@@ -261,9 +285,11 @@ def _has_started(values: Mapping[str, str]) -> bool:
 
 
 def _was_stopped_by_systemd(values: Mapping[str, str]) -> bool:
-    """Whether systemd stopped the unit's last run, as opposed to a crash. This is decided by timestamps: in a crash,
-    the main process exits while the unit is active. In a stop, it exits after the unit has left that state or, for a
-    oneshot unit, before the unit became active."""
+    """Whether systemd stopped the unit's last run, as opposed to a crash.
+
+    This is decided by timestamps: in a crash, the main process exits while the unit is active. In a stop, it exits
+    after the unit has left that state or, for a oneshot unit, before the unit became active.
+    """
     became_active, left_active = _monotonic_timestamp(values, "ActiveEnter"), _monotonic_timestamp(values, "ActiveExit")
     if not 0 < _monotonic_timestamp(values, "InactiveExit") <= became_active <= left_active:
         return False  # its last start has failed, so these times belong to an earlier run
@@ -272,8 +298,10 @@ def _was_stopped_by_systemd(values: Mapping[str, str]) -> bool:
 
 
 def _describe_failure(values: Mapping[str, str]) -> str:
-    """Return how the last run has failed, or "". The main process has no status if an `ExecStartPre=` has failed.
-    `ExecMainCode` is the si_code of waitid(2)."""
+    """Return how the last run has failed, or "".
+
+    The main process has no status if an `ExecStartPre=` has failed. `ExecMainCode` is the si_code of waitid(2).
+    """
     result, status = clean_line(values.get("Result", ""), 40), values.get("ExecMainStatus", "")[:3]
     if result in ("", "success"):
         return ""
@@ -284,9 +312,11 @@ def _describe_failure(values: Mapping[str, str]) -> str:
 
 
 def _last_start_uptime(values: Mapping[str, str]) -> float:
-    """Return when the unit's last run began, in seconds since boot. This is `InactiveExit`, since there is no main
-    process during `ExecStartPre=`. While the unit waits to restart, it is `ExecMainStart`, because that wait also
-    updates `InactiveExit`."""
+    """Return when the unit's last run began, in seconds since boot.
+
+    This is `InactiveExit`, since there is no main process during `ExecStartPre=`. While the unit waits to restart, it
+    is `ExecMainStart`, because that wait also updates `InactiveExit`.
+    """
     left_inactive = _monotonic_timestamp(values, "InactiveExit")
     if values.get("SubState", "").startswith(_AUTO_RESTART_SUBSTATE):
         return _monotonic_timestamp(values, "ExecMainStart") or left_inactive

@@ -50,8 +50,10 @@ class AlertSubject(NamedTuple):
 
 
 class FaultEnding(Enum):
-    """Why a fault is no longer reported. Each value has the keyword that begins its paragraph in the alert, and an
-    explanation."""
+    """Why a fault is no longer reported.
+
+    Each value has the keyword that begins its paragraph in the alert, and an explanation.
+    """
 
     RESOLVED = ("RESOLVED", "")
     SILENCED = ("SILENCED", "It has not been repaired, but is now listed in the node's `ignore_sensors`.")
@@ -64,7 +66,7 @@ class FaultEnding(Enum):
 
 def format_alert_message(cluster: str, now: float, lines: Iterable[str]) -> bytes:
     """Return a whole message, without secrets and control characters."""
-    every = (f"plasmatui, cluster {cluster}, {units.dated(now)}", *lines, "")
+    every = (f"plasmatui, cluster {cluster}, {units.date_and_time(now)}", *lines, "")
     return "".join(f"{_wrap_long_line(clean_line(line, 4000, own=True))}\n" for line in every).encode()
 
 
@@ -96,16 +98,18 @@ def _paragraph_of(subject: AlertSubject, fault: Fault, *, points_to_cause: bool)
 def problem_lines(
     faults: Mapping[AlertSubject, Fault],
     now: float,
-    situation: NextStepAdvisor | None = None,
+    advisor: NextStepAdvisor | None = None,
     sent_earlier: Collection[AlertSubject] = (),
 ) -> Iterator[str]:
-    """Yield an alert's lines for `faults`: one paragraph for each kind of fault, the worst first. If `situation` is
-    given, each paragraph includes the next steps. `sent_earlier` has the alerts that are still open."""
+    """Yield an alert's lines for `faults`: one paragraph for each kind of fault, the worst first.
+
+    If `advisor` is given, each paragraph includes the next steps. `sent_earlier` has the alerts that are still open.
+    """
     operations = {subject.operation for subject in faults}
     told = {(subject.node, subject.id) for subject in (*faults, *sent_earlier)}
     alike: dict[_Paragraph, list[AlertSubject]] = {}
     for subject, fault in faults.items():
-        points_to_cause = situation is not None and _is_cause_told(subject, told, situation)
+        points_to_cause = advisor is not None and _is_cause_told(subject, told, advisor)
         alike.setdefault(_paragraph_of(subject, fault, points_to_cause=points_to_cause), []).append(subject)
     for (points_to_cause, _, id_, operation, _, remedy), subjects in sorted(alike.items()):
         nodes = fold({subject.node for subject in subjects if subject.node})
@@ -113,20 +117,20 @@ def problem_lines(
         yield ""
         yield f"PROBLEM {nodes or 'cluster'}: {title}"
         own = {subject: faults[subject] for subject in subjects}
-        if situation is not None and points_to_cause:
-            yield from _see_cause_lines(own, faults, situation)
+        if advisor is not None and points_to_cause:
+            yield from _see_cause_lines(own, faults, advisor)
             yield f"  More: `plasmatui ops show {operation}`"
             continue
         if operation:
             yield from _cause_and_evidence_lines(own)
-            yield from _position_lines(subjects, situation) if situation is not None else ()
+            yield from _position_lines(subjects, advisor) if advisor is not None else ()
         else:
-            yield from _fact_and_evidence_lines(own, situation.state_by_node if situation is not None else {}, now)
-        steps = _next_steps(subjects, situation)[:MAX_NEXT_STEPS] if situation is not None else []
-        if remedy and (situation is None or not steps or _lacks_advice(own, steps, situation)):
+            yield from _fact_and_evidence_lines(own, advisor.state_by_node if advisor is not None else {}, now)
+        steps = _next_steps(subjects, advisor)[:MAX_NEXT_STEPS] if advisor is not None else []
+        if remedy and (advisor is None or not steps or _lacks_advice(own, steps, advisor)):
             text = for_each(remedy, nodes) if subjects[1:] else own[subjects[0]].finding.remedy
             yield f"  {text.replace('NODE', nodes)}"
-        of_machines = [row.machine_fault for row in _failed_rows(subjects, situation)] if situation is not None else []
+        of_machines = [row.machine_fault for row in _failed_rows(subjects, advisor)] if advisor is not None else []
         for step in steps:
             rest = without_shown_facts(step, (id_, *of_machines), operations)
             if isinstance(rest, ByHand) and not rest.fact and fold(rest.nodes) != nodes:
@@ -135,40 +139,40 @@ def problem_lines(
         yield f"  More: `plasmatui ops show {operation}`" if operation else f"  More: `plasmatui explain {id_}`"
 
 
-def _operation_of(subjects: list[AlertSubject], situation: NextStepAdvisor) -> OperationRecord | FailedOperation | None:
-    return situation.running_operations.get(subjects[0].operation) or _failed_operation_of(subjects, situation)
+def _operation_of(subjects: list[AlertSubject], advisor: NextStepAdvisor) -> OperationRecord | FailedOperation | None:
+    return advisor.running_operations.get(subjects[0].operation) or _failed_operation_of(subjects, advisor)
 
 
-def _failed_rows(subjects: list[AlertSubject], situation: NextStepAdvisor) -> list[NodeRecord]:
+def _failed_rows(subjects: list[AlertSubject], advisor: NextStepAdvisor) -> list[NodeRecord]:
     """Return the rows of the nodes that `subjects` report as failed, in an operation that runs or has ended."""
-    operation = _operation_of(subjects, situation)
-    nodes = {each.node for each in subjects if each.id == "failed" and each.node in situation.state_by_node}
+    operation = _operation_of(subjects, advisor)
+    nodes = {each.node for each in subjects if each.id == "failed" and each.node in advisor.state_by_node}
     return [row for row in operation.nodes if row.node in nodes] if operation is not None else []
 
 
 def _position_lines(
-    subjects: list[AlertSubject], situation: NextStepAdvisor, *, is_fault_shown: bool = False
+    subjects: list[AlertSubject], advisor: NextStepAdvisor, *, is_fault_shown: bool = False
 ) -> Iterator[str]:
     texts = {
-        row.node: describe_present_position(row, situation.state_by_node[row.node], is_fault_shown=is_fault_shown)
-        for row in _failed_rows(subjects, situation)
+        row.node: describe_present_position(row, advisor.state_by_node[row.node], is_fault_shown=is_fault_shown)
+        for row in _failed_rows(subjects, advisor)
     }
     if len(subjects) == 1:
         return (f"  {text}" for text in texts.values() if text)
     return _lines_grouped_by_nodes((node, text) for node, text in texts.items() if text)
 
 
-def _lacks_advice(faults: Mapping[AlertSubject, Fault], steps: list[NextStep], situation: NextStepAdvisor) -> bool:
+def _lacks_advice(faults: Mapping[AlertSubject, Fault], steps: list[NextStep], advisor: NextStepAdvisor) -> bool:
     """Whether none of `steps` says what to do about these faults, so that their remedy is needed."""
     subjects = list(faults)
-    failure = _failed_operation_of(subjects, situation)
+    failure = _failed_operation_of(subjects, advisor)
     if failure is None:
         return not any(map(gives_advice, steps)) and bool(remedy_unless_replaced(faults[subjects[0]].finding))
     return any(
         remedy_beside_step(
-            situation.state_by_node[row.node], row, failure.number, failure.end, situation.next_step(row.node)
+            advisor.state_by_node[row.node], row, failure.number, failure.end, advisor.next_step(row.node)
         )
-        for row in _failed_rows(subjects, situation)
+        for row in _failed_rows(subjects, advisor)
     )
 
 
@@ -182,42 +186,46 @@ def _cause_and_evidence_lines(faults: Mapping[AlertSubject, Fault]) -> Iterator[
     yield from _lines_grouped_by_nodes((each.node, line) for each, fault in faults.items() for line in fault.evidence)
 
 
-def _failed_operation_of(subjects: list[AlertSubject], situation: NextStepAdvisor) -> FailedOperation | None:
-    """Return the failed operation that `subjects` are about, or None unless it has ended and all their nodes are
-    known."""
-    if not all(subject.id == "failed" and subject.node in situation.state_by_node for subject in subjects):
+def _failed_operation_of(subjects: list[AlertSubject], advisor: NextStepAdvisor) -> FailedOperation | None:
+    """Return the failed operation that `subjects` are about.
+
+    Return None unless it has ended and all their nodes are known.
+    """
+    if not all(subject.id == "failed" and subject.node in advisor.state_by_node for subject in subjects):
         return None
-    return next((each for each in situation.failed_operations if each.number == subjects[0].operation), None)
+    return next((each for each in advisor.failed_operations if each.number == subjects[0].operation), None)
 
 
-def _causes_of(subjects: list[AlertSubject], situation: NextStepAdvisor) -> list[tuple[NodeRecord, Finding]]:
+def _causes_of(subjects: list[AlertSubject], advisor: NextStepAdvisor) -> list[tuple[NodeRecord, Finding]]:
     """Return the failed rows of `subjects` that are one fault with a finding of their node, each with that finding."""
-    operation = _operation_of(subjects, situation)
+    operation = _operation_of(subjects, advisor)
     if operation is None:
         return []
-    rows = _failed_rows(subjects, situation)
-    found = ((row, finding_behind_row(situation.state_by_node[row.node], row, operation)) for row in rows)
+    rows = _failed_rows(subjects, advisor)
+    found = ((row, finding_behind_row(advisor.state_by_node[row.node], row, operation)) for row in rows)
     return [(row, cause) for row, cause in found if cause is not None]
 
 
-def _is_cause_told(subject: AlertSubject, told: Collection[tuple[str, str]], situation: NextStepAdvisor) -> bool:
+def _is_cause_told(subject: AlertSubject, told: Collection[tuple[str, str]], advisor: NextStepAdvisor) -> bool:
     """Whether `subject` is a failure whose cause has an alert. `told` has the nodes and ids of all alerts."""
-    causes = _causes_of([subject], situation) if subject.id == "failed" else []
+    causes = _causes_of([subject], advisor) if subject.id == "failed" else []
     return any((row.node, cause.id) in told for row, cause in causes)
 
 
 def _see_cause_lines(
-    own: Mapping[AlertSubject, Fault], in_message: Collection[AlertSubject], situation: NextStepAdvisor
+    own: Mapping[AlertSubject, Fault], in_message: Collection[AlertSubject], advisor: NextStepAdvisor
 ) -> list[str]:
-    """Return the lines for a failed operation that is one fault with a finding of each of its nodes. They point to the
-    alert for that finding, which has the next step."""
+    """Return the lines for a failed operation that is one fault with a finding of each of its nodes.
+
+    They point to the alert for that finding, which has the next step.
+    """
     subjects = list(own)
-    failure, causes = _operation_of(subjects, situation), _causes_of(subjects, situation)
+    failure, causes = _operation_of(subjects, advisor), _causes_of(subjects, advisor)
     needed = {(row.node, cause.id) for row, cause in causes}
     not_here = needed - {(each.node, each.id) for each in in_message}
     where = "in an earlier message" if not_here == needed else "here and earlier" if not_here else "in this message"
     see = f"see {', '.join(sorted({id_ for _, id_ in needed}))} {where}."
-    positions = _position_lines(subjects, situation, is_fault_shown=True)
+    positions = _position_lines(subjects, advisor, is_fault_shown=True)
     if any(adds_to_finding(row, cause) for row, cause in causes):
         return [*_cause_and_evidence_lines(own), *positions, f"  For the next step, {see}"]
     if isinstance(failure, FailedOperation):
@@ -246,20 +254,22 @@ def _lines_grouped_by_nodes(lines: Iterable[tuple[str, str]]) -> Iterator[str]:
         yield f"  And {len(groups) - MAX_EVIDENCE_LINES} more."
 
 
-def _next_steps(subjects: list[AlertSubject], situation: NextStepAdvisor) -> list[NextStep]:
-    if _failed_operation_of(subjects, situation) is not None:
-        return situation.next_steps(subject.node for subject in subjects)
+def _next_steps(subjects: list[AlertSubject], advisor: NextStepAdvisor) -> list[NextStep]:
+    if _failed_operation_of(subjects, advisor) is not None:
+        return advisor.next_steps(subject.node for subject in subjects)
     if subjects[0].operation:
-        return merge_steps((situation.step_after_operation(subjects[0].operation),))
+        return merge_steps((advisor.step_after_operation(subjects[0].operation),))
     nodes = dict.fromkeys(subject.node for subject in subjects)
-    return merge_steps(situation.next_step(node, subjects[0].id) for node in nodes)
+    return merge_steps(advisor.next_step(node, subjects[0].id) for node in nodes)
 
 
 def ended_fault_lines(
     endings: Mapping[AlertSubject, FaultEnding], restarts: Mapping[AlertSubject, Fault]
 ) -> Iterator[str]:
-    """Yield an alert's paragraph for each fault that has ended. `restarts` maps an outage to its fault of an unclean
-    restart, if it had one."""
+    """Yield an alert's paragraph for each fault that has ended.
+
+    `restarts` maps an outage to its fault of an unclean restart, if it had one.
+    """
     alike: dict[tuple[str, str, tuple[str, str]], set[str]] = {}
     for subject, ending in endings.items():
         if ending is not FaultEnding.NEEDS_NO_MESSAGE:

@@ -13,11 +13,14 @@ from plasmatui.report.lines import TextLine, text_line
 def format_audit_line(
     glyph: Glyphs, now: float, line: AuditLine, widths: tuple[int, int] = (12, 14), *, origin: bool = True
 ) -> TextLine:
-    """Format one entry of the audit log. `widths` are those of the user and node columns; a node width of 0 omits that
-    column. With `origin`, the terminal and uid are added."""
+    """Format one entry of the audit log.
+
+    `widths` are those of the user and node columns; a node width of 0 omits that column. With `origin`, the terminal
+    and uid are added.
+    """
     role = "role-error" if line.result.startswith(("failed", "refused", "uncertain")) else "role-busy"
     change = f"  {line.before or '?'} {glyph['arrow']} {line.after or '?'}" if line.before or line.after else ""
-    time = f"{units.moment(line.wall, now)} "
+    time = f"{units.time_or_date(line.wall, now)} "
     return text_line(
         (time, "role-muted"),
         (f"{line.by or 'engine':<{widths[0]}} ", "bold"),
@@ -32,8 +35,10 @@ def format_audit_line(
 
 
 def audit_lines(glyph: Glyphs, now: float, lines: Sequence[AuditLine], *, nodes: bool = True) -> list[TextLine]:
-    """Format audit log entries as compact, aligned lines. Terminal and uid are shown only when they differ from the
-    line before."""
+    """Format audit log entries as compact, aligned lines.
+
+    Terminal and uid are shown only when they differ from the line before.
+    """
     users = max((len(line.by or "engine") for line in lines), default=0)
     widths = users, max((len(line.node) for line in lines if nodes), default=0)
     origins = [(line.by, line.client, line.uid) for line in lines]

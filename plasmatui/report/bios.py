@@ -19,8 +19,10 @@ _PER_MACHINE_SETTING_RE: Final = re.compile(
 
 
 def group_nodes_by_value(values: Mapping[str, Mapping[str, str]]) -> dict[str, dict[str, list[str]]]:
-    """Turn each node's settings into a mapping from setting name to value to nodes, with the most common value
-    first."""
+    """Turn each node's settings into a mapping from setting name to value to nodes.
+
+    The most common value comes first.
+    """
     found = {}
     for name in sorted({name for own in values.values() for name in own}, key=str.lower):
         nodes: dict[str, list[str]] = {}
@@ -31,8 +33,10 @@ def group_nodes_by_value(values: Mapping[str, Mapping[str, str]]) -> dict[str, d
 
 
 def bios_lines(machines: Mapping[str, Bios], *, everything: bool = False) -> list[TextLine]:
-    """Return lines with the firmware versions and BIOS settings that differ between machines of the same model. With
-    `everything`, also list those that are equal."""
+    """Return lines with the firmware versions and BIOS settings that differ between machines of the same model.
+
+    With `everything`, also list those that are equal.
+    """
     models: dict[str, dict[str, Bios]] = {}
     for node, bios in machines.items():
         models.setdefault(bios.model or "unknown model", {})[node] = bios

@@ -21,9 +21,12 @@ _ROLE_BY_OUTCOME = {"running": "busy", "stopped": "error", "installer-up": "ok",
 
 
 def boot_headline(boot: BootTimeline, *, why: bool = True, words: bool = False) -> list[TextPart]:
-    """Summarise a boot in one line. With `why`, add the ids of its findings. With `words`, use words instead of the ids
-    of its stage and outcome, which commands print because options and JSON use them."""
-    when = f", started {units.moment(boot.begin)}" if boot.begin is not None else ""
+    """Summarise a boot in one line.
+
+    With `why`, add the ids of its findings. With `words`, use words instead of the ids of its stage and outcome, which
+    commands print because options and JSON use them.
+    """
+    when = f", started {units.time_or_date(boot.begin)}" if boot.begin is not None else ""
     stage = boot.reached.words if words and boot.reached is not None else boot.reached
     reached = (
         f", {'last done:' if words else 'reached'} {stage}"
@@ -38,8 +41,10 @@ def boot_headline(boot: BootTimeline, *, why: bool = True, words: bool = False) 
 
 
 def replayed_boot_headline(boot: BootTimeline, *, last: bool) -> list[TextPart]:
-    """Summarise in one line a boot that was reconstructed from log files, and so is no longer running. `last` means
-    that no other boot follows it."""
+    """Summarise in one line a boot that was reconstructed from log files, and so is no longer running.
+
+    `last` means that no other boot follows it.
+    """
     parts = boot_headline(boot)
     if boot.outcome == "stopped" or not (boot.finished or boot.outcome == "running"):
         return parts
@@ -51,15 +56,20 @@ def replayed_boot_headline(boot: BootTimeline, *, last: bool) -> list[TextPart]:
 
 
 def boot_finding_lines(glyph: Glyphs, boot: BootTimeline, *, evidence: bool) -> list[TextLine]:
-    """Return why a boot stopped and what to do. With `evidence`, add all log lines that prove it and a link to the
-    explanation."""
+    """Return why a boot stopped and what to do.
+
+    With `evidence`, add all log lines that prove it and a link to the explanation.
+    """
     named = (with_nodes_in_remedy(finding, boot.node) for finding in boot.findings)
     return [line for finding in named for line in finding_lines(glyph, finding, whole=evidence)]
 
 
 def stage_lines(glyph: Glyphs, now: float | None, boot: BootTimeline, *, evidence: bool) -> list[TextLine]:
-    """Return a line for each stage of a boot. With `evidence`, add all log and console lines that prove them. `now` is
-    None for a boot from log files, whose unfinished stages then show no duration."""
+    """Return a line for each stage of a boot.
+
+    With `evidence`, add all log and console lines that prove them. `now` is None for a boot from log files, whose
+    unfinished stages then show no duration.
+    """
     lines = []
     for span in boot.stages:
         if span.inferred and span.begin is None:
@@ -83,8 +93,10 @@ def stage_lines(glyph: Glyphs, now: float | None, boot: BootTimeline, *, evidenc
 
 @lru_cache(256)
 def _inferred_stage_line(glyph: Glyphs, span: StageSpan) -> TextLine:
-    """Return the line of a stage that was only inferred, and has no time. It is cached, since it is the same for many
-    boots."""
+    """Return the line of a stage that was only inferred, and has no time.
+
+    It is cached, since it is the same for many boots.
+    """
     return text_line(*_stage_parts(glyph, 0.0, span))
 
 
@@ -100,7 +112,7 @@ def _file_and_line(item: Evidence) -> str:
 def _stage_parts(glyph: Glyphs, now: float | None, span: StageSpan) -> list[TextPart]:
     end = span.end if span.end is not None else now if span.state == "running" else None
     seconds = end - span.begin if end is not None and span.begin is not None else None
-    begin = units.clock(span.begin) if span.begin is not None else ""
+    begin = units.time_of_day(span.begin) if span.begin is not None else ""
     took = "" if seconds is None else units.duration(seconds)
     state = "begun" if now is None and span.state == "running" else span.state
     parts = [*_state_and_stage_columns(glyph, span.stage, state), (begin.ljust(9), "role-muted"), (took.rjust(7), "")]
@@ -115,8 +127,10 @@ def _state_and_stage_columns(glyph: Glyphs, stage: Stage, state: str) -> tuple[T
 
 
 def stage_note_parts(span: StageSpan, late: str) -> list[TextPart]:
-    """Return the notes after a stage's duration: usual time, bytes transferred and retries. `late` is a text such as
-    `2.4x usual`, or ""."""
+    """Return the notes after a stage's duration: usual time, bytes transferred and retries.
+
+    `late` is a text such as `2.4x usual`, or "".
+    """
     parts: list[TextPart] = []
     if late:
         parts.append((f"  {late} ({units.duration(span.usual or 0)})", "role-warning"))

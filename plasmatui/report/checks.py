@@ -27,8 +27,11 @@ def check_state_part(glyph: Glyphs, state: CheckState) -> TextPart:
 
 
 def check_result_lines(glyph: Glyphs, answer: CheckAnswer, age: str = "", *, key: str = "") -> list[TextLine]:
-    """Return the lines for one check and its result. A problem gets additional lines for its reason, nodes and remedy.
-    `age` is an optional text that says how old the result is."""
+    """Return the lines for one check and its result.
+
+    A problem gets additional lines for its reason, nodes and remedy. `age` is an optional text that says how old the
+    result is.
+    """
     name: TextPart = (f"{answer.id}  ", "bold")
     head = [("   ", ""), check_state_part(glyph, answer.state), name, (answer.what, ""), (age, "role-muted")]
     if answer.state in (CheckState.OK, CheckState.SKIPPED):

@@ -1,5 +1,7 @@
-"""Reduces a node's state to one condition, with a word, a sign and a colour. The node grid, its counts and its legend
-use these conditions."""
+"""Reduces a node's state to one condition, with a word, a sign and a colour.
+
+The node grid, its counts and its legend use these conditions.
+"""
 
 from __future__ import annotations
 
@@ -131,9 +133,11 @@ def legend_lines(glyph: glyphs.Glyphs) -> list[TextLine]:
     ]
 
 
-class NodeActivity(msgspec.Struct, frozen=True):
-    """What a node's current or last operation does on it. It has only the fields that a tile or row shows, because the
-    full record changes whenever any of the operation's nodes makes progress.
+class NodeProgress(msgspec.Struct, frozen=True):
+    """What a node's current or last operation does on it.
+
+    It has only the fields that a tile or row shows, because the full record changes whenever any of the operation's
+    nodes makes progress.
 
     Attributes:
         number, held, begin: fields of the operation.
@@ -151,7 +155,7 @@ class NodeActivity(msgspec.Struct, frozen=True):
     times: Mapping[Phase, float] | None = None
 
 
-def activity_by_node(operations: Mapping[int, OperationRecord]) -> dict[str, NodeActivity]:
+def activity_by_node(operations: Mapping[int, OperationRecord]) -> dict[str, NodeProgress]:
     """Return each node's activity: the operation that is running on it, or else its last one if that has failed."""
     parts: dict[str, list[tuple[OperationRecord, NodeRecord]]] = {}
     for _, record in sorted(operations.items()):
@@ -163,10 +167,12 @@ def activity_by_node(operations: Mapping[int, OperationRecord]) -> dict[str, Nod
 
 def activity_of(
     parts: Sequence[tuple[OperationRecord, NodeRecord]], times: Mapping[int, Mapping[Phase, float]]
-) -> NodeActivity | None:
-    """Return a node's activity from its `parts` (operation and node record, oldest first), or None if the relevant one
-    is done or cancelled. A running operation is preferred to a queued one. `times` has the phase durations of each
-    running operation."""
+) -> NodeProgress | None:
+    """Return a node's activity from its `parts` (operation and node record, oldest first).
+
+    Return None if the relevant part is done or cancelled. A running operation is preferred to a queued one. `times` has
+    the phase durations of each running operation.
+    """
     if not parts:
         return None
     record, node = parts[0]
@@ -175,7 +181,7 @@ def activity_of(
             record, node = later, row
     if node.state in (OperationState.DONE, OperationState.CANCELLED):
         return None
-    return NodeActivity(
+    return NodeProgress(
         record.number,
         "" if node.state.ended else record.held,
         node,
@@ -187,21 +193,23 @@ def activity_of(
     )
 
 
-def condition_of(state: NodeState, work: NodeActivity | None) -> Condition:
-    """Return the node's most important condition. The order is: held for an answer, down or failed, busy, a lesser
-    fault, the normal state."""
-    if work is not None and (work.node.state is OperationState.HELD or work.held):
+def condition_of(state: NodeState, progress: NodeProgress | None) -> Condition:
+    """Return the node's most important condition.
+
+    The order is: held for an answer, down or failed, busy, a lesser fault, the normal state.
+    """
+    if progress is not None and (progress.node.state is OperationState.HELD or progress.held):
         return Condition.HELD
     judged = CONDITION_BY_VERDICT[judge(state).verdict]
     workloads = state.facts.workloads
-    if judged in BROKEN_CONDITIONS and not _is_boot_being_retried(state, work):
+    if judged in BROKEN_CONDITIONS and not _is_boot_being_retried(state, progress):
         return judged
-    moving = _busy_condition(state, work)
+    moving = _busy_condition(state, progress)
     if judged in IMPAIRED_CONDITIONS and moving in (None, Condition.QUEUED):  # a node can wait for its turn for hours
         return judged
     if moving is not None:
         return moving
-    if work is not None and state.health is not Health.OK and (work.installs or state.power.value is Power.ON):
+    if progress is not None and state.health is not Health.OK and (progress.installs or state.power.value is Power.ON):
         return Condition.FAILED  # its last operation failed, and nothing shows that it is healthy again
     if state.lifecycle is Lifecycle.DRAINED or "cordoned" in state.flags or any(each.cordoned for each in workloads):
         return Condition.DRAINED
@@ -213,26 +221,34 @@ def condition_of(state: NodeState, work: NodeActivity | None) -> Condition:
     return Condition.LOCKED if state.lock is not None else _idle_condition(state)
 
 
-def _is_boot_being_retried(state: NodeState, work: NodeActivity | None) -> bool:
-    """Whether the node's failed boot predates a running operation that will boot it again. The old finding stays until
-    that new boot, which may come after a long build."""
+def _is_boot_being_retried(state: NodeState, progress: NodeProgress | None) -> bool:
+    """Whether the node's failed boot predates a running operation that will boot it again.
+
+    The old finding stays until that new boot, which may come after a long build.
+    """
     stage = state.stage
-    if work is None or work.node.state.ended or not (work.installs or work.boots):
+    if progress is None or progress.node.state.ended or not (progress.installs or progress.boots):
         return False
-    steps = work.node.steps
-    begun = bool(steps) and stage is not None and stage.since >= (work.begin if work.node.omitted else steps[0].begin)
+    steps = progress.node.steps
+    begun = (
+        bool(steps)
+        and stage is not None
+        and stage.since >= (progress.begin if progress.node.omitted else steps[0].begin)
+    )
     return stage is not None and stage.outcome == "stopped" and not begun
 
 
-def _busy_condition(state: NodeState, work: NodeActivity | None) -> Condition | None:
+def _busy_condition(state: NodeState, progress: NodeProgress | None) -> Condition | None:
     stage = state.stage.stage if state.stage is not None and state.stage.outcome == "running" else None
-    if work is None or work.node.state.ended:
-        return Condition.BOOTING if stage is not None else Condition.WORKING if state.operation and not work else None
-    if is_queued(work.node):
+    if progress is None or progress.node.state.ended:
+        return (
+            Condition.BOOTING if stage is not None else Condition.WORKING if state.operation and not progress else None
+        )
+    if is_queued(progress.node):
         return Condition.QUEUED
-    if work.installs:
+    if progress.installs:
         return Condition.BOOTING if stage in _STAGES_UP_TO_INSTALLER else Condition.INSTALLING
-    return Condition.BOOTING if stage is not None or work.boots else Condition.WORKING
+    return Condition.BOOTING if stage is not None or progress.boots else Condition.WORKING
 
 
 def _idle_condition(state: NodeState) -> Condition:
@@ -248,8 +264,10 @@ def _idle_condition(state: NodeState) -> Condition:
 
 
 def is_unchecked_over_ssh(state: NodeState) -> bool:
-    """Whether the node was found already running, and has not been inspected over SSH yet. Until then it is not shown
-    as healthy, because healthy services say nothing about its disks."""
+    """Whether the node was found already running, and has not been inspected over SSH yet.
+
+    Until then it is not shown as healthy, because healthy services say nothing about its disks.
+    """
     return state.lifecycle is Lifecycle.ENROLLED and state.facts.system is None
 
 

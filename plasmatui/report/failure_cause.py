@@ -1,5 +1,8 @@
-"""Decides whether a fault of the node explains a failed operation. If so, views show the cause and next step of that
-fault, and say only how the operation ended. Every view of an open failure uses this module."""
+"""Decides whether a fault of the node explains a failed operation.
+
+If so, views show the cause and next step of that fault, and say only how the operation ended. Every view of an open
+failure uses this module.
+"""
 
 from __future__ import annotations
 
@@ -72,8 +75,9 @@ _REPAIRED_FINDINGS: Final = (NODE_DOWN, LOGIN_LOST, POWER_LOST, IN_INSTALLER, UN
 def finding_behind_node_failure(
     state: NodeState, row: NodeRecord, end: float, *, has_rolled_back: bool = False
 ) -> Finding | None:
-    """Return the node's finding that explains why an operation failed on it. `row` is the node's record in that
-    operation, and `end` is the time of the failure in Unix seconds.
+    """Return the node's finding that explains why an operation failed on it.
+
+    `row` is the node's record in that operation, and `end` is the time of the failure in Unix seconds.
 
     None if the operation has a cause of its own, if the fault is over, or if the node's faults began later.
     """
@@ -132,8 +136,10 @@ def footprint_of_row(row: NodeRecord | None) -> Footprint:
 
 
 def may_show_as_fault_soon(state: NodeState, row: NodeRecord, end: float, now: float) -> bool:
-    """Whether monitoring is likely to find a fault that is one with this failure, but has not yet done so. It does not
-    judge a node while an operation disrupts it."""
+    """Whether monitoring is likely to find a fault that is one with this failure, but has not yet done so.
+
+    It does not judge a node while an operation disrupts it.
+    """
     if state.expected.runs_system and diagnosis_replaces_remedy(state, row, end):
         return True
     footprint = footprint_of_row(row)
@@ -157,8 +163,10 @@ def _full_file_system_behind(state: NodeState, row: NodeRecord, end: float) -> F
 
 
 def adds_to_finding(row: NodeRecord, finding: Finding) -> bool:
-    """Whether the error of a failed `row` says more than the `finding` with which it is one fault. That may be only
-    what the failure has left behind."""
+    """Whether the error of a failed `row` says more than the `finding` with which it is one fault.
+
+    That may be only what the failure has left behind.
+    """
     if finding.id in (row.error, _FINDING_BY_REPEATED_ERROR.get(row.error)):
         return False
     if row.error == NOT_RECOVERED or row.machine_fault:
@@ -174,8 +182,10 @@ def adds_to_finding(row: NodeRecord, finding: Finding) -> bool:
 
 
 def finding_behind_failed_operation(state: NodeState, failure: FailedOperation) -> Finding | None:
-    """Return the node's finding that explains why an ended operation has failed on it; see
-    `finding_behind_node_failure`. None for a node on which it has not failed."""
+    """Return the node's finding that explains why an ended operation has failed on it.
+
+    See `finding_behind_node_failure`. Return None for a node on which the operation has not failed.
+    """
     row = failure.row_of(state.name)
     return None if row is None else finding_behind_row(state, row, failure)
 
@@ -196,9 +206,11 @@ def time_of_failure(row: NodeRecord, operation: OperationRecord | FailedOperatio
 
 
 def diagnosis_replaces_remedy(state: NodeState, row: NodeRecord, end: float) -> bool:
-    """Whether an installed node went down when an operation failed on it, and is still down. Views then show the next
-    step from the node's diagnosis instead of the operation's remedy, even if monitoring has not raised a finding
-    yet."""
+    """Whether an installed node went down when an operation failed on it, and is still down.
+
+    Views then show the next step from the node's diagnosis instead of the operation's remedy, even if monitoring has
+    not raised a finding yet.
+    """
     is_silent = state.signs.is_silent and not state.signs.answers
     is_down = is_silent or row.error in OF_LOGIN or state.power.value is Power.OFF
     return state.holds_system and is_down and _may_be_down_since_failure(state, row, end)
@@ -231,8 +243,10 @@ def _outage_finding_at(state: NodeState, row: NodeRecord, end: float) -> Finding
 
 
 def describe_operation_ending(failure: FailedOperation, nodes: Collection[str], *, are_obvious: bool = False) -> str:
-    """Describe how a failed operation ended on `nodes`: `Reboot #4 stopped here; node[09-10] not started.` With
-    `are_obvious`, the nodes are not named."""
+    """Describe how a failed operation ended on `nodes`.
+
+    An example is `Reboot #4 stopped here; node[09-10] not started.` With `are_obvious`, the nodes are not named.
+    """
     name = operation_name(failure.words, failure.number)
     name = name[0].upper() + name[1:]
     if all(was_skipped_for_storage(failure, row) for row in failure.nodes if row.node in nodes):
@@ -255,8 +269,10 @@ def describe_present_position(row: NodeRecord, state: NodeState, *, is_fault_sho
 
 
 def remedy_beside_step(state: NodeState, row: NodeRecord, number: int, end: float, step: NextStep | None) -> str:
-    """Return the remedy for a node that has failed in the operation `number`, if its next `step` does not deal with
-    that failure: it only waits, or it is for another fault."""
+    """Return the remedy for a node's failure in the operation `number`, if its next `step` ignores it.
+
+    A step does not deal with that failure if it only waits, or if it is for another fault.
+    """
     if diagnosis_replaces_remedy(state, row, end):
         return ""
     if isinstance(step, Run | ByHand):
@@ -288,8 +304,10 @@ def describe_failures_from_finding(state: NodeState, failed: Iterable[FailedOper
 def without_told_facts(
     step: NextStep, state: NodeState, failed: Iterable[FailedOperation], findings: Collection[str], operation: int = 0
 ) -> NextStep:
-    """Return a node's `step` for a view that shows these `findings` and the failed `operation`. A finding is shown with
-    the operations that it has made fail, and an operation with the fault of its machine."""
+    """Return a node's `step` for a view that shows these `findings` and the failed `operation`.
+
+    A finding is shown with the operations that it has made fail, and an operation with the fault of its machine.
+    """
     own = [each for each in failed if each.row_of(state.name) is not None]
     operations = {operation, *(each.number for id_ in findings for each in failures_behind_finding(state, own, id_))}
     rows = (each.row_of(state.name) for each in own if each.number in operations)

@@ -1,5 +1,6 @@
-"""Splits a fault's text into fact, evidence and next step, so that nothing is said twice. The node pane, dialogs,
-commands and alerts all use this.
+"""Splits a fault's text into fact, evidence and next step, so that nothing is said twice.
+
+The node pane, dialogs, commands and alerts all use this.
 
 A next step repeats the facts that it rests on, because JSON output shows the step without the fault. Its `Basis` says
 which finding or operation it quotes, so that `without_shown_facts` can leave out what a view has already shown.
@@ -61,8 +62,10 @@ class FaultText:
 
 
 def build_fault_text(state: NodeState, faults: Sequence[Fault], now: float = 0.0) -> FaultText:
-    """Return the text for the `faults` of one finding. If `now` is given, evidence that is out of date begins with its
-    age."""
+    """Return the text for the `faults` of one finding.
+
+    If `now` is given, evidence that is out of date begins with its age.
+    """
     finding = faults[0].finding
     fact = fault_label(state, faults)
     if serials := serials_of(faults):
@@ -92,16 +95,20 @@ def _without_repeated_panic(lines: Sequence[str]) -> list[str]:
 
 
 def _is_observed_directly(state: NodeState, finding: Finding) -> bool:
-    """Whether monitoring observes this fault directly, so that its evidence speaks for itself. Other faults are
-    inferred from log lines, and are shown with their cause."""
+    """Whether monitoring observes this fault directly, so that its evidence speaks for itself.
+
+    Other faults are inferred from log lines, and are shown with their cause.
+    """
     if finding.is_polled or finding.id in (state.bmc.finding, state.console.finding):
         return True
     return bool(finding.id in ACTIONS or finding.subjects or machine_word(finding.id))
 
 
 def _without_serial(fault: Fault, shown: str) -> Fault:
-    """Return a fault whose evidence omits the serial number that is already shown. The model stays, because a person
-    needs it to order a spare."""
+    """Return a fault whose evidence omits the serial number that is already shown.
+
+    The model stays, because a person needs it to order a spare.
+    """
     part = fault.part
     if part is None or not shown or part.serial != shown or not part.detail:
         return fault
@@ -121,8 +128,10 @@ def gives_advice(step: NextStep | None) -> bool:
 
 
 def _evidence_lines(state: NodeState, fault: Fault, now: float, *, is_alone: bool) -> tuple[str, ...]:
-    """Return the evidence lines of one fault. `is_alone` means that it is the only fault shown, so the headline already
-    names its part."""
+    """Return the evidence lines of one fault.
+
+    `is_alone` means that it is the only fault shown, so the headline already names its part.
+    """
     part = fault.part
     if fault.finding.id == POWER_LOST:
         return _why_off_lines(state.why_off)
@@ -138,8 +147,10 @@ def _evidence_lines(state: NodeState, fault: Fault, now: float, *, is_alone: boo
 
 
 def short_detail(state: NodeState, faults: Sequence[Fault]) -> str:
-    """Return the first detail of `faults`, for a one-line view. The part's name and path are omitted, since the fact
-    already names the part."""
+    """Return the first detail of `faults`, for a one-line view.
+
+    The part's name and path are omitted, since the fact already names the part.
+    """
     part = faults[0].part
     if part is not None and part.kind is PartKind.UNIT:
         return part.ending
@@ -159,8 +170,10 @@ def _why_off_lines(why_off: WhyOff | None) -> tuple[str, ...]:
 
 
 def without_shown_facts(step: NextStep, findings: Collection[str] = (), operations: Collection[int] = ()) -> NextStep:
-    """Return the next `step` without the facts and evidence that a view already shows for these `findings` and failed
-    `operations`."""
+    """Return the next `step` without the facts and evidence that a view already shows.
+
+    The view shows them for these `findings` and failed `operations`.
+    """
     if isinstance(step, Wait):
         return step
     basis = step.basis
@@ -181,8 +194,10 @@ def shorten_evidence(evidence: Sequence[str]) -> tuple[str, ...]:
 
 
 def fact_with_evidence(fact: str, evidence: Sequence[str]) -> str:
-    """Return a fact and its evidence as one sentence. Backticks are replaced, so that a machine's text cannot pose as
-    our command."""
+    """Return a fact and its evidence as one sentence.
+
+    Backticks are replaced, so that a machine's text cannot pose as our command.
+    """
     if not evidence:
         return fact
     quoted = "; ".join(line.removesuffix(".") for line in shorten_evidence(evidence)).replace("`", "'")

@@ -82,8 +82,10 @@ _MAX_PART_NAME_CHARS: Final = 11
 
 
 def finding_title(finding: str) -> str:
-    """Return the title for a finding's id, such as `BMC password refused`. An id that is not in the catalogue is
-    spelled out as words."""
+    """Return the title for a finding's id, such as `BMC password refused`.
+
+    An id that is not in the catalogue is spelled out as words.
+    """
     kind = kind_of(finding)
     if kind is not None:
         return kind.title
@@ -132,8 +134,10 @@ def has_services_without_storage(state: NodeState) -> bool:
 
 
 def _without_duplicate_unit_faults(state: NodeState, faults: list[Fault]) -> list[Fault]:
-    """Return `faults` without the failed systemd units that belong to a service which is reported as down. The two are
-    the same fault, even if the unit was noticed first."""
+    """Return `faults` without the failed systemd units that belong to a service which is reported as down.
+
+    The two are the same fault, even if the unit was noticed first.
+    """
     if not any(each.finding.id in _WORD_BY_SERVICE_FINDING and each.verdict is Verdict.FAILED for each in faults):
         return faults
     names = state.units_down.of_services
@@ -155,15 +159,19 @@ def group_by_finding(faults: Sequence[Fault]) -> list[list[Fault]]:
 
 
 def _faulty_part_of(fault: Fault) -> Part | None:
-    """Return the part that `fault` is about if it needs repair or is silenced, else None. Version 0.7.0 stored some of
-    these faults without a part."""
+    """Return the part that `fault` is about if it needs repair or is silenced, else None.
+
+    Version 0.7.0 stored some of these faults without a part.
+    """
     is_about_part = fault.verdict is Verdict.NEEDS_PART or fault.finding.id == PART_SILENCED
     return fault.part if is_about_part and fault.part is not None and fault.part.short_name else None
 
 
 def distinct_parts_of(faults: Sequence[Fault]) -> list[Part]:
-    """Return the parts that `faults` concern, each once. A dead disk is listed in place of its partitions, and of the
-    arrays that lack it."""
+    """Return the parts that `faults` concern, each once.
+
+    A dead disk is listed in place of its partitions, and of the arrays that lack it.
+    """
     parts = [part for part in map(_faulty_part_of, faults) if part is not None]
     arrays = {part.group for part in parts}
     distinct: dict[tuple[str, str], Part] = {}
@@ -189,8 +197,10 @@ def fits_on_tile(part: Part) -> bool:
 
 
 def fault_label(state: NodeState, faults: Sequence[Fault]) -> str:
-    """Return a short label for the first of `faults`, with the number of further faulty parts: `down`, `PSU2 fault
-    +1`."""
+    """Return a short label for the first of `faults`, with the number of further faulty parts.
+
+    Examples are `down` and `PSU2 fault +1`.
+    """
     finding = faults[0].finding
     if finding.id in (NODE_DOWN, LOGIN_LOST):
         return _why_unreachable(state, faults[0]) or finding_title(finding.id)
@@ -253,8 +263,10 @@ def _service_fault_label(state: NodeState, finding: Finding) -> str:
 
 
 def fault_headlines(glyph: Glyphs, state: NodeState, faults: Sequence[Fault], now: float) -> list[TextLine]:
-    """Return the headlines for the `faults` of one finding: one for each faulty part, or else one for the finding. Each
-    has a title, the serial number if known, and when the fault began."""
+    """Return the headlines for the `faults` of one finding: one for each faulty part, or else one for the finding.
+
+    Each has a title, the serial number if known, and when the fault began.
+    """
     first = faults[0]
     is_silenced = first.finding.id == PART_SILENCED
     condition = CONDITION_BY_VERDICT[first.verdict]
@@ -266,7 +278,7 @@ def fault_headlines(glyph: Glyphs, state: NodeState, faults: Sequence[Fault], no
         if serial:
             parts += [("serial ", ""), (f"{serial}  ", "bold")]
         if since:
-            parts.append((f"for {units.age(now - since)}, since {units.moment(since, now)}", ""))
+            parts.append((f"for {units.age(now - since)}, since {units.time_or_date(since, now)}", ""))
         return text_line(*parts, hang=3)
 
     suffix = " (silenced)" if is_silenced else ""
@@ -311,11 +323,13 @@ def standalone_finding_lines(
     appearance: tuple[str, str] | None = None,
     with_remedy: bool = True,
 ) -> list[TextLine]:
-    """Return the lines for a finding that is shown without a headline, such as that of a boot: its cause, evidence and
-    remedy.
+    """Return the lines for a finding that is shown without a headline, such as that of a boot.
+
+    They give its cause, evidence and remedy.
 
     `whole`: with all of the evidence, and a link to the manual. `appearance`: sign and style, if not the severity's.
-    `with_remedy`: False if a next step follows, which says what to do."""
+    `with_remedy`: False if a next step follows, which says what to do.
+    """
     name, role = SEVERITY_SIGNS[finding.severity]
     sign, style = appearance or (glyph[name], f"role-{role}")
     cause = text_line((f" {sign} {finding.cause}", f"bold {style}"), hang=3)
@@ -329,8 +343,10 @@ def to_fix_line(remedy: str) -> TextLine:
 
 
 def _evidence_lines(glyph: Glyphs, finding: Finding, now: float, *, whole: bool) -> list[TextLine]:
-    """Return a finding's evidence as lines that wrap instead of being truncated. Evidence about parts and services is
-    always included, and evidence from logs only with `whole`."""
+    """Return a finding's evidence as lines that wrap instead of being truncated.
+
+    Evidence about parts and services is always included, and evidence from logs only with `whole`.
+    """
     if not whole and not finding.subjects:
         return []
     evidence = list(finding.evidence)
@@ -343,15 +359,19 @@ def _evidence_lines(glyph: Glyphs, finding: Finding, now: float, *, whole: bool)
 
 
 def _is_follow_on_error(finding: Finding) -> bool:
-    """Whether a boot's finding only follows from another error, so that the diagnosis has lowered its severity from
-    error to info."""
+    """Whether a boot's finding only follows from another error.
+
+    In that case, the diagnosis has lowered its severity from error to info.
+    """
     kind = kind_of(finding.id)
     return finding.severity is Severity.INFO and kind is not None and kind.severity is Severity.ERROR
 
 
 def _remedy_lines(finding: Finding, *, whole: bool) -> list[TextLine]:
-    """Return a finding's remedy, with the id to pass to `plasmatui explain`. Unless `whole` is set, add a short form of
-    the log lines that `_evidence_lines` omits."""
+    """Return a finding's remedy, with the id to pass to `plasmatui explain`.
+
+    Unless `whole` is set, add a short form of the log lines that `_evidence_lines` omits.
+    """
     remedy = text_line(
         (f"   {REMEDY_LABEL}: ", "role-busy"), (finding.remedy, ""), (f" ({finding.id})", "role-muted"), hang=3
     )

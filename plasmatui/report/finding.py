@@ -42,18 +42,20 @@ _TRAILING_NOISE_PATTERN = r",? (?:client: .*|\(https?://ipxe\.org/\S+\))$"
 
 
 def log_name_and_message(evidence: str) -> tuple[str, str]:
-    """Split a line of `evidence` into the name of its log and its message, without timestamp, program name and other
-    fields of the log format."""
-    from plasmatui.watch.parsers.base import parts_of
-    from plasmatui.watch.parsers.custom_access_logs import from_json
+    """Split a line of `evidence` into the name of its log and its message.
+
+    The timestamp, the program name and other fields of the log format are omitted.
+    """
+    from plasmatui.watch.parsers.base import split_log_line
+    from plasmatui.watch.parsers.custom_access_logs import parse_json_access_line
     from plasmatui.watch.parsers.prefix import PrefixReader
 
     place = re.match(_LOCATION_PATTERN, evidence)
     source = "" if place is None else place[1] or place[2].rpartition("/")[2]
     text = evidence if place is None else evidence[place.end() :]
-    if text[:1] == "{" and (access := from_json(text)) is not None:
+    if text[:1] == "{" and (access := parse_json_access_line(text)) is not None:
         return source, _format_request(access.request.partition(" HTTP/")[0], str(access.status), access.peer)
-    timestamp, _, process, message = parts_of(text, PrefixReader(None))[1]
+    timestamp, _, process, message = split_log_line(text, PrefixReader(None))[1]
     if message and (timestamp is not None or process):  # else the words before a colon are part of the message
         text = message
     text = re.sub(_LOG_LEVEL_PATTERN, "", text, count=1)
@@ -86,8 +88,10 @@ def short_evidence(evidence: Sequence[str], cause: str = "") -> tuple[str, ...]:
 
 
 def short_evidence_lines(evidence: Sequence[str], width: int, indent: int = 3) -> list[TextLine]:
-    """Return the first few lines of `evidence` in short form, each truncated to one row: the log's name in a column of
-    `width`, and then its message."""
+    """Return the first few lines of `evidence` in short form, each truncated to one row.
+
+    A row has the log's name in a column of `width`, and then its message.
+    """
     short = dict.fromkeys(map(log_name_and_message, evidence[:SHORT_EVIDENCE_LINES]))
     lead = " " * indent
     return [
@@ -111,8 +115,10 @@ def with_nodes_in_remedy(finding: Finding, nodes: str) -> Finding:
 
 
 def finding_lines(glyph: Glyphs, finding: Finding, *, whole: bool = False) -> list[TextLine]:
-    """Return the lines for a finding: cause, remedy and short evidence. With `whole`, give the complete evidence, and
-    the command that explains the finding."""
+    """Return the lines for a finding: cause, remedy and short evidence.
+
+    With `whole`, give the complete evidence, and the command that explains the finding.
+    """
     sign, role = glyphs.SEVERITY_SIGNS[finding.severity]
     title = f"{finding.id}:"
     width = label_column_width(

@@ -1,5 +1,7 @@
-"""Glyphs shown beside words: one cell wide (the ASCII arrow: two), no emoji, each with an ASCII form. A state always
-has glyph, word and colour."""
+"""Glyphs shown beside words: one cell wide (the ASCII arrow: two), no emoji, each with an ASCII form.
+
+A state always has glyph, word and colour.
+"""
 
 from __future__ import annotations
 

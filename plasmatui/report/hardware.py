@@ -40,7 +40,7 @@ def hardware_lines(glyph: Glyphs, answer: wire.NodeAnswer) -> list[TextLine]:
             )
         )
     for entry in answer.sel or ():
-        when = "clock not set" if entry.time is None else units.dated(entry.time)
+        when = "clock not set" if entry.time is None else units.date_and_time(entry.time)
         role = _ROLE_BY_SENSOR_HEALTH.get(entry.severity, "unknown")
         lines.append(
             text_line(

@@ -44,8 +44,10 @@ _SUCCESSFUL_JOIN_STATES = ("joined", "voter")
 
 
 def short_finding_word(finding: str) -> str:
-    """Return a one-word label for a finding about the machine, its certificates or its clock. Return "" for other
-    findings, such as those about services or boots."""
+    """Return a one-word label for a finding about the machine, its certificates or its clock.
+
+    Return "" for other findings, such as those about services or boots.
+    """
     return _SHORT_WORD_BY_FINDING.get(finding) or machine_word(finding)
 
 
@@ -82,8 +84,10 @@ def describe_stopped_boot(state: NodeState) -> str:
 
 
 def certificate_expiry_and_role(services: NodeServices, now: float) -> tuple[str, str]:
-    """Return the days until the node's earliest certificate expiry, such as `12d`, or "expired" or "untrusted", and the
-    colour role for that text."""
+    """Return the days until the node's earliest certificate expiry as text, and that text's colour role.
+
+    The text is a number of days such as `12d`, or "expired" or "untrusted".
+    """
     if any(each.finding == "certificate-expired" for each in services.services):
         return "expired", "error"
     if any(each.finding == "certificate-untrusted" for each in services.services):
@@ -142,9 +146,11 @@ def raft_group_lines(
     *,
     members: bool = True,
 ) -> list[TextLine]:
-    """Return a line for each raft group with its leader and quorum margin, worst first. Below each come its problems
-    and its last replication check. With `members`, meant for wide screens, the group's line also has the time of its
-    last change and its unhealthy members."""
+    """Return a line for each raft group with its leader and quorum margin, worst first.
+
+    Below each come its problems and its last replication check. With `members`, meant for wide screens, the group's
+    line also has the time of its last change and its unhealthy members.
+    """
     lines: list[TextLine] = []
     name = max((len(group.name) for group in groups), default=0)
     for group in sorted(groups, key=lambda each: SORT_KEY_BY_HEALTH[each.health]):
@@ -174,7 +180,7 @@ def _raft_group_line(glyph: Glyphs, group: GroupState, name_width: int, members:
         (f"{group.name:<{name_width}} ", "bold"),
         (f"{raft_group_state(group)} ", f"role-{colour}"),
     ]
-    since = f"  since {units.clock(group.since)}" if group.since and members else ""
+    since = f"  since {units.time_of_day(group.since)}" if group.since and members else ""
     if group.lost and not group.readable:
         return text_line(*head, (f" {group.down} of {group.voters} voters are down{since}", "role-error"))
     if not group.readable or not group.voters:
@@ -213,7 +219,7 @@ def _member_role(member: MemberState) -> str:
 def replication_line(glyph: Glyphs, at: float, found: Replication) -> TextLine:
     """Return the result of a replication check: where the value was written, and where it arrived."""
     sign, colour = ("ok", "ok") if found.ok else ("error", "error")
-    head = (f"   {glyph[sign]} replication, {units.clock(at)}: ", f"role-{colour}")
+    head = (f"   {glyph[sign]} replication, {units.time_of_day(at)}: ", f"role-{colour}")
     if found.problem:
         return text_line(head, (found.problem, "role-error"))
     read = [
@@ -225,8 +231,11 @@ def replication_line(glyph: Glyphs, at: float, found: Replication) -> TextLine:
 
 
 def system_status_parts(glyph: Glyphs, seen: NodeSystem) -> list[TextPart]:
-    """Return the text parts for a node's system status: the running and the next system, whether the flake declares
-    another, the joins of its first boot, failed units, and resource usage."""
+    """Return the text parts for a node's system status.
+
+    They show the running and the next system, whether the flake declares another, the joins of the node's first boot,
+    failed units, and resource usage.
+    """
     if seen.problem:
         return [(f" system {glyph['unknown']} {glyph.to_displayable(seen.problem)}", "role-unknown")]
     text, colour = system_state_and_role(seen)
@@ -237,9 +246,9 @@ def system_status_parts(glyph: Glyphs, seen: NodeSystem) -> list[TextPart]:
     elif seen.active:
         parts.append((f"{seen.active.partition(' ')[0]} ", "role-muted"))
     if seen.differs:
-        parts.append((f" the flake declared {seen.declared} at {units.clock(seen.evaluated)} ", "role-warning"))
+        parts.append((f" the flake declared {seen.declared} at {units.time_of_day(seen.evaluated)} ", "role-warning"))
     elif seen.declared:
-        parts.append((f" as the flake declared at {units.clock(seen.evaluated)} ", "role-muted"))
+        parts.append((f" as the flake declared at {units.time_of_day(seen.evaluated)} ", "role-muted"))
     if seen.undeclared:
         parts.append((f" {glyph['unknown']} {glyph.to_displayable(seen.undeclared)} ", "role-unknown"))
     if seen.joins and all(each.state in _SUCCESSFUL_JOIN_STATES for each in seen.joins):
@@ -272,8 +281,10 @@ def _cluster_join_text_part(glyph: Glyphs, join: JoinSeen) -> TextPart:
 
 
 def system_status_lines(glyph: Glyphs, systems: Iterable[NodeSystem]) -> list[TextLine]:
-    """Return the system status of each node, with one line for all nodes that have the same text. The resource usage of
-    the busiest nodes follows."""
+    """Return the system status of each node, with one line for all nodes that have the same text.
+
+    The resource usage of the busiest nodes follows.
+    """
     alike: dict[tuple[TextPart, ...], list[str]] = {}
     usages: list[tuple[NodeSystem, NodeUsage]] = []
     for each in systems:

@@ -22,8 +22,10 @@ class ImageVersionCells(NamedTuple):
 
 
 def image_version_cells(version: ImageVersion, now: float) -> ImageVersionCells:
-    """Return the table cells for one version of a netboot image. An unknown size or age is "?", and an unknown revision
-    is "-"."""
+    """Return the table cells for one version of a netboot image.
+
+    An unknown size or age is "?", and an unknown revision is "-".
+    """
     sizes = {file.name: units.size(file.size) for file in version.files}
     return ImageVersionCells(
         active="active" if version.active else "-",

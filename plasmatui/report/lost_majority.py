@@ -1,5 +1,7 @@
-"""Lists a lost raft majority as one problem, in place of the voters' outages that cause it and the unhealthy services
-that follow from it."""
+"""Lists a lost raft majority as one problem.
+
+That problem replaces the voters' outages that cause it, and the unhealthy services that follow from it.
+"""
 
 from __future__ import annotations
 
@@ -41,8 +43,10 @@ def list_site_problems(
 
 
 def lost_majority_problem(states: Mapping[str, NodeState], groups: Sequence[GroupState]) -> ListedProblem | None:
-    """Return the single problem for a lost raft majority, with all voters as its nodes, or None if no majority is
-    lost."""
+    """Return the single problem for a lost raft majority, with all voters as its nodes.
+
+    Return None if no majority is lost.
+    """
     findings = {
         name: found for name, state in states.items() if state.findings and (found := state.finding(QUORUM_LOST))
     }
@@ -66,8 +70,10 @@ def lost_majority_problem(states: Mapping[str, NodeState], groups: Sequence[Grou
 
 
 def without_quorum_loss_faults(state: NodeState) -> NodeState:
-    """Return a voter's state with only the findings that have nothing to do with the lost majority, such as a dead
-    fan."""
+    """Return a voter's state with only the findings that have nothing to do with the lost majority.
+
+    A dead fan is an example of such a finding.
+    """
     unrelated = (Verdict.NEEDS_PART, Verdict.UNWATCHED, Verdict.WARNING)
     kept = {fault.finding.id for fault in faults_to_show(state) if fault.verdict in unrelated} - QUORUM_LOSS_SYMPTOMS
     return replace(state, findings=tuple(finding for finding in state.findings if finding.id in kept))

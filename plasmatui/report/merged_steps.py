@@ -15,8 +15,10 @@ MAX_MERGED_REMEDIES = 3
 
 
 def merge_steps(steps: Iterable[NextStep | None]) -> list[NextStep]:
-    """Merge next steps that differ only in their nodes into one step for all those nodes. The order is kept, and None
-    is dropped."""
+    """Merge next steps that differ only in their nodes into one step for all those nodes.
+
+    The order is kept, and None is dropped.
+    """
     alike: dict[object, list[NextStep]] = {}
     for step in steps:
         if step is not None:
@@ -25,8 +27,10 @@ def merge_steps(steps: Iterable[NextStep | None]) -> list[NextStep]:
 
 
 def without_nodes(step: NextStep) -> NextStep:
-    """Return `step` with its node's name and evidence removed, as a key that is equal for the same step on other
-    nodes."""
+    """Return `step` with its node's name and evidence removed.
+
+    The result serves as a key that is equal for the same step on other nodes.
+    """
     if isinstance(step, Run):
         return Run(step.name, options=step.options, remedy=_remedy_pattern(step))
     if isinstance(step, Wait) or len(step.nodes) != 1:
@@ -64,8 +68,10 @@ def _map_texts(step: ByHand, reword: Callable[[str], str]) -> ByHand:
 
 
 def _merge_evidence(steps: Sequence[ByHand]) -> tuple[str, ...]:
-    """Return the combined evidence of `steps`. A line that applies to only some of the nodes is prefixed with their
-    names."""
+    """Return the combined evidence of `steps`.
+
+    A line that applies to only some of the nodes is prefixed with their names.
+    """
     lines = dict.fromkeys((step.nodes[0], line) for step in steps for line in step.basis.evidence)
     groups = group_messages(lines)
     return tuple(each.text if len(each.nodes) == len(steps) else f"{fold(each.nodes)}: {each.text}" for each in groups)

@@ -24,7 +24,7 @@ def describe_next_step(step: NextStep) -> str:
     if isinstance(step, Wait):
         if step.operation:
             return f"{step.why} Wait for it to finish: `plasmatui ops follow {step.operation}`."
-        return f"{step.why} Wait until {units.moment(step.until)} at the latest."
+        return f"{step.why} Wait until {units.time_or_date(step.until)} at the latest."
     then = f" Then run `{command_line_of(step.then)}`." if step.then is not None else ""
     recipe = f"See `{help_command(step.recipe.page, step.recipe.heading)}`."
     fact = fact_with_evidence(step.fact, step.basis.evidence)
@@ -33,8 +33,10 @@ def describe_next_step(step: NextStep) -> str:
 
 
 def next_step_json(step: NextStep | None, complete: Callable[[str], str] = str) -> dict[str, Any] | None:
-    """Return a next step as a dict for JSON output. `complete` is a function that adds the user's global options to the
-    commands in a text."""
+    """Return a next step as a dict for JSON output.
+
+    `complete` is a function that adds the user's global options to the commands in a text.
+    """
     if step is None:
         return None
     text = complete(describe_next_step(step))

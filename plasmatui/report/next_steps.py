@@ -1,5 +1,6 @@
-"""Derives the next step to recommend for a node: the treatment for its diagnosis, unless that was already tried or
-something blocks it.
+"""Derives the next step to recommend for a node.
+
+This is the treatment for its diagnosis, unless that was already tried or something blocks it.
 
 No recommended step wipes a system, or disrupts a working node in order to help another node.
 """
@@ -113,8 +114,10 @@ class NextStepAdvisor:
     skips_planner_check: bool = False
 
     def next_step(self, node: str, finding: str = "") -> NextStep | None:
-        """Return the recommended next step for a node, or None if nothing is wrong with it. If `finding` is given,
-        return the step for the fault with that id instead of the worst one."""
+        """Return the recommended next step for a node, or None if nothing is wrong with it.
+
+        If `finding` is given, return the step for the fault with that id instead of the worst one.
+        """
         state = self.state_by_node.get(node)
         if state is None:
             return None
@@ -123,8 +126,10 @@ class NextStepAdvisor:
         return step if is_checked else self._apply_planner_checks(step)
 
     def step_after_operation(self, operation: int) -> NextStep | None:
-        """Return the recommended next step for an operation that is running, held or has failed, based on the current
-        state of its nodes."""
+        """Return the recommended next step for an operation that is running, is held or has failed.
+
+        The step is based on the current state of the operation's nodes.
+        """
         if operation in self.running_operations:
             return self._step_by_running_operation[operation]
         failure = next((each for each in self.failed_operations if each.number == operation), None)
@@ -141,8 +146,10 @@ class NextStepAdvisor:
         return merge_steps(steps)
 
     def candidate_commands(self) -> list[Run]:
-        """Return all commands that might be recommended, so that the planner can check them in advance. This includes
-        the repairs and retries that follow a manual step."""
+        """Return all commands that might be recommended, so that the planner can check them in advance.
+
+        This includes the repairs and retries that follow a manual step.
+        """
         unchecked = NextStepAdvisor(
             self.state_by_node,
             self.raft_groups,
@@ -180,8 +187,11 @@ class NextStepAdvisor:
         return step if step is not None or state.operation else self._step_for_faults(state, faults)
 
     def _step_for_finding(self, state: NodeState, id_: str) -> NextStep | None:
-        """Return the next step for one finding of a node. A faulty part or a warning has its own step. Any other fault
-        may be a symptom, so the step for the node's diagnosis is preferred."""
+        """Return the next step for one finding of a node.
+
+        A faulty part or a warning has its own step. Any other fault may be a symptom, so the step for the node's
+        diagnosis is preferred.
+        """
         faults = [each for each in judge(state).faults if each.finding.id == id_]
         if not faults:
             return None
@@ -235,8 +245,10 @@ class NextStepAdvisor:
         return step_for_cause(state, cause, behind, is_rented=self._is_rented(state.name))
 
     def _failure_blocking_undrain(self, state: NodeState) -> FailedOperation | None:
-        """Return the newest failed operation that blocks undraining the node, or None. All its failed operations are
-        searched, because the one that left it out of service may not be the last."""
+        """Return the newest failed operation that blocks undraining the node, or None.
+
+        All its failed operations are searched, because the one that left it out of service may not be the last.
+        """
         own = (each for each in reversed(self.failed_operations) if each.row_of(state.name) is not None)
         return next((each for each in own if not allows_undrain(state, each)), None)
 
@@ -244,8 +256,10 @@ class NextStepAdvisor:
         return diagnose(evidence_of(state, self.raft_groups, self.now, is_rented=self._is_rented(state.name)))
 
     def _needs_help_while_drained(self, state: NodeState, cause: Cause) -> bool:
-        """Whether a drained node needs a next step for `cause`. It may be off or dismantled on purpose, so being down
-        counts only if an operation has failed on it."""
+        """Whether a drained node needs a next step for `cause`.
+
+        It may be off or dismantled on purpose, so being down counts only if an operation has failed on it.
+        """
         if cause is Cause.POSSIBLE_RESCUE or TREATMENTS[cause].findings:
             return True
         is_down = cause.precedes(Cause.LOST_STORAGE) or cause is Cause.LOGIN
@@ -254,7 +268,9 @@ class NextStepAdvisor:
 
     def _step_while_busy(self, state: NodeState, cause: Cause | None = None) -> NextStep | None:
         """Return the next step, usually a wait, while an operation, a boot or a new check of the node is under way.
-        Otherwise return None."""
+
+        Otherwise return None.
+        """
         if (state.operation, state.name) in self._occupied_nodes:
             return self._step_by_running_operation[state.operation]
         if cause is not None and cause.precedes(Cause.POWER):  # nothing that is under way would end it
@@ -277,8 +293,10 @@ class NextStepAdvisor:
     def _step_to_wait_for_recheck(
         self, state: NodeState, changes: Iterable[float], elections: Iterable[float] = ()
     ) -> Wait | None:
-        """Return a step that waits for monitoring's next check of the node, or None if no check is due. One is due if
-        monitoring has announced it, or shortly after `changes` and `elections` (Unix seconds)."""
+        """Return a step that waits for monitoring's next check of the node, or None if no check is due.
+
+        One is due if monitoring has announced it, or shortly after `changes` and `elections` (Unix seconds).
+        """
         ends = [end_of_wait(since, MAX_RECHECK_DELAY, self.now) for since in changes]
         ends += [end_of_wait(since, RECHECK_DELAY_AFTER_ELECTION, self.now) for since in elections]
         if state.signs.awaits_reading:
@@ -345,8 +363,10 @@ class NextStepAdvisor:
         return {}
 
     def _retry_if_all_ready(self, retry: Run) -> NextStep:
-        """Return the `retry` command only if none of its nodes needs another step first, since each node has only one
-        next step. Otherwise return a wait or a manual step."""
+        """Return the `retry` command only if none of its nodes needs another step first.
+
+        Otherwise return a wait or a manual step, since each node has only one next step.
+        """
         nodes = self._known_nodes_of(retry)
         own_steps = {node: self._step_for_node(self.state_by_node[node]) for node in nodes}
         others = {node: step for node, step in own_steps.items() if step is not None and not _is_same(step, retry)}
@@ -360,8 +380,10 @@ class NextStepAdvisor:
         return self._with_hazards(_as_manual_step(retry, doubt, recipe_after_failure(failure), ready or nodes), retry)
 
     def _command_if_accepted(self, step: Run) -> NextStep:
-        """Return the command `step` if the planner accepts it for all its nodes and no hazard blocks it. Otherwise
-        return a wait, a manual step that says why not, or a step for another voter."""
+        """Return the command `step` if the planner accepts it for all its nodes and no hazard blocks it.
+
+        Otherwise return a wait, a manual step that says why not, or a step for another voter.
+        """
         nodes = self._known_nodes_of(step)
         for node in nodes:
             if (lock := self.state_by_node[node].lock) is not None:
@@ -409,8 +431,11 @@ class NextStepAdvisor:
         return [short, *(each for each in hazards if each not in unsafe)]
 
     def _with_hazards(self, step: ByHand, command: Run) -> ByHand:
-        """Add the hazards of `command` to `step` as warnings. Leave out those that the step already explains: a failed
-        `--run` command, why the node is off, or missing storage."""
+        """Add the hazards of `command` to `step` as warnings.
+
+        Leave out those that the step already explains: a failed `--run` command, why the node is off, or missing
+        storage.
+        """
         explained = step.recipe if step.recipe in (AFTER_COMMAND, DOWN, MISSING_STORAGE) else None
         failure = self._last_failure_by_node.get(step.nodes[0]) if len(step.nodes) == 1 else None
         row = failure.row_of(step.nodes[0]) if failure is not None else None
@@ -420,8 +445,10 @@ class NextStepAdvisor:
         return _add_hazard_warnings(step, [each for each in unexplained if each.text not in refusal])
 
     def _hazards_of_command(self, command: Run) -> list[Hazard]:
-        """Return the hazards of running `command` on its nodes. Until the planner has reported the command's effects,
-        all effects are assumed."""
+        """Return the hazards of running `command` on its nodes.
+
+        Until the planner has reported the command's effects, all effects are assumed.
+        """
         found: list[Hazard] = []
         for node in self._known_nodes_of(command):
             check = self._planner_check_of(node, command) or PlanCheck(command.without_nodes)
@@ -458,8 +485,11 @@ class NextStepAdvisor:
         return min(merge_steps(steps), key=_effort_rank, default=None)
 
     def _step_for_other_voters(self, node: str) -> NextStep | None:
-        """Return the easiest step that brings back a missing voter other than `node`, or None. Waits and commands that
-        the planner accepts always qualify. Manual steps qualify only if `node` itself still votes."""
+        """Return the easiest step that brings back a missing voter other than `node`, or None.
+
+        Waits and commands that the planner accepts always qualify. Manual steps qualify only if `node` itself still
+        votes.
+        """
         steps = (self._step_for_missing_voter(other) for other in self._missing_voters if other != node)
         kinds = Wait if node in self._missing_voters else Wait | ByHand
         helpful = (
@@ -497,8 +527,10 @@ class NextStepAdvisor:
         return step_for_faults(state, own, was_rolled_back=failure is not None and state.name in failure.went_back)
 
     def _step_for_uninstalled_machine(self, state: NodeState) -> NextStep | None:
-        """Return the next step for a machine that is down or failed to boot, and has no installed system. A retry
-        cannot lose data there."""
+        """Return the next step for a machine that is down or failed to boot, and has no installed system.
+
+        A retry cannot lose data there.
+        """
         stopped = boot_fault(state)
         faults = [each for each in judge(state).faults if each == stopped or each.verdict is Verdict.DOWN]
         if not faults:
@@ -543,8 +575,10 @@ class NextStepAdvisor:
 
     @cached_property
     def _occupied_nodes(self) -> set[tuple[int, str]]:
-        """The pairs (operation number, node) in which the operation is working on the node or is held. Nodes that only
-        wait for their turn are left out, since they can be repaired meanwhile."""
+        """The pairs (operation number, node) in which the operation is working on the node or is held.
+
+        Nodes that only wait for their turn are left out, since they can be repaired meanwhile.
+        """
         records = self.running_operations.values()
         return {(each.number, row.node) for each in records for row in each.nodes if each.held or not is_queued(row)}
 
@@ -564,8 +598,10 @@ def _is_same(step: NextStep, retry: Run) -> bool:
 
 
 def _follow_up_repair(step: NextStep | None) -> Run | None:
-    """Return the command that follows a manual `step`, if it is a retry or a standard repair and has no override
-    option. Otherwise return None."""
+    """Return the command that follows a manual `step`, if it is a retry or a standard repair.
+
+    Return None if it is neither, or if it has an override option.
+    """
     then = step.then if isinstance(step, ByHand) else None
     if then is not None and then.retry_of:
         return then if then.options == (str(then.retry_of),) else None
@@ -588,8 +624,10 @@ def _as_manual_step(command: Run, doubt: str, recipe: Recipe, nodes: tuple[str, 
 
 
 def _add_hazard_warnings(step: ByHand, hazards: Sequence[Hazard]) -> ByHand:
-    """Return `step` with `hazards` added as warnings. The hazard that a node was taken out of service becomes a note
-    instead, because plans do not warn about it either."""
+    """Return `step` with `hazards` added as warnings.
+
+    The hazard that a node was taken out of service becomes a note instead, because plans do not warn about it either.
+    """
     notes = (each.text for each in hazards if each.kind is HazardKind.TAKEN_OUT)
     in_plan = (each.text for each in hazards if each.kind is not HazardKind.TAKEN_OUT)
     return replace(step, notes=(*step.notes, *notes), hazards=(*step.hazards, *in_plan))
@@ -603,9 +641,11 @@ def _with_planner_refusal(step: ByHand, command: Run, check: PlanCheck) -> ByHan
 
 
 def _effort_rank(step: NextStep) -> int:
-    """Return the sort key of a step for a missing voter, lowest effort first: a command, then a wait for a voter that
-    is already coming back, then manual work. Manual steps are ordered by the voter's state: off, then hung, then
-    dead."""
+    """Return the sort key of a step for a missing voter, lowest effort first.
+
+    A command comes first, then a wait for a voter that is already coming back, then manual work. Manual steps are
+    ordered by the voter's state: off, then hung, then dead.
+    """
     if isinstance(step, Run):
         return 0 if step.order == POWER_ON else 1
     if isinstance(step, Wait):

@@ -7,7 +7,7 @@ from collections.abc import Iterable
 
 from plasmatui.model.health import GroupState
 from plasmatui.model.node import Node, NodeState, StageState
-from plasmatui.report.conditions import NodeActivity
+from plasmatui.report.conditions import NodeProgress
 from plasmatui.report.glyphs import PLAIN_GLYPHS
 from plasmatui.report.node_summary import node_status
 from plasmatui.report.slow_steps import describe_if_slow
@@ -19,10 +19,10 @@ last."""
 
 
 def node_table_row(
-    node: Node, state: NodeState, now: float, work: NodeActivity | None, groups: Iterable[GroupState]
+    node: Node, state: NodeState, now: float, progress: NodeProgress | None, groups: Iterable[GroupState]
 ) -> tuple[str, ...]:
     """Return the cells of a node's row below `NODE_TABLE_HEADER`, "" where there is nothing to say."""
-    found, system = node_status(state, PLAIN_GLYPHS, now, work), state.facts.system
+    found, system = node_status(state, PLAIN_GLYPHS, now, progress), state.facts.system
     return (
         state.name,
         state.power.value,
@@ -43,8 +43,10 @@ def system_label(state: NodeState) -> str:
 
 
 def _system_label_with_date(state: NodeState) -> str:
-    """Return `system_label`, with the date of nixpkgs added if the label is a git revision. A NixOS version already
-    contains the date."""
+    """Return `system_label`, with the date of nixpkgs added if the label is a git revision.
+
+    A NixOS version already contains the date.
+    """
     date = nixpkgs_date(state)
     has_revision = state.facts.system is not None and state.facts.system.revision
     return f"{system_label(state)} ({date})" if date and has_revision else system_label(state)
@@ -75,8 +77,10 @@ def describe_stage(stage: StageState | None, now: float | None = None) -> str:
 
 
 def describe_boot_override(state: NodeState) -> str:
-    """Describe the node's boot override, such as "pxe once uefi". "reverted" is added if reading it back showed that
-    the BMC did not keep it."""
+    """Describe the node's boot override, such as "pxe once uefi".
+
+    "reverted" is added if reading it back showed that the BMC did not keep it.
+    """
     boot = state.boot
     if boot is None:
         return ""

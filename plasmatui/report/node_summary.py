@@ -16,7 +16,7 @@ from plasmatui.report.conditions import (
     BUSY_CONDITIONS,
     CONDITION_BY_VERDICT,
     Condition,
-    NodeActivity,
+    NodeProgress,
     colour_of,
     condition_of,
 )
@@ -129,31 +129,36 @@ class NodeStatus(msgspec.Struct, frozen=True):
     spent: str = ""
 
 
-def node_status(state: NodeState, glyph: Glyphs, now: float, work: NodeActivity | None = None) -> NodeStatus:
+def node_status(state: NodeState, glyph: Glyphs, now: float, progress: NodeProgress | None = None) -> NodeStatus:
     """Return the status that a node's tile and row show. `now` is in Unix seconds; times are left out if it is 0."""
-    condition = condition_of(state, work)
+    condition = condition_of(state, progress)
     if condition in BUSY_CONDITIONS:
-        return _status_while_busy(condition, state, now, work)
-    if work is not None and condition is Condition.HELD:
-        word = "needs an answer" if awaits_answer(work.node) else "held"
+        return _status_while_busy(condition, state, now, progress)
+    if progress is not None and condition is Condition.HELD:
+        word = "needs an answer" if awaits_answer(progress.node) else "held"
         return NodeStatus(
-            condition, word, "role-warning", coloured_cell(question_text(work.node) or work.held, "warning")
+            condition, word, "role-warning", coloured_cell(question_text(progress.node) or progress.held, "warning")
         )
-    if work is not None and condition is Condition.QUEUED:
-        why = work.node.message or operation_name(work.order, work.number)
+    if progress is not None and condition is Condition.QUEUED:
+        why = progress.node.message or operation_name(progress.order, progress.number)
         return NodeStatus(condition, "queued", "role-muted", coloured_cell(why, "muted"))
     if state.in_rescue and not state.finding(IN_INSTALLER):
         detail = f"It is running the installer. `plasmatui boot {state.name} --disk` starts its system."
-        return NodeStatus(condition, "in rescue", "role-mark", Cell(failure_reason(work.node) if work else detail))
+        return NodeStatus(
+            condition, "in rescue", "role-mark", Cell(failure_reason(progress.node) if progress else detail)
+        )
     failed = condition is Condition.FAILED
     faults = faults_to_show(state)
     if faults and CONDITION_BY_VERDICT[faults[0].verdict] is condition:
         return _status_with_faults(condition, state, faults, now)
-    if work is not None and failed:
+    if progress is not None and failed:
         return NodeStatus(
-            condition, f"{work.order} failed", "role-error", Cell(failure_reason(work.node) or work.node.error)
+            condition,
+            f"{progress.order} failed",
+            "role-error",
+            Cell(failure_reason(progress.node) or progress.node.error),
         )
-    return _status_when_idle(condition, state, glyph, now, failed=work is not None)
+    return _status_when_idle(condition, state, glyph, now, failed=progress is not None)
 
 
 def _status_with_faults(condition: Condition, state: NodeState, faults: list[Fault], now: float) -> NodeStatus:
@@ -172,14 +177,20 @@ def silenced_parts_label(state: NodeState) -> str:
     return fault_label(state, silenced) if silenced else ""
 
 
-def _status_while_busy(condition: Condition, state: NodeState, now: float, work: NodeActivity | None) -> NodeStatus:
-    """Return the status of a node that boots, or on which an operation runs. Time and progress are those of the node's
-    whole part in an operation, else those of the boot."""
-    work = None if work is None or work.node.state.ended else work
+def _status_while_busy(
+    condition: Condition, state: NodeState, now: float, node_progress: NodeProgress | None
+) -> NodeStatus:
+    """Return the status of a node that boots, or on which an operation runs.
+
+    Time and progress are those of the node's whole part in an operation, else those of the boot.
+    """
+    node_progress = None if node_progress is None or node_progress.node.state.ended else node_progress
     stage = state.stage if state.stage is not None and state.stage.outcome == "running" else None
-    step = running_step(work.node) if work is not None else None
-    seconds, time, progress, overdue = _elapsed_and_progress(stage, now, work) if now else (0.0, "", None, None)
-    word, detail, slow = work.order if work is not None else f"operation {state.operation}", "", False
+    step = running_step(node_progress.node) if node_progress is not None else None
+    seconds, time, progress, overdue = (
+        _elapsed_and_progress(stage, now, node_progress) if now else (0.0, "", None, None)
+    )
+    word, detail, slow = node_progress.order if node_progress is not None else f"operation {state.operation}", "", False
     if step is not None:
         word = _activity_word(state, step) or word
     if stage is not None:
@@ -203,17 +214,19 @@ def _status_while_busy(condition: Condition, state: NodeState, now: float, work:
 
 
 def _elapsed_and_progress(
-    stage: StageState | None, now: float, work: NodeActivity | None
+    stage: StageState | None, now: float, node_progress: NodeProgress | None
 ) -> tuple[float, str, float | None, Overdue | None]:
-    """Return the elapsed seconds, the text to show after them (such as `, 2m left`), the progress from 0 to 1, and the
-    overdue phase if there is one."""
-    if work is not None and work.node.phases:
-        found = estimate((work.node,), now, others=work.times)
-        progress = _boot_progress(stage) if work.boots and stage is not None else found.fraction
-        if not (found.guessed and work.boots and stage is not None and stage.whole):
+    """Return the elapsed seconds, the text to show after them, the progress, and any overdue phase.
+
+    An example of the text is `, 2m left`. The progress is from 0 to 1.
+    """
+    if node_progress is not None and node_progress.node.phases:
+        found = estimate((node_progress.node,), now, others=node_progress.times)
+        progress = _boot_progress(stage) if node_progress.boots and stage is not None else found.fraction
+        if not (found.guessed and node_progress.boots and stage is not None and stage.whole):
             known = found.left >= 1 and not found.guessed and found.overdue is None
             left = f", {units.age(found.left)} left" if known else ""
-            return sum(spent(phase, now) for phase in work.node.phases), left, progress, found.overdue
+            return sum(spent(phase, now) for phase in node_progress.node.phases), left, progress, found.overdue
     if stage is None or not stage.begin:
         return 0.0, "", None, None
     seconds = max(0.0, now - stage.begin)
@@ -222,8 +235,10 @@ def _elapsed_and_progress(
 
 
 def _boot_progress(stage: StageState) -> float | None:
-    """Return a boot's progress from 0 to 1, from the position of its current stage and the percentage of that stage's
-    transfer."""
+    """Return a boot's progress from 0 to 1.
+
+    It follows from the position of the current stage and the percentage of that stage's transfer.
+    """
     for stages in _BOOT_STAGE_SEQUENCES:
         if stage.stage in stages:
             return (stages.index(stage.stage) + min(99.0, stage.percent or 0.0) / 100) / len(stages)
@@ -254,8 +269,10 @@ def last_event_text(state: NodeState) -> str:
 
 
 def _status_when_idle(condition: Condition, state: NodeState, glyph: Glyphs, now: float, *, failed: bool) -> NodeStatus:
-    """Return the status of a node without findings or running work. Only unusual values are coloured. `failed` means
-    that its last operation has failed."""
+    """Return the status of a node without findings or running work.
+
+    Only unusual values are coloured. `failed` means that its last operation has failed.
+    """
     kind = state.last_event_kind
     repeats = kind in _REDUNDANT_EVENT_KINDS or (kind == "power" and not state.power.by)
     is_mere_reading = kind == "bootdev" and state.boot_verified is None

@@ -91,29 +91,37 @@ def is_queued(node: NodeRecord) -> bool:
 
 
 def displayed_state(node: NodeRecord) -> OperationState:
-    """Return the state to show for a node: `waiting` while it is queued, although its record says `running` from its
-    preparation on."""
+    """Return the state to show for a node.
+
+    It is `waiting` while the node is queued, although its record says `running` from its preparation on.
+    """
     return OperationState.WAITING if node.state is OperationState.RUNNING and is_queued(node) else node.state
 
 
 def is_visible_on_console(step: StepRecord) -> bool:
-    """Whether the machine's console shows the progress of `step`. That holds for power and boot steps, and for an
-    unattended installer, which wipes and installs in one step."""
+    """Whether the machine's console shows the progress of `step`.
+
+    That holds for power and boot steps, and for an unattended installer, which wipes and installs in one step.
+    """
     own_installer = step.phase is Phase.INSTALL and step.effect is Effect.DESTROYS
     return own_installer or step.phase in (Phase.POWER, Phase.BOOT, Phase.REBOOT)
 
 
 def representative_node(record: OperationRecord) -> NodeRecord | None:
-    """Return the node whose step is shown for the whole operation. A node that is being worked on is preferred, then a
-    queued node, then any other unfinished node."""
+    """Return the node whose step is shown for the whole operation.
+
+    A node that is being worked on is preferred, then a queued node, then any other unfinished node.
+    """
     running = [node for node in record.nodes if node.state is OperationState.RUNNING]
     working = [node for node in running if not is_queued(node)]
     return next(iter(working or running or [node for node in record.nodes if not node.state.ended]), None)
 
 
 def timeout_warning(step: StepRecord, now: float) -> str:
-    """Return `times out in ...` for a running step that is slower than usual or has used much of its timeout, else
-    ""."""
+    """Return `times out in ...` for a running step that is slow, else "".
+
+    A step is slow if it is slower than usual, or has used much of its timeout.
+    """
     spent = now - step.begin
     if spent >= step.limit:  # held for an answer, or about to end
         return ""
@@ -174,8 +182,10 @@ def failure_reason(node: NodeRecord) -> str:
 
 
 def group_by_failure_reason(nodes: Iterable[NodeRecord]) -> list[tuple[str, list[str]]]:
-    """Group failed nodes by their reason, and return (reason, node names) pairs. The text of a shared reason contains
-    no node's name."""
+    """Group failed nodes by their reason, and return (reason, node names) pairs.
+
+    The text of a shared reason contains no node's name.
+    """
     groups = group_messages((node.node, failure_reason(node) or node.error) for node in nodes)
     return [(group.text, group.nodes) for group in groups]
 
@@ -188,8 +198,11 @@ def question_text(node: NodeRecord) -> str:
 def step_record_lines(
     glyph: Glyphs, now: float, node: NodeRecord, indent: int, *, short: bool = False
 ) -> list[TextLine]:
-    """Return the lines for a node's steps: result, duration and usual duration, progress, last output, and exact
-    command. With `short`, omit the commands of finished steps, and show only the last steps of a running node."""
+    """Return the lines for a node's steps.
+
+    They show the result, the duration and usual duration, the progress, the last output, and the exact command. With
+    `short`, omit the commands of finished steps, and show only the last steps of a running node.
+    """
     lines = []
     shown = node.steps
     if short and not node.state.ended and len(shown) > SHORT_LIST_STEPS + 1:

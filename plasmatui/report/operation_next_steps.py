@@ -63,8 +63,10 @@ def failed_by_power_loss(node: str, failure: FailedOperation) -> bool:
 
 
 def step_while_running(record: OperationRecord) -> NextStep:
-    """Return the next step for an unfinished operation: answer its question, release its hold, or wait. Releasing is
-    always a manual step, even if the engine set the hold."""
+    """Return the next step for an unfinished operation: answer its question, release its hold, or wait.
+
+    Releasing is always a manual step, even if the engine set the hold.
+    """
     number = str(record.number)
     asking = next(filter(awaits_answer, record.nodes), None)
     if asking is not None:
@@ -125,8 +127,11 @@ def recipe_after_failure(failure: FailedOperation) -> Recipe:
 def step_after_failed_operation(
     state: NodeState, failure: FailedOperation, recipe: Recipe, states: Mapping[str, NodeState] | None = None
 ) -> NextStep:
-    """Return the next step after a failed operation: a retry if it stopped halfway and its cause is gone, else a manual
-    step. `states` is ignored, and kept for programs of version 0.10.0."""
+    """Return the next step after a failed operation.
+
+    It is a retry if the operation stopped halfway and its cause is gone, else a manual step. `states` is ignored, and
+    kept for programs of version 0.10.0.
+    """
     if (instead := _step_instead_of_retry(state, failure, recipe)) is not None:
         return instead
     if not has_stopped_halfway(state, failure):
@@ -183,8 +188,10 @@ def _manual_step_then_retry(
 
 
 def _step_when_retry_would_redo_work(state: NodeState, failure: FailedOperation, recipe: Recipe) -> ByHand:
-    """Return the manual step for an operation that failed without leaving its work half done. A retry would repeat work
-    instead of resuming it, so the step tells the user what to consider first."""
+    """Return the manual step for an operation that failed without leaving its work half done.
+
+    A retry would repeat work instead of resuming it, so the step tells the user what to consider first.
+    """
     node, remedy = state.name, remedy_of_failure(state.name, failure)
     if_needed = "Retry only if you still need the operation."
     if failure.changes_system and failure.has_turned_back(node):
@@ -208,8 +215,10 @@ def _step_when_retry_would_redo_work(state: NodeState, failure: FailedOperation,
 
 
 def step_after_rollback(state: NodeState, failure: FailedOperation) -> ByHand:
-    """Return the manual step for a node whose change was rolled back. It offers no retry, which would activate the
-    rejected system again."""
+    """Return the manual step for a node whose change was rolled back.
+
+    It offers no retry, which would activate the rejected system again.
+    """
     node, remedy = state.name, remedy_of_failure(state.name, failure)
     row = failure.row_of(node)
     if node in failure.went_back and row is not None and row.position is None:  # 0.13.0 kept the fault's own remedy
@@ -223,8 +232,10 @@ def _unstarted_nodes_notes(failure: FailedOperation) -> tuple[str, ...]:
 
 
 def _step_after_failed_checks(state: NodeState, failure: FailedOperation) -> ByHand:
-    """Return the next step for a node whose reboot or command finished, but whose health checks then failed. The step
-    is manual, because nothing is left to resume and the checks may fail again after each boot."""
+    """Return the next step for a node whose reboot or command finished, but whose health checks then failed.
+
+    The step is manual, because nothing is left to resume and the checks may fail again after each boot.
+    """
     done, again = ("command", "run the command") if failure.runs_command else ("reboot", "reboot it")
     notes = (f"{state.name} failed only after its {done} had finished.", *_unstarted_nodes_notes(failure))
     step = _manual_step(state, failure, f"Retry only if you want to {again} again.", AFTER_FAILURE, *notes)

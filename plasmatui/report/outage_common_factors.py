@@ -13,8 +13,10 @@ from plasmatui.report.switch_ports import describe_common_switches
 def describe_common_factors(
     unreachable: Sequence[NodeState], states: Mapping[str, NodeState], nodes: Mapping[str, Node]
 ) -> str:
-    """Describe what the `unreachable` nodes have in common, such as a rack, network or switch, to suggest where the
-    fault is."""
+    """Describe what the `unreachable` nodes have in common, to suggest where the fault is.
+
+    Examples are a rack, a network or a switch.
+    """
     entries = [nodes[state.name] for state in unreachable if state.name in nodes]
     shared = [*_shared_rack(entries), *_shared_network(entries)]
     sentences = [f"They share {' and '.join(shared)}."] if shared else []
@@ -36,8 +38,10 @@ def _shared_rack(entries: Sequence[Node]) -> list[str]:
 
 
 def _shared_network(entries: Sequence[Node]) -> list[str]:
-    """Return a phrase for the /24 or /64 network that contains all these nodes' addresses, if there is one. The prefix
-    length is a guess, because clients do not know the inventory's real networks."""
+    """Return a phrase for the /24 or /64 network that contains all these nodes' addresses, if there is one.
+
+    The prefix length is a guess, because clients do not know the inventory's real networks.
+    """
     try:
         addresses = [ipaddress.ip_address(node.production_ip or node.provisioning_ip) for node in entries]
     except ValueError:

@@ -1,5 +1,7 @@
-"""Shows an operation's progress as a table, with a row per node and a column per phase. Each cell has a state and a
-time. Nodes in the same state may share a row."""
+"""Shows an operation's progress as a table, with a row per node and a column per phase.
+
+Each cell has a state and a time. Nodes in the same state may share a row.
+"""
 
 from __future__ import annotations
 
@@ -33,8 +35,10 @@ _MIN_OUTLIER_SECONDS: Final = 5.0
 
 
 class PhaseTableRow(msgspec.Struct, frozen=True):
-    """The nodes in one row of the table. `group` is the key of their shared state, and is set even if the row has only
-    one node."""
+    """The nodes in one row of the table.
+
+    `group` is the key of their shared state, and is set even if the row has only one node.
+    """
 
     nodes: tuple[NodeRecord, ...]
     group: str
@@ -60,16 +64,20 @@ def phase_columns(nodes: Sequence[NodeRecord]) -> list[Phase]:
 
 
 def current_phase(node: NodeRecord) -> Phase | None:
-    """Return the node's failed phase if it has one, else its running phase. Return None before it starts and after it
-    has ended."""
+    """Return the node's failed phase if it has one, else its running phase.
+
+    Return None before it starts and after it has ended.
+    """
     failed = next((each.phase for each in node.phases if each.state is PhaseState.FAILED), None)
     return failed or (node.steps[-1].phase if node.steps and node.phases and not node.state.ended else None)
 
 
 def group_into_rows(nodes: Sequence[NodeRecord], max_lines: int, opened: Collection[str] = ()) -> list[PhaseTableRow]:
-    """Arrange nodes into table rows: held and failed nodes first, then the others by wave. Nodes in the same state are
-    collapsed into one row as needed to fit `max_lines`, the least urgent first. The groups in `opened` are never
-    collapsed."""
+    """Arrange nodes into table rows: held and failed nodes first, then the others by wave.
+
+    Nodes in the same state are collapsed into one row as needed to fit `max_lines`, the least urgent first. The groups
+    in `opened` are never collapsed.
+    """
     groups: dict[str, list[NodeRecord]] = {}
     canary = canary_of(nodes)
     for node in nodes:
@@ -99,8 +107,10 @@ def group_into_rows(nodes: Sequence[NodeRecord], max_lines: int, opened: Collect
 
 
 def _split_by_wave(nodes: list[NodeRecord], spare: int) -> Iterable[list[NodeRecord]]:
-    """Split a collapsed group of nodes so that up to `spare` waves get their own rows: the latest waves if the nodes
-    are done, else the next ones."""
+    """Split a collapsed group of nodes so that up to `spare` waves get their own rows.
+
+    These are the latest waves if the nodes are done, else the next ones.
+    """
     apart = sorted({node.wave for node in nodes}, reverse=nodes[0].state is OperationState.DONE)[:spare]
     parts: dict[int | None, list[NodeRecord]] = {}
     for node in nodes:
@@ -114,8 +124,10 @@ def _urgency_sort_rank(node: NodeRecord) -> int:
 
 
 def canary_of(nodes: Sequence[NodeRecord]) -> NodeRecord | None:
-    """Return the canary node, which switches or reboots alone in the first wave before the others follow. Return None
-    if there is no canary."""
+    """Return the canary node, which switches or reboots alone in the first wave before the others follow.
+
+    Return None if there is no canary.
+    """
     tries = (Phase.SWITCH, Phase.REBOOT)
     first = [node for node in nodes if node.wave == 1 and any(each.phase in tries for each in node.phases)]
     return first[0] if len(first) == 1 and any(node.wave > 1 for node in nodes) else None
@@ -133,8 +145,10 @@ def phase_table_lines(
     indent: int = 0,
     notes: bool = True,
 ) -> list[TextLine]:
-    """Return the table's lines: the phase titles, and a line for each row in `shown`. `chosen` is the cell to
-    highlight. With `notes`, each row also says what its nodes are doing, or how they ended."""
+    """Return the table's lines: the phase titles, and a line for each row in `shown`.
+
+    `chosen` is the cell to highlight. With `notes`, each row also says what its nodes are doing, or how they ended.
+    """
     phases, canary = phase_columns(record.nodes), canary_of(record.nodes)
     several = any(node.wave > 1 for node in record.nodes)
     waves = [_wave_label(row, canary) if several else "" for row in shown]
@@ -177,8 +191,10 @@ def phase_table_lines(
 
 
 def _column_widths(phases: Sequence[Phase], total_width: int) -> list[int]:
-    """Return the width of each phase column, including its gap. If `total_width` allows, the columns fit any time, and
-    leave room for a note beside them."""
+    """Return the width of each phase column, including its gap.
+
+    If `total_width` allows, the columns fit any time, and leave room for a note beside them.
+    """
     for time, gap, note in (
         (_TIME_CELL_WIDTH, 2, _MIN_NOTE_WIDTH),
         (_TIME_CELL_WIDTH - 1, 1, _MIN_NOTE_WIDTH),
@@ -210,8 +226,10 @@ def _node_sign(node: NodeRecord) -> tuple[str, str]:
 
 
 def _phase_cell(glyph: Glyphs, row: PhaseTableRow, phase: Phase, now: float, cells: int) -> TextPart:
-    """Return a table cell with a phase's glyph and duration. For several nodes, the duration is the longest while the
-    phase runs, and the median afterwards."""
+    """Return a table cell with a phase's glyph and duration.
+
+    For several nodes, the duration is the longest while the phase runs, and the median afterwards.
+    """
     found = [each for node in row.nodes for each in node.phases if each.phase is phase]
     if not found:
         return ("", "")
@@ -236,8 +254,10 @@ def _format_seconds(seconds: float) -> str:
 
 
 def _row_note(glyph: Glyphs, row: PhaseTableRow) -> list[TextPart]:
-    """Return the note for a row, from its first node: its question, the reason for its failure, its result, or its
-    current step."""
+    """Return the note for a row, from its first node.
+
+    The note is the node's question, the reason for its failure, its result, or its current step.
+    """
     node, count = row.nodes[0], len(row.nodes)
     many: TextPart = (f"{count} nodes  " if count > 1 and row.name != f"{count} nodes" else "", "role-muted")
     if report.awaits_answer(node):
@@ -291,8 +311,10 @@ def describe_time_left(record: OperationRecord, found: Estimate) -> str:
 
 
 def time_chart_lines(glyph: Glyphs, nodes: Sequence[NodeRecord], width: int) -> list[TextLine]:
-    """Return a Gantt chart of the time that each phase took. For several nodes, it shows the median, and names the
-    slowest node if that stands out."""
+    """Return a Gantt chart of the time that each phase took.
+
+    For several nodes, it shows the median, and names the slowest node if that stands out.
+    """
     times: dict[Phase, list[tuple[PhaseRecord, str]]] = {phase: [] for phase in phase_columns(nodes)}
     for node in nodes:
         for each in node.phases:

@@ -1,5 +1,7 @@
-"""The details of a plan in labelled rows: what will happen, how long it takes, and to which machines. `plan_summary`
-makes its few lines from the same parts."""
+"""The details of a plan in labelled rows: what will happen, how long it takes, and to which machines.
+
+`plan_summary` makes its few lines from the same parts.
+"""
 
 from __future__ import annotations
 
@@ -46,8 +48,10 @@ NodeDescriber = Callable[[str], list[TextPart]]
 
 
 def plan_overview_lines(glyph: Glyphs, plan: Plan, describe_node: NodeDescriber | None = None) -> list[TextLine]:
-    """Return a plan's overview as labelled rows, such as "Erases", "Reboots" and "Quorum". The effects come before
-    background information. Nodes with the same text share a line."""
+    """Return a plan's overview as labelled rows, such as "Erases", "Reboots" and "Quorum".
+
+    The effects come before background information. Nodes with the same text share a line.
+    """
     taking = [node for node in plan.nodes if not node.skipped]
     alone, count = len(plan.nodes) == 1, len(taking)
     summaries = [(node.node, node.summary) for node in taking if node.summary is not None]
@@ -86,8 +90,11 @@ def plan_overview_lines(glyph: Glyphs, plan: Plan, describe_node: NodeDescriber 
 
 
 def lines_beyond_summary(plan: Plan, *, whole: bool) -> list[TextLine]:
-    """Return the labelled rows that add to `plan_summary_lines`. Without `whole`, return only those that a person
-    checks before confirming: restarted units, the flake, and the machine that is wiped."""
+    """Return the labelled rows that add to `plan_summary_lines`.
+
+    Without `whole`, return only those that a person checks before confirming: restarted units, the flake, and the
+    machine that is wiped.
+    """
     taking = [node for node in plan.nodes if not node.skipped]
     guards: list[Row] = [[(note, "")] for note in plan.routine]
     if not whole:
@@ -134,8 +141,10 @@ def _truncate_rows(rows: list[Row], max_rows: int) -> list[Row]:
 
 
 def detail_lines(plan: Plan, *, short: bool = False) -> list[TextLine]:
-    """Return a plan's "Details" section, which lists each package and VM that the overview only counts. With `short`,
-    similar lines are collapsed into a count."""
+    """Return a plan's "Details" section, which lists each package and VM that the overview only counts.
+
+    With `short`, similar lines are collapsed into a count.
+    """
     everybody = len(plan.nodes)
     of_sets, own = _shared_and_own_details(plan)
     if not short:
@@ -148,8 +157,10 @@ def detail_lines(plan: Plan, *, short: bool = False) -> list[TextLine]:
 
 
 def _shared_and_own_details(plan: Plan) -> tuple[NodeTexts, NodeTexts]:
-    """Return two lists of (node, text): the details that several nodes may share, repeated for each of them, and the
-    details of single nodes."""
+    """Return two lists of (node, text): the shared details, and the details of single nodes.
+
+    The first has the details that several nodes may share, repeated for each of them.
+    """
     of_sets: NodeTexts = []
     own: NodeTexts = []
     for node in plan.nodes:
@@ -188,8 +199,11 @@ def _make_power_state_describer(taking: list[NodePlan]) -> NodeDescriber:
 
 
 def interrupted_node_rows(glyph: Glyphs, taking: list[NodePlan]) -> list[Row]:
-    """Return a warning that names the powered-on nodes which the plan interrupts, because they are easily overlooked
-    among nodes that are off. Return no rows if the plan interrupts all of its nodes, or none."""
+    """Return a warning that names the powered-on nodes which the plan interrupts.
+
+    They are easily overlooked among nodes that are off. Return no rows if the plan interrupts all of its nodes, or
+    none.
+    """
     on = (node for node in taking if node.summary is not None and node.summary.power is Power.ON)
     hit = [node.node for node in on if any(step.disruptive for step in node.steps)]
     if not 0 < len(hit) < len(taking):
@@ -207,8 +221,10 @@ def _texts_by_node(taking: list[NodePlan], describe: Callable[[Consequences], st
 
 
 def _sentence_rows(texts: NodeTexts, style: str, everybody: int, *, whole: bool) -> list[Row]:
-    """Turn each text into a sentence with its nodes as the subject, such as `Each node will reboot.` Without `whole`,
-    similar texts are collapsed into a count."""
+    """Turn each text into a sentence with its nodes as the subject, such as `Each node will reboot.`
+
+    Without `whole`, similar texts are collapsed into a count.
+    """
 
     def subject(names: Collection[str], _: int | None) -> TextPart:
         if len(names) == everybody:
@@ -224,8 +240,10 @@ def _sentence_rows(texts: NodeTexts, style: str, everybody: int, *, whole: bool)
 
 
 def data_loss_rows(plan: Plan, taking: list[NodePlan]) -> list[Row]:
-    """Return the warnings about data loss: the order's own warning, and each step that destroys data on disks that the
-    plan cannot name."""
+    """Return the warnings about data loss.
+
+    These are the order's own warning, and each step that destroys data on disks that the plan cannot name.
+    """
     steps = ((node.node, step) for node in taking if not node.disks for step in node.steps if step.destroys)
     rows = rows_by_similar_text(
         [(name, f"{step.text}. This destroys data.") for name, step in steps], "bold role-error", len(taking)
@@ -241,8 +259,10 @@ def reboot_rows(glyph: Glyphs, taking: list[NodePlan], *, whole: bool) -> list[R
 
 
 def _describe_reboot(glyph: Glyphs, known: Consequences) -> str:
-    """Return the rest of a sentence that says whether a node reboots, such as `will reboot.` A node that does not
-    reboot gets a sentence only if its system changes."""
+    """Return the rest of a sentence that says whether a node reboots, such as `will reboot.`
+
+    A node that does not reboot gets a sentence only if its system changes.
+    """
     if known.unchanged:
         return "has nothing to change."
     parts = ", ".join(describe_boot_change(glyph, change) for change in known.boot_changes)
@@ -352,8 +372,10 @@ def _sum_workloads(work: Iterable[Work]) -> list[Work]:
 
 
 def describe_workload_moves(taking: list[NodePlan], *, whole: bool) -> str:
-    """Return a sentence that counts the VMs, pods and jobs that a plan's drains move, or "". With `whole`, also name
-    the destination nodes."""
+    """Return a sentence that counts the VMs, pods and jobs that a plan's drains move, or "".
+
+    With `whole`, also name the destination nodes.
+    """
     moved = _sum_workloads(work for node in taking for work in node.consequences.moves)
     if not moved:
         return ""
@@ -365,8 +387,10 @@ def describe_workload_moves(taking: list[NodePlan], *, whole: bool) -> str:
 
 
 def loss_rows(taking: list[NodePlan], *, without: LossKind) -> list[Row]:
-    """Return a row for each thing that the nodes lose, except losses of the kind `without`. Workloads of the same kind
-    are added up."""
+    """Return a row for each thing that the nodes lose, except losses of the kind `without`.
+
+    Workloads of the same kind are added up.
+    """
     summaries = ((node.node, node.summary) for node in taking if node.summary is not None)
     losses = [(name, loss) for name, each in summaries for loss in each.losses if loss.kind is not without]
     totals = {work.noun: work for work in _sum_workloads(loss.work for _, loss in losses if loss.work is not None)}
@@ -386,8 +410,10 @@ def _sort_all_node_texts_first(found: dict[str, dict[str, None]], everybody: int
 
 
 def rows_by_text(texts: Iterable[tuple[str, str]], style: str, node_count: int | None) -> list[Row]:
-    """Return a row for each distinct text, prefixed with the nodes that it applies to. The prefix is omitted if it
-    applies to all `node_count` nodes."""
+    """Return a row for each distinct text, prefixed with the nodes that it applies to.
+
+    The prefix is omitted if it applies to all `node_count` nodes.
+    """
     return [
         [("" if len(names) == node_count else f"{fold(names)}  ", "bold"), (text, style)]
         for text, names in _nodes_by_text(texts).items()
@@ -415,8 +441,10 @@ def rows_by_similar_text(
     node_count: int | None,
     who: Callable[[Collection[str], int | None], TextPart] = _nodes_prefix,
 ) -> list[Row]:
-    """Return rows as `rows_by_text` does, but collapse many texts that differ only in names and numbers into the first
-    one and a count. A rare text is always shown."""
+    """Return rows as `rows_by_text` does, but collapse many similar texts into the first one and a count.
+
+    Texts are similar if they differ only in names and numbers. A rare text is always shown.
+    """
     kinds: dict[str, NodeTexts] = {}
     for group in group_messages(texts):
         kinds.setdefault(_VARYING_WORD_RE.sub("", group.pattern), []).extend(group.messages)
@@ -487,8 +515,11 @@ def _disk_count_row(taking: list[NodePlan]) -> Row:
 
 
 def _quorum_rows(glyph: Glyphs, plan: Plan, taking: list[NodePlan]) -> list[Row]:
-    """Return a plan's "Quorum" rows: the guards' notes, after either the refused nodes or `Quorum is safe.` A refusal
-    of the whole plan is not among them, because it is shown in place of the confirmation prompt."""
+    """Return a plan's "Quorum" rows.
+
+    They are the guards' notes, after either the refused nodes or `Quorum is safe.` A refusal of the whole plan is not
+    among them, because it is shown in place of the confirmation prompt.
+    """
     rows: list[Row] = [[(note, "")] for note in plan.judged]
     if plan.refused or plan.verdict.refused:
         return [*refused_rows(glyph, plan), *rows]
@@ -541,8 +572,10 @@ def _duration_rows(plan: Plan, taking: list[NodePlan]) -> list[Row]:
 
 
 def larger_batch_hint(plan: Plan) -> str:
-    """Return a sentence that says how long the rollout would take with a larger `--batch`, or "" if the plan suggests
-    none."""
+    """Return a sentence that says how long the rollout would take with a larger `--batch`.
+
+    Return "" if the plan suggests none.
+    """
     batch, seconds = plan.larger_batch or (0, 0.0)
     return f"With --batch {batch}, it takes about {rounded_time(seconds)}." if batch else ""
 

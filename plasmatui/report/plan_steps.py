@@ -10,8 +10,10 @@ from plasmatui.report.lines import TextLine, TextPart, text_line
 
 
 def describe_pace(pace: Pace, order: Order | UnknownOrder) -> str:
-    """Describe the pace: `Up to 16 nodes at a time, 2.0s between starts, 4 per rack, network boots 1 Gbit/s
-    together`."""
+    """Describe the pace.
+
+    An example is `Up to 16 nodes at a time, 2.0s between starts, 4 per rack, network boots 1 Gbit/s together`.
+    """
     if not isinstance(order, UnknownOrder) and (turns := order.turns(pace.parallel)):
         return turns
     words = [f"Up to {pace.parallel} nodes at a time" if pace.parallel > 1 else "One node at a time"]
@@ -48,8 +50,10 @@ MIN_LINES_FOR_GROUPING = 4
 
 
 def node_groups_with_same_steps(plan: Plan) -> dict[tuple[str, ...], NodePlan]:
-    """Group nodes that have identical steps, and map each group's names to the plan of its first node. Return {} if
-    grouping would save little or nothing."""
+    """Group nodes that have identical steps, and map each group's names to the plan of its first node.
+
+    Return {} if grouping would save little or nothing.
+    """
     taking = [node for node in plan.nodes if not node.skipped]
     groups = _group_by_steps(plan)
     if len(groups) == len(taking) or max(len(node.steps) for node in taking) * 2 < MIN_LINES_FOR_GROUPING:
@@ -75,8 +79,10 @@ def full_step_lines(plan: Plan) -> list[TextLine]:
 
 
 def node_step_lines(node: NodePlan, *, whole: bool = False) -> list[TextLine]:
-    """Return the lines for a node's steps, with their exact commands. With `whole`, add each step's timeout,
-    precondition and verification."""
+    """Return the lines for a node's steps, with their exact commands.
+
+    With `whole`, add each step's timeout, precondition and verification.
+    """
     lines = []
     case = ""
     for number, step in enumerate(node.steps, 1):

@@ -1,5 +1,8 @@
-"""Summarises a plan in a few lines: one sentence, and then only what is unusual. Data loss is always included. Dialogs
-and `--plan` begin with these lines. The wording of each fact comes from `plan_details`."""
+"""Summarises a plan in a few lines: one sentence, and then only what is unusual.
+
+Data loss is always included. Dialogs and `--plan` begin with these lines. The wording of each fact comes from
+`plan_details`.
+"""
 
 from __future__ import annotations
 
@@ -50,9 +53,11 @@ def plan_summary_lines(
     node_notes: bool = True,
     whole: bool = False,
 ) -> list[TextLine]:
-    """Return the summary of a plan, whose length does not grow with the number of nodes. `every_disk` lists all wiped
-    disks, and `every_reason` all reasons for skipping a node. With `whole`, the other lines are not shortened either.
-    Without `node_notes`, the notes about single nodes are left to the caller."""
+    """Return the summary of a plan, whose length does not grow with the number of nodes.
+
+    `every_disk` lists all wiped disks, and `every_reason` all reasons for skipping a node. With `whole`, the other
+    lines are not shortened either. Without `node_notes`, the notes about single nodes are left to the caller.
+    """
     taking = [node for node in plan.nodes if not node.skipped]
     flake = flake_of(plan.order)
     rows: list[Row] = [
@@ -162,16 +167,21 @@ def _reboot_and_move_rows(glyph: Glyphs, plan: Plan, taking: list[NodePlan], *, 
 
 
 def _with_reboot_uncertain(node: NodePlan) -> NodePlan:
-    """Return the node's plan with "will reboot" changed to "only if needed". The plan of `recover` lists all repairs,
-    but the operation stops at the first one that helps, and so may never reach the reboot."""
+    """Return the node's plan with "will reboot" changed to "only if needed".
+
+    The plan of `recover` lists all repairs, but the operation stops at the first one that helps, and so may never reach
+    the reboot.
+    """
     if node.consequences.reboots is not Reboot.YES:
         return node
     return replace(node, consequences=replace(node.consequences, reboots=Reboot.UNKNOWN))
 
 
 def _quorum_rows(glyph: Glyphs, plan: Plan, taking: list[NodePlan]) -> list[Row]:
-    """Return the row `Quorum is safe.` if the plan includes a voter and the guards refuse nothing. It also names the
-    raft leaders."""
+    """Return the row `Quorum is safe.` if the plan includes a voter and the guards refuse nothing.
+
+    It also names the raft leaders.
+    """
     if not plan_details.has_voter(taking) or plan.refused or plan.verdict.refused:
         return []
     leaders = [node.node for node in taking if node.node in getattr(plan.order, "leaders", ())]

@@ -1,5 +1,7 @@
-"""Everything that is wrong, as one list: findings of nodes, raft groups, operations, and the engine's notices. The top
-line, the summary, the list of problems and a node's pane all show this list."""
+"""Everything that is wrong, as one list: findings of nodes, raft groups, operations, and the engine's notices.
+
+The top line, the summary, the list of problems and a node's pane all show this list.
+"""
 
 from __future__ import annotations
 
@@ -73,8 +75,9 @@ class ProblemSource(Enum):
 
 
 class ListedProblem(msgspec.Struct, frozen=True):
-    """One entry in the list of problems: a fault of nodes, a raft group at risk, an operation that needs attention, or
-    a notice.
+    """One entry in the list of problems.
+
+    It is a fault of nodes, a raft group at risk, an operation that needs attention, or a notice.
 
     Attributes:
         key: distinguishes it from all others, for as long as it lasts.
@@ -101,16 +104,20 @@ class ListedProblem(msgspec.Struct, frozen=True):
 
     @property
     def fact(self) -> str:
-        """A short text that says what is wrong, such as `backup.service failed`. Every list of problems shows this
-        text."""
+        """A short text that says what is wrong, such as `backup.service failed`.
+
+        Every list of problems shows this text.
+        """
         if self.scope:
             return f"{self.state}; {self.scope}"
         return " ".join(filter(None, (self.state, self.serials))) or self.finding.cause
 
     @property
     def condition(self) -> Condition | None:
-        """The condition of the problem's nodes if they are down, need a part or are partly monitored. Otherwise None,
-        since the severity says enough."""
+        """The condition of the problem's nodes if they are down, need a part or are partly monitored.
+
+        Otherwise None, since the severity says enough.
+        """
         if self.verdict in (Verdict.DOWN, Verdict.NEEDS_PART, Verdict.UNWATCHED):
             return CONDITION_BY_VERDICT[self.verdict]
         return None
@@ -154,8 +161,10 @@ def list_problems(
 
 
 def urgency_sort_key(finding: Finding, verdict: Verdict) -> tuple[bool, int, int]:
-    """Return the sort key of a problem, the most urgent first: a lost quorum, then machines that are down, then all
-    other errors, then lower severities."""
+    """Return the sort key of a problem, the most urgent first.
+
+    A lost quorum comes first, then machines that are down, then all other errors, then lower severities.
+    """
     return finding.id != "quorum-lost", -glyphs.severity_rank(finding.severity), tuple(Verdict).index(verdict)
 
 
@@ -220,8 +229,11 @@ def _cached_problems_of_node(
     units_down: UnitsDown,
     signs: LifeSigns,
 ) -> tuple[ListedProblem, ...]:
-    """Return a node's problems, cached by the parts of its state that they depend on. The TUI rebuilds the list after
-    each change, and judging 1000 unreachable nodes each time would make it slow to respond to keys."""
+    """Return a node's problems, cached by the parts of its state that they depend on.
+
+    The TUI rebuilds the list after each change, and judging 1000 unreachable nodes each time would make it slow to
+    respond to keys.
+    """
     bmc, console = links
     state = NodeState(
         name,
@@ -238,8 +250,10 @@ def _cached_problems_of_node(
 
 
 def _problems_of_nodes(states: Iterable[NodeState]) -> list[ListedProblem]:
-    """Return the problems of these nodes. Equal findings on several nodes are one problem, with the evidence of all of
-    them."""
+    """Return the problems of these nodes.
+
+    Equal findings on several nodes are one problem, with the evidence of all of them.
+    """
     kinds: dict[tuple[object, ...], dict[str, ListedProblem]] = {}
     for state in sorted((each for each in states if each.findings), key=lambda each: each.name):
         links = (state.bmc.finding, state.console.finding)
@@ -277,8 +291,11 @@ def _problems_of_nodes(states: Iterable[NodeState]) -> list[ListedProblem]:
 
 
 def _problems_of_raft_groups(groups: Iterable[GroupState], states: Mapping[str, NodeState]) -> Iterator[ListedProblem]:
-    """Yield a problem for each raft group that has lost its majority or is at risk. Used only if no node has a finding
-    for that. Voters that are out of service on purpose are no problem while their group works."""
+    """Yield a problem for each raft group that has lost its majority or is at risk.
+
+    Used only if no node has a finding for that. Voters that are out of service on purpose are no problem while their
+    group works.
+    """
     for group in groups:
         if not (group.lost or group.at_risk):
             continue
@@ -303,8 +320,10 @@ def is_drained_or_in_operation(state: NodeState) -> bool:
 
 
 def failure_as_finding(rows: Sequence[NodeRecord], number: int, since: float) -> Finding:
-    """Return why these nodes have failed in an operation, as a finding. The evidence of several nodes is left to the
-    view of each."""
+    """Return why these nodes have failed in an operation, as a finding.
+
+    The evidence of several nodes is left to the view of each.
+    """
     first, reasons = rows[0], group_by_failure_reason(rows)
     cause = (
         failure_reason(first) if len(rows) == 1 else "; ".join(f"{fold(names)}: {why}" for why, names in reasons[:3])
@@ -314,8 +333,10 @@ def failure_as_finding(rows: Sequence[NodeRecord], number: int, since: float) ->
 
 
 def _problems_of_failed_operation(failure: FailedOperation, states: Mapping[str, NodeState]) -> Iterator[ListedProblem]:
-    """Yield a problem for each error of a failed operation, so that each has its own next step. Nodes whose own faults
-    explain the failure are left out."""
+    """Yield a problem for each error of a failed operation, so that each has its own next step.
+
+    Nodes whose own faults explain the failure are left out.
+    """
     rows_by_error: dict[str, list[NodeRecord]] = {}
     for row in failure.nodes:
         if row.node in states and finding_behind_failed_operation(states[row.node], failure) is None:
@@ -378,7 +399,10 @@ def _problems_of_running_operation(
 
 
 def _is_health_check_overdue(row: NodeRecord, state: NodeState, now: float) -> bool:
-    """Whether an operation's health check of an unhealthy node is taking long. This is listed as a problem, because
-    monitoring reports nothing about a node that an operation has disrupted, however long it stays unhealthy."""
+    """Whether an operation's health check of an unhealthy node is taking long.
+
+    This is listed as a problem, because monitoring reports nothing about a node that an operation has disrupted,
+    however long it stays unhealthy.
+    """
     step = running_step(row) if state.health is not Health.OK else None
     return step is not None and step.phase is Phase.CHECK and bool(timeout_warning(step, now))

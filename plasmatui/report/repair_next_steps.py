@@ -1,5 +1,7 @@
-"""Builds the next step for one node, from the treatment for its diagnosis or from a finding. A command that was already
-tried is not recommended again."""
+"""Builds the next step for one node, from the treatment for its diagnosis or from a finding.
+
+A command that was already tried is not recommended again.
+"""
 
 from __future__ import annotations
 
@@ -61,7 +63,7 @@ from plasmatui.report.operation_next_steps import (
     with_remedy,
 )
 from plasmatui.report.switch_ports import describe_last_known_ports
-from plasmatui.units import first_few
+from plasmatui.units import join_first_few
 
 MAX_REPAIRS_PER_DAY: Final = 3
 """If a fault returns after this many repairs within a day, a manual step is recommended instead of the same command."""
@@ -70,8 +72,10 @@ _POSSIBLE_CABLE_CAUSES: Final = (Cause.BUSY, Cause.SILENT, Cause.OUT_OF_REACH, C
 
 
 def step_for_cause(state: NodeState, cause: Cause, failure: FailedOperation | None, *, is_rented: bool) -> NextStep:
-    """Return the next step for a diagnosed `cause`, based on its entry in `TREATMENTS`. `failure` is the failed
-    operation that led to it, if any."""
+    """Return the next step for a diagnosed `cause`, based on its entry in `TREATMENTS`.
+
+    `failure` is the failed operation that led to it, if any.
+    """
     treatment = _treatment_for(state, cause)
     by_hand = _manual_step_for_cause(state, cause, treatment)
     if (cause is Cause.CORDON or cause.is_of_service) and has_services_without_storage(state):
@@ -99,8 +103,11 @@ def step_for_cause(state: NodeState, cause: Cause, failure: FailedOperation | No
 
 
 def step_for_stranded_node(state: NodeState, failure: FailedOperation | None) -> ByHand | None:
-    """Return the step for a running machine whose operation has failed between leaving the cluster and the wipe, or
-    None. It has no command: repairing the old system would not help, and no recommended command wipes a system."""
+    """Return the step for a running machine whose operation has stranded it, else None.
+
+    A machine is stranded if its operation has failed between leaving the cluster and the wipe. The step has no command:
+    repairing the old system would not help, and no recommended command wipes a system.
+    """
     if failure is None or state.operation or not (state.runs_installer or is_up(state)):
         return None
     if not footprint_of_row(failure.row_of(state.name)).has_stranded_old_system:
@@ -148,8 +155,10 @@ def _step_for_network_boot(state: NodeState, step: NextStep) -> NextStep:
 
 
 def _has_no_unit_to_start(state: NodeState) -> bool:
-    """Whether `recover` would find no unit to start. systemd itself restarts a unit in a crash loop, so `recover` would
-    skip its node."""
+    """Whether `recover` would find no unit to start.
+
+    systemd itself restarts a unit in a crash loop, so `recover` would skip its node.
+    """
     has_logged_in = state.facts.system is not None
     parts = (fault.part for fault in judge(state).faults if fault.part is not None)
     has_exited = any(part.ending for part in parts)
@@ -201,8 +210,11 @@ def _evidence_for_cause(state: NodeState, cause: Cause, treatment: Treatment) ->
 
 
 def _step_refined_by_finding(state: NodeState, cause: Cause, by_hand: ByHand) -> ByHand | None:
-    """Return the manual step `by_hand`, made more specific with the failed workloads, a bad certificate or the boot's
-    finding, or None if none applies."""
+    """Return the manual step `by_hand`, made more specific.
+
+    The details come from the failed workloads, a bad certificate or the boot's finding. Return None if none of these
+    applies.
+    """
     if cause is Cause.WORKLOAD:
         return replace(by_hand, parts=tuple(sorted(failed_workloads(state))))
     of_certificates = [each for each in judge(state).faults if each.finding.id in OF_CERTIFICATES]
@@ -219,8 +231,10 @@ def _step_refined_by_finding(state: NodeState, cause: Cause, by_hand: ByHand) ->
 def _step_refined_by_failure(
     state: NodeState, cause: Cause, failure: FailedOperation, by_hand: ByHand, *, is_rented: bool
 ) -> ByHand | None:
-    """Return the manual step `by_hand`, adapted to the failed operation that led to `cause`, or None if that adds
-    nothing."""
+    """Return the manual step `by_hand`, adapted to the failed operation that led to `cause`.
+
+    Return None if that adds nothing.
+    """
     remedy, footprint = remedy_of_failure(state.name, failure), footprint_of_row(failure.row_of(state.name))
     step = replace(by_hand, fact=failure_sentence(failure), basis=failure_evidence_of(state, failure))
     if cause in (Cause.POSSIBLE_RESCUE, Cause.INSTALLER) and footprint.wipe in (Wipe.BEGUN, Wipe.DONE):
@@ -247,21 +261,26 @@ def _step_refined_by_failure(
 
 
 def _step_before_undrain(state: NodeState, failure: FailedOperation, by_hand: ByHand) -> ByHand:
-    """Return the manual step to do before undraining a node that a failed operation left out of service, since the
-    failure's cause may still exist."""
+    """Return the manual step to do before undraining a node that a failed operation left out of service.
+
+    The step is needed because the failure's cause may still exist.
+    """
     node = state.name
     step = replace(by_hand, fact=failure_sentence(failure), basis=failure_evidence_of(state, failure))
     if error_id_on_node(node, failure) == STORAGE_MISSING:  # while monitoring misses any, that is the cause instead
         return replace(step, what="Check that all its file systems, arrays and pools are back.", recipe=MISSING_STORAGE)
     cause = finding_behind_failed_operation(state, failure)
     unnamed = [unit for unit in state.units_down.others if cause is None or unit not in cause.parts]
-    notes = (f"Failed units: {first_few(unnamed)}.",) if unnamed else ()
+    notes = (f"Failed units: {join_first_few(unnamed)}.",) if unnamed else ()
     return with_remedy(replace(step, what="", notes=notes), remedy_of_failure(node, failure))
 
 
 def _command_unless_tried(state: NodeState, cause: Cause, treatment: Treatment, by_hand: ByHand) -> NextStep:
-    """Return the treatment's command as the next step. Return the manual step `by_hand` instead if there is no clear
-    command, if it was already tried, or if the cause keeps returning."""
+    """Return the treatment's command as the next step.
+
+    Return the manual step `by_hand` instead if there is no clear command, if it was already tried, or if the cause
+    keeps returning.
+    """
     if treatment.command is None:
         return by_hand
     command = command_step(treatment.command, state.name)
@@ -298,8 +317,10 @@ def _manual_step_for_cause(state: NodeState, cause: Cause, treatment: Treatment)
 
 
 def step_for_faults(state: NodeState, faults: Sequence[Fault], *, was_rolled_back: bool) -> NextStep:
-    """Return the next step for the first of `faults`, which have no diagnosis. `REMEDIES` has the command for its
-    finding, if there is one."""
+    """Return the next step for the first of `faults`, which have no diagnosis.
+
+    `REMEDIES` has the command for its finding, if there is one.
+    """
     finding = faults[0].finding
     by_hand = manual_step_for_finding(state, faults)
     command = REMEDIES.get(finding.id)
@@ -311,8 +332,10 @@ def step_for_faults(state: NodeState, faults: Sequence[Fault], *, was_rolled_bac
 
 
 def command_unless_already_failed(state: NodeState, order: Order, by_hand: ByHand) -> NextStep:
-    """Return `order` as the next step for a fault without a diagnosis. If it has already been tried without success,
-    return the manual step `by_hand`, with `order` to follow."""
+    """Return `order` as the next step for a fault without a diagnosis.
+
+    If it has already been tried without success, return the manual step `by_hand`, with `order` to follow.
+    """
     if any(each.words == order.brief() and not each.succeeded for each in state.attempts):
         return replace(by_hand, then=command_step(order, state.name))
     remedy = by_hand.what if by_hand.basis.has_own_fix else ""

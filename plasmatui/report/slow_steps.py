@@ -22,8 +22,10 @@ def ratio_to_usual(stage: StageState, now: float) -> float | None:
 
 
 def format_ratio(ratio: float) -> str:
-    """Format `ratio` as `2.4x usual`. A huge ratio is capped, since it only means that the stage usually takes no
-    time."""
+    """Format `ratio` as `2.4x usual`.
+
+    A huge ratio is capped, since it only means that the stage usually takes no time.
+    """
     return f"{ratio:.1f}x usual" if ratio < MAX_SHOWN_FACTOR else f"over {MAX_SHOWN_FACTOR}x usual"
 
 

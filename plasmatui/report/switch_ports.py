@@ -36,10 +36,12 @@ def ports_json(state: NodeState) -> list[dict[str, Any]]:
 
 
 def describe_last_known_ports(state: NodeState) -> str:
-    """Return a sentence that names the switch ports to which an unreachable node was last connected, or "" if none is
-    known."""
+    """Return a sentence that names the switch ports to which an unreachable node was last connected.
+
+    Return "" if none is known.
+    """
     named = [f"{describe_port(each)} ({_quote_if_unsafe(each.interface)})" for each in state.facts.switch_ports]
-    return f"It was last connected to {units.first_few(named, MAX_LISTED_NAMES)}." if named else ""
+    return f"It was last connected to {units.join_first_few(named, MAX_LISTED_NAMES)}." if named else ""
 
 
 def describe_common_switches(unreachable: Sequence[NodeState]) -> list[str]:
@@ -55,7 +57,7 @@ def describe_common_switches(unreachable: Sequence[NodeState]) -> list[str]:
         ports = [each for state in known for each in state.facts.switch_ports if each.chassis_id == chassis_id]
         names = list(dict.fromkeys(map(_port_name, ports)))
         noun = "port" if len(names) == 1 else "ports"
-        where = f"the switch {_switch_name(ports[0])}, on {noun} {units.first_few(names, MAX_LISTED_NAMES)}"
+        where = f"the switch {_switch_name(ports[0])}, on {noun} {units.join_first_few(names, MAX_LISTED_NAMES)}"
         sentences.append(f"{subject} were last connected to {where}.")
     return sentences
 
@@ -65,8 +67,10 @@ def _switch_name(port: SwitchPort) -> str:
 
 
 def _port_name(port: SwitchPort) -> str:
-    """Return the name by which a person finds a port. Some switches identify a port by its MAC address or its SNMP
-    index, and have its name in the description."""
+    """Return the name by which a person finds a port.
+
+    Some switches identify a port by its MAC address or its SNMP index, and have its name in the description.
+    """
     if port.description and _MAC_RE.fullmatch(port.port):
         return _quote_if_unsafe(port.description)
     if port.description not in ("", port.port) and port.port.isdecimal():
@@ -75,8 +79,10 @@ def _port_name(port: SwitchPort) -> str:
 
 
 def _quote_if_unsafe(text: str) -> str:
-    """Return `text` in quotes, with unusual characters replaced, unless it is a plain name. Text from an LLDP neighbour
-    must not look like one of our sentences or commands."""
+    """Return `text` in quotes, with unusual characters replaced, unless it is a plain name.
+
+    Text from an LLDP neighbour must not look like one of our sentences or commands.
+    """
     if re.fullmatch(r"[\w.:/-]+", text, flags=re.ASCII):
         return text
     return '"' + re.sub(r"[^\w .:/()#@+,-]", "?", text) + '"'

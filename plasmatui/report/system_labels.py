@@ -17,8 +17,10 @@ _SHORT_REVISION_CHARS = 7
 
 
 def revision_of(state: NodeState) -> str:
-    """Return a short label for a node's system: the git revision of its configuration, else its version. Return "" if
-    it is unknown."""
+    """Return a short label for a node's system: the git revision of its configuration, else its version.
+
+    Return "" if it is unknown.
+    """
     system = state.facts.system
     if system is None:
         return ""
@@ -42,8 +44,10 @@ def count_revisions(states: Iterable[NodeState]) -> list[tuple[str, int]]:
 
 
 def most_common(counts: Counter[str]) -> list[tuple[str, int]]:
-    """Return the positive counts, the highest first. Unlike `Counter.most_common`, ties are sorted by name, not by
-    which was counted first."""
+    """Return the positive counts, the highest first.
+
+    Unlike `Counter.most_common`, ties are sorted by name, not by which was counted first.
+    """
     return sorted((+counts).items(), key=lambda pair: (-pair[1], pair[0]))
 
 

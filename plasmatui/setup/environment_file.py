@@ -9,7 +9,7 @@ from pathlib import Path
 from typing import Final
 
 from plasmatui.base.files import write_atomic
-from plasmatui.base.proxies import FROM_SETUP, PROXY_VARIABLES
+from plasmatui.base.proxies import COPIED_BY_SETUP_VARIABLE, PROXY_VARIABLES
 
 _CERTIFICATE_VARIABLES: Final = (
     "NIX_SSL_CERT_FILE",
@@ -18,7 +18,7 @@ _CERTIFICATE_VARIABLES: Final = (
     "CURL_CA_BUNDLE",
     "GIT_SSL_CAINFO",
 )
-_ASSIGNMENT: Final = re.compile(r"^[ \t]*(\w+)[ \t]*=(.*)$", re.MULTILINE)
+_ASSIGNMENT_RE: Final = re.compile(r"^[ \t]*(\w+)[ \t]*=(.*)$", re.MULTILINE)
 
 
 def download_settings() -> dict[str, str]:
@@ -40,40 +40,40 @@ class EnvironmentFile:
             self._text = os.fsdecode(path.read_bytes())
         except FileNotFoundError:
             self._text = ""
-        self._written: dict[str, str] = dict(_ASSIGNMENT.findall(self._text))
-        self._from_setup = set(self._written.get(FROM_SETUP, "").strip('"').split())
+        self._value_by_name: dict[str, str] = dict(_ASSIGNMENT_RE.findall(self._text))
+        self._names_from_setup = set(self._value_by_name.get(COPIED_BY_SETUP_VARIABLE, "").strip('"').split())
 
     @property
     def has_only_download_settings(self) -> bool:
-        return self._written.keys() - self._from_setup == {FROM_SETUP}
+        return self._value_by_name.keys() - self._names_from_setup == {COPIED_BY_SETUP_VARIABLE}
 
     @property
     def has_proxy_from_setup(self) -> bool:
-        return not (self._from_setup & self._written.keys()).isdisjoint(PROXY_VARIABLES)
+        return not (self._names_from_setup & self._value_by_name.keys()).isdisjoint(PROXY_VARIABLES)
 
     def remove_download_settings(self) -> list[str]:
         """Remove the variables that `setup` has copied from a shell, and return their names."""
-        names = sorted(self._from_setup & self._written.keys())
+        names = sorted(self._names_from_setup & self._value_by_name.keys())
         if names:
             # The empty list stays, so that the file is still known to hold no secret of the user.
-            self._save([*self._lines_without([*names, FROM_SETUP]), f'{FROM_SETUP}=""'])
+            self._save([*self._lines_without([*names, COPIED_BY_SETUP_VARIABLE]), f'{COPIED_BY_SETUP_VARIABLE}=""'])
         return names
 
     def changes_for(self, settings: Mapping[str, str]) -> dict[str, str]:
         """Return the variables to write, so that the file has these settings. Those of the user win, in either case."""
-        of_user = {name.lower() for name in self._written.keys() - self._from_setup}
+        of_user = {name.lower() for name in self._value_by_name.keys() - self._names_from_setup}
         changes = {}
         for name, value in settings.items():
-            if name.lower() not in of_user and self._written.get(name) != _quoted(value):
+            if name.lower() not in of_user and self._value_by_name.get(name) != _quote_value(value):
                 changes[name] = value
         if changes:
-            changes[FROM_SETUP] = " ".join(sorted(self._from_setup | changes.keys()))
+            changes[COPIED_BY_SETUP_VARIABLE] = " ".join(sorted(self._names_from_setup | changes.keys()))
         return changes
 
     def write(self, variables: Mapping[str, str]) -> None:
         """Add or replace variables. Only the owner can read the file afterwards."""
         lines = self._lines_without(variables)
-        lines += [f"{name}={_quoted(value)}" for name, value in variables.items()]
+        lines += [f"{name}={_quote_value(value)}" for name, value in variables.items()]
         self._save(lines)
 
     def _lines_without(self, names: Collection[str]) -> list[str]:
@@ -84,6 +84,6 @@ class EnvironmentFile:
         write_atomic(self._path, os.fsencode("".join(f"{line}\n" for line in lines)))
 
 
-def _quoted(value: str) -> str:
+def _quote_value(value: str) -> str:
     escaped = re.sub(r'(["\\`$])', r"\\\1", value)
     return f'"{escaped}"'

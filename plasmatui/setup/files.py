@@ -1,4 +1,4 @@
-"""Write the files of a set-up, keep a record of them, and take them back."""
+"""Write the files of a set-up, keep a record of them, and undo them."""
 
 from __future__ import annotations
 
@@ -13,7 +13,7 @@ import msgspec
 
 from plasmatui import units
 from plasmatui.base.files import write_atomic
-from plasmatui.certs.sshkeys import make_key
+from plasmatui.certs.sshkeys import create_key_if_missing
 from plasmatui.inventory.inventory import Inventory
 from plasmatui.inventory.loader import read_text
 from plasmatui.inventory.secret_paths import (
@@ -30,10 +30,10 @@ from plasmatui.inventory.text.splice import Value, flow
 from plasmatui.inventory.text.tree import Node, Scalar, parse
 from plasmatui.paths import engine_paths, is_there, make_directory, make_private, portable, site_known_hosts
 from plasmatui.setup.environment_file import EnvironmentFile
-from plasmatui.setup.firewall import Opening
+from plasmatui.setup.firewall import HostFirewallOpening
 
 
-class Record(msgspec.Struct):
+class SetupRecord(msgspec.Struct):
     """What a set-up did.
 
     Attributes:
@@ -46,10 +46,10 @@ class Record(msgspec.Struct):
     added: list[str] = []
     servers: bool = False
     linger: bool = False
-    opened: list[Opening] = []
+    opened: list[HostFirewallOpening] = []
 
 
-class Files:
+class SetupFiles:
     """The files that belong to one inventory. Each is recorded before it is written, and none is ever overwritten.
 
     Methods raise OSError, UnsafeDirectoryError, and EditError if the inventory would not load.
@@ -57,40 +57,40 @@ class Files:
 
     def __init__(self, inventory: Path) -> None:
         self.inventory = inventory
-        self._private = private_folder(inventory)
-        self.passwords = passwords_folder(inventory)
-        self.key = self._private / "id_ed25519"
-        self.environment = self._private / "environment"
+        self._private_folder = private_folder(inventory)
+        self.passwords_directory = passwords_folder(inventory)
+        self.key = self._private_folder / "id_ed25519"
+        self.environment_file = self._private_folder / "environment"
         self.flake = inventory.parent / "flake"
         self._record_file = engine_paths(inventory).state / "setup.json"
         try:
-            self.record = msgspec.json.decode(self._record_file.read_bytes(), type=Record)
+            self.record = msgspec.json.decode(self._record_file.read_bytes(), type=SetupRecord)
         except (FileNotFoundError, msgspec.DecodeError, UnicodeError):
-            self.record = Record()
+            self.record = SetupRecord()
 
-    def claim(self, *paths: Path) -> None:
+    def record_new_paths(self, *paths: Path) -> None:
         """Record the paths that do not exist yet as ours."""
-        self.record.created += [str(path) for path in paths if not is_there(path) and not self.owns(path)]
+        self.record.created += [str(path) for path in paths if not is_there(path) and not self.was_created(path)]
         for path in paths:
             make_directory(path.parent)
-        self.save()
+        self.save_record()
 
-    def owns(self, path: Path) -> bool:
+    def was_created(self, path: Path) -> bool:
         return str(path) in self.record.created
 
     def create_inventory(self, text: str) -> None:
         checked(self.inventory, text)
-        self.claim(self.inventory)
+        self.record_new_paths(self.inventory)
         if is_there(self.inventory):
             raise EditError(f"{self.inventory} was created meanwhile; it is not replaced")
         write_atomic(self.inventory, text.encode())
-        self.claim(self._private / "secrets")
+        self.record_new_paths(self._private_folder / "secrets")
         create_key_store(self.inventory)
 
-    def ignore_secrets(self, inventory: Inventory) -> None:
+    def write_gitignore(self, inventory: Inventory) -> None:
         """Write a `.gitignore` into the folder with our secrets, once. From then on it is the user's."""
-        folder = self.passwords.parent
-        if os.path.lexists(file := folder / ".gitignore") or self.owns(file) or not os.access(folder, os.W_OK):
+        folder = self.passwords_directory.parent
+        if os.path.lexists(file := folder / ".gitignore") or self.was_created(file) or not os.access(folder, os.W_OK):
             return
         paths = (str(path.relative_to(folder)) for path in secret_paths(inventory) if folder in path.parents)
         patterns = ("/" + re.sub(r"[\\*?\[ ]", r"\\\g<0>", path) for path in paths)
@@ -100,7 +100,7 @@ class Files:
             f"/{ROTATED_KEYS}",
             "/undone-*",
         )
-        self.claim(file)
+        self.record_new_paths(file)
         write_atomic(file, os.fsencode("\n".join(lines) + "\n"))
 
     def has_setting(self, key: str) -> bool:
@@ -110,19 +110,21 @@ class Files:
 
     def add_settings(self, settings: Mapping[str, Value]) -> None:
         """Add keys at the inventory's end."""
-        edit = self._edit(lambda text: document.changed(text, {(key,): value for key, value in settings.items()}))
+        edit = self._prepare_edit(
+            lambda text: document.changed(text, {(key,): value for key, value in settings.items()})
+        )
         self.record.added += setting_lines(settings)
-        self.save()
+        self.save_record()
         edit.apply()
 
     def change_settings(self, choose: Callable[[Node | None], Mapping[Scalar, str]]) -> dict[str, str]:
         """Replace the single values that `choose` finds in the inventory. Return the new text for each old one."""
         changes = choose(parse(read_text(self.inventory)).root)
         if changes:
-            self._edit(lambda text: document.with_scalars(text, changes)).apply()
+            self._prepare_edit(lambda text: document.with_scalars(text, changes)).apply()
         return {old.text: new for old, new in changes.items()}
 
-    def _edit(self, change: Callable[[str], str]) -> Edit:
+    def _prepare_edit(self, change: Callable[[str], str]) -> Edit:
         """Prepare a change of the inventory's text. Raises EditError if the result would not load."""
         before = self.inventory.read_bytes()
         text = before.decode("utf-8-sig")
@@ -130,39 +132,41 @@ class Files:
         checked(self.inventory, after)
         return Edit(self.inventory, before, before.removesuffix(text.encode()) + after.encode())
 
-    def portable(self, path: Path) -> str:
+    def relative_if_inside(self, path: Path) -> str:
         return portable(path, self.inventory.parent)
 
     def create_key(self) -> None:
         """Create the provisioning key unless it exists. Raises KeyFileError."""
-        self.claim(self.key, self.key.with_suffix(".pub"))
-        make_key(str(self.key), "plasmatui")
+        self.record_new_paths(self.key, self.key.with_suffix(".pub"))
+        create_key_if_missing(str(self.key), "plasmatui")
 
     def create_environment(self, variables: Mapping[str, str]) -> None:
         """Write the engine's variables for `EnvironmentFile=` (systemd.exec(5))."""
-        self.claim(self.environment)
-        EnvironmentFile(self.environment).write(variables)
+        self.record_new_paths(self.environment_file)
+        EnvironmentFile(self.environment_file).write(variables)
 
-    def to_move_away(self) -> list[Path]:
+    def created_paths_to_move(self) -> list[Path]:
         """Return the created files. If the inventory has moved without them, it still needs them, and they stay."""
-        keys = [site_known_hosts(self.inventory)] if self.owns(self.inventory) else []
+        keys = [site_known_hosts(self.inventory)] if self.was_created(self.inventory) else []
         paths = (*map(Path, self.record.created), *keys) if is_there(self.inventory) else ()
         return [path for path in paths if os.path.lexists(path)]
 
-    def take_back(self) -> Path | None:
-        """Take the added lines out of the inventory, and move the created files into a new directory, which is
-        returned. They are not deleted: key and password may be the only way into the machines."""
-        if self.record.added and not self.owns(self.inventory) and is_there(self.inventory):
-            self._edit(self._without_added_settings).apply()
-        created = self.to_move_away()
-        kept = self._private / f"undone-{units.stamp()}"
+    def undo(self) -> Path | None:
+        """Remove the added lines from the inventory, and move the created files into a new directory.
+
+        Return that directory. They are not deleted: key and password may be the only way into the machines.
+        """
+        if self.record.added and not self.was_created(self.inventory) and is_there(self.inventory):
+            self._prepare_edit(self._without_added_settings).apply()
+        created = self.created_paths_to_move()
+        kept = self._private_folder / f"undone-{units.file_timestamp()}"
         for path in created:
-            inside = path.is_relative_to(self._private)
-            target = make_private(kept) / (path.relative_to(self._private) if inside else path.name)
+            inside = path.is_relative_to(self._private_folder)
+            target = make_private(kept) / (path.relative_to(self._private_folder) if inside else path.name)
             make_directory(target.parent)
             shutil.move(path, target)
         with contextlib.suppress(OSError):  # it is not there, or has other passwords
-            self.passwords.rmdir()
+            self.passwords_directory.rmdir()
         self._record_file.unlink(missing_ok=True)
         return kept if created else None
 
@@ -177,7 +181,7 @@ class Files:
         ]
         return document.changed(text, {(str(name),): None for name in unchanged}) if unchanged else text
 
-    def save(self) -> None:
+    def save_record(self) -> None:
         """Write the record."""
         make_private(self._record_file.parent)
         write_atomic(self._record_file, msgspec.json.encode(self.record))

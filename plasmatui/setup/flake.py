@@ -12,13 +12,13 @@ from typing import Final
 from plasmatui.base import process
 from plasmatui.base.files import write_atomic
 from plasmatui.certs.sshkeys import login_keys
-from plasmatui.flake.console_password import HASH_FILE, hash_password, read_password
-from plasmatui.flake.deployed import text_of, was_rendered
-from plasmatui.flake.firewall import Firewall
+from plasmatui.flake.console_password import CONSOLE_HASH_FILE, hash_password, read_password
+from plasmatui.flake.deployed import is_generated_flake, read_text_or_empty
+from plasmatui.flake.firewall import GeneratedFirewall
 from plasmatui.flake.firewall_warnings import missing_rule_warnings, offline_lockout_warnings
-from plasmatui.flake.generated import generate_again
-from plasmatui.flake.git import tell_git
-from plasmatui.flake.user_modules import FIRST_MODULE, write_first_module
+from plasmatui.flake.generated import update_generated_flake
+from plasmatui.flake.git import track_in_git
+from plasmatui.flake.user_modules import DEFAULT_MODULE_FILE, write_default_module
 from plasmatui.inventory.secret_paths import console_password_file
 from plasmatui.inventory.secrets import SecretError
 from plasmatui.nix.disks.blank import Occupancy, occupancy_of
@@ -33,87 +33,92 @@ from plasmatui.nix.disks.disks import (
 )
 from plasmatui.nix.tools import OutputError
 from plasmatui.paths import is_there, make_private
-from plasmatui.pxe.render.files import MANIFEST, WriteError
-from plasmatui.pxe.render.kept_defaults import find_kept, flake_notices
-from plasmatui.pxe.render.rendering import prepare_for_flake
-from plasmatui.setup.files import Files
+from plasmatui.pxe.render.files import RENDER_MANIFEST_FILE, WriteError
+from plasmatui.pxe.render.kept_defaults import find_kept_defaults, kept_flake_default_notices
+from plasmatui.pxe.render.rendering import read_for_flake
+from plasmatui.setup.files import SetupFiles
 from plasmatui.text import clean_line
 
 SSH_TIMEOUT: Final = 60.0
 
 
-class DisksError(Exception):
+class UnreadableDisksError(Exception):
     """A node's disks cannot be read. The message says why."""
 
 
 @dataclass(frozen=True)
-class Candidate:
-    """A disk. `name`: for the inventory, one that stays the same over reboots if it has any. `pairing`: equal
-    for disks that are in the same md arrays, or are blank and of one size; else empty."""
+class DiskCandidate:
+    """A disk.
+
+    `name`: for the inventory, one that stays the same over reboots if it has any. `mirror_group_key`: equal for disks
+    that are in the same md arrays, or are blank and of one size; else empty.
+    """
 
     name: str
     title: str
     contents: str
-    pairing: tuple[str, ...] = ()
+    mirror_group_key: tuple[str, ...] = ()
 
 
-async def read_candidates(ssh: Sequence[str]) -> list[Candidate]:
+async def read_disk_candidates(ssh: Sequence[str]) -> list[DiskCandidate]:
     """Return the disks that could hold a system, read with a node's `ssh` command. Raises DisksError."""
 
     async def succeeds(argv: Sequence[str]) -> bool:
         command = shlex.join(argv)
         as_root = f'if [ "$(id -u)" = 0 ]; then {command}; else sudo -n {command}; fi'
-        return (await process.run((*ssh, shlex.join(("sh", "-c", as_root))), timeout=SSH_TIMEOUT)).code == 0
+        return (await process.run((*ssh, shlex.join(("sh", "-c", as_root))), timeout=SSH_TIMEOUT)).exit_code == 0
 
     try:
         listed = await process.run((*ssh, shlex.join(LSBLK_ARGV)), timeout=SSH_TIMEOUT)
-        if listed.code:
-            raise DisksError(clean_line(listed.err.decode(errors="replace").strip(), 300) or f"exit {listed.code}")
+        if listed.exit_code:
+            raise UnreadableDisksError(
+                clean_line(listed.stderr.decode(errors="replace").strip(), 300) or f"exit {listed.exit_code}"
+            )
         links = await process.run((*ssh, shlex.join(DISK_LINKS_ARGV)), timeout=SSH_TIMEOUT)
-        disks = parse_disks(listed.out, links.out.decode(errors="replace"))
+        disks = parse_disks(listed.stdout, links.stdout.decode(errors="replace"))
         usable = [disk for disk in disks if disk.size >= MIN_DISK_BYTES and not (disk.read_only or disk.virtual)]
-        return [_candidate(disk, await occupancy_of(disk.as_block_device, succeeds)) for disk in usable]
+        return [_disk_candidate(disk, await occupancy_of(disk.as_block_device, succeeds)) for disk in usable]
     except TimeoutError:
-        raise DisksError(f"no answer within {SSH_TIMEOUT:g} s") from None
+        raise UnreadableDisksError(f"no answer within {SSH_TIMEOUT:g} s") from None
     except (OSError, OutputError) as error:
-        raise DisksError(str(error)) from None
+        raise UnreadableDisksError(str(error)) from None
 
 
-def _candidate(disk: Disk, occupancy: Occupancy) -> Candidate:
+def _disk_candidate(disk: Disk, occupancy: Occupancy) -> DiskCandidate:
     name = stable_name(disk) or disk.path
     if occupancy is Occupancy.BLANK:
-        return Candidate(name, disk.title, disk.contents, (str(disk.size),))
+        return DiskCandidate(name, disk.title, disk.contents, (str(disk.size),))
     if occupancy is Occupancy.UNKNOWN:
-        return Candidate(name, disk.title, "no signature, but not known to be blank")
+        return DiskCandidate(name, disk.title, "no signature, but not known to be blank")
     arrays = sorted(group.id for group in disk.groups if group.kind is StorageGroupKind.MD and group.id)
-    return Candidate(name, disk.title, disk.contents, tuple(arrays))
+    return DiskCandidate(name, disk.title, disk.contents, tuple(arrays))
 
 
-def generate(files: Files, *, emergency_access: bool = False, new_password: bool = False) -> list[str]:
+def generate_site_flake(files: SetupFiles, *, emergency_access: bool = False, new_password: bool = False) -> list[str]:
     """Write the flake, or bring it up to date with the inventory. Return sentences for the user.
 
     Raises:
         InventoryError, RefusedError, WriteError, KeyFileError, OSError
     """
-    inventory = prepare_for_flake(files.inventory)
+    inventory = read_for_flake(files.inventory)
     keys = login_keys(inventory)
-    kept = list(flake_notices(inventory, find_kept(inventory, [files.flake])))
-    files.claim(files.flake, files.flake.parent / MANIFEST)
-    is_new = not was_rendered(files.flake) and not is_there(files.flake / "flake.nix")
+    kept = list(kept_flake_default_notices(inventory, find_kept_defaults(inventory, [files.flake])))
+    files.record_new_paths(files.flake, files.flake.parent / RENDER_MANIFEST_FILE)
+    is_new = not is_generated_flake(files.flake) and not is_there(files.flake / "flake.nix")
     notes = []
     if is_new or emergency_access or new_password:
         notes.append(_write_console_password(files, renew=new_password))
-    notes += generate_again(inventory, replace_edits=True)
+    notes += update_generated_flake(inventory, replace_edits=True)
     if not is_there(authorized := files.flake / "authorized_keys"):
         write_atomic(authorized, "".join(f"{key}\n" for key in keys).encode(), 0o644)
         with contextlib.suppress(OSError):  # the notes say so already
-            tell_git(files.flake, [authorized.name])
+            track_in_git(files.flake, [authorized.name])
     if is_new:
-        write_first_module(files.flake)
+        write_default_module(files.flake)
         with contextlib.suppress(OSError):
-            tell_git(files.flake, [FIRST_MODULE])
-        notes.append(f"Your own settings for all nodes go into {files.flake / FIRST_MODULE}.")
-    firewall = Firewall(inventory, files.flake)
+            track_in_git(files.flake, [DEFAULT_MODULE_FILE])
+        notes.append(f"Your own settings for all nodes go into {files.flake / DEFAULT_MODULE_FILE}.")
+    firewall = GeneratedFirewall(inventory, files.flake)
     warnings = (
         *offline_lockout_warnings(firewall, inventory.nodes),
         *missing_rule_warnings(firewall, inventory.nodes).values(),
@@ -121,31 +126,31 @@ def generate(files: Files, *, emergency_access: bool = False, new_password: bool
     return [*notes, *map(str, kept), *(f"warning: {warning}" for warning in warnings)]
 
 
-def _write_console_password(files: Files, *, renew: bool = False) -> str:
+def _write_console_password(files: SetupFiles, *, renew: bool = False) -> str:
     """Create the password unless the site has one, and put its hash into the flake. Return a sentence for the user."""
     file = console_password_file(files.inventory)
-    hashed = files.flake / HASH_FILE
-    former = text_of(hashed).strip()
-    if former and not renew and not is_there(file):
+    hash_file = files.flake / CONSOLE_HASH_FILE
+    previous_hash = read_text_or_empty(hash_file).strip()
+    if previous_hash and not renew and not is_there(file):
         return (
             f"warning: the nodes' console password was not changed. This host lacks it: copy it to {file} from the "
             "host that made it. To replace it, run `plasmatui setup flake --new-console-password`."
         )
     if renew or not is_there(file):
-        make_private(files.passwords)
-        files.claim(file)
+        make_private(files.passwords_directory)
+        files.record_new_paths(file)
         if is_there(file):  # each node accepts only that one until its next update
             previous = file.with_name(f"{file.name}.{secrets.token_hex(4)}.old")
-            files.claim(previous)
+            files.record_new_paths(previous)
             write_atomic(previous, file.read_bytes())
         write_atomic(file, f"{secrets.token_hex(16)}\n".encode())
     try:
-        new = hash_password(read_password(file), former)
+        new_hash = hash_password(read_password(file), previous_hash)
     except SecretError as error:
         raise WriteError(str(error)) from None
     files.flake.mkdir(exist_ok=True)
-    write_atomic(hashed, f"{new}\n".encode(), 0o644)
-    replaces = ", and replaces another one" if former not in ("", new) else ""
+    write_atomic(hash_file, f"{new_hash}\n".encode(), 0o644)
+    replaces = ", and replaces another one" if previous_hash not in ("", new_hash) else ""
     return (
         f"Root's password for the console is in {file}{replaces}. Nodes get it with their next installation or update."
     )

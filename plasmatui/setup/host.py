@@ -1,4 +1,4 @@
-"""Ask this host what a set-up must know before it runs anything as root."""
+"""Query this host for what a set-up must know before it runs anything as root."""
 
 from __future__ import annotations
 
@@ -13,7 +13,7 @@ from plasmatui.inventory.inventory import Inventory
 from plasmatui.pxe.builtin.child import find_dnsmasq
 
 _QUERY_TIMEOUT: Final = 30.0
-_DNSMASQ_WITHOUT_NET_ADMIN: Final = (2, 91)
+_MIN_DNSMASQ_WITHOUT_NET_ADMIN: Final = (2, 91)
 """Earlier versions refuse to serve DHCP without CAP_NET_ADMIN, even with `dhcp-broadcast` (its commit 9adbf00)."""
 
 
@@ -32,26 +32,26 @@ def version_in(text: str | None) -> tuple[int, ...]:
     return tuple(map(int, found.groups())) if found else ()
 
 
-def unit_is(question: str, name: str) -> bool:
+def query_unit_state(query: str, unit: str) -> bool:
     """Ask systemd `is-active` or `is-enabled` about a unit."""
-    return output_of("systemctl", "--quiet", question, name) is not None
+    return output_of("systemctl", "--quiet", query, unit) is not None
 
 
 def serve_capabilities(inventory: Inventory) -> tuple[str, ...]:
     """Return the rights that `plasmatui serve` needs. A dnsmasq that is not installed yet may be an old one."""
     program = find_dnsmasq(inventory)
-    recent = program and version_in(output_of(program, "--version")) >= _DNSMASQ_WITHOUT_NET_ADMIN
+    recent = program and version_in(output_of(program, "--version")) >= _MIN_DNSMASQ_WITHOUT_NET_ADMIN
     if recent or inventory.pxe.http_only:
         return ("CAP_NET_BIND_SERVICE",)
     return ("CAP_NET_BIND_SERVICE", "CAP_NET_ADMIN")
 
 
-def port_is_taken(port: int, card: str) -> bool:
-    """Whether another program keeps the boot service from listening at this TCP port of a card."""
+def is_port_taken(port: int, nic: str) -> bool:
+    """Whether another program keeps the boot service from listening on this TCP port of a NIC."""
     with socket.socket() as probe:
         probe.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
         with contextlib.suppress(OSError):  # the card may come up later
-            probe.setsockopt(socket.SOL_SOCKET, socket.SO_BINDTODEVICE, card.encode())
+            probe.setsockopt(socket.SOL_SOCKET, socket.SO_BINDTODEVICE, nic.encode())
         try:
             probe.bind(("", port))
         except OSError as error:
@@ -59,6 +59,6 @@ def port_is_taken(port: int, card: str) -> bool:
     return False
 
 
-def free_port(first: int, card: str) -> int:
+def find_free_port(first: int, nic: str) -> int:
     """Return the first TCP port from `first` on at which the boot service can listen."""
-    return next((port for port in range(first, 65536) if not port_is_taken(port, card)), first)
+    return next((port for port in range(first, 65536) if not is_port_taken(port, nic)), first)

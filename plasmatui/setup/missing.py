@@ -13,66 +13,72 @@ from plasmatui.inventory.readiness import PROGRAMS
 from plasmatui.nix.tools import tool_path
 from plasmatui.pxe.images.access import lacks_keys
 from plasmatui.pxe.images.choice import image_name
-from plasmatui.pxe.images.store import Store, StoreError, Version, damage, netboot_of
-from plasmatui.setup.services import service_path
+from plasmatui.pxe.images.store import ImageStore, ImageStoreError, StoredVersion, describe_damage, netboot_of
+from plasmatui.setup.services import engine_search_path
 
 
 @dataclass(frozen=True)
-class Missing:
-    """What is missing for the nodes that get NixOS. Only `flake` is found for a site with boot servers of its own.
+class MissingPrerequisites:
+    """What is missing for the nodes that get NixOS.
+
+    Only `nodes_without_flake` is found for a site with boot servers of its own.
 
     Attributes:
-        builtin: the site has the built-in boot servers.
-        image: nodes without a usable installer. disks: nodes whose disks are not named.
-        flake: nodes without a configuration, because there is no flake.
+        has_builtin_servers: the site has the built-in boot servers.
+        nodes_without_image: nodes without a usable installer. disks: nodes whose disks are not named.
+        nodes_without_flake: nodes without a configuration, because there is no flake.
         programs: those of an installation that are not on this host.
-        first_boot: no node has an address yet.
-        ssh_only: the nodes that are installed by kexec. They need flake, disks and programs at any site.
+        needs_first_boot: no node has an address yet.
+        ssh_only_nodes: the nodes that are installed by kexec. They need flake, disks and programs at any site.
     """
 
-    builtin: bool = False
-    image: frozenset[str] = frozenset()
-    flake: frozenset[str] = frozenset()
+    has_builtin_servers: bool = False
+    nodes_without_image: frozenset[str] = frozenset()
+    nodes_without_flake: frozenset[str] = frozenset()
     disks: frozenset[str] = frozenset()
     programs: tuple[str, ...] = ()
-    first_boot: bool = False
-    ssh_only: frozenset[str] = frozenset()
+    needs_first_boot: bool = False
+    ssh_only_nodes: frozenset[str] = frozenset()
 
 
-def find_missing(inventory: Inventory) -> Missing:
+def find_missing_prerequisites(inventory: Inventory) -> MissingPrerequisites:
     nodes = [node for node in inventory.nodes.values() if not inventory.installer_of(node.name)]
     in_flake = (node.name for node in nodes if node.name not in inventory.configurations)
     flake = frozenset(() if inventory.flake else in_flake)
     ssh_only = frozenset(node.name for node in nodes if inventory.is_ssh_only(node.name))
     booting = [node for node in nodes if inventory.pxe.builtin and node.name not in ssh_only]
     if not booting and not ssh_only:
-        return Missing(flake=flake)
+        return MissingPrerequisites(nodes_without_flake=flake)
     images = usable_images(inventory) if booting else set()
-    path = f"{tool_path(inventory)}{os.pathsep}{service_path()}"
-    return Missing(
-        builtin=inventory.pxe.builtin,
-        ssh_only=ssh_only,
-        image=frozenset(node.name for node in booting if image_name(node, inventory, images) not in images),
-        flake=flake,
+    path = f"{tool_path(inventory)}{os.pathsep}{engine_search_path()}"
+    return MissingPrerequisites(
+        has_builtin_servers=inventory.pxe.builtin,
+        ssh_only_nodes=ssh_only,
+        nodes_without_image=frozenset(
+            node.name for node in booting if image_name(node, inventory, images) not in images
+        ),
+        nodes_without_flake=flake,
         disks=frozenset(node.name for node in nodes if not node.disks),
         programs=tuple(name for name in PROGRAMS if shutil.which(name, path=path) is None),
-        first_boot=bool(booting) and not any(node.provisioning_ip or node.production_ip for node in booting),
+        needs_first_boot=bool(booting) and not any(node.provisioning_ip or node.production_ip for node in booting),
     )
 
 
 def usable_images(inventory: Inventory) -> set[str]:
     """Return the names of the active images, except damaged ones and fetched ones that lack today's key."""
-    store = Store(Path(inventory.pxe.assets))
+    store = ImageStore(Path(inventory.pxe.assets))
     try:
-        return set(store.active()) - {each.profile for each in store.versions() if _is_useless(each, inventory)}
-    except StoreError:
+        return set(store.active_by_profile()) - {
+            each.profile for each in store.versions() if _is_active_but_unusable(each, inventory)
+        }
+    except ImageStoreError:
         return set()
 
 
-def _is_useless(version: Version, inventory: Inventory) -> bool:
-    if not version.active:
+def _is_active_but_unusable(version: StoredVersion, inventory: Inventory) -> bool:
+    if not version.is_active:
         return False
-    if version.manifest is None or damage(version):
+    if version.manifest is None or describe_damage(version):
         return True
     if (image := netboot_of(version.directory)) is not None and lacks_keys(image):
         return True

@@ -27,77 +27,85 @@ from plasmatui.nix.tools import (
 )
 from plasmatui.paths import state_root
 from plasmatui.setup.host import output_of, version_in
-from plasmatui.setup.services import service_path, user_name
+from plasmatui.setup.services import engine_search_path, user_name
 
-_PACKAGE: Final = "nix-setup-systemd"
-_GROUP: Final = "nix-users"
+_NIX_DEBIAN_PACKAGE: Final = "nix-setup-systemd"
+_NIX_DAEMON_GROUP: Final = "nix-users"
 """On Debian and Ubuntu, only its members reach the nix daemon."""
 
 
 @dataclass(frozen=True)
-class NixPlan:
+class NixInstallPlan:
     """How a host gets what it lacks.
 
     Attributes:
         programs: what it gets. packages: what root installs.
-        joins: the user must join the group that reaches the nix daemon.
-        downloads: the commands that the user runs after that.
+        must_join_group: the user must join the group that reaches the nix daemon.
+        download_commands: the commands that the user runs after that.
     """
 
     programs: tuple[str, ...]
     packages: tuple[str, ...]
-    joins: bool
-    downloads: tuple[tuple[str, ...], ...]
+    must_join_group: bool
+    download_commands: tuple[tuple[str, ...], ...]
 
     def root_script(self) -> str:
         """Return root's commands. If they fail, the script goes on: machines can boot without nix."""
         commands = [f"apt-get install -y {' '.join(self.packages)}"] if self.packages else []
-        commands += [f"usermod -a -G {_GROUP} {user_name()}"] if self.joins else []
+        commands += [f"usermod -a -G {_NIX_DAEMON_GROUP} {user_name()}"] if self.must_join_group else []
         return f"{' && '.join(commands)} || echo 'Continuing without nix.'\n" if commands else ""
 
 
-def profile() -> Path:
+def tools_profile_path() -> Path:
     return state_root() / "nix" / "profile"
 
 
 def tools_directory() -> str:
     """Return the inventory's `tools` for the downloaded programs."""
-    return str(profile() / "bin")
+    return str(tools_profile_path() / "bin")
 
 
-def plan_nix(inventory: Inventory) -> NixPlan | None:
+def plan_nix_install(inventory: Inventory) -> NixInstallPlan | None:
     """Return how to get what is missing or too old. Return None if nothing is, or if a set-up cannot get it."""
     if inventory.tools not in ("", tools_directory()):
         return None
-    path = os.pathsep.join((tools_directory(), tool_path(inventory), service_path()))
+    path = os.pathsep.join((tools_directory(), tool_path(inventory), engine_search_path()))
     programs, packages, downloads = list[str](), list[str](), list[tuple[str, ...]]()
     if nix := shutil.which("nix", path=path):
         version = _installed_version(nix)
     else:
-        nix, version = "nix", _version_in_apt(_PACKAGE)
-        packages.append(_PACKAGE)
+        nix, version = "nix", _version_in_apt(_NIX_DEBIAN_PACKAGE)
+        packages.append(_NIX_DEBIAN_PACKAGE)
     if version < version_in(MIN_NIX_VERSION):
         return None
     if version < version_in(MIN_NIX_VERSION_FOR_NIXPKGS):
         # Debian 12's nix cannot evaluate today's nixpkgs. This fetches a ready newer one, which uses the old daemon.
-        downloads.append((nix, *FEATURE_ARGUMENTS, "upgrade-nix", "--profile", str(profile())))
+        downloads.append((nix, *FEATURE_ARGUMENTS, "upgrade-nix", "--profile", str(tools_profile_path())))
         nix = f"{tools_directory()}/nix"
     if packages or downloads:
         programs.append(f"nix {MIN_NIX_VERSION_FOR_NIXPKGS} or newer")
     if not shutil.which("nixos-anywhere", path=path):
         programs.append("nixos-anywhere")
         downloads.append(
-            (nix, *FEATURE_ARGUMENTS, "profile", "install", "--profile", str(profile()), "nixpkgs#nixos-anywhere")
+            (
+                nix,
+                *FEATURE_ARGUMENTS,
+                "profile",
+                "install",
+                "--profile",
+                str(tools_profile_path()),
+                "nixpkgs#nixos-anywhere",
+            )
         )
     if not shutil.which("ssh", path=path) and _version_in_apt("openssh-client"):
         programs.append("ssh")
         packages.append("openssh-client")
     group = _nix_group()
-    joins = os.geteuid() != 0 and (user_name() not in group.gr_mem if group else _PACKAGE in packages)
-    return NixPlan(tuple(programs), tuple(packages), joins, tuple(downloads)) if programs else None
+    joins = os.geteuid() != 0 and (user_name() not in group.gr_mem if group else _NIX_DEBIAN_PACKAGE in packages)
+    return NixInstallPlan(tuple(programs), tuple(packages), joins, tuple(downloads)) if programs else None
 
 
-def advice(program: str) -> str:
+def missing_program_advice(program: str) -> str:
     """Return what to do about a program for which there is no plan."""
     return f"{program} is missing, and plasmatui cannot get it here; {INSTALL_HINTS[program]}"
 
@@ -107,12 +115,12 @@ def with_nix_group(argv: tuple[str, ...]) -> tuple[str, ...]:
     group = _nix_group()
     if group is None or group.gr_gid in os.getgroups() or user_name() not in group.gr_mem:
         return argv
-    return ("sg", _GROUP, "-c", shlex.join(argv))
+    return ("sg", _NIX_DAEMON_GROUP, "-c", shlex.join(argv))
 
 
 def _nix_group() -> grp.struct_group | None:
     try:
-        return grp.getgrnam(_GROUP)
+        return grp.getgrnam(_NIX_DAEMON_GROUP)
     except KeyError:
         return None
 

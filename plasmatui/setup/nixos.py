@@ -8,19 +8,19 @@ from typing import Final
 
 from plasmatui.inventory.inventory import Inventory
 from plasmatui.paths import is_there
-from plasmatui.pxe.iso.location import bmc_cards
+from plasmatui.pxe.iso.location import host_nics_facing_bmcs
 from plasmatui.pxe.render.quoting import nix_string
-from plasmatui.setup.files import Files
+from plasmatui.setup.files import SetupFiles
 from plasmatui.setup.services import FOLDER_VARIABLES, user_name
 
-MARK: Final = Path("/etc/NIXOS")
+NIXOS_MARKER_FILE: Final = Path("/etc/NIXOS")
 
 
 def is_nixos() -> bool:
-    return MARK.exists()
+    return NIXOS_MARKER_FILE.exists()
 
 
-def module_lines(files: Files, inventory: Inventory) -> str:
+def render_module_settings(files: SetupFiles, inventory: Inventory) -> str:
     """Return the settings of nix/module.nix that run engine and boot servers as this user, and open the firewall."""
     pxe = inventory.pxe
     settings = {
@@ -34,12 +34,12 @@ def module_lines(files: Files, inventory: Inventory) -> str:
         settings["bootService.httpPort"] = str(pxe.http_port)
     if pxe.https is not None:
         settings["bootService.httpsPort"] = str(pxe.https.port)
-    if is_there(files.environment):
-        settings["environmentFile"] = nix_string(str(files.environment))
+    if is_there(files.environment_file):
+        settings["environmentFile"] = nix_string(str(files.environment_file))
     lines = "".join(f"  {name} = {value};\n" for name, value in settings.items())
     for_bmcs = "".join(
-        f"networking.firewall.interfaces.{nix_string(card.name)}.allowedTCPPorts = [ {pxe.http_port} ];\n"
-        for card in bmc_cards(inventory)
+        f"networking.firewall.interfaces.{nix_string(nic.name)}.allowedTCPPorts = [ {pxe.http_port} ];\n"
+        for nic in host_nics_facing_bmcs(inventory)
     )
     folders = "".join(
         f"systemd.services.{unit}.environment.{name} = {nix_string(os.environ[name])};\n"

@@ -17,31 +17,31 @@ from plasmatui.paths import engine_paths, portable, site_known_hosts
 from plasmatui.remote.installed_host_keys import HostKeyFile
 from plasmatui.setup.nix import tools_directory
 
-_SITE_FILE: Final = re.compile(r"(/.+)/(id_ed25519|passwords/[^/]+|flake)")
+_SITE_FILE_RE: Final = re.compile(r"(/.+)/(id_ed25519|passwords/[^/]+|flake)")
 """Versions up to 0.5.0 wrote these with the absolute path of the site's folder."""
 
-_TOOLS: Final = "/plasmatui/nix/profile/bin"
+_TOOLS_PATH_SUFFIX: Final = "/plasmatui/nix/profile/bin"
 
 
-def settings_in(node: Node | None, keys: tuple[str, ...] = ()) -> Iterator[tuple[tuple[str, ...], Scalar]]:
+def walk_settings(node: Node | None, keys: tuple[str, ...] = ()) -> Iterator[tuple[tuple[str, ...], Scalar]]:
     """Yield each single value of an inventory once, with the keys that lead to it."""
     if isinstance(node, Scalar):
         yield keys, node
     elif isinstance(node, Sequence):
         for item in node.items:
             if item.start > node.start:  # an alias has the place of its anchor
-                yield from settings_in(item, keys)
+                yield from walk_settings(item, keys)
     elif isinstance(node, Mapping):
         for key, value in node.pairs:
             if isinstance(key, Scalar) and value.start >= key.end:
-                yield from settings_in(value, (*keys, key.text))
+                yield from walk_settings(value, (*keys, key.text))
 
 
-def moved_paths(root: Node | None, folder: Path) -> dict[Scalar, str]:
+def corrected_paths(root: Node | None, folder: Path) -> dict[Scalar, str]:
     """Return the new text of each path that still leads to where the site was before."""
-    paths = {value: keys for keys, value in settings_in(root) if value.text.startswith("/")}
+    paths = {value: keys for keys, value in walk_settings(root) if value.text.startswith("/")}
     own = [value for value, keys in paths.items() if keys[-1] in ("file", "key", "flake", "secrets")]
-    matches = filter(None, (_SITE_FILE.fullmatch(value.text) for value in own))
+    matches = filter(None, (_SITE_FILE_RE.fullmatch(value.text) for value in own))
     before = {Path(match[1]) for match in matches if _is_copy(folder / match[2], Path(match[0]))}
     changes = {
         value: portable(here, folder)
@@ -49,28 +49,30 @@ def moved_paths(root: Node | None, folder: Path) -> dict[Scalar, str]:
         for old in before
         if Path(value.text).is_relative_to(old) and os.path.exists(here := folder / Path(value.text).relative_to(old))
     }
-    for value in (value for value, keys in paths.items() if keys == ("tools",) and value.text.endswith(_TOOLS)):
+    for value in (
+        value for value, keys in paths.items() if keys == ("tools",) and value.text.endswith(_TOOLS_PATH_SUFFIX)
+    ):
         if value.text != tools_directory() and (before or not os.path.isdir(value.text)):
-            changes[value] = in_home(tools_directory())
+            changes[value] = abbreviate_home(tools_directory())
     return changes
 
 
-def take_over_host_keys(inventory: Inventory) -> None:
+def copy_host_keys_to_site(inventory: Inventory) -> None:
     """Bring the host keys into the site's folder. Versions up to 0.5.0 kept them only in the engine's state."""
     if not os.path.exists(site_known_hosts(inventory.path)):
         with contextlib.suppress(CommandError):  # each login to a node reports it
             asyncio.run(HostKeyFile(engine_paths(inventory.path).known_hosts, inventory).sync_files())
 
 
-def in_home(path: str) -> str:
+def abbreviate_home(path: str) -> str:
     """Return a path in the user's home with `~`, so that it also holds for the next user."""
     return f"~/{Path(path).relative_to(Path.home())}" if Path(path).is_relative_to(Path.home()) else path
 
 
-def _is_copy(here: Path, old: Path) -> bool:
-    """Whether `here` takes the place of `old`. A file that can be read and differs belongs to another site."""
-    if not os.path.exists(here) or os.path.realpath(here) == os.path.realpath(old):
+def _is_copy(new: Path, old: Path) -> bool:
+    """Whether `new` takes the place of `old`. A file that can be read and differs belongs to another site."""
+    if not os.path.exists(new) or os.path.realpath(new) == os.path.realpath(old):
         return False
     with contextlib.suppress(OSError):
-        return here.read_bytes() == old.read_bytes()
+        return new.read_bytes() == old.read_bytes()
     return not os.access(old, os.R_OK)

@@ -21,28 +21,31 @@ from plasmatui.inventory.inventory import Ssh
 from plasmatui.nix.network_to_inventory import ConvertedNetwork, network_as_interfaces
 from plasmatui.nix.running_network import READ_NETWORK_ARGV, parse_network
 from plasmatui.remote.known_hosts import default_known_hosts
-from plasmatui.setup.flake import SSH_TIMEOUT, Candidate, DisksError, read_candidates
+from plasmatui.setup.flake import SSH_TIMEOUT, DiskCandidate, UnreadableDisksError, read_disk_candidates
 from plasmatui.setup.host import output_of
 from plasmatui.text import clean_line
 from plasmatui.trace import traced
 
-_DESTINATION: Final = re.compile(r"(?:ssh://(?:(\w[\w.-]*)@)?|(\w[\w.-]*)@)([\w\[][\w.:\[\]-]*)/?", re.ASCII)
+_DESTINATION_RE: Final = re.compile(r"(?:ssh://(?:(\w[\w.-]*)@)?|(\w[\w.-]*)@)([\w\[][\w.:\[\]-]*)/?", re.ASCII)
 _CONNECT_TIMEOUT: Final = 30
 _LOGIN_TIMEOUT: Final = 600.0
 """Seconds for a person to compare a fingerprint and to find a password."""
-_AUTHORIZE: Final = (
+_AUTHORIZE_KEY_SCRIPT: Final = (
     'umask 077; mkdir -p "$HOME/.ssh" && file=$HOME/.ssh/authorized_keys && '
     '{ grep -qsF "$1" "$file" || printf "\\n%s plasmatui\\n" "$1" >>"$file"; }'
 )
 
 
-class ServerError(Exception):
+class SshServerError(Exception):
     """A server cannot be used. The message says why."""
 
 
 @dataclass(frozen=True)
-class Destination:
-    """What the user has typed. Empty and None leave the choice to the inventory and to the settings of ssh."""
+class SshDestination:
+    """An SSH login as the user has typed it.
+
+    Empty and None leave the choice to the inventory and to the settings of ssh.
+    """
 
     host: str
     user: str = ""
@@ -51,21 +54,24 @@ class Destination:
 
 @dataclass(frozen=True)
 class ServerFacts:
-    """`firmware`: "uefi" or "bios". `machine`: as `uname -m` prints it."""
+    """What was read from a server for its entry in the inventory.
+
+    `firmware` is "uefi" or "bios". `architecture` is as `uname -m` prints it.
+    """
 
     network: ConvertedNetwork
     firmware: str
     machine: str
-    disks: Sequence[Candidate]
+    disks: Sequence[DiskCandidate]
 
 
-def read_destinations(text: str) -> list[Destination]:
+def parse_destinations(text: str) -> list[SshDestination]:
     """Return the servers in `USER@HOST` and `ssh://[USER@]HOST[:PORT]`. Return none if the text has no such word.
 
     Raises:
         ValueError: a host or a port is wrong, or other words stand beside the logins.
     """
-    matches = [_DESTINATION.fullmatch(word) for word in text.replace(",", " ").split()]
+    matches = [_DESTINATION_RE.fullmatch(word) for word in text.replace(",", " ").split()]
     if not any(matches):
         return []
     if not all(matches):
@@ -79,37 +85,37 @@ def read_destinations(text: str) -> list[Destination]:
             host, port = values.bmc_address(match[3])
         except ValueError as error:
             raise ValueError(f"found {match[3][:80]!a}, expected {error}") from None
-        destinations.append(Destination(host, match[1] or match[2] or "", port))
+        destinations.append(SshDestination(host, match[1] or match[2] or "", port))
     return list(dict.fromkeys(destinations))
 
 
-class Server:
+class SshSession:
     """One SSH connection, which all commands share, so that a password is typed once. Methods raise ServerError."""
 
-    def __init__(self, destination: Destination, site: Ssh) -> None:
+    def __init__(self, destination: SshDestination, site_ssh: Ssh) -> None:
         self.host = destination.host
-        self._directory = tempfile.TemporaryDirectory(prefix="plasmatui-ssh-")
-        options = ["-F", os.path.expanduser(site.config)] if site.config else []
-        configured = _settings_of(self.host, options)
-        self.user = destination.user or _configured_user(configured, options, site)
-        self.port = destination.port or site.port or int(configured.get("port", ["22"])[0])
+        self._control_directory = tempfile.TemporaryDirectory(prefix="plasmatui-ssh-")
+        options = ["-F", os.path.expanduser(site_ssh.config)] if site_ssh.config else []
+        configured = _ssh_config_of(self.host, options)
+        self.user = destination.user or _configured_user(configured, options, site_ssh)
+        self.port = destination.port or site_ssh.port or int(configured.get("port", ["22"])[0])
         # One `-i` turns the default keys off, so they are named too.
-        keys = [os.path.expanduser(key) for key in (site.key, *configured.get("identityfile", ()))]
+        keys = [os.path.expanduser(key) for key in (site_ssh.key, *configured.get("identityfile", ()))]
         options += [word for key in keys if os.path.isfile(key) for word in ("-i", key)]
-        if site.jump and site.jump != "none":
-            options += ["-J", site.jump]
-        known_hosts = " ".join(f'"{path}"' for path in default_known_hosts(site))
+        if site_ssh.jump and site_ssh.jump != "none":
+            options += ["-J", site_ssh.jump]
+        known_hosts = " ".join(f'"{path}"' for path in default_known_hosts(site_ssh))
         self._options = (
             *options,
             *("-l", self.user, "-p", str(self.port)),
             *("-o", f"GlobalKnownHostsFile={known_hosts}"),
             *("-o", f"ConnectTimeout={_CONNECT_TIMEOUT}"),
-            *("-o", f'ControlPath="{self._directory.name}/c"'),
+            *("-o", f'ControlPath="{self._control_directory.name}/c"'),
         )
-        self._ssh = ("ssh", *self._options, "-o", "BatchMode=yes", "--", self.host)
+        self._ssh_argv = ("ssh", *self._options, "-o", "BatchMode=yes", "--", self.host)
 
     def log_in(self, *, interactive: bool) -> None:
-        """ssh prints its own questions and errors."""
+        """Open the shared connection. ssh prints its own questions and errors."""
         master = ("-o", "ControlMaster=yes", "-o", f"ControlPersist={_LOGIN_TIMEOUT:.0f}")
         batch = () if interactive else ("-o", "BatchMode=yes")
         argv = ("ssh", *self._options, *master, *batch, "--", self.host, "true")
@@ -118,60 +124,60 @@ class Server:
                 argv, stdin=subprocess.DEVNULL, stdout=subprocess.DEVNULL, timeout=_LOGIN_TIMEOUT, check=False
             )
         except subprocess.TimeoutExpired:
-            raise ServerError(f"the login took longer than {_LOGIN_TIMEOUT:g} s") from None
+            raise SshServerError(f"the login took longer than {_LOGIN_TIMEOUT:g} s") from None
         except OSError as error:
-            raise ServerError(f"ssh cannot be run: {error.strerror}") from None
+            raise SshServerError(f"ssh cannot be run: {error.strerror}") from None
         if done.returncode:
             command = f"ssh {'' if self.port == 22 else f'-p {self.port} '}{self.user}@{self.host}"
-            raise ServerError(f"the login failed. Make sure that `{command}` works, and that its host key is known")
+            raise SshServerError(f"the login failed. Make sure that `{command}` works, and that its host key is known")
 
     async def read_facts(self) -> ServerFacts:
-        if self.user != "root" and (await self._run("sudo", "-n", "true")).code:
-            raise ServerError(f"{self.user} cannot use sudo without a password, which an installation needs")
+        if self.user != "root" and (await self._run("sudo", "-n", "true")).exit_code:
+            raise SshServerError(f"{self.user} cannot use sudo without a password, which an installation needs")
         try:
-            network = network_as_interfaces(parse_network((await self._run(*READ_NETWORK_ARGV)).out))
+            network = network_as_interfaces(parse_network((await self._run(*READ_NETWORK_ARGV)).stdout))
         except ValueError as error:
-            raise ServerError(f"its network cannot be read: {error}") from None
+            raise SshServerError(f"its network cannot be read: {error}") from None
         if not network.interfaces:
-            raise ServerError(f"none of its interfaces can be reproduced. {' '.join(network.omissions)}")
-        has_efi = (await self._run("test", "-d", "/sys/firmware/efi")).code == 0
-        machine = clean_line((await self._run("uname", "-m")).out.decode(errors="replace").strip(), 40)
+            raise SshServerError(f"none of its interfaces can be reproduced. {' '.join(network.omissions)}")
+        has_efi = (await self._run("test", "-d", "/sys/firmware/efi")).exit_code == 0
+        machine = clean_line((await self._run("uname", "-m")).stdout.decode(errors="replace").strip(), 40)
         try:
-            disks = await read_candidates(self._ssh)
-        except DisksError as error:
-            raise ServerError(f"its disks cannot be read: {error}") from None
+            disks = await read_disk_candidates(self._ssh_argv)
+        except UnreadableDisksError as error:
+            raise SshServerError(f"its disks cannot be read: {error}") from None
         return ServerFacts(network, "uefi" if has_efi else "bios", machine, disks)
 
-    async def authorize(self, public_key: str) -> None:
+    async def authorize_key(self, public_key: str) -> None:
         """Add a key to those of the login, unless it is there. The installer takes it over from that file."""
-        done = await self._run("sh", "-c", _AUTHORIZE, "sh", " ".join(public_key.split()[:2]))
-        if done.code:
-            raise ServerError(f"our key cannot be added: {_reason(done)}")
+        done = await self._run("sh", "-c", _AUTHORIZE_KEY_SCRIPT, "sh", " ".join(public_key.split()[:2]))
+        if done.exit_code:
+            raise SshServerError(f"our key cannot be added: {_failure_reason(done)}")
 
     def close(self) -> None:
         output_of("ssh", *self._options, "-O", "exit", "--", self.host)
         with contextlib.suppress(OSError):
-            self._directory.cleanup()
+            self._control_directory.cleanup()
 
-    async def _run(self, *argv: str) -> process.Finished:
+    async def _run(self, *argv: str) -> process.FinishedProcess:
         try:
-            with traced.ssh(self.host, argv) as record:
-                done = await process.run((*self._ssh, shlex.join(argv)), timeout=SSH_TIMEOUT)
-                record.answered(done.code, done.out, done.err)
+            with traced.ssh_record(self.host, argv) as record:
+                done = await process.run((*self._ssh_argv, shlex.join(argv)), timeout=SSH_TIMEOUT)
+                record.set_answer(done.exit_code, done.stdout, done.stderr)
         except TimeoutError:
-            raise ServerError(f"it did not answer within {SSH_TIMEOUT:g} s") from None
+            raise SshServerError(f"it did not answer within {SSH_TIMEOUT:g} s") from None
         except OSError as error:
-            raise ServerError(str(error)) from None
-        if done.code == 255:
-            raise ServerError(f"the connection was lost: {_reason(done)}")
+            raise SshServerError(str(error)) from None
+        if done.exit_code == 255:
+            raise SshServerError(f"the connection was lost: {_failure_reason(done)}")
         return done
 
 
-def _reason(done: process.Finished) -> str:
-    return clean_line(done.err.decode(errors="replace").strip(), 300) or f"exit code {done.code}"
+def _failure_reason(done: process.FinishedProcess) -> str:
+    return clean_line(done.stderr.decode(errors="replace").strip(), 300) or f"exit code {done.exit_code}"
 
 
-def _settings_of(host: str, options: Sequence[str]) -> dict[str, list[str]]:
+def _ssh_config_of(host: str, options: Sequence[str]) -> dict[str, list[str]]:
     settings: dict[str, list[str]] = {}
     for line in (output_of("ssh", *options, "-G", "--", host) or "").splitlines():
         key, _, value = line.partition(" ")
@@ -182,6 +188,6 @@ def _settings_of(host: str, options: Sequence[str]) -> dict[str, list[str]]:
 def _configured_user(configured: dict[str, list[str]], options: Sequence[str], site: Ssh) -> str:
     """ssh always names a user. As for the engine, only one for this very host replaces that of the inventory."""
     user = configured.get("user")
-    if user and user != _settings_of("any-host.invalid", options).get("user"):
+    if user and user != _ssh_config_of("any-host.invalid", options).get("user"):
         return user[0]
     return site.user

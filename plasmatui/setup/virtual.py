@@ -1,4 +1,4 @@
-"""Ask libvirt and VirtualBMC for their virtual machines, and describe how the inventory reaches libvirt's."""
+"""List the virtual machines of libvirt and VirtualBMC, and describe how the inventory reaches libvirt's."""
 
 from __future__ import annotations
 
@@ -16,11 +16,11 @@ from plasmatui.inventory.text.splice import Value
 from plasmatui.setup.host import output_of
 from plasmatui.text import clean_line
 
-TAG: Final = "vm"
+LIBVIRT_NODE_TAG: Final = "vm"
 """The tag of the nodes that libvirt switches."""
 
-_URI: Final = re.compile(r"(?:qemu|xen|test)(?:\+\w+)?://\S*")
-_TIMEOUT: Final = 60.0
+_LIBVIRT_URI_RE: Final = re.compile(r"(?:qemu|xen|test)(?:\+\w+)?://\S*")
+_VIRSH_TIMEOUT: Final = 60.0
 """Seconds for one call of virsh. The first one may have to start the daemon, which then probes QEMU."""
 
 
@@ -29,13 +29,13 @@ class LibvirtError(ValueError):
 
 
 @dataclass(frozen=True)
-class Domain:
+class LibvirtDomain:
     """A virtual machine of libvirt.
 
     Attributes:
         macs: the card that it boots from comes first. bridge: the host's card at the other end of it, or "".
         has_dhcp: whether libvirt gives out addresses there; None if the network is not its own.
-        network_first: its firmware tries the network before any disk.
+        boots_network_first: its firmware tries the network before any disk.
     """
 
     name: str
@@ -44,41 +44,45 @@ class Domain:
     bridge: str
     has_dhcp: bool | None
     has_console: bool
-    network_first: bool
-    secure_boot: bool
+    boots_network_first: bool
+    has_secure_boot: bool
 
 
 def is_libvirt_uri(text: str) -> bool:
-    return _URI.fullmatch(text) is not None
+    return _LIBVIRT_URI_RE.fullmatch(text) is not None
 
 
-def read_domains(uri: str) -> Iterator[Domain]:
+def read_domains(uri: str) -> Iterator[LibvirtDomain]:
     """Yield the domains that stay defined when they are switched off. Raises LibvirtError."""
     networks = {}
-    for uuid in _virsh(uri, "net-list", "--all", "--uuid").split():
-        network = _xml(uri, "net-dumpxml", uuid)
+    for uuid in _run_virsh(uri, "net-list", "--all", "--uuid").split():
+        network = _read_virsh_xml(uri, "net-dumpxml", uuid)
         networks[network.findtext("name", "")] = network
-    for uuid in _virsh(uri, "list", "--all", "--persistent", "--uuid").split():
-        yield _domain(_xml(uri, "dumpxml", "--inactive", uuid), networks)
+    for uuid in _run_virsh(uri, "list", "--all", "--persistent", "--uuid").split():
+        yield _parse_domain(_read_virsh_xml(uri, "dumpxml", "--inactive", uuid), networks)
 
 
-def _domain(root: ElementTree.Element, networks: dict[str, ElementTree.Element]) -> Domain:
+def _parse_domain(root: ElementTree.Element, networks: dict[str, ElementTree.Element]) -> LibvirtDomain:
     """Read a domain (libvirt.org/formatdomain.html). Its boot order stands either in `os`, or at the devices."""
-    ordered = sorted(root.findall("devices/*/boot/.."), key=lambda each: int(_attribute(each, "boot", "order") or 0))
-    cards = list(dict.fromkeys((*(d for d in ordered if d.tag == "interface"), *root.findall("devices/interface"))))
-    bridge, has_dhcp = _attribute(cards[0], "source", "bridge") if cards else "", None
-    if cards and (network := networks.get(_attribute(cards[0], "source", "network"))) is not None:
-        bridge = _attribute(network, "bridge", "name")
+    ordered = sorted(
+        root.findall("devices/*/boot/.."), key=lambda each: int(_xml_attribute(each, "boot", "order") or 0)
+    )
+    nics = list(dict.fromkeys((*(d for d in ordered if d.tag == "interface"), *root.findall("devices/interface"))))
+    bridge, has_dhcp = _xml_attribute(nics[0], "source", "bridge") if nics else "", None
+    if nics and (network := networks.get(_xml_attribute(nics[0], "source", "network"))) is not None:
+        bridge = _xml_attribute(network, "bridge", "name")
         has_dhcp = None if network.find("ip") is None else network.find("ip/dhcp") is not None
-    return Domain(
+    return LibvirtDomain(
         name=root.findtext("name", ""),
         uuid=root.findtext("uuid", ""),
-        macs=tuple(filter(None, (parse_mac(_attribute(card, "mac", "address")) for card in cards))),
+        macs=tuple(filter(None, (parse_mac(_xml_attribute(nic, "mac", "address")) for nic in nics))),
         bridge=bridge,
         has_dhcp=has_dhcp,
         has_console=root.find("devices/serial[@type='pty']") is not None,
-        network_first=ordered[0].tag == "interface" if ordered else _attribute(root, "os/boot", "dev") == "network",
-        secure_boot=_has_secure_boot(root),
+        boots_network_first=ordered[0].tag == "interface"
+        if ordered
+        else _xml_attribute(root, "os/boot", "dev") == "network",
+        has_secure_boot=_has_secure_boot(root),
     )
 
 
@@ -87,13 +91,13 @@ def _has_secure_boot(root: ElementTree.Element) -> bool:
     features = {each.get("name"): each.get("enabled") for each in root.findall("os/firmware/feature")}
     if "no" in (features.get("secure-boot"), features.get("enrolled-keys")):
         return False
-    if files := _attribute(root, "os/nvram", "template") + root.findtext("os/loader", ""):
+    if files := _xml_attribute(root, "os/nvram", "template") + root.findtext("os/loader", ""):
         return re.search(r"\.ms\.fd|VARS\S*\.secboot", files) is not None  # as Debian and Fedora name them
-    return _attribute(root, "os", "firmware") == "efi"  # libvirt's first choice has them
+    return _xml_attribute(root, "os", "firmware") == "efi"  # libvirt's first choice has them
 
 
-def defaults_of(uri: str) -> dict[str, dict[str, Value]]:
-    """Return `power` and `console` for the nodes with the tag `TAG`.
+def libvirt_node_defaults(uri: str) -> dict[str, dict[str, Value]]:
+    """Return `power` and `console` for the nodes with the tag `LIBVIRT_NODE_TAG`.
 
     The commands name a domain by its UUID, so they never strike another one that has got its name.
     """
@@ -129,22 +133,22 @@ def virtual_bmc_names() -> dict[int, str]:
         return {}
 
 
-def _attribute(element: ElementTree.Element, path: str, name: str) -> str:
+def _xml_attribute(element: ElementTree.Element, path: str, name: str) -> str:
     found = element.find(path)
     return "" if found is None else found.get(name, "")
 
 
-def _xml(uri: str, *words: str) -> ElementTree.Element:
+def _read_virsh_xml(uri: str, *arguments: str) -> ElementTree.Element:
     try:
-        return ElementTree.fromstring(_virsh(uri, *words))  # noqa: S314 - libvirt writes it, without entities
+        return ElementTree.fromstring(_run_virsh(uri, *arguments))  # noqa: S314 - libvirt writes it, without entities
     except ElementTree.ParseError as error:
-        raise LibvirtError(f"virsh {words[0]} printed no XML: {error}") from None
+        raise LibvirtError(f"virsh {arguments[0]} printed no XML: {error}") from None
 
 
-def _virsh(uri: str, *words: str) -> str:
-    argv = ("virsh", "-c", uri, *words)
+def _run_virsh(uri: str, *arguments: str) -> str:
+    argv = ("virsh", "-c", uri, *arguments)
     try:
-        done = subprocess.run(argv, stdin=subprocess.DEVNULL, capture_output=True, timeout=_TIMEOUT, check=False)
+        done = subprocess.run(argv, stdin=subprocess.DEVNULL, capture_output=True, timeout=_VIRSH_TIMEOUT, check=False)
     except FileNotFoundError:
         raise LibvirtError("virsh is not installed; on Debian and Ubuntu: sudo apt install libvirt-clients") from None
     except (OSError, subprocess.TimeoutExpired) as error:

@@ -1,5 +1,7 @@
-"""Loopback addresses for simulated machines: one for each BMC and one for each node, so that several racks can run
-at once."""
+"""Loopback addresses for simulated machines.
+
+There is one for each BMC and one for each node, so that several racks can run at once.
+"""
 
 from __future__ import annotations
 

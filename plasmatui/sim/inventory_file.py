@@ -33,8 +33,10 @@ class Entry:
 
 @dataclass(frozen=True)
 class Account:
-    """Access to BMCs and services: user, files with the BMCs' password and the IAM token, and the CA certificate for
-    TLS."""
+    """Access to BMCs and services.
+
+    This holds the user, the files with the BMCs' password and the IAM token, and the CA certificate for TLS.
+    """
 
     username: str
     password_file: Path
@@ -93,8 +95,10 @@ def render(
     host: Provisioning,
     speed: float | None = None,
 ) -> str:
-    """Return the inventory's text. `ports` are those of the cluster's services. With the rack's `speed`, it states
-    the times of phases."""
+    """Return the inventory's text.
+
+    `ports` are those of the cluster's services. With the rack's `speed`, it states the times of phases.
+    """
     management, production = networks(entries[0].address)
     count = len(entries)
     lines = [

@@ -16,8 +16,10 @@ Work = Callable[[Rack], Coroutine[object, object, None]]
 
 
 async def serve(options: RackOptions, ready: Callable[[Rack], None], work: Work | None = None) -> int:
-    """Run a rack. `ready` is called once, when all BMCs answer. Ends on SIGINT or SIGTERM, after an idle time, or
-    when `work`, which runs in parallel, has ended.
+    """Run a rack.
+
+    `ready` is called once, when all BMCs answer. Ends on SIGINT or SIGTERM, after an idle time, or when `work`, which
+    runs in parallel, has ended.
 
     Returns:
         0.
@@ -55,8 +57,10 @@ async def serve(options: RackOptions, ready: Callable[[Rack], None], work: Work 
 
 
 def _allow_many_files() -> None:
-    """Raise the limit of open files: each machine has a socket for its BMC, one for SSH while it is up, and more for
-    services."""
+    """Raise the limit of open files.
+
+    Each machine has a socket for its BMC, one for SSH while it is up, and more for services.
+    """
     soft, hard = resource.getrlimit(resource.RLIMIT_NOFILE)
     wanted = _FILES if hard == resource.RLIM_INFINITY else min(_FILES, hard)
     if soft != resource.RLIM_INFINITY and soft < wanted:

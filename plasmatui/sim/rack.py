@@ -222,8 +222,10 @@ class Rack:
         await self._apply(node, "")
 
     async def opening(self) -> tuple[str, ...]:
-        """Prepare the first demonstration: return the machines to boot, the last of which fails. Later calls return
-        none."""
+        """Prepare the first demonstration: return the machines to boot, the last of which fails.
+
+        Later calls return none.
+        """
         names = opening.choose(self.machines) if self._opening is None else ()
         if names:
             await self.set_fault(names[-1], opening.FAULT)

@@ -69,8 +69,10 @@ class NodeConfiguration(msgspec.Struct, omit_defaults=True):
 
 
 class Flake(msgspec.Struct):
-    """Contents of `nodes.json`. `removed`: nodes that a fault removes for some time; `broken_images`: netboot images
-    whose builds fail."""
+    """Contents of `nodes.json`.
+
+    `removed`: nodes that a fault removes for some time; `broken_images`: netboot images whose builds fail.
+    """
 
     version: str = VERSION
     kernel: str = KERNEL

@@ -17,7 +17,7 @@ from plasmatui.nix import raid_status
 from plasmatui.remote.isolated_queries import output_of, run_isolated_queries
 from plasmatui.storage.zfs import pool_survives_loss_of
 from plasmatui.text import clean_line
-from plasmatui.units import first_few
+from plasmatui.units import join_first_few
 
 if TYPE_CHECKING:
     from plasmatui.remote.host import Host
@@ -54,8 +54,11 @@ class _LsblkOutput(msgspec.Struct, frozen=True):
 
 @dataclass(frozen=True)
 class DiskContents:
-    """The contents of a disk. `kernel_name` is "" if Linux does not see the disk. `description` is a clause for a
-    message, such as "it holds no file system"."""
+    """The contents of a disk.
+
+    `kernel_name` is "" if Linux does not see the disk. `description` is a clause for a message, such as "it holds no
+    file system".
+    """
 
     kernel_name: str
     description: str
@@ -87,7 +90,8 @@ class StorageLayout:
             for use, is_covered in self._contents_with_redundancy(block, is_covered=False):
                 by_cover.setdefault(is_covered, []).append(clean_line(use, 120))
         clauses = [
-            f"{first_few(list(dict.fromkeys(uses)))} ({_MIRROR_COVERAGE_TEXT[key]})" for key, uses in by_cover.items()
+            f"{join_first_few(list(dict.fromkeys(uses)))} ({_MIRROR_COVERAGE_TEXT[key]})"
+            for key, uses in by_cover.items()
         ]
         text = f"it holds {' and '.join(clauses)}" if clauses else "it holds no file system"
         return DiskContents(clean_line(blocks[0].name, 80), text)
@@ -95,8 +99,10 @@ class StorageLayout:
     def _contents_with_redundancy(
         self, block: _LsblkDevice, *, is_covered: bool | None
     ) -> Iterator[tuple[str, bool | None]]:
-        """Yield each file system, pool or array on a block device, and whether redundancy would preserve it if the disk
-        failed (None if unknown)."""
+        """Yield each file system, pool or array on a block device, and whether redundancy protects it.
+
+        The second value says whether redundancy would preserve it if the disk failed, and is None if that is unknown.
+        """
         array = raid_status.md_member_removal_effect(self.mdstat, block.name)
         if array is not None:
             is_covered = is_covered or array.survives
@@ -121,15 +127,19 @@ class StorageLayout:
             yield f"an unmounted {block.fstype}", is_covered
 
     def btrfs_mount_of(self, member: _LsblkDevice) -> str:
-        """Return the mount point of the btrfs that a device belongs to. lsblk shows the mount point of a btrfs at only
-        one of its disks."""
+        """Return the mount point of the btrfs that a device belongs to.
+
+        lsblk shows the mount point of a btrfs at only one of its disks.
+        """
         blocks = (block for disk in self.disks or () for block in disk.walk())
         return next((each.mountpoint for each in blocks if each.uuid == member.uuid and each.mountpoint), "")
 
 
 async def read_storage_layout(host: Host, faulty: Sequence[DiskHealth]) -> StorageLayout:
     """Read a node's block devices and arrays, as far as they are needed to describe the contents of the `faulty` disks.
-    Raises `CommandError`."""
+
+    Raises `CommandError`.
+    """
     listed, md = await run_isolated_queries(host, (LSBLK_ARGV, raid_status.MDSTAT_ARGV))
     try:
         disks = msgspec.json.decode(output_of(listed), type=_LsblkOutput).blockdevices
@@ -147,8 +157,10 @@ async def read_storage_layout(host: Host, faulty: Sequence[DiskHealth]) -> Stora
 
 
 def _is_same_disk(block: _LsblkDevice, disk: DiskHealth) -> bool:
-    """Whether a block device belongs to a disk. An NVMe drive has a block device for each namespace. Linux may have
-    another serial number for a SAS disk."""
+    """Whether a block device belongs to a disk.
+
+    An NVMe drive has a block device for each namespace. Linux may have another serial number for a SAS disk.
+    """
     if disk.serial and (block.serial or "").strip() == disk.serial:
         return True
     return block.name == disk.device or re.fullmatch(rf"{re.escape(disk.device)}n\d+", block.name) is not None

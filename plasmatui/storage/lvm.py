@@ -61,8 +61,10 @@ def _volume_name(device: str) -> str:
 
 
 def _raid_fault(name: str, raid: re.Match[str]) -> PartFault | None:
-    """Return the fault of an LVM RAID volume with a failed leg, or None. In dmsetup's status, only `D` marks a failed
-    leg: `a` is synchronising, and `-` was split off on purpose."""
+    """Return the fault of an LVM RAID volume with a failed leg, or None.
+
+    In dmsetup's status, only `D` marks a failed leg: `a` is synchronising, and `-` was split off on purpose.
+    """
     level, legs = raid.groups()
     dead = legs.count("D")
     if not dead:

@@ -49,15 +49,19 @@ class Mount:
 
     @property
     def is_mounted_by_systemd(self) -> bool:
-        """Whether systemd mounted this file system. If another program did, its mount unit skips the state
-        "activating", so it has no start time before its active time."""
+        """Whether systemd mounted this file system.
+
+        If another program did, its mount unit skips the state "activating", so it has no start time before its active
+        time.
+        """
         return self.started_at < self.active_at
 
 
 @dataclass(frozen=True)
 class CurrentBoot:
-    """The timeline and configuration of a node's current boot. Times are microseconds since the kernel started, or 0 if
-    the event has not happened yet.
+    """The timeline and configuration of a node's current boot.
+
+    Times are microseconds since the kernel started, or 0 if the event has not happened yet.
 
     Attributes:
         services_started_at: when it reached multi-user.target, which waits for no file system with `nofail`.
@@ -111,16 +115,20 @@ def is_mounted_by_hand(mount: Mount, boot: CurrentBoot) -> bool:
 
 
 def _was_opened_by_boot(device: str, opened: int, boot: CurrentBoot) -> bool:
-    """Whether the boot unlocked an encrypted `device` automatically. A device that is not in crypttab, like those that
-    NixOS opens in its initrd, is judged by the time `opened`."""
+    """Whether the boot unlocked an encrypted `device` automatically.
+
+    A device that is not in crypttab, like those that NixOS opens in its initrd, is judged by the time `opened`.
+    """
     if device in boot.auto_unlock_by_device:
         return boot.auto_unlock_by_device[device]
     return opened > 0 and boot.is_before_multi_user_target(opened)
 
 
 def parse_crypttab(crypttab: str) -> dict[str, bool]:
-    """Parse crypttab, and return for each device whether it is unlocked automatically at boot, by a key file or a
-    TPM."""
+    """Parse crypttab, and return for each device whether it is unlocked automatically at boot.
+
+    That means that a key file or a TPM unlocks it.
+    """
     devices = {}
     for line in crypttab.splitlines():
         fields = line.split()
@@ -146,8 +154,9 @@ def parse_layers(output: str) -> DeviceLayers:
 
 
 async def read_manual_mounts(host: Host, sources: Mapping[str, str]) -> dict[str, ManualMount]:
-    """Return details of the mount points in `sources` that a person or a job has mounted, and not the boot. Raises
-    `CommandError`.
+    """Return details of the mount points in `sources` that a person or a job has mounted, and not the boot.
+
+    Raises `CommandError`.
 
     Args:
         sources: the device of each mount point, as the kernel lists them.

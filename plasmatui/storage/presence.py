@@ -134,8 +134,10 @@ async def with_mount_details(
 
 
 async def _resolve_real_paths(host: Host, paths: Sequence[str]) -> dict[str, str]:
-    """Return the real path of each mount point. The kernel lists a mount point by its real path, which fstab may name
-    through a symbolic link."""
+    """Return the real path of each mount point.
+
+    The kernel lists a mount point by its real path, which fstab may name through a symbolic link.
+    """
     asked = [path for path in paths if "\n" not in path][:_MAX_PATHS]
     if not asked:
         return {}
@@ -158,8 +160,10 @@ async def read_presence(host: Host, units: UnitsSnapshot) -> StoragePresence:
 
 
 async def read_mounts_without_disk(host: Host, entries: Sequence[FstabEntry]) -> frozenset[str]:
-    """Return the mount points of the fstab `entries` whose disk device does not exist on the node. Raises
-    `CommandError`."""
+    """Return the mount points of the fstab `entries` whose disk device does not exist on the node.
+
+    Raises `CommandError`.
+    """
     asked = [entry for entry in entries if entry.disk_device][:_MAX_PATHS]
     answers = await run_isolated_queries(host, [("test", "-e", entry.disk_device) for entry in asked]) if asked else []
     statuses = (None if done is None or done.err else done.status for done in answers)

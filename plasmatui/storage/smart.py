@@ -81,8 +81,10 @@ _DEVICE_TYPE_RE: Final = re.compile(r"\w[\w+,/]{0,40}", re.ASCII)
 
 @dataclass(frozen=True)
 class SmartDevice:
-    """A disk as smartctl addresses it. `device_type` is the value for smartctl's `-d` option, or "" to let smartctl
-    detect it."""
+    """A disk as smartctl addresses it.
+
+    `device_type` is the value for smartctl's `-d` option, or "" to let smartctl detect it.
+    """
 
     path: str
     device_type: str = ""
@@ -98,8 +100,10 @@ class SmartDevice:
 
     @property
     def smartctl_argv(self) -> tuple[str, ...]:
-        """The command that reads the disk's health. The error log is asked for the counters of SAS disks, and the log
-        `ssd` for wear."""
+        """The command that reads the disk's health.
+
+        The error log is asked for the counters of SAS disks, and the log `ssd` for wear.
+        """
         kind = ("-d", self.device_type) if self.device_type else ()
         return ("smartctl", "--json", "-n", "standby", "-i", "-H", "-A", "-l", "error", "-l", "ssd", *kind, self.path)
 
@@ -156,8 +160,10 @@ def parse_scan(output: bytes) -> list[SmartDevice] | None:
 
 
 async def read_disk_reports(host: Host, devices: Sequence[SmartDevice]) -> list[SmartReport]:
-    """Run smartctl separately for each disk, so that a hanging disk does not block the others' reports. Raises
-    `CommandError`."""
+    """Run smartctl separately for each disk, so that a hanging disk does not block the others' reports.
+
+    Raises `CommandError`.
+    """
     turns = asyncio.Semaphore(MAX_PARALLEL_DISKS)
 
     async def ask(device: SmartDevice) -> Completed | None:
@@ -181,8 +187,11 @@ async def read_disk_reports(host: Host, devices: Sequence[SmartDevice]) -> list[
 
 
 def parse_report(device: SmartDevice, done: Completed | None) -> SmartReport:
-    """Parse the result of `SmartDevice.smartctl_argv`. `done` is None if smartctl timed out. Its exit status does not
-    indicate health, since old log entries and unsupported commands also set it."""
+    """Parse the result of `SmartDevice.smartctl_argv`.
+
+    `done` is None if smartctl timed out. Its exit status does not indicate health, since old log entries and
+    unsupported commands also set it.
+    """
     if done is None:
         return _unknown_report(device, SmartQueryOutcome.TIMED_OUT, why_failed("smartctl", done))
     if done.status == NOT_INSTALLED_EXIT_CODE:
@@ -241,13 +250,15 @@ def why_unreadable(reports: Sequence[SmartReport]) -> str | None:
     return f"no disk tells its SMART status ({first.health.device}: {first.health.reasons[0]})"
 
 
-def _unknown_report(device: SmartDevice, answer: SmartQueryOutcome, reason: str) -> SmartReport:
-    return SmartReport(answer, DiskHealth(device.name, reasons=(reason,)))
+def _unknown_report(device: SmartDevice, outcome: SmartQueryOutcome, reason: str) -> SmartReport:
+    return SmartReport(outcome, DiskHealth(device.name, reasons=(reason,)))
 
 
 def _failures_and_remarks(body: object) -> tuple[list[str], list[str]]:
-    """Return two lists: the SMART failures that require replacing the disk, and the other causes of a failed status,
-    such as its temperature."""
+    """Return two lists: the SMART failures that require replacing the disk, and the remarks.
+
+    The remarks are the other causes of a failed status, such as the disk's temperature.
+    """
     bits = _int_at(body, "nvme_smart_health_information_log", "critical_warning")
     bits = bits or _int_at(body, "smart_status", "nvme", "value")
     if bits:

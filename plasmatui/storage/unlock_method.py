@@ -27,8 +27,10 @@ _TPM_PIN_RE: Final = re.compile(r"^\s+tpm2-pin:\s+true$", re.MULTILINE)
 
 
 class UnlockMethod(Enum):
-    """How a node's encrypted volumes are unlocked at boot. If the volumes use different methods, the one that is listed
-    first here counts for the node."""
+    """How a node's encrypted volumes are unlocked at boot.
+
+    If the volumes use different methods, the one that is listed first here counts for the node.
+    """
 
     LUKS_PASSPHRASE = auto()
     ZFS_PASSPHRASE = auto()

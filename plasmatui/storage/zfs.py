@@ -19,7 +19,7 @@ from plasmatui.model.parts import ZFS, ArrayRole, ArrayState, ArrayStatus, Part,
 from plasmatui.nix.raid_status import NOT_INSTALLED_EXIT_CODE, STOPPED_ARRAY_SEVERITY, DiskNames, disk_fault
 from plasmatui.remote.isolated_queries import output_of, why_failed
 from plasmatui.text import clean_line
-from plasmatui.units import first_few
+from plasmatui.units import join_first_few
 
 POOL_STATUS_ARGV: Final = ("env", "LC_ALL=C", "zpool", "status", "-xP")
 LIST_POOLS_ARGV: Final = ("env", "LC_ALL=C", "zpool", "list", "-H", "-o", "name,readonly")
@@ -137,8 +137,10 @@ def _parse_status(output: str) -> Iterator[_Pool]:
 
 
 def _members_with_online_replacement(vdevs: Iterable[_Vdev], prefix: str) -> frozenset[str]:
-    """Return the member names of the vdev groups whose names start with `prefix` ("replacing-" or "spare-") and that
-    have a disk online."""
+    """Return the member names of the vdev groups that have a disk online and match `prefix`.
+
+    A group matches if its name starts with the prefix ("replacing-" or "spare-").
+    """
     groups = (each.children for each in vdevs if each.name.startswith(prefix))
     working = (members for members in groups if any(each.state == "ONLINE" for each in members))
     return frozenset(each.name for members in working for each in members)
@@ -175,7 +177,7 @@ def _suspended_fault(pool: _Pool, names: DiskNames) -> PartFault:
     paths = [disk.path for disk in pool.disks if disk.has_fault]
     text = f"the pool {pool.name} is SUSPENDED"
     if paths:
-        text += f" after errors of {first_few([names.describe(path) for path in paths])}"
+        text += f" after errors of {join_first_few([names.describe(path) for path in paths])}"
     part = Part(pool.name, PartKind.ARRAY, STOPPED_ARRAY_SEVERITY, array=pool.array_status(ArrayState.SUSPENDED))
     return PartFault(STORAGE_MISSING, part, clean_line(text, 400))
 
@@ -218,8 +220,10 @@ def _disk_faults(pool: _Pool, names: DiskNames, role: ArrayRole, failed_before: 
 
 
 def _pool_state_with_disk_offline(disk: _Vdev, pool: _Pool) -> ArrayState:
-    """Return the pool's state as a result of `disk` being offline: degraded, rebuilding, running on a spare, or only
-    missing a cache or spare disk."""
+    """Return the pool's state as a result of `disk` being offline.
+
+    The pool is degraded, rebuilding, running on a spare, or only missing a cache or spare disk.
+    """
     if disk.section in ("cache", "spares"):
         return ArrayState.AUXILIARY_LOST
     if pool.resilver_progress and (disk.name in pool.disks_with_replacement or disk.name in pool.disks_with_spare):

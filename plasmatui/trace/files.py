@@ -15,26 +15,26 @@ from plasmatui.model.exchange import Exchange
 
 TRACE_FILE: Final = "trace.jsonl"
 
-MAX_FILE: Final = 2_000_000
+MAX_TRACE_FILE_BYTES: Final = 2_000_000
 """Bytes of a file in the engine's state. Its oldest lines are dropped."""
 
-MAX_OPERATION: Final = 32_000_000
+MAX_OPERATION_TRACE_BYTES: Final = 32_000_000
 """Bytes that are read of an operation that has failed on many nodes."""
 
 
 prepare_decoding(Exchange)
 
 
-def step_file(operations: Path, number: int, node: str) -> Path:
+def step_trace_path(operations_directory: Path, operation_number: int, node: str) -> Path:
     """Return the file with the exchanges of a node's failed steps. It is removed with the operation's log."""
-    return operations / str(number) / f"{node}.{TRACE_FILE}"
+    return operations_directory / str(operation_number) / f"{node}.{TRACE_FILE}"
 
 
-def encode(exchanges: Iterable[Exchange]) -> bytes:
+def encode_exchanges(exchanges: Iterable[Exchange]) -> bytes:
     return b"".join(msgspec.json.encode(each) + b"\n" for each in exchanges)
 
 
-def read(path: Path) -> list[Exchange]:
+def read_exchanges(path: Path) -> list[Exchange]:
     """Return what can be read of a file. A damaged trace must not prevent a bug report."""
     found = []
     with contextlib.suppress(OSError), path.open("rb") as file:
@@ -44,23 +44,23 @@ def read(path: Path) -> list[Exchange]:
     return found
 
 
-def read_operation(operations: Path, number: int) -> tuple[Exchange, ...]:
+def read_operation_exchanges(operations_directory: Path, operation_number: int) -> tuple[Exchange, ...]:
     """Return the exchanges of an operation's failed steps, node by node."""
     found: list[Exchange] = []
     size = 0
-    pattern = step_file(operations, number, "*")
+    pattern = step_trace_path(operations_directory, operation_number, "*")
     for path in sorted(pattern.parent.glob(pattern.name)):
         size += path.stat().st_size
-        if size <= MAX_OPERATION:
-            found += read(path)
+        if size <= MAX_OPERATION_TRACE_BYTES:
+            found += read_exchanges(path)
     return tuple(found)
 
 
-def append(path: Path, exchanges: Iterable[Exchange]) -> None:
-    """Raises OSError."""
-    data = encode((*read(path), *exchanges))
-    if len(data) > MAX_FILE:
-        data = data[-MAX_FILE:].partition(b"\n")[2]
+def append_exchanges(path: Path, exchanges: Iterable[Exchange]) -> None:
+    """Add exchanges to a trace file, and drop its oldest lines beyond the limit. Raises OSError."""
+    data = encode_exchanges((*read_exchanges(path), *exchanges))
+    if len(data) > MAX_TRACE_FILE_BYTES:
+        data = data[-MAX_TRACE_FILE_BYTES:].partition(b"\n")[2]
     for directory in (path.parent.parent, path.parent):
         directory.mkdir(mode=0o700, exist_ok=True)
     write_atomic(path, data, durable=False)

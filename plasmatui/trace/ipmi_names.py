@@ -2,7 +2,7 @@
 
 from typing import Final
 
-COMMANDS: Final = {
+NAME_BY_IPMI_COMMAND: Final = {
     (0x00, 0x01): "Get Chassis Status",
     (0x00, 0x02): "Chassis Control",
     (0x00, 0x04): "Chassis Identify",
@@ -41,7 +41,7 @@ COMMANDS: Final = {
     (0x0C, 0x22): "Get SOL Configuration Parameters",
 }
 
-COMPLETION_CODES: Final = {
+TEXT_BY_COMPLETION_CODE: Final = {
     0xC0: "busy",
     0xC1: "invalid command",
     0xC2: "invalid command for this LUN",

@@ -1,8 +1,11 @@
-"""Decides what may leave the site of the user's own commands: the program's name, and neither arguments nor output.
+"""Decide what may leave the site about the user's own commands: only the program's name.
+
+Neither arguments nor output may.
 
 Plans, errors and the audit quote these commands in full. So whoever puts one into a text does it through this module,
-which remembers the quotation. The trace, `-v` and bundles then pass all their texts through `withhold`. Quotations
-outlive the engine (`engine/trace/private_texts.py`), because records outlive the inventory that they were made from.
+which remembers the quotation. The trace, `-v` and bundles then pass all their texts through `withhold_private_text`.
+Quotations outlive the engine (`engine/trace/private_texts.py`), because records outlive the inventory that they were
+made from.
 """
 
 from __future__ import annotations
@@ -19,9 +22,9 @@ import msgspec
 
 from plasmatui.text import ELLIPSIS
 
-WITHHELD: Final = "(withheld)"
+WITHHELD_PLACEHOLDER: Final = "(withheld)"
 
-SECRET_NAME: Final = re.compile(
+SECRET_NAME_RE: Final = re.compile(
     r"passw|passphrase|passcode|pwd|secret|token|credential|community|authorization|cookie|psk|key$|licensestring",
     re.IGNORECASE,
 )
@@ -30,120 +33,122 @@ SECRET_NAME: Final = re.compile(
 MAX_QUOTATIONS: Final = 20_000
 """Enough for four commands on each of 5000 nodes. Beyond that, the older half is forgotten."""
 
-_MIN_LENGTH_ALONE: Final = 8
+_MIN_CHARS_WITHOUT_PREFIX: Final = 8
 """A shorter text with nothing before it would match ordinary words."""
 
-_PROGRAM: Final = re.compile(r"(?:[^\s=]*/)?(?P<name>[^\s=/]*[\s=])")
+_PROGRAM_NAME_RE: Final = re.compile(r"(?:[^\s=]*/)?(?P<name>[^\s=/]*[\s=])")
 """The start of a command line that has more than a program."""
 
-_NIX_ENVIRONMENT: Final = "impure-env"
+_NIX_ENVIRONMENT_SETTING: Final = "impure-env"
 """The setting with which nix passes credentials to its downloads (nix.conf(5))."""
 
 
-class Quotation(msgspec.Struct, frozen=True, array_like=True):
+class PrivateQuotation(msgspec.Struct, frozen=True, array_like=True):
     """A private text, and the public words that stand directly before it."""
 
     before: str
     text: str
 
 
-class _Known:
+class _QuotationRegistry:
     def __init__(self) -> None:
-        self.quotations: dict[Quotation, None] = {}  # the oldest first
-        self.by_before: dict[str, set[str]] = {}
+        self.quotations: dict[PrivateQuotation, None] = {}  # the oldest first
+        self.texts_by_prefix: dict[str, set[str]] = {}
         self.listeners: list[Callable[[bool], None]] = []
         self.lock = threading.Lock()  # bundles are written in threads
 
 
-_known = _Known()
+_registry = _QuotationRegistry()
 
 
-def command(argv: Sequence[str]) -> str:
+def format_private_command(argv: Sequence[str]) -> str:
     """Return a command of the user as a shell line, and remember its arguments as private."""
     if not argv:
         return ""
     line = shlex.join(argv)
     # A whole command line may have been given as the program, so the name ends at the first blank.
-    if found := _PROGRAM.match(line):
-        quote(found["name"], line[found.end() :])
-    if found := _PROGRAM.match(argv[0]):
-        quote(found["name"], argv[0][found.end() :])
+    if found := _PROGRAM_NAME_RE.match(line):
+        quote_private_text(found["name"], line[found.end() :])
+    if found := _PROGRAM_NAME_RE.match(argv[0]):
+        quote_private_text(found["name"], argv[0][found.end() :])
     return line
 
 
 def program_name(argv: Sequence[str]) -> str:
     """Return what messages call a command of the user."""
-    if _PROGRAM.match(argv[0]):  # its last part may be the end of a secret URL
-        command(argv)
+    if _PROGRAM_NAME_RE.match(argv[0]):  # its last part may be the end of a secret URL
+        format_private_command(argv)
         return argv[0]
     return os.path.basename(argv[0])
 
 
-def setting(name: str, value: str) -> str:
+def format_private_setting(name: str, value: str) -> str:
     """Return `NAME=VALUE`, and remember the value as private if its name says that it is a secret."""
-    return quote(f"{name}=", value) if SECRET_NAME.search(name) else f"{name}={value}"
+    return quote_private_text(f"{name}=", value) if SECRET_NAME_RE.search(name) else f"{name}={value}"
 
 
-def nix_options(options: tuple[str, ...]) -> tuple[str, ...]:
+def register_private_nix_options(options: tuple[str, ...]) -> tuple[str, ...]:
     """Return further arguments of nix, and remember the values of those with secret names as private."""
     for name, value in itertools.pairwise(options):
-        if is_secret_option(name) and not value.startswith("--"):
-            quote(f"{name} ", shlex.quote(value))
-            quote(f"{name} ", value)
-            quote("", value)  # nix and nixos-anywhere repeat it in their own ways
+        if is_secret_nix_option(name) and not value.startswith("--"):
+            quote_private_text(f"{name} ", shlex.quote(value))
+            quote_private_text(f"{name} ", value)
+            quote_private_text("", value)  # nix and nixos-anywhere repeat it in their own ways
     return options
 
 
-def is_secret_option(word: str) -> bool:
+def is_secret_nix_option(word: str) -> bool:
     """Whether this argument of nix names a setting whose value may be secret."""
-    return bool(re.fullmatch(r"[\w.-]+", word) and (SECRET_NAME.search(word) or word.endswith(_NIX_ENVIRONMENT)))
+    return bool(
+        re.fullmatch(r"[\w.-]+", word) and (SECRET_NAME_RE.search(word) or word.endswith(_NIX_ENVIRONMENT_SETTING))
+    )
 
 
-def quote(before: str, text: str) -> str:
-    """Return `before + text`, and remember that `text` is private wherever it follows `before`."""
-    if text and (before or len(text) >= _MIN_LENGTH_ALONE):
-        remember((Quotation(before, text),))
-    return before + text
+def quote_private_text(prefix: str, text: str) -> str:
+    """Return `prefix + text`, and remember that `text` is private wherever it follows `prefix`."""
+    if text and (prefix or len(text) >= _MIN_CHARS_WITHOUT_PREFIX):
+        remember_quotations((PrivateQuotation(prefix, text),))
+    return prefix + text
 
 
-def remember(found: Iterable[Quotation]) -> None:
-    with _known.lock:
-        new = [each for each in found if each not in _known.quotations]
-        _known.quotations.update(dict.fromkeys(new))
-        has_forgotten = len(_known.quotations) > MAX_QUOTATIONS
+def remember_quotations(added: Iterable[PrivateQuotation]) -> None:
+    with _registry.lock:
+        new = [each for each in added if each not in _registry.quotations]
+        _registry.quotations.update(dict.fromkeys(new))
+        has_forgotten = len(_registry.quotations) > MAX_QUOTATIONS
         if has_forgotten:
-            new = list(_known.quotations)[-MAX_QUOTATIONS // 2 :]
-            _known.quotations, _known.by_before = dict.fromkeys(new), {}
+            new = list(_registry.quotations)[-MAX_QUOTATIONS // 2 :]
+            _registry.quotations, _registry.texts_by_prefix = dict.fromkeys(new), {}
         for each in new:
-            _known.by_before.setdefault(each.before, set()).add(each.text)
-    for listener in tuple(_known.listeners) if new else ():
+            _registry.texts_by_prefix.setdefault(each.before, set()).add(each.text)
+    for listener in tuple(_registry.listeners) if new else ():
         listener(has_forgotten)
 
 
-def quotations() -> tuple[Quotation, ...]:
-    with _known.lock:
-        return tuple(_known.quotations)
+def known_quotations() -> tuple[PrivateQuotation, ...]:
+    with _registry.lock:
+        return tuple(_registry.quotations)
 
 
 def subscribe(listener: Callable[[bool], None]) -> None:
     """Call `listener` in any thread after each new quotation, with whether older ones were forgotten for it."""
-    _known.listeners.append(listener)
+    _registry.listeners.append(listener)
 
 
 def unsubscribe(listener: Callable[[bool], None]) -> None:
-    if listener in _known.listeners:
-        _known.listeners.remove(listener)
+    if listener in _registry.listeners:
+        _registry.listeners.remove(listener)
 
 
-def withhold(text: str) -> str:
-    """Return the text with `WITHHELD` in place of each private part."""
-    with _known.lock:
-        candidates = [(before, tuple(texts)) for before, texts in _known.by_before.items() if before in text]
-    spans = sorted(span for before, texts in candidates for span in _spans(text, before, texts))
+def withhold_private_text(text: str) -> str:
+    """Return the text with `WITHHELD_PLACEHOLDER` in place of each private part."""
+    with _registry.lock:
+        candidates = [(before, tuple(texts)) for before, texts in _registry.texts_by_prefix.items() if before in text]
+    spans = sorted(span for before, texts in candidates for span in _private_spans(text, before, texts))
     parts, done = [], 0
     for begin, end in spans:
         if begin >= done:
-            parts += [text[done:begin], WITHHELD]
+            parts += [text[done:begin], WITHHELD_PLACEHOLDER]
         done = max(done, end)
     return "".join(parts) + text[done:]
 
@@ -151,31 +156,31 @@ def withhold(text: str) -> str:
 def without_arguments(line: str) -> str:
     """Return only the first word of a command line that may be the user's."""
     program, *rest = re.split(r"[\s=]", line, maxsplit=1)
-    return f"{program} {WITHHELD}" if rest else program
+    return f"{program} {WITHHELD_PLACEHOLDER}" if rest else program
 
 
-def _spans(text: str, before: str, private: Sequence[str]) -> Iterable[tuple[int, int]]:
-    if not before:
-        present = (each for each in private if each in text)
+def _private_spans(text: str, prefix: str, private_texts: Sequence[str]) -> Iterable[tuple[int, int]]:
+    if not prefix:
+        present = (each for each in private_texts if each in text)
         return [found.span() for each in present for found in re.finditer(re.escape(each), text)]
-    starts = (found.end() for found in re.finditer(re.escape(before), text))
-    ends = ((start, max(_end_of(each, text, start) for each in private)) for start in starts)
+    starts = (found.end() for found in re.finditer(re.escape(prefix), text))
+    ends = ((start, max(_end_of_private_text(each, text, start) for each in private_texts)) for start in starts)
     return [(start, end) for start, end in ends if end > start]
 
 
-def _end_of(private: str, text: str, start: int) -> int:
+def _end_of_private_text(private_text: str, text: str, start: int) -> int:
     """Return where a private text ends that stands at `start`, or `start` if it does not stand there."""
-    if text.startswith(private, start):
-        end = start + len(private)
-        is_inside_word = private[-1:].isalnum() and text[end : end + 1].isalnum()
+    if text.startswith(private_text, start):
+        end = start + len(private_text)
+        is_inside_word = private_text[-1:].isalnum() and text[end : end + 1].isalnum()
         return start if is_inside_word else end
-    same = 0
-    while text[start + same : start + same + 1] == private[same]:
-        same += 1
-    is_masked_or_cut = text.startswith(("*", ELLIPSIS), start + same) or private[same] == "*"
-    is_cleaned = not (private[same].isascii() and private[same].isprintable())
+    common_length = 0
+    while text[start + common_length : start + common_length + 1] == private_text[common_length]:
+        common_length += 1
+    is_masked_or_cut = text.startswith(("*", ELLIPSIS), start + common_length) or private_text[common_length] == "*"
+    is_cleaned = not (private_text[common_length].isascii() and private_text[common_length].isprintable())
     if not (is_masked_or_cut or is_cleaned):
         return start
     # It was changed from here on, so its end is unknown.
     line_end = text.find("\n", start)
-    return len(text) if line_end < 0 or "\n" in private else line_end
+    return len(text) if line_end < 0 or "\n" in private_text else line_end

@@ -13,14 +13,14 @@ from typing import Final, Self
 
 import msgspec
 
-MAX_OUTPUT: Final = 256 * 1024
+MAX_OUTPUT_BYTES: Final = 256 * 1024
 """Bytes that are kept from the start of an answer."""
 
-MAX_ERRORS: Final = 16 * 1024
+MAX_STDERR_BYTES: Final = 16 * 1024
 """Bytes that are kept from the end of a program's standard error."""
 
 
-class Keep(Enum):
+class RecordingLevel(Enum):
     """How much of an answer may be recorded."""
 
     ALL = auto()
@@ -29,7 +29,7 @@ class Keep(Enum):
     STATUS = auto()
 
 
-class Cause(msgspec.Struct, frozen=True):
+class RequestCause(msgspec.Struct, frozen=True):
     """On whose behalf requests are sent. Monitoring has neither a client nor an operation."""
 
     client: int = 0
@@ -38,11 +38,11 @@ class Cause(msgspec.Struct, frozen=True):
     step: str = ""
 
 
-MONITORING: Final = Cause()
+MONITORING_CAUSE: Final = RequestCause()
 
 
-class Record(msgspec.Struct, gc=False):
-    """An exchange in memory. Use it as a context manager around the request, and call `answered` inside.
+class TraceRecord(msgspec.Struct, gc=False):
+    """An exchange in memory. Use it as a context manager around the request, and call `set_answer` inside.
 
     It is not masked yet, because most records are polls that nobody will read. It leaves the engine only as an
     `Exchange`, which describes the fields.
@@ -51,7 +51,7 @@ class Record(msgspec.Struct, gc=False):
     protocol: str
     node: str
     request: str
-    keep: Keep
+    keep: RecordingLevel
     body: bytes = b""
     status: int | None = None
     output: bytes = b""
@@ -59,7 +59,7 @@ class Record(msgspec.Struct, gc=False):
     headers: tuple[tuple[str, str], ...] = ()
     size: int = 0
     problem: str = ""
-    cause: Cause = MONITORING
+    cause: RequestCause = MONITORING_CAUSE
     begin: float = 0.0
     end: float = 0.0
     count: int = 1
@@ -72,14 +72,14 @@ class Record(msgspec.Struct, gc=False):
 
     def __enter__(self) -> Self:
         self.begin = time.time()
-        if label := _withheld.get():
-            self.request, self.body, self.keep = label, b"", Keep.STATUS
+        if label := _withheld_label.get():
+            self.request, self.body, self.keep = label, b"", RecordingLevel.STATUS
         return self
 
     @property
     def keeps_output(self) -> bool:
         is_refused = self.status is not None and self.status >= 300
-        return self.keep is Keep.ALL or (self.keep is Keep.REFUSAL and is_refused)
+        return self.keep is RecordingLevel.ALL or (self.keep is RecordingLevel.REFUSAL and is_refused)
 
     @property
     def has_error_status(self) -> bool:
@@ -87,114 +87,116 @@ class Record(msgspec.Struct, gc=False):
             return False
         return self.status >= 300 if self.protocol in ("redfish", "http") else self.status != 0
 
-    def answered(self, status: int | None, output: bytes = b"", errors: bytes = b"") -> None:
+    def set_answer(self, status: int | None, output: bytes = b"", errors: bytes = b"") -> None:
         self.status = status
         self.size = len(output)
         if self.keeps_output:
-            self.output = output[:MAX_OUTPUT]
-        if errors and self.keep is not Keep.STATUS:
-            self.errors = errors[-MAX_ERRORS:]
+            self.output = output[:MAX_OUTPUT_BYTES]
+        if errors and self.keep is not RecordingLevel.STATUS:
+            self.errors = errors[-MAX_STDERR_BYTES:]
 
     def __exit__(self, _kind: object, error: BaseException | None, _traceback: object) -> None:
-        if self.is_redundant or not _listeners:
+        if self.is_redundant or not _loop_by_listener:
             return
         if isinstance(error, asyncio.CancelledError):
             self.is_cancelled = True
         elif error is not None:
-            self.problem = self._describe(error)
+            self.problem = self._describe_error(error)
         self.end = time.time()
         self.cause = current_cause()
         self.node = self.node or self.cause.node
-        _recent.append(self)
+        _recent_records.append(self)
         publish(self)
 
-    def _describe(self, error: BaseException) -> str:
+    def _describe_error(self, error: BaseException) -> str:
         name = type(error).__name__
-        if self.keep is Keep.STATUS:  # the message may quote the request
+        if self.keep is RecordingLevel.STATUS:  # the message may quote the request
             return name
         return str(error) or name
 
 
-Listener = Callable[[Record], None]
+TraceListener = Callable[[TraceRecord], None]
 
 
-class Scope(msgspec.Struct):
+class TraceScope(msgspec.Struct):
     """`warning`: about the last answer in this scope that was tolerated, but not understood."""
 
-    cause: Cause
-    outer: Scope | None
+    cause: RequestCause
+    outer: TraceScope | None
     warning: str = ""
 
 
-_scope: ContextVar[Scope | None] = ContextVar("trace scope", default=None)
-_withheld: ContextVar[str] = ContextVar("trace label", default="")
-_listeners: dict[Listener, asyncio.AbstractEventLoop] = {}
-_recent: deque[Record] = deque(maxlen=48)  # more than the programs of one batch
+_current_scope: ContextVar[TraceScope | None] = ContextVar("trace scope", default=None)
+_withheld_label: ContextVar[str] = ContextVar("trace label", default="")
+_loop_by_listener: dict[TraceListener, asyncio.AbstractEventLoop] = {}
+_recent_records: deque[TraceRecord] = deque(maxlen=48)  # more than the programs of one batch
 
 
-def subscribe(listener: Listener) -> None:
+def subscribe(listener: TraceListener) -> None:
     """Pass the exchanges of the running event loop to `listener`."""
-    _listeners[listener] = asyncio.get_running_loop()
+    _loop_by_listener[listener] = asyncio.get_running_loop()
 
 
-def unsubscribe(listener: Listener) -> None:
-    _listeners.pop(listener, None)
-    if not _listeners:
-        _recent.clear()
+def unsubscribe(listener: TraceListener) -> None:
+    _loop_by_listener.pop(listener, None)
+    if not _loop_by_listener:
+        _recent_records.clear()
 
 
-def publish(record: Record) -> None:
+def publish(record: TraceRecord) -> None:
     try:
         running = asyncio.get_running_loop()
     except RuntimeError:  # a parser in a thread
         return
-    for listener, loop in tuple(_listeners.items()):
+    for listener, loop in tuple(_loop_by_listener.items()):
         if loop is running:
             listener(record)
 
 
-def recent() -> list[Record]:
+def recent_records_of_caller() -> list[TraceRecord]:
     """Return the last few records that have the caller's cause, the newest first."""
     cause = current_cause()
     same = (cause.client, cause.operation, cause.node)  # a step's result may be parsed after it
     return [
-        each for each in reversed(_recent.copy()) if (each.cause.client, each.cause.operation, each.cause.node) == same
+        each
+        for each in reversed(_recent_records.copy())
+        if (each.cause.client, each.cause.operation, each.cause.node) == same
     ]
 
 
-def last_of(node: str) -> Record | None:
+def last_record_of(node: str) -> TraceRecord | None:
     """Return a node's newest record, if it is among the last few of all."""
-    return next((each for each in reversed(_recent.copy()) if each.node == node), None)
+    return next((each for each in reversed(_recent_records.copy()) if each.node == node), None)
 
 
-def warn(message: str) -> None:
-    scope = _scope.get()
+def set_scope_warning(message: str) -> None:
+    scope = _current_scope.get()
     while scope is not None:
         scope.warning, scope = message, scope.outer
 
 
-def current_cause() -> Cause:
-    scope = _scope.get()
-    return MONITORING if scope is None else scope.cause
+def current_cause() -> RequestCause:
+    scope = _current_scope.get()
+    return MONITORING_CAUSE if scope is None else scope.cause
 
 
 @contextmanager
-def caused_by(cause: Cause) -> Iterator[Scope]:
+def caused_by(cause: RequestCause) -> Iterator[TraceScope]:
     """Attribute the exchanges of the enclosed code, and of the tasks that it starts."""
-    scope = Scope(cause, _scope.get())
-    token = _scope.set(scope)
+    scope = TraceScope(cause, _current_scope.get())
+    token = _current_scope.set(scope)
     try:
         yield scope
     finally:
-        scope.cause = MONITORING  # for tasks that outlive the block, such as a session's keep-alive
-        _scope.reset(token)
+        scope.cause = MONITORING_CAUSE  # for tasks that outlive the block, such as a session's keep-alive
+        _current_scope.reset(token)
 
 
 @contextmanager
-def withheld(label: str) -> Iterator[None]:
+def withheld_from_trace(label: str) -> Iterator[None]:
     """Keep the enclosed requests and their answers out of the trace. Only `label` and the status are recorded."""
-    token = _withheld.set(f"({label})")
+    token = _withheld_label.set(f"({label})")
     try:
         yield
     finally:
-        _withheld.reset(token)
+        _withheld_label.reset(token)

@@ -13,28 +13,28 @@ from msgspec.structs import replace
 
 from plasmatui.text import clean_line, decode
 from plasmatui.trace import recording
-from plasmatui.trace.recording import Keep, Record
+from plasmatui.trace.recording import RecordingLevel, TraceRecord
 
-_EXCERPT: Final = 80
-_REQUEST: Final = 60
-_SEARCHED: Final = 4096
-_NOISE: Final = re.compile(r"^/\S*/| --extra-experimental-features '[^']*'")
+_MAX_EXCERPT_CHARS: Final = 80
+_MAX_REQUEST_CHARS: Final = 60
+_MAX_SEARCHED_BYTES: Final = 4096
+_COMMAND_BOILERPLATE_RE: Final = re.compile(r"^/\S*/| --extra-experimental-features '[^']*'")
 """What would fill a shortened command before it says anything."""
-_JUST_NOW: Final = 1.0
+_MAX_ANSWER_AGE_SECONDS: Final = 1.0
 """Seconds within which an error follows the answer that has caused it."""
 
 _has_no_site: ContextVar[bool] = ContextVar("no site for a bundle", default=False)
 
 
-def excerpt(answer: bytes | str) -> str:
+def excerpt_of(answer: bytes | str) -> str:
     """Return the start of an answer as one short line."""
-    text = decode(answer[:_SEARCHED]) if isinstance(answer, bytes) else answer[:_SEARCHED]
+    text = decode(answer[:_MAX_SEARCHED_BYTES]) if isinstance(answer, bytes) else answer[:_MAX_SEARCHED_BYTES]
     masked = " ".join(map(clean_line, text.splitlines()))
-    return clean_line(" ".join(masked.split()), _EXCERPT) or "nothing"
+    return clean_line(" ".join(masked.split()), _MAX_EXCERPT_CHARS) or "nothing"
 
 
 @contextmanager
-def without_bundles() -> Iterator[None]:
+def advising_verbose_flag() -> Iterator[None]:
     """Advise `-v` in the enclosed code, which runs before there is an inventory to make a bundle of."""
     token = _has_no_site.set(True)
     try:
@@ -49,49 +49,53 @@ def how_to_report(node: str) -> str:
     return f"To report this, run `plasmatui bundle {node or '@all'} -o report`"
 
 
-def not_understood(answer: bytes | str, reason: str, *, quote: bool = False) -> str:
+def report_not_understood(answer: bytes | str, reason: str, *, with_excerpt: bool = False) -> str:
     """Mark the exchange that has just returned `answer`, so that polls do not push it out of the trace.
 
     Return the end of an error message: the request, and how to report it. Return "" if the trace lacks the exchange.
-    With `quote` it begins with an excerpt, unless the answer is kept out of the trace.
+    With `with_excerpt` it begins with an excerpt, unless the answer is kept out of the trace.
     """
-    record = _source_of(answer if isinstance(answer, bytes) else answer.encode(errors="replace"))
+    record = _find_record_of_answer(answer if isinstance(answer, bytes) else answer.encode(errors="replace"))
     if record is None:
         return ""
     recording.publish(replace(record, problem=f"not understood: {reason}", count=1))
-    request = clean_line(" ".join(_NOISE.sub("", record.request).split()), _REQUEST)
-    quoted = f": {excerpt(answer)}" if quote and record.keep is Keep.ALL else ""
+    request = clean_line(" ".join(_COMMAND_BOILERPLATE_RE.sub("", record.request).split()), _MAX_REQUEST_CHARS)
+    quoted = f": {excerpt_of(answer)}" if with_excerpt and record.keep is RecordingLevel.ALL else ""
     return f"{quoted}. The request was `{request}`. {how_to_report(record.node)}"
 
 
-def tolerated(node: str, request: str, message: str) -> None:
+def report_tolerated_answer(node: str, request: str, message: str) -> None:
     """Report an answer that was not understood, although the caller continues without an error."""
-    recording.warn(message)
-    for record in recording.recent():
+    recording.set_scope_warning(message)
+    for record in recording.recent_records_of_caller():
         if record.node == node and record.request.rstrip("/") == request.rstrip("/"):
             recording.publish(replace(record, problem=message, is_warning=True, count=1))
             return
 
 
-def bmc_failed(node: str, message: str) -> None:
+def report_bmc_failure(node: str, message: str) -> None:
     """Mark the answer of a BMC that has just led to an error. A status alone is no mark, since many are routine."""
-    record = recording.last_of(node)
-    if record is None or record.protocol not in ("ipmi", "redfish") or time.time() - record.end > _JUST_NOW:
+    record = recording.last_record_of(node)
+    if (
+        record is None
+        or record.protocol not in ("ipmi", "redfish")
+        or time.time() - record.end > _MAX_ANSWER_AGE_SECONDS
+    ):
         return
     if record.has_error_status and not record.problem:
         recording.publish(replace(record, problem=message, count=1))
 
 
-def check_skipped(node: str, check: str, reason: str) -> None:
+def report_skipped_check(node: str, check: str, reason: str) -> None:
     """Note in the operation's log that a safety check could not run. `check` continues the words "Could not check"."""
     if recording.current_cause().node == node:
-        with Record("check", node, check, Keep.ALL, is_warning=True) as record:
+        with TraceRecord("check", node, check, RecordingLevel.ALL, is_warning=True) as record:
             record.problem = f"Could not check {check}: {reason}"
 
 
-def _source_of(answer: bytes) -> Record | None:
-    start = answer.strip()[:_SEARCHED]
-    for record in recording.recent():
+def _find_record_of_answer(answer: bytes) -> TraceRecord | None:
+    start = answer.strip()[:_MAX_SEARCHED_BYTES]
+    for record in recording.recent_records_of_caller():
         is_source = start in record.output if start and record.output else record.size == len(answer)
         if is_source and record.status is not None:
             return record

@@ -8,8 +8,8 @@ from plasmatui import __version__
 from plasmatui.model.protocol import PROTOCOL
 from plasmatui.text import clean_line, decode
 
-_PACKAGES = ("textual", "pyghmi", "httpx", "msgspec", "cryptography", "click", "asyncssh")
-_PROGRAMS = {"nix": ("nix", "--version"), "openssh": ("ssh", "-V")}
+_REPORTED_PACKAGES = ("textual", "pyghmi", "httpx", "msgspec", "cryptography", "click", "asyncssh")
+_VERSION_ARGV_BY_PROGRAM = {"nix": ("nix", "--version"), "openssh": ("ssh", "-V")}
 
 PROGRAM_TIMEOUT = 5.0
 """Seconds for a program to print its version, which takes milliseconds unless its file system hangs."""
@@ -24,7 +24,7 @@ def installed_versions() -> dict[str, str]:
         "python": platform.python_version(),
         "system": platform.platform(terse=True),
     }
-    for package in _PACKAGES:
+    for package in _REPORTED_PACKAGES:
         try:
             versions[package] = version(package)
         except PackageNotFoundError:
@@ -32,16 +32,16 @@ def installed_versions() -> dict[str, str]:
     return versions
 
 
-def program_versions(path: str) -> dict[str, str]:
-    """Return what nix and ssh say about their versions. `path`: where to search for them. Blocks."""
-    return {name: _version_of(argv, path) for name, argv in _PROGRAMS.items()}
+def program_versions(search_path: str) -> dict[str, str]:
+    """Return what nix and ssh say about their versions. `search_path`: where to search for them. Blocks."""
+    return {name: _version_of(argv, search_path) for name, argv in _VERSION_ARGV_BY_PROGRAM.items()}
 
 
-def _version_of(argv: tuple[str, ...], path: str) -> str:
+def _version_of(argv: tuple[str, ...], search_path: str) -> str:
     try:
         done = subprocess.run(
             argv,
-            env=os.environ | {"PATH": path},
+            env=os.environ | {"PATH": search_path},
             stdin=subprocess.DEVNULL,
             capture_output=True,
             timeout=PROGRAM_TIMEOUT,

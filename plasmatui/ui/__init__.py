@@ -1,2 +1,4 @@
-"""The terminal user interface: views, dialogs and widgets on top of the client. The only package that imports
-Textual."""
+"""The terminal user interface: views, dialogs and widgets on top of the client.
+
+It is the only package that imports Textual.
+"""

@@ -19,17 +19,17 @@ from plasmatui.base.background import BackgroundJob, CrashTracker, start_supervi
 from plasmatui.report.glyphs import Glyphs
 from plasmatui.ui import themes
 from plasmatui.ui.commands.keymap import load_keymap
-from plasmatui.ui.console.feeds import ConsoleHub
+from plasmatui.ui.console.feeds import ConsoleSubscriptions
 from plasmatui.ui.context import Context, ContextApp
-from plasmatui.ui.options import Switch, TuiOptions
+from plasmatui.ui.options import SwitchInventoryResult, TuiOptions
 from plasmatui.ui.screens.main import MainScreen
-from plasmatui.ui.state.link import Link
-from plasmatui.ui.state.store import Store
+from plasmatui.ui.state.link import EngineLink
+from plasmatui.ui.state.store import EngineStateStore
 from plasmatui.ui.terminal import crash
 from plasmatui.ui.terminal.ascii_filter import AsciiFilter
-from plasmatui.ui.terminal.hangup import leave_on_signals
-from plasmatui.ui.terminal.resume import resume_after_stops
-from plasmatui.ui.terminal.toasts import HIGHEST, HeldToasts, Notice, shortened, too_many
+from plasmatui.ui.terminal.hangup import exit_on_signals
+from plasmatui.ui.terminal.resume import install_sigcont_handler
+from plasmatui.ui.terminal.toasts import MAX_TOAST_LINES, HeldToasts, PastToast, shorten_toast_text, toasts_to_evict
 
 
 class PlasmatuiApp(ContextApp, inherit_bindings=False):  # a priority ctrl+q would never reach a console
@@ -41,24 +41,26 @@ class PlasmatuiApp(ContextApp, inherit_bindings=False):  # a priority ctrl+q wou
 
     def __init__(self, options: TuiOptions, *, clock: Callable[[], float] = time.time) -> None:
         self.no_colour = bool(os.environ.get("NO_COLOR"))
-        found, self._theme_problems = themes.load_themes()
-        self._few = themes.few_colours()
-        name = themes.wanted(options.theme)
-        super().__init__(ansi_color=True if name in found and found[name].theme.ansi else None)
+        theme_files, self._theme_problems = themes.load_themes()
+        self._has_few_colours = themes.terminal_has_few_colours()
+        theme_name = themes.effective_theme_name(options.theme)
+        super().__init__(ansi_color=True if theme_name in theme_files and theme_files[theme_name].theme.ansi else None)
         self.set_reactive(ContextApp.ansi_color, None)
         keymap, self._keymap_problems = load_keymap()
-        store = Store(clock)
-        link = Link(store, options.connector())
-        self.context = Context(options, store, link, ConsoleHub(link), keymap, Glyphs(options.ascii), store.now)
-        link.on_online = self.context.hub.resume
-        for file in found.values():
+        store = EngineStateStore(clock)
+        link = EngineLink(store, options.connector())
+        self.context = Context(
+            options, store, link, ConsoleSubscriptions(link), keymap, Glyphs(options.ascii), store.now
+        )
+        link.on_online = self.context.hub.resume_after_reconnect
+        for file in theme_files.values():
             self.register_theme(file.theme)
-        self.theme_names = tuple(found)
-        if name in found:
-            self.theme = name
+        self.theme_names = tuple(theme_files)
+        if theme_name in theme_files:
+            self.theme = theme_name
         else:
-            self._theme_problems.append(f"unknown theme {name!r}; themes: {', '.join(found)}")
-            self.theme = themes.DEFAULT if themes.DEFAULT in found else "textual-dark"
+            self._theme_problems.append(f"unknown theme {theme_name!r}; themes: {', '.join(theme_files)}")
+            self.theme = themes.DEFAULT_THEME if themes.DEFAULT_THEME in theme_files else "textual-dark"
         self.stylesheet.set_variables(self.get_css_variables())
         self._link_task: asyncio.Task[None] | None = None
         self.task_errors: list[BaseException] = []
@@ -69,16 +71,16 @@ class PlasmatuiApp(ContextApp, inherit_bindings=False):  # a priority ctrl+q wou
 
     def get_theme_variable_defaults(self) -> dict[str, str]:
         """Return colours of the roles, for Textual's own themes and for themes that leave some out."""
-        return {f"role-{role}": "ansi_default" for role in themes.ROLES}
+        return {f"role-{role}": "ansi_default" for role in themes.COLOUR_ROLES}
 
     def get_line_filters(self) -> Sequence[LineFilter]:
         """Return Textual's own line filters, and ours for `--ascii`."""
         filters = super().get_line_filters()
         return [*filters, AsciiFilter()] if self.context.options.ascii else filters
 
-    def _theme_changed(self, theme: Theme) -> None:
+    def _adapt_cursor_to_theme(self, theme: Theme) -> None:
         """Reverse the grid's cursor on terminals with few colours, where its background may look like any other."""
-        self.set_class(self._few or theme.name == themes.SIXTEEN, "few")
+        self.set_class(self._has_few_colours or theme.name == themes.ANSI_16_THEME, "few")
 
     def get_default_screen(self) -> Screen[object]:
         return MainScreen(id="main")
@@ -87,12 +89,12 @@ class PlasmatuiApp(ContextApp, inherit_bindings=False):  # a priority ctrl+q wou
         self._crashes.install()  # before the first screen, whose tasks inherit it
 
     def on_mount(self) -> None:
-        self.theme_changed_signal.subscribe(self, self._theme_changed, immediate=True)
-        self._theme_changed(self.current_theme)
+        self.theme_changed_signal.subscribe(self, self._adapt_cursor_to_theme, immediate=True)
+        self._adapt_cursor_to_theme(self.current_theme)
         self._link_task = start_supervised(BackgroundJob("connection to the engine"), self.context.link.run)
         if not self.is_headless:
-            leave_on_signals(self.exit)
-            resume_after_stops(self)
+            exit_on_signals(self.exit)
+            install_sigcont_handler(self)
         for title, problems in (("Themes", self._theme_problems), ("Keymap", self._keymap_problems)):
             if problems:
                 self.notify(f"{title}: " + "\n".join(problems[:6]), severity="warning", timeout=15, markup=False)
@@ -100,12 +102,12 @@ class PlasmatuiApp(ContextApp, inherit_bindings=False):  # a priority ctrl+q wou
     def exit(self, result: int | None = None, return_code: int = 0, message: Any = None) -> None:
         """Store the state of the screen and exit."""
         for screen in self.screen_stack:
-            if isinstance(screen, MainScreen) and screen.opened:
-                screen.keeper.leave()
+            if isinstance(screen, MainScreen) and screen.has_opened:
+                screen.state_keeper.save_on_exit()
         super().exit(result, return_code, message)
 
     async def on_unmount(self) -> None:
-        """Disconnect from the engine, which goes on."""
+        """Disconnect from the engine, which keeps running."""
         await self.context.hub.stop()
         if self._link_task is not None:
             self._link_task.cancel()
@@ -116,48 +118,50 @@ class PlasmatuiApp(ContextApp, inherit_bindings=False):  # a priority ctrl+q wou
     def on_notify(self, event: Notify) -> None:
         """Show a toast. Older ones are removed if there are too many; the list of notices keeps their text."""
         notification = event.notification
-        self.context.notices.append(Notice(self.context.clock(), notification.severity, notification.message))
-        more = f" ... {self.context.keymap.first('global.notices')}: all"
+        self.context.notices.append(PastToast(self.context.clock(), notification.severity, notification.message))
+        more_hint = f" ... {self.context.keymap.first_key_of('global.notices')}: all"
         main = self.screen_stack[0]
         room = None
-        if isinstance(main, MainScreen) and main.opened and not main.view.crashed:
-            room = main.view.notice_room()
+        if isinstance(main, MainScreen) and main.has_opened and not main.view.has_crashed:
+            room = main.view.toast_region()
         if room is None:
-            notification.message = shortened(notification.message, self.size.width, more)
+            notification.message = shorten_toast_text(notification.message, self.size.width, more_hint)
         else:
-            lines = HIGHEST if room.width > self.size.width // 2 else HIGHEST * 2
-            notification.message = shortened(
-                notification.message, room.width - 2, more, max(1, min(lines, room.height - 2))
+            lines = MAX_TOAST_LINES if room.width > self.size.width // 2 else MAX_TOAST_LINES * 2
+            notification.message = shorten_toast_text(
+                notification.message, room.width - 2, more_hint, max(1, min(lines, room.height - 2))
             )
-        for notification in too_many(self.toasts, self.size.height if room is None else room.height):
+        for notification in toasts_to_evict(self.toasts, self.size.height if room is None else room.height):
             self.remove_toast(notification)
 
-    def choose_toasts(self) -> None:
+    def before_toasts_drawn(self) -> None:
         if self.screen_stack and isinstance(self.screen, MainScreen):
             self._held_toasts.release(self.toasts, self.size.height)
         else:
             self._held_toasts.hold(self.toasts)
 
-    def _save_task_crash(self, what: str, error: BaseException) -> None:
+    def _save_task_crash(self, task_name: str, error: BaseException) -> None:
         self.task_errors.append(error)
-        self._last_crash_file = crash.saved(error, what)
+        self._last_crash_file = crash.save_and_describe_location(error, task_name)
 
     def _show_crashing_tasks(self, _: BackgroundJob) -> None:
         notices = (
             f"The screen's task `{job.name}` has crashed with {error}, and is being retried; {self._last_crash_file}"
-            for job, error in self._crashes.crashing.items()
+            for job, error in self._crashes.error_type_by_crashed_job.items()
         )
-        self.context.store.set_own_notices(tuple(dict.fromkeys(notices)))
+        self.context.store.set_screen_notices(tuple(dict.fromkeys(notices)))
 
-    def survives(self, error: Exception) -> bool:
-        """An error in a view ends only that view."""
+    def try_to_contain_error(self, error: Exception) -> bool:
+        """Confine an error to the view that raised it, and return whether that was possible."""
         main = next((screen for screen in self.screen_stack if isinstance(screen, MainScreen)), None)
-        return main is not None and not self.is_leaving and main.contain(error)
+        return main is not None and not self.is_exiting and main.contain_view_error(error)
 
-    def crashed(self, error: Exception) -> None:
+    def report_fatal_error(self, error: Exception) -> None:
         """Write a crash file. `run_tui` prints two lines about it."""
         if not self.crash_lines:  # later errors are caused by the first one
-            self.crash_lines = crash.report(error, type(self.screen).__name__ if self.screen_stack else "")
+            self.crash_lines = crash.write_and_describe_crash(
+                error, type(self.screen).__name__ if self.screen_stack else ""
+            )
 
 
 def run_tui(options: TuiOptions) -> int:
@@ -165,9 +169,9 @@ def run_tui(options: TuiOptions) -> int:
     while True:
         app = PlasmatuiApp(options)
         result: object = app.run(mouse=options.mouse)
-        if not isinstance(result, Switch):
+        if not isinstance(result, SwitchInventoryResult):
             break
-        options = options.switched(result)
+        options = options.for_other_inventory(result)
     for line in app.crash_lines:
         sys.stderr.write(f"{line}\n")
     return result if isinstance(result, int) else app.return_code or 0

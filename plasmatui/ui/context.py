@@ -12,7 +12,7 @@ from textual.dom import DOMNode
 
 from plasmatui.model.why_off import OffReason
 from plasmatui.model.words import Role
-from plasmatui.report.conditions import Condition, NodeActivity
+from plasmatui.report.conditions import Condition, NodeProgress
 from plasmatui.report.glyphs import Glyphs
 from plasmatui.report.lines import TextLine
 from plasmatui.report.lost_majority import list_site_problems
@@ -21,27 +21,30 @@ from plasmatui.report.problems import ListedProblem, split_by_next_step
 from plasmatui.ui import themes
 from plasmatui.ui.commands.action import Action
 from plasmatui.ui.commands.keymap import Keymap
-from plasmatui.ui.state.past import not_of_the_past
-from plasmatui.ui.state.store import Store
-from plasmatui.ui.state.tally import Tally
+from plasmatui.ui.state.past import why_unavailable_in_past
+from plasmatui.ui.state.store import EngineStateStore
+from plasmatui.ui.state.tally import NodeTally
 from plasmatui.ui.terminal.pacing import PacedApp
-from plasmatui.ui.terminal.toasts import KEPT, Notice
+from plasmatui.ui.terminal.toasts import MAX_PAST_NOTICES, PastToast
 from plasmatui.ui.terminal.typeahead import TypeAheadApp
 
 if TYPE_CHECKING:
-    from plasmatui.ui.console.feeds import ConsoleHub
+    from plasmatui.ui.console.feeds import ConsoleSubscriptions
     from plasmatui.ui.options import TuiOptions
-    from plasmatui.ui.state.link import Link
+    from plasmatui.ui.state.link import EngineLink
 
 
 class Context(Struct, eq=False):
-    """Shared data. `marks`: marked nodes; `current`: the node under the cursor, which all views share; `notices`: texts
-    of past toasts; `filters`: saved filters by name."""
+    """The state that all views and dialogs share.
+
+    `marks`: marked nodes; `current`: the node under the cursor, which all views share; `notices`: texts of past toasts;
+    `filters`: saved filters by name.
+    """
 
     options: TuiOptions
-    store: Store
-    link: Link
-    hub: ConsoleHub
+    store: EngineStateStore
+    link: EngineLink
+    hub: ConsoleSubscriptions
     keymap: Keymap
     glyphs: Glyphs
     clock: Callable[[], float]
@@ -71,24 +74,24 @@ class Context(Struct, eq=False):
     history: list[str] = field(default_factory=list)
     searches: list[str] = field(default_factory=list)
     filters: dict[str, str] = field(default_factory=dict)
-    notices: deque[Notice] = field(default_factory=lambda: deque(maxlen=KEPT))
+    notices: deque[PastToast] = field(default_factory=lambda: deque(maxlen=MAX_PAST_NOTICES))
     tiles: int = 4
     """The number of consoles side by side that the user has chosen."""
     _split_problems: tuple[NextStepAdvisor | None, list[ListedProblem]] = (None, [])
     _problems: tuple[int, list[ListedProblem]] = field(default_factory=lambda: (-1, []))
     _situation: tuple[tuple[int, int], NextStepAdvisor] | None = None
-    _tally: Tally = field(default_factory=Tally)
+    _tally: NodeTally = field(default_factory=NodeTally)
     _tallied: int = -1
 
     @property
-    def tally(self) -> Tally:
+    def tally(self) -> NodeTally:
         if self._tallied != self.store.changes:
             self._tallied = self.store.changes
-            self._tally.update(self.store, self.work)
+            self._tally.update(self.store, self.node_progress)
         return self._tally
 
-    def condition(self, name: str) -> Condition:
-        return self.tally.conditions.get(name, Condition.UNKNOWN)
+    def condition_of(self, name: str) -> Condition:
+        return self.tally.condition_by_node.get(name, Condition.UNKNOWN)
 
     @property
     def problems(self) -> list[ListedProblem]:
@@ -96,24 +99,27 @@ class Context(Struct, eq=False):
         store = self.store
         if self._problems[0] != store.changes:
             found = list_site_problems(
-                store.states, store.groups, store.running, store.failed, store.notices, self.clock()
+                store.states, store.groups, store.running_operations, store.failed, store.notices, self.clock()
             )
             self._problems = (store.changes, found)
-        situation = self.situation
-        if self._split_problems[0] is not situation:
-            split = split_by_next_step(self._problems[1], store.states, situation.next_step)
-            self._split_problems = (situation, list(split))
+        advisor = self.next_step_advisor
+        if self._split_problems[0] is not advisor:
+            split = split_by_next_step(self._problems[1], store.states, advisor.next_step)
+            self._split_problems = (advisor, list(split))
         return self._split_problems[1]
 
     @property
-    def situation(self) -> NextStepAdvisor:
-        """Return what the next steps follow from. Some depend on the time, so it is good for a second."""
+    def next_step_advisor(self) -> NextStepAdvisor:
+        """Return the advisor that gives the next steps.
+
+        Some steps depend on the time, so it is valid for a second.
+        """
         store = self.store
         version = (store.changes, int(self.clock()))
         if self._situation is None or self._situation[0] != version:
-            running = {record.number: record for record in store.running}
+            running = {record.number: record for record in store.running_operations}
             cluster = store.welcome.cluster if store.welcome is not None else "CLUSTER"
-            situation = NextStepAdvisor(
+            advisor = NextStepAdvisor(
                 store.states,
                 store.groups,
                 running,
@@ -122,13 +128,13 @@ class Context(Struct, eq=False):
                 inventory_nodes=store.nodes,
                 cluster_name=cluster,
             )
-            self._situation = (version, situation)
+            self._situation = (version, advisor)
         return self._situation[1]
 
     @property
-    def work(self) -> Mapping[str, NodeActivity]:
+    def node_progress(self) -> Mapping[str, NodeProgress]:
         """Return what operations do on each node, or what has failed there last."""
-        return self.store.work_index.work
+        return self.store.work_index.progress_by_node
 
     @property
     def read_only(self) -> bool:
@@ -145,11 +151,11 @@ class Context(Struct, eq=False):
         self.meant, self.fault, self.open_recipe = frozenset(), (), None
         self.shown_off_reasons = frozenset()
 
-    def disabled(self, action: Action) -> str:
+    def why_disabled(self, action: Action) -> str:
         """Return why an action is unavailable now, "" if it is available."""
         if not self.role.covers(action.role):
             return f"needs the role {action.role}; you are {self.role} here"
-        if not action.acts:
+        if not action.changes_machine:
             return ""
         if self.read_only:
             return "read-only: started with --read-only"
@@ -158,31 +164,35 @@ class Context(Struct, eq=False):
         if self.store.link.silent:
             return "the engine is not responding"
         if self.store.past is not None:
-            return not_of_the_past(self.store.past)
+            return why_unavailable_in_past(self.store.past)
         return ""
 
-    def cli(self, *words: str) -> str:
+    def cli_command(self, *words: str) -> str:
         """Return a command line for the current rack, ready to paste into a shell."""
         return shlex.join((*self.options.command, *words))
 
-    def same_as(self, command: str) -> str:
-        """Adapt a command line `plasmatui ...` from the engine to the current rack. The engine does not know how we
-        were started."""
+    def adapt_cli_command(self, command: str) -> str:
+        """Adapt a command line `plasmatui ...` from the engine to the current rack.
+
+        The engine does not know how we were started.
+        """
         return f"{shlex.join(self.options.command)}{command.removeprefix('plasmatui')}"
 
-    def targets(self) -> tuple[str, ...]:
-        """Return the selection: the marked nodes in grid order, else the one under the cursor. It is the same in every
-        view, and for every key and command."""
+    def selected_nodes(self) -> tuple[str, ...]:
+        """Return the selection: the marked nodes in grid order, else the one under the cursor.
+
+        It is the same in every view, and for every key and command.
+        """
         if self.marks:
             shown = [name for name in self.order if name in self.marks]
             return (*shown, *sorted(self.marks - set(shown)))
         return (self.current,) if self.current in self.store.nodes else ()
 
-    def first_target(self) -> str:
+    def single_selected_node(self) -> str:
         """Return the node for a key that takes only one: that under the cursor, unless only others are marked."""
         if not self.marks or self.current in self.marks:
             return self.current
-        return self.targets()[0]
+        return self.selected_nodes()[0]
 
 
 class ContextApp(TypeAheadApp, PacedApp[int]):
@@ -191,23 +201,23 @@ class ContextApp(TypeAheadApp, PacedApp[int]):
     context: Context
     no_colour = False
     theme_names: tuple[str, ...] = ()
-    theme_chosen = ""
-    focus_told = False
+    user_chosen_theme = ""
+    terminal_reports_focus = False
     """Whether the terminal says when it gets and loses the focus."""
 
     def on_app_focus(self) -> None:
-        self.focus_told = True
+        self.terminal_reports_focus = True
 
     def on_app_blur(self) -> None:
-        self.focus_told = True
+        self.terminal_reports_focus = True
 
     def set_theme(self, name: str) -> str:
         """Switch to a theme. Return the error, "" on success."""
         if name not in self.theme_names:
             return f"unknown theme {name!r}; themes: {', '.join(self.theme_names)}"
-        if self.no_colour and name != themes.SIXTEEN:
+        if self.no_colour and name != themes.ANSI_16_THEME:
             return "NO_COLOR is set: only the theme ansi-16 works without colours"
-        self.theme = self.theme_chosen = name
+        self.theme = self.user_chosen_theme = name
         return ""
 
 

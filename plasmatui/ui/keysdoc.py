@@ -4,10 +4,10 @@ from __future__ import annotations
 
 import sys
 
-from plasmatui.ui.commands.action import SCOPES, Action
+from plasmatui.ui.commands.action import TITLE_BY_SCOPE, Action
 from plasmatui.ui.commands.actions import ACTIONS
 
-_HEAD = """# Keys
+_PAGE_INTRODUCTION = """# Keys
 
 This page is generated from the registry of actions (`python -m plasmatui.ui.keysdoc > docs/reference/keys.md`).
 
@@ -32,7 +32,7 @@ marked "fixed" cannot be changed.
 """
 
 
-_SHARED = """
+_SHARED_KEYS_HEADING = """
 ## In several views
 
 These keys are the same in all views that the last column names. An id begins with the view: `nodes.power`.
@@ -44,28 +44,30 @@ These keys are the same in all views that the last column names. An id begins wi
 
 def keys_document() -> str:
     """Return the text of the page."""
-    places: dict[str, list[str]] = {}
+    scopes_by_row: dict[str, list[str]] = {}
     for action in ACTIONS:
-        places.setdefault(_row(action, "VIEW"), []).append(action.scope)
-    shared = {row: scopes for row, scopes in places.items() if len(scopes) > 2}
-    parts = [_HEAD]
-    for scope, title in SCOPES.items():
+        scopes_by_row.setdefault(_table_row(action, "VIEW"), []).append(action.scope)
+    shared = {row: scopes for row, scopes in scopes_by_row.items() if len(scopes) > 2}
+    parts = [_PAGE_INTRODUCTION]
+    for scope, title in TITLE_BY_SCOPE.items():
         parts.append(f"\n## {title}\n\n| keys | action | id | level | `:` |\n|---|---|---|---|---|\n")
-        own = (action for action in ACTIONS if action.scope == scope and _row(action, "VIEW") not in shared)
-        parts += (f"{_row(action, scope)}\n" for action in own)
+        scope_actions = (
+            action for action in ACTIONS if action.scope == scope and _table_row(action, "VIEW") not in shared
+        )
+        parts += (f"{_table_row(action, scope)}\n" for action in scope_actions)
         if scope == "global":
-            parts.append(_SHARED)
+            parts.append(_SHARED_KEYS_HEADING)
             parts += (f"{row} {', '.join(scopes)} |\n" for row, scopes in shared.items())
     return "".join(parts)
 
 
-def _row(action: Action, scope: str) -> str:
+def _table_row(action: Action, scope: str) -> str:
     """Return the row of an action, with `scope` in its id."""
     keys = " ".join(f"`{key}`" for key in action.keys).replace("|", r"\|") or "-"
     title = action.title.removesuffix(" ...")
     text = f"{title}. {action.help}" if action.help else title
     fixed = "" if action.call else " (fixed)"
-    level = str(action.confirm) if action.acts else ""
+    level = str(action.confirm) if action.changes_machine else ""
     word = f"`:{action.word}`" if action.word else ""
     return f"| {keys} | {text} | `{scope}.{action.id.partition('.')[2]}`{fixed} | {level} | {word} |"
 

@@ -16,10 +16,10 @@ from plasmatui.paths import engine_paths
 from plasmatui.paths.remote import Remote
 
 if TYPE_CHECKING:
-    from plasmatui.ui.commands.cli_interface import RealCommands
+    from plasmatui.ui.commands.cli_interface import CliCommands
 
 
-class Engine(Protocol):
+class EngineClientProtocol(Protocol):
     """The part of `EngineClient` that the screen uses. Tests pass a fake."""
 
     welcome: wire.Welcome
@@ -45,21 +45,24 @@ class Engine(Protocol):
     async def close(self) -> None: ...
 
 
-Connect = Callable[[bool], Awaitable[Engine]]
+EngineConnector = Callable[[bool], Awaitable[EngineClientProtocol]]
 """Connects to the engine. True also starts one if none runs. Raises `EngineUnreachableError`."""
 
 
-class Switch(Struct, frozen=True):
+class SwitchInventoryResult(Struct, frozen=True):
     """Exit result that reopens the screen for another inventory."""
 
     inventory: Path
 
 
-def _installed_commands() -> RealCommands:
-    """Programs that open the screen themselves, as released, pass no commands. They get those of the command line."""
+def _default_cli_commands() -> CliCommands:
+    """Return the commands of the command line, for programs that open the screen and pass none.
+
+    Programs that open the screen themselves, as released, pass no commands.
+    """
     import pkgutil
 
-    commands: RealCommands = pkgutil.resolve_name("plasmatui.cli.screen:real_commands")()
+    commands: CliCommands = pkgutil.resolve_name("plasmatui.cli.screen:real_commands")()
     return commands
 
 
@@ -85,12 +88,12 @@ class TuiOptions(Struct, frozen=True):
     theme: str = ""
     ascii: bool = False
     mouse: bool = True
-    connect: Connect | None = None
+    connect: EngineConnector | None = None
     command: tuple[str, ...] = ("plasmatui",)
     keep: Path | None = None
     tour: tuple[str, ...] = ()
     guide: bool = False
-    real_commands: Callable[[], RealCommands] = _installed_commands
+    real_commands: Callable[[], CliCommands] = _default_cli_commands
 
     @property
     def remote(self) -> Remote | None:
@@ -98,24 +101,24 @@ class TuiOptions(Struct, frozen=True):
         return Remote.of(self.inventory)
 
     @property
-    def place(self) -> str:
+    def inventory_address(self) -> str:
         """The inventory as `clusters` names it."""
         return str(self.remote or self.inventory.resolve())
 
-    def switched(self, to: Switch) -> TuiOptions:
+    def for_other_inventory(self, switch: SwitchInventoryResult) -> TuiOptions:
         """Return the same options for another inventory."""
-        remote = Remote.of(to.inventory)
-        command = ("plasmatui", "-i", str(remote or to.inventory))
-        keep = engine_paths(to.inventory).screen if remote is None else remote.screen
+        remote = Remote.of(switch.inventory)
+        command = ("plasmatui", "-i", str(remote or switch.inventory))
+        keep = engine_paths(switch.inventory).screen if remote is None else remote.screen
         guide = self.guide and remote is None
-        return replace(self, inventory=to.inventory, connect=None, command=command, keep=keep, tour=(), guide=guide)
+        return replace(self, inventory=switch.inventory, connect=None, command=command, keep=keep, tour=(), guide=guide)
 
-    def connector(self) -> Connect:
+    def connector(self) -> EngineConnector:
         """Return the function that connects to the engine of these options."""
         if self.connect is not None:
             return self.connect
 
-        async def usual(start: bool) -> Engine:
+        async def default_connector(start: bool) -> EngineClientProtocol:
             if (remote := self.remote) is not None:
                 from plasmatui.client.pipe import connect_remote
 
@@ -124,4 +127,4 @@ class TuiOptions(Struct, frozen=True):
                 return await connect_or_start(self.inventory, kind="tui", read_only=self.read_only)
             return await connect(engine_paths(self.inventory), kind="tui", read_only=self.read_only)
 
-        return usual
+        return default_connector

@@ -13,18 +13,18 @@ from textual.widget import Widget
 
 from plasmatui.report.lines import TextPart, sanitise_parts
 from plasmatui.ui.lines import Clicked
-from plasmatui.ui.widgets.drawing import Styles, shortened
+from plasmatui.ui.widgets.drawing import StyleCache, truncate_strip
 
-INDENT = 2
+DEFAULT_HANGING_INDENT = 2
 """Usual indent of the second and later lines."""
 
-Unit = tuple[TextPart, ...]
+UnbreakableParts = tuple[TextPart, ...]
 """Parts that must stay on one line."""
 
 
-def words(parts: Iterable[TextPart]) -> list[Unit]:
+def split_into_words(parts: Iterable[TextPart]) -> list[UnbreakableParts]:
     """Split a text into words, each with the blanks after it."""
-    units: list[Unit] = []
+    units: list[UnbreakableParts] = []
     for text, style in parts:
         rest = text
         while rest:
@@ -39,13 +39,15 @@ def words(parts: Iterable[TextPart]) -> list[Unit]:
     return units
 
 
-def packed(units: Sequence[Unit], width: int, most: int, indent: int = INDENT) -> list[list[TextPart]]:
-    """Arrange units in at most `most` lines of this width. If that is not enough, the last line is longer."""
+def pack_into_lines(
+    units: Sequence[UnbreakableParts], width: int, max_lines: int, indent: int = DEFAULT_HANGING_INDENT
+) -> list[list[TextPart]]:
+    """Arrange units in at most `max_lines` lines of this width. If that is not enough, the last line is longer."""
     lines: list[list[TextPart]] = [[]]
     room = width
     for unit in units:
         needed = cell_len("".join(text for text, _ in unit).rstrip())
-        if needed > room and lines[-1] and len(lines) < most:
+        if needed > room and lines[-1] and len(lines) < max_lines:
             lines.append([(" " * indent, "")])
             room = width - indent
         lines[-1] += unit
@@ -54,56 +56,59 @@ def packed(units: Sequence[Unit], width: int, most: int, indent: int = INDENT) -
 
 
 class Paragraph(Widget):
-    """See the module. Uses at most `most` lines; a longer text ends in an ellipsis."""
+    """A text that wraps to as many lines as it needs.
+
+    It uses at most `max_lines` lines; a longer text ends in an ellipsis.
+    """
 
     DEFAULT_CSS = "Paragraph { height: 1; width: 1fr; }"
 
     class Grown(Message):
         """The number of lines changed."""
 
-    def __init__(self, *, most: int = 3, indent: int = INDENT, id: str | None = None) -> None:  # noqa: A002 - Textual's word
+    def __init__(self, *, max_lines: int = 3, indent: int = DEFAULT_HANGING_INDENT, id: str | None = None) -> None:  # noqa: A002 - Textual's word
         super().__init__(id=id)
         self._indent = indent
-        self._most = most
-        self._units: tuple[Unit, ...] = ()
+        self._max_lines = max_lines
+        self._units: tuple[UnbreakableParts, ...] = ()
         self._lines: list[list[TextPart]] = [[]]
-        self._styles = Styles(self)
+        self._styles = StyleCache(self)
 
     @property
-    def plain(self) -> str:
+    def plain_text(self) -> str:
         """Return the text in one line, without colours."""
         return "".join(text for unit in self._units for text, _ in unit)
 
     @property
-    def height(self) -> int:
+    def line_count(self) -> int:
         """Return the number of lines."""
         return len(self._lines)
 
-    def say(self, parts: Sequence[TextPart]) -> None:
+    def set_parts(self, parts: Sequence[TextPart]) -> None:
         """Show a text, wrapped between words."""
-        self.say_units(words(parts))
+        self.set_unbreakable_parts(split_into_words(parts))
 
-    def say_units(self, units: Sequence[Unit]) -> None:
+    def set_unbreakable_parts(self, units: Sequence[UnbreakableParts]) -> None:
         """Show units without splitting them."""
         self._units = tuple(sanitise_parts(unit) for unit in units)
-        self._pack()
+        self._rewrap()
 
     def on_click(self, event: events.Click) -> None:
         self.post_message(Clicked(self._lines[event.y], event.x))
 
     def on_resize(self) -> None:
-        self._pack()
+        self._rewrap()
 
-    def _pack(self) -> None:
+    def _rewrap(self) -> None:
         width = self.size.width
         lines = (
-            packed(self._units, width, self._most, self._indent)
+            pack_into_lines(self._units, width, self._max_lines, self._indent)
             if width
             else [[part for unit in self._units for part in unit]]
         )
-        grown = len(lines) != len(self._lines)
+        has_height_changed = len(lines) != len(self._lines)
         self._lines = lines
-        if grown:
+        if has_height_changed:
             self.styles.height = len(lines)
             self.post_message(self.Grown())
         self.refresh()
@@ -113,7 +118,7 @@ class Paragraph(Widget):
         self._styles.clear()
 
     def render_line(self, y: int) -> Strip:
-        base = self._styles.base()
+        base = self._styles.base_style()
         parts = self._lines[y] if y < len(self._lines) else []
         strip = Strip([Segment(text, self._styles[style] if style else base) for text, style in parts])
-        return shortened(strip, self.size.width, base)
+        return truncate_strip(strip, self.size.width, base)

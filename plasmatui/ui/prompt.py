@@ -11,15 +11,15 @@ from textual.widgets import Input, Label
 
 from plasmatui.text import clean_line
 from plasmatui.ui.lines import Line
-from plasmatui.ui.shell_text import LONGEST, pasted_command
-from plasmatui.ui.terminal.internals import ShownInput
+from plasmatui.ui.shell_text import MAX_PASTE_CHARS, normalise_pasted_command
+from plasmatui.ui.terminal.internals import VisibleWhitespaceInput
 
-OFFERED = 20
+MAX_SHOWN_COMPLETIONS = 20
 """Most completions shown at once."""
 
 
-class PromptUse(msgspec.Struct):
-    """One use of the prompt.
+class PromptSpec(msgspec.Struct):
+    """What the prompt shows and calls for one input.
 
     Attributes:
         mark: the sign before the input.
@@ -45,11 +45,11 @@ class PromptUse(msgspec.Struct):
     is_command: bool = False
 
 
-class PromptInput(ShownInput):
+class PromptInput(VisibleWhitespaceInput):
     """The input field. The prompt handles tab, arrows up and down, and escape."""
 
     def on_paste(self, event: events.Paste) -> None:
-        """An input would take only the first line."""
+        """Pass a paste to the prompt, since an input would take only the first line."""
         event.stop()
         event.prevent_default()
         prompt = self.parent
@@ -59,140 +59,151 @@ class PromptInput(ShownInput):
     def on_key(self, event: events.Key) -> None:
         prompt = self.parent
         assert isinstance(prompt, Prompt)
-        if prompt.key(event.key):
+        if prompt.handle_special_key(event.key):
             event.stop()
             event.prevent_default()
 
 
 class Prompt(Horizontal):
-    """See `PromptUse`. `closed` is called when it closes, so that the focus can return."""
+    """The input line, which `open` shows for a `PromptSpec`.
 
-    def __init__(self, hints: Line, closed: Callable[[], None]) -> None:
+    `on_close` is called when it closes, so that the focus can return.
+    """
+
+    def __init__(self, hint_line: Line, on_close: Callable[[], None]) -> None:
         super().__init__(id="prompt")
-        self._hints = hints
-        self._when_closed = closed
-        self._use: PromptUse | None = None
-        self._place = 0
-        self._candidates: list[str] = []
-        self._chosen = -1
-        self._completing = False
-        self.mark = Label("", classes="prompt-mark", markup=False)
+        self._hint_line = hint_line
+        self._close_callback = on_close
+        self._spec: PromptSpec | None = None
+        self._history_index = 0
+        self._completions: list[str] = []
+        self._completion_index = -1
+        self._is_inserting_completion = False
+        self.prompt_label = Label("", classes="prompt-mark", markup=False)
         self.input = PromptInput(select_on_focus=False)
         self.input.cursor_blink = False  # an idle screen sends nothing
 
     def compose(self):  # type: ignore[no-untyped-def]
-        yield self.mark
+        yield self.prompt_label
         yield self.input
 
     @property
     def is_open(self) -> bool:
-        return self._use is not None
+        return self._spec is not None
 
-    def open(self, use: PromptUse) -> None:
+    def open(self, spec: PromptSpec) -> None:
         """Show the prompt and focus it."""
-        self._use = use
-        self._place = len(use.history)
+        self._spec = spec
+        self._history_index = len(spec.history)
         self._reset_completion()
-        self.mark.update(use.mark)
-        self.input.value = use.value
-        self.input.cursor_position = len(use.value)
-        if use.selected:
+        self.prompt_label.update(spec.mark)
+        self.input.value = spec.value
+        self.input.cursor_position = len(spec.value)
+        if spec.selected:
             self.input.select_all()
         self.add_class("on")
         self.screen.set_focus(self.input)  # at once, because the next keys are for the prompt
 
     def close(self) -> None:
         """Hide the prompt."""
-        self._use = None
+        self._spec = None
         self.screen.set_focus(None)  # the next keys are not for the prompt
         self.remove_class("on")
-        self._hint("")
-        self._when_closed()
+        self._show_hint("")
+        self._close_callback()
 
     def paste(self, text: str) -> None:
-        is_command = self._use is not None and self._use.is_command
+        is_command = self._spec is not None and self._spec.is_command
         try:
-            taken = pasted_command(text) if is_command else clean_line(" ".join(text.splitlines()), LONGEST)
+            taken = (
+                normalise_pasted_command(text)
+                if is_command
+                else clean_line(" ".join(text.splitlines()), MAX_PASTE_CHARS)
+            )
         except ValueError as error:
-            self._hint(str(error), error=True)
+            self._show_hint(str(error), error=True)
             return
         self.input.replace(taken, *self.input.selection)
 
-    def key(self, key: str) -> bool:
+    def handle_special_key(self, key: str) -> bool:
         """Handle a key that is not text. Return False to leave it to the input."""
-        use = self._use
-        if use is None:
+        spec = self._spec
+        if spec is None:
             return False
         if key == "escape":
             self.close()
-            if use.cancel is not None:
-                use.cancel()
-        elif key == "tab" and use.complete is not None:
-            self._complete(use.complete)
-        elif key in ("up", "down") and use.history:
-            self._place = max(0, min(self._place + (-1 if key == "up" else 1), len(use.history)))
-            self._put(use.history[self._place] if self._place < len(use.history) else "")
+            if spec.cancel is not None:
+                spec.cancel()
+        elif key == "tab" and spec.complete is not None:
+            self._insert_next_completion(spec.complete)
+        elif key in ("up", "down") and spec.history:
+            self._history_index = max(0, min(self._history_index + (-1 if key == "up" else 1), len(spec.history)))
+            self._set_input_text(spec.history[self._history_index] if self._history_index < len(spec.history) else "")
         else:
             return key in ("tab", "shift+tab", "up", "down")
         return True
 
     def on_input_changed(self, event: Input.Changed) -> None:
         event.stop()
-        if self._completing:
-            self._completing = False
+        if self._is_inserting_completion:
+            self._is_inserting_completion = False
             return
         self._reset_completion()
-        if self._use is not None and self._use.change is not None:
-            self._hint(self._use.change(event.value), error=True)
-        elif self._use is not None:
-            self._offer(event.value)
+        if self._spec is not None and self._spec.change is not None:
+            self._show_hint(self._spec.change(event.value), error=True)
+        elif self._spec is not None:
+            self._show_completion_hint(event.value)
 
-    def _offer(self, text: str) -> None:
+    def _show_completion_hint(self, text: str) -> None:
         """Show what the text can become, before tab is pressed."""
-        use = self._use
-        found = use.complete(text)[:OFFERED] if use is not None and use.complete is not None and text.strip() else []
+        spec = self._spec
+        found = (
+            spec.complete(text)[:MAX_SHOWN_COMPLETIONS]
+            if spec is not None and spec.complete is not None and text.strip()
+            else []
+        )
         words = [candidate.rsplit(" ", 1)[-1] for candidate in found if candidate != text]
-        sentence = use.explain(text) if use is not None and use.explain is not None else ""
+        sentence = spec.explain(text) if spec is not None and spec.explain is not None else ""
         completions = f"tab: {'  '.join(words)}" if words else ""
-        self._hint(f"{sentence}  {completions}".strip())
+        self._show_hint(f"{sentence}  {completions}".strip())
 
     def on_input_submitted(self, event: Input.Submitted) -> None:
         event.stop()
-        use = self._use
-        if use is None:
+        spec = self._spec
+        if spec is None:
             return
-        problem = use.accept(event.value)
-        if self._use is not use:  # the command opened another prompt
+        problem = spec.accept(event.value)
+        if self._spec is not spec:  # the command opened another prompt
             return
         if problem:
-            self._hint(problem, error=True)
+            self._show_hint(problem, error=True)
         else:
             self.close()
 
-    def _complete(self, complete: Callable[[str], list[str]]) -> None:
-        if not self._candidates:
-            self._candidates = complete(self.input.value)
-            self._chosen = -1
-        if not self._candidates:
-            self._hint("nothing to complete")
+    def _insert_next_completion(self, complete: Callable[[str], list[str]]) -> None:
+        if not self._completions:
+            self._completions = complete(self.input.value)
+            self._completion_index = -1
+        if not self._completions:
+            self._show_hint("nothing to complete")
             return
-        self._chosen = (self._chosen + 1) % len(self._candidates)
-        chosen = self._candidates[self._chosen]
-        self._hint("  ".join(candidate.split(" ")[-1] for candidate in self._candidates[:OFFERED]))
+        self._completion_index = (self._completion_index + 1) % len(self._completions)
+        chosen = self._completions[self._completion_index]
+        self._show_hint("  ".join(candidate.split(" ")[-1] for candidate in self._completions[:MAX_SHOWN_COMPLETIONS]))
         if chosen != self.input.value:
-            self._completing = True
-            self._put(chosen)
-        if len(self._candidates) == 1:
-            self._candidates = []
+            self._is_inserting_completion = True
+            self._set_input_text(chosen)
+        if len(self._completions) == 1:
+            self._completions = []
 
-    def _put(self, text: str) -> None:
+    def _set_input_text(self, text: str) -> None:
         self.input.value = text
         self.input.cursor_position = len(text)
 
     def _reset_completion(self) -> None:
-        self._candidates = []
-        self._chosen = -1
+        self._completions = []
+        self._completion_index = -1
 
-    def _hint(self, text: str, *, error: bool = False) -> None:
-        self._hints.set_class(bool(text), "on")
-        self._hints.say([(f" {text}", "role-error" if error else "role-muted")] if text else [])
+    def _show_hint(self, text: str, *, error: bool = False) -> None:
+        self._hint_line.set_class(bool(text), "on")
+        self._hint_line.set_parts([(f" {text}", "role-error" if error else "role-muted")] if text else [])

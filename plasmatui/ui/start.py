@@ -1,5 +1,7 @@
-"""Prepare the process for the screen and open it. Textual reads the environment when it is imported, so it is set
-before."""
+"""Prepare the process for the screen and open it.
+
+Textual reads the environment when it is imported, so it is set before.
+"""
 
 from __future__ import annotations
 
@@ -32,9 +34,10 @@ def check_terminal() -> None:
         )
 
 
-def forget_stale_size() -> None:
-    """Remove COLUMNS and LINES from the environment. They override the terminal's real size and do not change on a
-    resize.
+def forget_stale_terminal_size() -> None:
+    """Remove COLUMNS and LINES from the environment.
+
+    They override the terminal's real size and do not change on a resize.
 
     Programs that use readline export them, so they often belong to another terminal. They stay if the terminal does not
     know its size, as on a serial line.
@@ -50,7 +53,7 @@ def forget_stale_size() -> None:
 
 def prepare_environment() -> None:
     """Set defaults that the user's own settings override."""
-    forget_stale_size()
+    forget_stale_terminal_size()
     os.environ.setdefault("TEXTUAL_FPS", "120")
     os.environ["TEXTUAL_DISABLE_KITTY_KEY"] = "1"  # no machine understands the keys of that protocol
     os.environ.setdefault("ESCDELAY", "50")
@@ -59,15 +62,15 @@ def prepare_environment() -> None:
         os.environ.setdefault("TEXTUAL_SMOOTH_SCROLL", "0")
 
 
-def only_ascii(environment: Mapping[str, str]) -> bool:
+def is_ascii_only_locale(environment: Mapping[str, str]) -> bool:
     """Return whether the locale's character set lacks our symbols: it is not UTF-8, or `LC_ALL` names none.
 
     `LANG=C` alone does not count, because it is the default of unconfigured hosts. Python uses UTF-8 there (PEP 538),
     and sets `LC_CTYPE` to C.UTF-8. But tmux and GNU screen believe such a locale, and replace our symbols.
     """
     if environment.get("TMUX") or environment.get("STY"):
-        own = environment.get("LC_CTYPE", "").removeprefix("C.UTF-8")
-        if (environment.get("LC_ALL") or own or environment.get("LANG") or "C") in ("C", "POSIX"):
+        ctype = environment.get("LC_CTYPE", "").removeprefix("C.UTF-8")
+        if (environment.get("LC_ALL") or ctype or environment.get("LANG") or "C") in ("C", "POSIX"):
             return not (environment.get("TMUX") and _tmux_sends_utf8())
     name = environment.get("LC_ALL") or environment.get("LC_CTYPE") or environment.get("LANG") or ""
     _, dot, charset = name.partition("@")[0].partition(".")

@@ -20,16 +20,28 @@ import plasmatui
 from plasmatui.paths import config_dir
 from plasmatui.text import shown
 
-DEFAULT = "dark"
-SIXTEEN = "ansi-16"
+DEFAULT_THEME = "dark"
+ANSI_16_THEME = "ansi-16"
 """Theme for terminals with sixteen colours, and for NO_COLOR: only with this kind of theme no colours are sent."""
 
-FIELDS = ("address", "path", "word", "number")
+LOG_FIELD_ROLES = ("address", "path", "word", "number")
 """Roles of the fields in log lines. They are quieter than the others, so that an error stands out."""
 
-ROLES = ("ok", "down", "unknown", "busy", "warning", "error", "muted", "mark", "write", "cursor", *FIELDS)
+COLOUR_ROLES = (
+    "ok",
+    "down",
+    "unknown",
+    "busy",
+    "warning",
+    "error",
+    "muted",
+    "mark",
+    "write",
+    "cursor",
+    *LOG_FIELD_ROLES,
+)
 
-_COLOURS = (
+_BASE_COLOUR_NAMES = (
     "primary",
     "secondary",
     "accent",
@@ -42,11 +54,11 @@ _COLOURS = (
     "panel",
     "boost",
 )
-_KEYS = frozenset(("name", "dark", "ansi", "colors", "roles"))
-_LONGEST = 64 * 1024
+_THEME_FILE_KEYS = frozenset(("name", "dark", "ansi", "colors", "roles"))
+_MAX_THEME_FILE_CHARS = 64 * 1024
 
-_LINE = re.compile(r'(  )?([a-z]+):(?: (?:"([ !#-\[\]-~]*)"|([a-z][a-z0-9_-]*)))?(?: +#[ -~]*)?')
-_NO_TEXT = frozenset(("yes", "no", "on", "off", "null"))
+_SIMPLE_YAML_LINE_RE = re.compile(r'(  )?([a-z]+):(?: (?:"([ !#-\[\]-~]*)"|([a-z][a-z0-9_-]*)))?(?: +#[ -~]*)?')
+_YAML_NON_STRING_WORDS = frozenset(("yes", "no", "on", "off", "null"))
 
 
 class ThemeError(ValueError):
@@ -61,35 +73,35 @@ class ThemeFile(msgspec.Struct, frozen=True):
     problems: tuple[str, ...] = ()
 
 
-def packaged_dir() -> Path:
+def packaged_themes_dir() -> Path:
     """Return the directory of the shipped themes: inside the installed package, or beside it in a checkout."""
     package = Path(plasmatui.__file__).parent
     inside = package / "themes"
     return inside if inside.is_dir() else package.parent / "themes"
 
 
-def user_dir() -> Path:
+def user_themes_dir() -> Path:
     return config_dir() / "themes"
 
 
-def few_colours() -> bool:
+def terminal_has_few_colours() -> bool:
     """Return whether the terminal has at most sixteen colours, according to `TERM` and `COLORTERM`."""
     console = Console(color_system=constants.COLOR_SYSTEM)  # type: ignore[arg-type]
     return console.color_system == "standard"
 
 
-def wanted(theme: str) -> str:
+def effective_theme_name(theme: str) -> str:
     """Return the name of the theme to use for the requested `theme`, "" for the default."""
     if os.environ.get("NO_COLOR"):
-        return SIXTEEN
-    return theme or (SIXTEEN if few_colours() else DEFAULT)
+        return ANSI_16_THEME
+    return theme or (ANSI_16_THEME if terminal_has_few_colours() else DEFAULT_THEME)
 
 
 def load_themes() -> tuple[dict[str, ThemeFile], list[str]]:
     """Return all themes by name, and the errors by file. The user's themes replace shipped ones of the same name."""
     found: dict[str, ThemeFile] = {}
     problems: list[str] = []
-    for directory in (packaged_dir(), user_dir()):
+    for directory in (packaged_themes_dir(), user_themes_dir()):
         for path in sorted((*directory.glob("*.yml"), *directory.glob("*.yaml"))):
             try:
                 loaded = read_theme(path)
@@ -109,18 +121,18 @@ def read_theme(path: Path) -> ThemeFile:
     """
     try:
         with path.open(encoding="utf-8") as file:
-            text = file.read(_LONGEST + 1)
-        if len(text) > _LONGEST:
-            raise ThemeError(f"{path}: longer than {_LONGEST} characters")
-        data = simple(text) or _any_yaml(path, text)
+            text = file.read(_MAX_THEME_FILE_CHARS + 1)
+        if len(text) > _MAX_THEME_FILE_CHARS:
+            raise ThemeError(f"{path}: longer than {_MAX_THEME_FILE_CHARS} characters")
+        data = parse_simple_yaml(text) or _parse_full_yaml(path, text)
     except (OSError, UnicodeDecodeError) as error:
         raise ThemeError(f"{path}: {error}") from error
     if not isinstance(data, dict):
         raise ThemeError(f"{path}: expected a mapping with name, colors and roles")
-    return _theme(path, data)
+    return _build_theme(path, data)
 
 
-def simple(text: str) -> dict[str, Any] | None:
+def parse_simple_yaml(text: str) -> dict[str, Any] | None:
     """Read a file that is written like the shipped themes, None if it is not.
 
     The screen starts faster without a YAML parser.
@@ -130,7 +142,7 @@ def simple(text: str) -> dict[str, Any] | None:
     for line in text.split("\n"):
         if not line or re.fullmatch(r"#[ -~]*", line):
             continue
-        match = _LINE.fullmatch(line)
+        match = _SIMPLE_YAML_LINE_RE.fullmatch(line)
         if match is None:
             return None
         indent, key, quoted, word = match.groups()
@@ -138,7 +150,7 @@ def simple(text: str) -> dict[str, Any] | None:
             inner = found
         elif inner is found:
             return None
-        if key in inner or word in _NO_TEXT or (indent and quoted is None and word is None):
+        if key in inner or word in _YAML_NON_STRING_WORDS or (indent and quoted is None and word is None):
             return None
         if quoted is None and word is None:
             inner = found[key] = {}
@@ -147,7 +159,7 @@ def simple(text: str) -> dict[str, Any] | None:
     return None if {} in found.values() else found
 
 
-def _any_yaml(path: Path, text: str) -> object:
+def _parse_full_yaml(path: Path, text: str) -> object:
     from plasmatui.inventory.text.plain import PlainError, read_plain
 
     try:
@@ -156,22 +168,22 @@ def _any_yaml(path: Path, text: str) -> object:
         raise ThemeError(f"{path}:{error.line}:{error.column}: invalid YAML: {error}") from error
 
 
-def _theme(path: Path, data: dict[Any, Any]) -> ThemeFile:
-    strange = sorted(shown(str(key)) for key in set(data) - _KEYS)
+def _build_theme(path: Path, data: dict[Any, Any]) -> ThemeFile:
+    unknown_keys = sorted(shown(str(key)) for key in set(data) - _THEME_FILE_KEYS)
     name = data.get("name", path.stem)
     if not isinstance(name, str) or not name.replace("-", "").replace("_", "").isalnum():
         raise ThemeError(f"{path}: name: expected letters, digits, - and _")
     for flag in ("dark", "ansi"):
         if not isinstance(data.get(flag, False), bool):
             raise ThemeError(f"{path}: {flag}: expected true or false")
-    colours, more = _colours(path, "colors", data.get("colors"), _COLOURS)
-    strange += more
+    colours, more_unknown = _parse_colours(path, "colors", data.get("colors"), _BASE_COLOUR_NAMES)
+    unknown_keys += more_unknown
     if "primary" not in colours:
         raise ThemeError(f"{path}: colors.primary is missing")
-    roles, more = _colours(path, "roles", data.get("roles", {}), ROLES)
-    strange += more
+    roles, more_unknown = _parse_colours(path, "roles", data.get("roles", {}), COLOUR_ROLES)
+    unknown_keys += more_unknown
     ansi = bool(data.get("ansi", False))
-    filled = _fill(roles, colours, ansi)
+    filled = _with_default_roles(roles, colours, ansi)
     variables: dict[str, str] = {}
     if ansi:  # what Textual's own styles expect of such a theme
         variables |= BUILTIN_THEMES["ansi-dark" if data.get("dark", True) else "ansi-light"].variables
@@ -194,11 +206,13 @@ def _theme(path: Path, data: dict[Any, Any]) -> ThemeFile:
         ansi=ansi,
         variables=variables,
     )
-    left_out = (f"{path}: this version does not know {', '.join(strange[:5])}; the rest is used",) if strange else ()
-    return ThemeFile(theme, filled, left_out)
+    problems = (
+        (f"{path}: this version does not know {', '.join(unknown_keys[:5])}; the rest is used",) if unknown_keys else ()
+    )
+    return ThemeFile(theme, filled, problems)
 
 
-def _fill(roles: dict[str, str], colours: dict[str, str], ansi: bool) -> dict[str, str]:
+def _with_default_roles(roles: dict[str, str], colours: dict[str, str], ansi: bool) -> dict[str, str]:
     primary = colours["primary"]
     grey = "ansi_default" if ansi else "#808080"
     defaults = {
@@ -212,11 +226,11 @@ def _fill(roles: dict[str, str], colours: dict[str, str], ansi: bool) -> dict[st
         "mark": colours.get("accent", primary),
         "write": colours.get("accent", primary),
         "cursor": colours.get("panel", primary),
-    } | dict.fromkeys(FIELDS, "ansi_default" if ansi else colours.get("foreground", primary))
+    } | dict.fromkeys(LOG_FIELD_ROLES, "ansi_default" if ansi else colours.get("foreground", primary))
     return defaults | roles
 
 
-def _colours(path: Path, key: str, value: object, names: tuple[str, ...]) -> tuple[dict[str, str], list[str]]:
+def _parse_colours(path: Path, key: str, value: object, names: tuple[str, ...]) -> tuple[dict[str, str], list[str]]:
     """Return the known colours, and the names of unknown ones."""
     if not isinstance(value, dict):
         raise ThemeError(f"{path}: {key}: expected colours by name: {', '.join(names)}")

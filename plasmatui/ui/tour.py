@@ -1,5 +1,8 @@
-"""Introduction on a simulated rack: machines boot, one of them fails, and a line says what to press next, up to an
-installation, a drain, an update and a rollback."""
+"""The guided tour on a simulated rack.
+
+Machines boot, one of them fails, and a line says what to press next, up to an installation, a drain, an update and a
+rollback.
+"""
 
 from __future__ import annotations
 
@@ -19,13 +22,13 @@ from plasmatui.model.words import BmcStatus, Health
 from plasmatui.report.lines import TextPart
 from plasmatui.report.operation import order_words
 from plasmatui.ui.lines import Line
-from plasmatui.ui.operations.node_lookup import at_work
+from plasmatui.ui.operations.node_lookup import active_operation_by_node
 
 if TYPE_CHECKING:
     from plasmatui.ui.nodes.view import NodesView
-    from plasmatui.ui.screens.host import Host
+    from plasmatui.ui.screens.host import MainScreenServices
 
-LAST = 45.0
+FINAL_HINT_SECONDS = 45.0
 """Seconds that the last line is shown."""
 
 LESSONS: Final = (
@@ -38,114 +41,141 @@ LESSONS: Final = (
 """After the boot: the orders that complete a lesson, the action that gives them, and the words for both."""
 
 
-class Tour:
-    """Does nothing if there are no nodes to boot (`TuiOptions.tour`). The last of them is set up to fail."""
+class GuidedTour:
+    """Runs the guided tour, if `TuiOptions.tour` has nodes to boot.
 
-    def __init__(self, main: Host) -> None:
+    The last of them is set up to fail.
+    """
+
+    def __init__(self, main: MainScreenServices) -> None:
         self._main = main
         self._nodes = main.context.options.tour
-        self._begun = 0.0
-        self._past = False
-        self._worker = ""
-        self._stopped = False
-        self._until = 0.0
-        self.line = Line(id="tour")
+        self._started_at = 0.0
+        self._has_visited_past = False
+        self._lesson_node = ""
+        self._has_boot_stopped = False
+        self._ends_at = 0.0
+        self.hint_line = Line(id="tour")
 
-    def look(self) -> None:
+    def update_hint(self) -> None:
         """Show the next step that fits the state of the rack."""
         if not self._nodes:
             return
         store = self._main.context.store
-        if not self._begun:
+        if not self._started_at:
             states = [store.states.get(name) for name in self._nodes]
             if not all(state is not None and state.bmc.status is BmcStatus.UP for state in states):
                 return
-            self._begun = store.clock()
-            self._main.spawn(self._boot(), "tour")
-        parts = self._parts()
-        self.line.set_class(bool(parts), "on")
-        self.line.say(parts)
+            self._started_at = store.clock()
+            self._main.spawn(self._start_boots(), "tour")
+        parts = self._hint_parts()
+        self.hint_line.set_class(bool(parts), "on")
+        self.hint_line.set_parts(parts)
 
-    async def _boot(self) -> None:
-        """Start two operations, so that the failed boot can be retried while the others go on."""
+    async def _start_boots(self) -> None:
+        """Start two operations, so that the failed boot can be retried while the others continue."""
         main = self._main
         view = cast("NodesView", await main.show_view("nodes"))
-        view.lead_to(self._nodes[-1])
+        view.auto_select_node(self._nodes[-1])
         for names in (self._nodes[-1:], self._nodes[:-1]):
             reply = await main.context.link.ask(wire.StartOrder(BootOrder(), names))
             assert isinstance(reply, wire.OperationReply)
 
-    def _parts(self) -> list[TextPart]:
-        context, last = self._main.context, self._nodes[-1]
-        store, first = context.store, context.keymap.first
+    def _hint_parts(self) -> list[TextPart]:
+        context, failing_node = self._main.context, self._nodes[-1]
+        store, first_key_of = context.store, context.keymap.first_key_of
         if store.past is not None:
-            self._past = True
-            return _line("Every view shows the rack as it was then.", (first("global.later"), "a minute later, or now"))
-        before = (first("global.earlier"), "rewind")
-        stage = store.state(last).stage
-        outcome = stage.outcome if stage is not None and stage.since >= self._begun else ""
-        self._stopped = self._stopped or outcome == "stopped"
-        if self._main.view.SCOPE not in ("nodes", "node"):  # the keys below mean something else there
-            return [] if self._until else _line("The tour continues in view 1.", (first("global.nodes"), "back"))
-        if not self._stopped:
-            return _line(f"{len(self._nodes)} machines are booting from the network. Watch {last}.")
-        if outcome == "stopped" and last not in at_work(store):
-            again = (first("nodes.retry"), "retry (kernel now published)")
-            return _line(f"{last} stopped.", again, (first("nodes.evidence"), "evidence"), before)
+            self._has_visited_past = True
+            return _text_with_key_hints(
+                "Every view shows the rack as it was then.", (first_key_of("global.later"), "a minute later, or now")
+            )
+        rewind_hint = (first_key_of("global.earlier"), "rewind")
+        stage = store.state_of(failing_node).stage
+        outcome = stage.outcome if stage is not None and stage.since >= self._started_at else ""
+        self._has_boot_stopped = self._has_boot_stopped or outcome == "stopped"
+        if self._main.view.KEY_SCOPE not in ("nodes", "node"):  # the keys below mean something else there
+            return (
+                []
+                if self._ends_at
+                else _text_with_key_hints("The tour continues in view 1.", (first_key_of("global.nodes"), "back"))
+            )
+        if not self._has_boot_stopped:
+            return _text_with_key_hints(
+                f"{len(self._nodes)} machines are booting from the network. Watch {failing_node}."
+            )
+        if outcome == "stopped" and failing_node not in active_operation_by_node(store):
+            retry_hint = (first_key_of("nodes.retry"), "retry (kernel now published)")
+            return _text_with_key_hints(
+                f"{failing_node} stopped.", retry_hint, (first_key_of("nodes.evidence"), "evidence"), rewind_hint
+            )
         if outcome == "stopped":
-            return _line(f"{last} stopped.", (first("nodes.evidence"), "evidence"), before)
-        if (work := at_work(store).get(last)) is not None and isinstance(work[0].order, BootOrder):
-            return _line(f"{last} is booting again.", before)
-        if lesson := self._lesson():
+            return _text_with_key_hints(
+                f"{failing_node} stopped.", (first_key_of("nodes.evidence"), "evidence"), rewind_hint
+            )
+        if (work := active_operation_by_node(store).get(failing_node)) is not None and isinstance(
+            work[0].order, BootOrder
+        ):
+            return _text_with_key_hints(f"{failing_node} is booting again.", rewind_hint)
+        if lesson := self._lesson_parts():
             return lesson
-        self._until = self._until or store.clock() + LAST
-        if store.clock() > self._until:
+        self._ends_at = self._ends_at or store.clock() + FINAL_HINT_SECONDS
+        if store.clock() > self._ends_at:
             self._nodes = ()
             return []
-        consoles, keys = (first("global.consoles"), "consoles"), (first("global.help"), "all keys")
-        return _line("The rack is yours.", *(() if self._past else (before,)), consoles, keys, (":docs", "first steps"))
+        consoles, keys = (first_key_of("global.consoles"), "consoles"), (first_key_of("global.help"), "all keys")
+        return _text_with_key_hints(
+            "The rack is yours.",
+            *(() if self._has_visited_past else (rewind_hint,)),
+            consoles,
+            keys,
+            (":docs", "first steps"),
+        )
 
-    def _lesson(self) -> list[TextPart]:
-        """Return the line of the first order that was not given yet or still runs, nothing after the last."""
+    def _lesson_parts(self) -> list[TextPart]:
+        """Return the line of the first operation that was not started yet or still runs, nothing after the last."""
         context = self._main.context
-        first, records = context.keymap.first, context.store.operations.values()
+        first_key_of, records = context.keymap.first_key_of, context.store.operations.values()
         for kinds, action, text, verb in LESSONS:
-            given = [each for each in records if isinstance(each.order, kinds) and each.begin >= self._begun]
+            started = [each for each in records if isinstance(each.order, kinds) and each.begin >= self._started_at]
             installs = kinds is LESSONS[0][0]
-            if given and kinds in (LESSONS[1][0], LESSONS[3][0]):  # the next lesson is about the node that was chosen
-                self._worker = next((row.node for row in given[-1].nodes), self._worker)
+            if started and kinds in (LESSONS[1][0], LESSONS[3][0]):  # the next lesson is about the node that was chosen
+                self._lesson_node = next((row.node for row in started[-1].nodes), self._lesson_node)
             # An installation goes on beside the other lessons, once the user has moved the cursor away from it.
-            watched = not self._worker and any(row.node == context.current for each in given for row in each.nodes)
-            if any(each.state.ended or (installs and not watched) for each in given):
+            watched = not self._lesson_node and any(
+                row.node == context.current for each in started for row in each.nodes
+            )
+            if any(each.state.ended or (installs and not watched) for each in started):
                 continue
-            if given:
-                text = f"The {order_words(given[0].order)} is in progress."
+            if started:
+                text = f"The {order_words(started[0].order)} is in progress."
                 if installs:
                     text = "Installing. Select another node to continue."
-                return _line(text, (first("global.operations"), "see progress"))
-            node = self._nodes[-1] if installs else self._choose_worker()
+                return _text_with_key_hints(text, (first_key_of("global.operations"), "see progress"))
+            node = self._nodes[-1] if installs else self._choose_lesson_node()
             if kinds is LESSONS[2][0]:
                 node = next((name for name, state in context.store.states.items() if state.is_drained), "")
             if not node:
                 continue
             if context.store.pending:
-                return _line("Planning in the background. The line below shows the progress.")
-            away = "" if context.targets() == (node,) else f" Select {node}."
-            return _line(f"{text.format(node)}{away}", (first(action), verb))
+                return _text_with_key_hints("Planning in the background. The line below shows the progress.")
+            select_hint = "" if context.selected_nodes() == (node,) else f" Select {node}."
+            return _text_with_key_hints(f"{text.format(node)}{select_hint}", (first_key_of(action), verb))
         return []
 
-    def _choose_worker(self) -> str:
+    def _choose_lesson_node(self) -> str:
         """Return a node that ran before the tour, so that it has VMs and an earlier system. Select it once."""
         store, view = self._main.context.store, cast("NodesView", self._main.view)
-        if not self._worker:
-            others = (name for name in store.nodes if name not in self._nodes and store.state(name).health is Health.OK)
-            self._worker = min(others, key=lambda name: store.nodes[name].voter, default="")
-            if view.SCOPE == "nodes" and self._main.context.current == self._nodes[-1]:
-                view.lead_to(self._worker)
-        return self._worker
+        if not self._lesson_node:
+            others = (
+                name for name in store.nodes if name not in self._nodes and store.state_of(name).health is Health.OK
+            )
+            self._lesson_node = min(others, key=lambda name: store.nodes[name].voter, default="")
+            if view.KEY_SCOPE == "nodes" and self._main.context.current == self._nodes[-1]:
+                view.auto_select_node(self._lesson_node)
+        return self._lesson_node
 
 
-def _line(text: str, *keys: tuple[str, str]) -> list[TextPart]:
+def _text_with_key_hints(text: str, *keys: tuple[str, str]) -> list[TextPart]:
     parts: list[TextPart] = [(f" {text} ", "bold")]
     for key, what in keys:
         parts += [(f"  {key}", "bold role-busy"), (f" {what} ", "")]

@@ -19,14 +19,14 @@ from plasmatui.report.lines import TextLine, TextPart, text_line
 from plasmatui.ui import themes
 from plasmatui.ui.commands.action import Action
 from plasmatui.ui.commands.actions import ACTIONS
-from plasmatui.ui.commands.keymap import Keymap, load_keymap, typed
+from plasmatui.ui.commands.keymap import Keymap, load_keymap, normalise_key_press
 from plasmatui.ui.lines import Line, LinesPane
 from plasmatui.ui.terminal.ascii_filter import AsciiFilter
-from plasmatui.ui.terminal.hangup import leave_on_signals
+from plasmatui.ui.terminal.hangup import exit_on_signals
 from plasmatui.ui.terminal.pacing import PacedApp, PacedScreen
 
 
-class Wish(StrEnum):
+class WelcomeChoice(StrEnum):
     """The user's choice."""
 
     SETUP = "setup"
@@ -36,76 +36,76 @@ class Wish(StrEnum):
 
 
 @dataclass(frozen=True)
-class Trouble:
+class StartupProblem:
     """Why the screen cannot open.
 
     Attributes:
         title: the problem in one line.
         lines: the paths that were searched, or each error with its location.
-        starter: path for a first inventory, None if a file exists.
+        starter_inventory_path: path for a first inventory, None if a file exists.
     """
 
     title: str
     lines: tuple[str, ...]
-    starter: Path | None = None
+    starter_inventory_path: Path | None = None
 
 
 class WelcomeScreen(PacedScreen[object]):
-    """See the module."""
+    """Shows why the main screen cannot open, and the keys that solve it."""
 
     AUTO_FOCUS = ""
 
-    def __init__(self, trouble: Trouble, keymap: Keymap, leave: Callable[[Wish], None]) -> None:
+    def __init__(self, problem: StartupProblem, keymap: Keymap, on_choice: Callable[[WelcomeChoice], None]) -> None:
         super().__init__(id="welcome")
-        self._trouble = trouble
+        self._problem = problem
         self._keymap = keymap
-        self._leave = leave
-        self._said: tuple[TextLine, ...] = ()
-        self._status = Line(id="status")
-        self._keys = Line(id="keys")
+        self._exit_with_choice = on_choice
+        self._error_lines: tuple[TextLine, ...] = ()
+        self._status_line = Line(id="status")
+        self._footer_line = Line(id="keys")
         self.pane = LinesPane(wrap=True)
 
     def compose(self) -> ComposeResult:
-        yield self._status
+        yield self._status_line
         yield self.pane
-        yield self._keys
+        yield self._footer_line
 
     def on_mount(self) -> None:
         self.pane.focus()
-        self._status.say([(" plasmatui  mission control for bare metal", "bold")])
+        self._status_line.set_parts([(" plasmatui  mission control for bare metal", "bold")])
         self._draw()
 
-    def _actions(self) -> list[Action]:
+    def _available_actions(self) -> list[Action]:
         """Return the available actions."""
-        hidden = ("start.setup", "start.write") if self._trouble.starter is None else ()
+        hidden = ("start.setup", "start.write") if self._problem.starter_inventory_path is None else ()
         return [a for a in ACTIONS if a.scope == "start" and a.call and a.id not in hidden]
 
     def _draw(self) -> None:
-        lines = [text_line(("", "")), text_line((f" {self._trouble.title}", "bold role-warning"))]
-        lines += [text_line((f"   {line}", "")) for line in self._trouble.lines]
+        lines = [text_line(("", "")), text_line((f" {self._problem.title}", "bold role-warning"))]
+        lines += [text_line((f"   {line}", "")) for line in self._problem.lines]
         lines.append(text_line(("", "")))
-        if self._said:
-            lines += [*self._said, text_line(("", ""))]
-        for action in self._actions():
-            key = self._keymap.first(action.id)
+        if self._error_lines:
+            lines += [*self._error_lines, text_line(("", ""))]
+        for action in self._available_actions():
+            key = self._keymap.first_key_of(action.id)
             lines.append(text_line((f"   {key:<6} ", "bold role-busy"), (action.title, "bold")))
             about = action.help
             if action.id == "start.write":
-                about = f"{self._trouble.starter}: {about}"
+                about = f"{self._problem.starter_inventory_path}: {about}"
             lines.append(text_line((f"          {about}", "role-muted")))
         self.pane.set_lines(lines)
         footer: list[TextPart] = []
-        for action in self._actions():
-            footer += [(f" {self._keymap.first(action.id)}", "bold role-busy"), (f" {action.footer} ", "")]
-        self._keys.say(footer)
+        for action in self._available_actions():
+            footer += [(f" {self._keymap.first_key_of(action.id)}", "bold role-busy"), (f" {action.footer} ", "")]
+        self._footer_line.set_parts(footer)
 
     async def on_key(self, event: events.Key) -> None:
-        key = typed(event.key, event.character)
-        action = self._keymap.find("start", key)
+        key = normalise_key_press(event.key, event.character)
+        action = self._keymap.find_action("start", key)
         scroll = {"down": 1, "up": -1, "pgdn": 10, "pgup": -10}
         if key in scroll:
             self.pane.scroll_relative(y=scroll[key], animate=False, force=True)
-        elif action is not None and action in self._actions():
+        elif action is not None and action in self._available_actions():
             await self.app.run_action(action.call, self)
         else:
             return
@@ -113,16 +113,16 @@ class WelcomeScreen(PacedScreen[object]):
         event.prevent_default()
 
     def action_setup(self) -> None:
-        self._leave(Wish.SETUP)
+        self._exit_with_choice(WelcomeChoice.SETUP)
 
     def action_sim(self) -> None:
-        self._leave(Wish.SIM)
+        self._exit_with_choice(WelcomeChoice.SIM)
 
     def action_again(self) -> None:
-        self._leave(Wish.AGAIN)
+        self._exit_with_choice(WelcomeChoice.AGAIN)
 
     def action_leave(self) -> None:
-        self._leave(Wish.LEAVE)
+        self._exit_with_choice(WelcomeChoice.LEAVE)
 
     def action_docs(self) -> None:
         from plasmatui.ui.screens.docs import DocsScreen
@@ -131,15 +131,17 @@ class WelcomeScreen(PacedScreen[object]):
 
     def action_write(self) -> None:
         """Write the example inventory. Never overwrite a file."""
-        assert self._trouble.starter is not None
+        assert self._problem.starter_inventory_path is not None
         try:
-            path = write_starter(self._trouble.starter)
+            path = write_starter(self._problem.starter_inventory_path)
         except (OSError, UnsafeDirectoryError) as error:
             why = error.strerror if isinstance(error, OSError) else str(error)
-            self._said = (text_line((f" Could not write {self._trouble.starter}: {why}", "bold role-error")),)
+            self._error_lines = (
+                text_line((f" Could not write {self._problem.starter_inventory_path}: {why}", "bold role-error")),
+            )
         else:
-            again = self._keymap.first("start.again")
-            self._trouble = Trouble(
+            again = self._keymap.first_key_of("start.again")
+            self._problem = StartupProblem(
                 f"A starter inventory was written to {path}",
                 (
                     "1. Edit it in another terminal: add your BMCs' addresses and user name.",
@@ -148,52 +150,54 @@ class WelcomeScreen(PacedScreen[object]):
                     f"   uses a password file, just press {again} to open the TUI and connect to the BMCs.",
                 ),
             )
-            self._said = ()
+            self._error_lines = ()
         self._draw()
 
 
-class WelcomeApp(PacedApp[Wish], inherit_bindings=False):
+class WelcomeApp(PacedApp[WelcomeChoice], inherit_bindings=False):
     """App that only has the welcome screen."""
 
     CSS_PATH: ClassVar[list[str]] = ["app.tcss"]  # type: ignore[assignment]
     ENABLE_COMMAND_PALETTE = False
     TITLE = "plasmatui"
 
-    def __init__(self, trouble: Trouble, *, theme: str = "", ascii_only: bool = False) -> None:
-        found, _ = themes.load_themes()
-        name = themes.wanted(theme)
-        name = name if name in found else themes.DEFAULT
-        super().__init__(ansi_color=True if name in found and found[name].theme.ansi else None)
-        self._trouble = trouble
-        self._ascii = ascii_only
-        for file in found.values():
+    def __init__(self, problem: StartupProblem, *, theme: str = "", ascii_only: bool = False) -> None:
+        theme_files, _ = themes.load_themes()
+        name = themes.effective_theme_name(theme)
+        name = name if name in theme_files else themes.DEFAULT_THEME
+        super().__init__(ansi_color=True if name in theme_files and theme_files[name].theme.ansi else None)
+        self._problem = problem
+        self._is_ascii_only = ascii_only
+        for file in theme_files.values():
             self.register_theme(file.theme)
-        self.theme = name if name in found else "textual-dark"
+        self.theme = name if name in theme_files else "textual-dark"
 
     def get_theme_variable_defaults(self) -> dict[str, str]:
-        return {f"role-{role}": "ansi_default" for role in themes.ROLES}
+        return {f"role-{role}": "ansi_default" for role in themes.COLOUR_ROLES}
 
     def get_line_filters(self) -> Sequence[LineFilter]:
         filters = super().get_line_filters()
-        return [*filters, AsciiFilter()] if self._ascii else filters
+        return [*filters, AsciiFilter()] if self._is_ascii_only else filters
 
     def get_default_screen(self) -> Screen[object]:
         keymap, _ = load_keymap()
-        return WelcomeScreen(self._trouble, keymap, self.exit)
+        return WelcomeScreen(self._problem, keymap, self.exit)
 
     def on_mount(self) -> None:
         if not self.is_headless:
-            leave_on_signals(lambda code: self.exit(Wish.LEAVE, code))
+            exit_on_signals(lambda code: self.exit(WelcomeChoice.LEAVE, code))
 
 
-def welcome(trouble: Trouble, *, theme: str = "", ascii_only: bool = False, mouse: bool = True) -> Wish:
+def run_welcome_screen(
+    problem: StartupProblem, *, theme: str = "", ascii_only: bool = False, mouse: bool = True
+) -> WelcomeChoice:
     """Show the screen on this terminal until the user has chosen.
 
     Raises:
         KeyboardInterrupt: a signal ended it.
     """
-    app = WelcomeApp(trouble, theme=theme, ascii_only=ascii_only)
-    wish = app.run(mouse=mouse)
+    app = WelcomeApp(problem, theme=theme, ascii_only=ascii_only)
+    choice = app.run(mouse=mouse)
     if app.return_code:
         raise KeyboardInterrupt
-    return wish or Wish.LEAVE
+    return choice or WelcomeChoice.LEAVE

@@ -12,63 +12,74 @@ from typing import Final, TypeVar
 
 from plasmatui.model.boot import Signal, SignalKind
 
-KEPT: Final = 2048
+MAX_REMEMBERED_CLIENTS: Final = 2048
 """Most cards and addresses that are remembered. The oldest are dropped, since anybody in the network can add more."""
 
-_OFFERS: Final = (SignalKind.DHCP_OFFER, SignalKind.DHCP_PROXY)
-_TFTP: Final = (SignalKind.TFTP_REQUEST, SignalKind.TFTP_DONE, SignalKind.TFTP_ERROR)
-_HTTP: Final = (SignalKind.HTTP_REQUEST, SignalKind.HTTP_PROGRESS)
-_FIRMWARE: Final = ("PXEClient", "HTTPClient")
+_OFFER_KINDS: Final = (SignalKind.DHCP_OFFER, SignalKind.DHCP_PROXY)
+_TFTP_KINDS: Final = (SignalKind.TFTP_REQUEST, SignalKind.TFTP_DONE, SignalKind.TFTP_ERROR)
+_HTTP_KINDS: Final = (SignalKind.HTTP_REQUEST, SignalKind.HTTP_PROGRESS)
+_FIRMWARE_VENDOR_PREFIXES: Final = ("PXEClient", "HTTPClient")
 
 T = TypeVar("T")
 
 
 @dataclass(frozen=True)
 class BootOffer:
-    """An offer to a card. `at`: Unix seconds. `to_ipxe`: the loader runs already, so only HTTP can follow."""
+    """A boot offer to a NIC, at Unix seconds `offered_at`.
+
+    `is_to_ipxe`: the loader runs already, so only HTTP can follow.
+    """
 
     mac: str
-    at: float
-    to_ipxe: bool
-    line: str
+    offered_at: float
+    is_to_ipxe: bool
+    log_line: str
 
 
-class BootOffers:
-    """The last offer to each card, and the last request from each address."""
+class BootOfferTracker:
+    """Keeps the last offer to each NIC, and the last request from each address."""
 
     def __init__(self) -> None:
-        self._offers: OrderedDict[str, BootOffer] = OrderedDict()
-        self._tftp: OrderedDict[str, float] = OrderedDict()
-        self._http: OrderedDict[str, float] = OrderedDict()
+        self._offer_by_mac: OrderedDict[str, BootOffer] = OrderedDict()
+        self._tftp_request_time_by_ip: OrderedDict[str, float] = OrderedDict()
+        self._http_request_time_by_ip: OrderedDict[str, float] = OrderedDict()
 
-    def hear(self, signal: Signal, heard: float) -> None:
+    def record_signal(self, signal: Signal, received_at: float) -> None:
         if signal.node:  # from a console
             return
-        at = signal.wall or heard
-        if signal.kind in _OFFERS and signal.vendor.startswith(_FIRMWARE):
-            _keep(self._offers, signal.mac, BootOffer(signal.mac, at, bool(signal.ipxe), signal.evidence.text))
-        elif signal.kind in _TFTP or signal.kind in _HTTP:
-            _keep(self._tftp if signal.kind in _TFTP else self._http, signal.ip, at)
+        at = signal.wall or received_at
+        if signal.kind in _OFFER_KINDS and signal.vendor.startswith(_FIRMWARE_VENDOR_PREFIXES):
+            _store_as_newest(
+                self._offer_by_mac, signal.mac, BootOffer(signal.mac, at, bool(signal.ipxe), signal.evidence.text)
+            )
+        elif signal.kind in _TFTP_KINDS or signal.kind in _HTTP_KINDS:
+            _store_as_newest(
+                self._tftp_request_time_by_ip if signal.kind in _TFTP_KINDS else self._http_request_time_by_ip,
+                signal.ip,
+                at,
+            )
 
-    def unfollowed(self, since: float, own_address: str) -> list[BootOffer]:
+    def offers_without_request(self, since: float, own_address: str) -> list[BootOffer]:
         """Return the offers since a time after which no machine at all has reached the servers, the newest first.
-        This host's own checks do not count, because they pass no firewall."""
-        tftp, http = (
+
+        This host's own checks do not count, because they pass no firewall.
+        """
+        last_tftp_at, last_http_at = (
             next((at for address, at in reversed(requests.items()) if address != own_address), 0.0)
-            for requests in (self._tftp, self._http)
+            for requests in (self._tftp_request_time_by_ip, self._http_request_time_by_ip)
         )
         found = []
-        for offer in reversed(self._offers.values()):
+        for offer in reversed(self._offer_by_mac.values()):
             # Logs may have whole seconds, so a request of the same second counts as later.
-            if offer.at < since or int(offer.at) <= http:
+            if offer.offered_at < since or int(offer.offered_at) <= last_http_at:
                 break
-            if offer.to_ipxe or int(offer.at) > tftp:
+            if offer.is_to_ipxe or int(offer.offered_at) > last_tftp_at:
                 found.append(offer)
         return found
 
 
-def _keep(newest_last: OrderedDict[str, T], key: str, value: T) -> None:
+def _store_as_newest(newest_last: OrderedDict[str, T], key: str, value: T) -> None:
     newest_last[key] = value
     newest_last.move_to_end(key)
-    if len(newest_last) > KEPT:
+    if len(newest_last) > MAX_REMEMBERED_CLIENTS:
         newest_last.popitem(last=False)

@@ -13,22 +13,22 @@ from typing import TYPE_CHECKING, Final
 if TYPE_CHECKING:
     from multiprocessing.connection import Connection
 
-Send = Callable[[bytes], None]
-Job = Callable[[Send], None]
+SendChunk = Callable[[bytes], None]
+ParallelJob = Callable[[SendChunk], None]
 """A function that sends its result in pieces, so that no process holds all of it at once. No piece may be empty."""
 
-CORES: Final = len(os.sched_getaffinity(0))
+CPU_COUNT: Final = len(os.sched_getaffinity(0))
 
 
 class JobError(Exception):
     """A process ended before its job was done. Run the job in this process to see the error."""
 
 
-def begin(job: Job) -> Iterator[bytes]:
+def start_job(job: ParallelJob) -> Iterator[bytes]:
     """Start a job in a new process and return its pieces as they come. Raises JobError."""
     context = get_context("fork")
     receive, send = context.Pipe(duplex=False)
-    process = context.Process(target=_do, args=(job, send), daemon=True)
+    process = context.Process(target=_run_in_child_process, args=(job, send), daemon=True)
     process.start()
     send.close()
 
@@ -48,16 +48,16 @@ def begin(job: Job) -> Iterator[bytes]:
     return pieces()
 
 
-def in_order(jobs: Iterable[Job | None]) -> Iterator[Iterator[bytes] | None]:
+def run_jobs_in_order(jobs: Iterable[ParallelJob | None]) -> Iterator[Iterator[bytes] | None]:
     """Yield the pieces of each job in order, None for no job. As many jobs run at once as there are cores."""
     waiting = iter(jobs)
-    running = deque(job and begin(job) for job in islice(waiting, CORES))
+    running = deque(job and start_job(job) for job in islice(waiting, CPU_COUNT))
     while running:
         yield running.popleft()
-        running.extend(job and begin(job) for job in islice(waiting, 1))
+        running.extend(job and start_job(job) for job in islice(waiting, 1))
 
 
-def _do(job: Job, send: Connection) -> None:
+def _run_in_child_process(job: ParallelJob, send: Connection) -> None:
     signal.signal(signal.SIGINT, signal.SIG_IGN)  # the parent process handles Ctrl-C and ends this one
     try:
         job(send.send_bytes)

@@ -1,77 +1,92 @@
-"""Lines of a boot that may explain its failure although no rule knows them: which lines good boots have too, and which
-few to show. `knowledge/suspicion.py` judges their words."""
+"""Rank the lines of a boot that may explain its failure although no rule knows them.
+
+Lines that good boots have too are dropped. `knowledge/suspicion.py` judges their words.
+"""
 
 from __future__ import annotations
 
 from collections.abc import Iterable, Sequence
 from typing import Final
 
-from plasmatui.knowledge.suspicion import ODD, Candidate, by_likelihood, is_survived, shape
+from plasmatui.knowledge.suspicion import (
+    WEIGHT_ODD,
+    CauseCandidate,
+    is_known_harmless,
+    rank_by_likelihood,
+    words_without_values,
+)
 from plasmatui.model.boot import Signal, SignalKind
 
-K = SignalKind
-
-LAST: Final = "last"
+CODE_LAST_LINE: Final = "last"
 """Code of the line after which a console fell silent. It says where the boot hangs, so it counts even if good boots
 have it."""
 
-BEFORE_PROMPT: Final = "before-prompt"
+CODE_BEFORE_PROMPT: Final = "before-prompt"
 """Code of the lines right before a prompt. They are shown with it, and are never ranked."""
 
-SHAPES_KEPT: Final = 8192
-_ENDS: Final = frozenset({K.REBOOT, K.POWER_OFF, K.PANIC, K.EMERGENCY})
+MAX_NORMAL_SHAPES: Final = 8192
+_BOOT_END_KINDS: Final = frozenset({SignalKind.REBOOT, SignalKind.POWER_OFF, SignalKind.PANIC, SignalKind.EMERGENCY})
 
 
-class NormalLines:
+class GoodBootLines:
     """The shapes of alarming lines in boots that came up, of any node. The oldest are forgotten first."""
 
     def __init__(self) -> None:
         self._shapes: dict[str, None] = {}
 
     def __contains__(self, signal: Signal) -> bool:
-        return shape(signal.evidence.text) in self._shapes
+        return words_without_values(signal.evidence.text) in self._shapes
 
     def add(self, signals: Iterable[Signal]) -> None:
         """Add lines of a good boot."""
         for signal in signals:
-            key = shape(signal.evidence.text)
+            key = words_without_values(signal.evidence.text)
             self._shapes.pop(key, None)
             self._shapes[key] = None
-        while len(self._shapes) > SHAPES_KEPT:
+        while len(self._shapes) > MAX_NORMAL_SHAPES:
             del self._shapes[next(iter(self._shapes))]
 
-    def add_console(self, signals: Iterable[Signal]) -> None:
+    def add_successful_boots(self, signals: Iterable[Signal]) -> None:
         """Add the lines of each boot on a console that reached its login."""
         lines: list[Signal] = []
         ran = False
         for signal in signals:
-            if signal.kind is K.SUSPECT:
+            if signal.kind is SignalKind.SUSPECT:
                 lines.append(signal)
-            elif signal.kind is K.LOGIN:
+            elif signal.kind is SignalKind.LOGIN:
                 self.add(lines)
                 lines = []
-            elif signal.kind in _ENDS or (signal.kind is K.FIRMWARE and ran):
+            elif signal.kind in _BOOT_END_KINDS or (signal.kind is SignalKind.FIRMWARE and ran):
                 lines = []  # that boot did not come up
-            ran = signal.kind is K.KERNEL or (ran and signal.kind is not K.FIRMWARE)
+            ran = signal.kind is SignalKind.KERNEL or (ran and signal.kind is not SignalKind.FIRMWARE)
 
 
-def ranked(suspects: Sequence[tuple[int, Signal]], progress: int, normal: NormalLines) -> list[Signal]:
+def rank_suspects(
+    suspects: Sequence[tuple[int, Signal]], last_progress_order: int, normal_lines: GoodBootLines
+) -> list[Signal]:
     """Return the lines that good boots do not have and that are not known to be harmless, the most suspicious first.
 
     Args:
-        suspects: each with the order of the last signal before it. progress: order of the last sign of progress.
+        suspects: each with the order of the last signal before it. last_progress_order: order of the last sign of
+            progress.
     """
     unusual = [
         (order, line)
         for order, line in suspects
-        if line.code == LAST or not (line.code == BEFORE_PROMPT or line in normal or is_survived(line.evidence.text))
+        if line.code == CODE_LAST_LINE
+        or not (line.code == CODE_BEFORE_PROMPT or line in normal_lines or is_known_harmless(line.evidence.text))
     ]
     # The records of an event log have numbers of their own, and count as near the end.
     console = unusual[0][1].evidence.file if unusual else ""
     end = max((line.evidence.line for _, line in unusual if line.evidence.file == console), default=0)
     candidates = [
-        Candidate(each.text, each.line if each.file == console else end, line.status or ODD, order < progress)
+        CauseCandidate(
+            each.text,
+            each.line if each.file == console else end,
+            line.status or WEIGHT_ODD,
+            order < last_progress_order,
+        )
         for order, line in unusual
         for each in (line.evidence,)
     ]
-    return [unusual[index][1] for index in by_likelihood(candidates)]
+    return [unusual[index][1] for index in rank_by_likelihood(candidates)]

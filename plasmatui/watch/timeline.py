@@ -11,31 +11,37 @@ from itertools import takewhile
 from plasmatui.model.boot import BootTimeline, Signal, SignalKind, UnknownClient
 from plasmatui.model.facts import Identity as IdentityReading
 from plasmatui.model.words import Severity, Stage
-from plasmatui.watch.boots import is_interrupted_download, is_late, is_old_panic, starts_boot
+from plasmatui.watch.boots import belongs_to_previous_boot, is_interrupted_download, is_old_panic, starts_new_boot
 from plasmatui.watch.console.rulebook import Rulebook, shipped_rules
-from plasmatui.watch.dead_end import has_crashed, is_dead_end, is_halted, nothing_boots, resets_itself
+from plasmatui.watch.dead_end import found_no_boot_device, has_crashed, is_dead_end, is_halted, resets_itself
 from plasmatui.watch.facts import BootFacts
-from plasmatui.watch.identity import Identity, NodeIdentity
-from plasmatui.watch.rules.diagnosis import Case, diagnose
-from plasmatui.watch.rules.other_system import doubt_of
-from plasmatui.watch.servers import Servers
-from plasmatui.watch.stages import ORDER, Reading, spans_of
-from plasmatui.watch.suspects import NormalLines
+from plasmatui.watch.identity import NodeIdentity, NodeResolver
+from plasmatui.watch.rules.diagnosis import BootCase, diagnose_boot
+from plasmatui.watch.rules.other_system import suspect_other_system
+from plasmatui.watch.servers import BootServerStates
+from plasmatui.watch.stages import INDEX_BY_STAGE, BootStages, to_stage_spans
+from plasmatui.watch.suspects import GoodBootLines
 
-HISTORY_KEPT = 8
+MAX_PAST_BOOTS = 8
 """Past boots that are kept per node."""
-QUIET = 10.0
+IDLE_AFTER_SECONDS = 10.0
 """After this many seconds of silence, open requests count as unanswered."""
 
-Usual = Callable[[str, Stage], float | None]
-_NOBODY: frozenset[str] = frozenset()
-_WAITS = SignalKind.CONSOLE_WAITS
-_ADDRESSED = (SignalKind.DHCP_ACK, SignalKind.PXE_ADDRESS, SignalKind.IPXE_ADDRESS, SignalKind.HTTP_REQUEST)
-_ENDS = (SignalKind.POWER_OFF, SignalKind.REBOOT, SignalKind.PANIC, SignalKind.NO_BOOT_DEVICE, SignalKind.IPXE_SHELL)
-_PAST_PROMPT = (SignalKind.KERNEL, SignalKind.STAGE2, SignalKind.LOGIN, SignalKind.EMERGENCY, *_ENDS)
+UsualStageSeconds = Callable[[str, Stage], float | None]
+_NO_NODES: frozenset[str] = frozenset()
+_CONSOLE_WAITS_KIND = SignalKind.CONSOLE_WAITS
+_KINDS_WITH_ADDRESS = (SignalKind.DHCP_ACK, SignalKind.PXE_ADDRESS, SignalKind.IPXE_ADDRESS, SignalKind.HTTP_REQUEST)
+_BOOT_END_KINDS = (
+    SignalKind.POWER_OFF,
+    SignalKind.REBOOT,
+    SignalKind.PANIC,
+    SignalKind.NO_BOOT_DEVICE,
+    SignalKind.IPXE_SHELL,
+)
+_PROMPT_CLOSING_KINDS = (SignalKind.KERNEL, SignalKind.STAGE2, SignalKind.LOGIN, SignalKind.EMERGENCY, *_BOOT_END_KINDS)
 
 
-class _Ended:
+class _PastBoot:
     """A past boot. Its properties are computed only when needed, to save time when a whole rack starts at once."""
 
     def __init__(self, node: str, facts: BootFacts) -> None:
@@ -43,280 +49,341 @@ class _Ended:
         self.facts = facts
 
     @cached_property
-    def installer_from_network(self) -> bool:
+    def is_network_installer_boot(self) -> bool:
         """Whether the boot started the installer from the network. Too many of these in a row are an install loop."""
-        if not self.facts.beside_logs:
+        if not self.facts.has_non_log_signals:
             return False  # servers' logs do not show a running installer
-        reading = Reading(self.node, self.facts)
-        if reading.disk:
+        stages = BootStages(self.node, self.facts)
+        if stages.is_disk_boot:
             return False  # its firmware has only tried the network first
-        installer = reading.reached is not None and ORDER[reading.reached] >= ORDER[Stage.INSTALLER_UP]
+        installer = (
+            stages.reached_stage is not None
+            and INDEX_BY_STAGE[stages.reached_stage] >= INDEX_BY_STAGE[Stage.INSTALLER_UP]
+        )
         return installer and any(
-            ORDER[Stage.DHCP_LOADER] <= ORDER[stage] <= ORDER[Stage.HTTP_INITRD] for stage in reading.spans
+            INDEX_BY_STAGE[Stage.DHCP_LOADER] <= INDEX_BY_STAGE[stage] <= INDEX_BY_STAGE[Stage.HTTP_INITRD]
+            for stage in stages.record_by_stage
         )
 
     @cached_property
-    def broke_off(self) -> Signal | None:
+    def last_signal_if_interrupted(self) -> Signal | None:
         """The last signal of a boot whose kernel ran but whose system did not come up before the machine restarted.
-        None for other boots, and if the machine was switched off."""
-        if not self.facts.beside_logs or self.facts.has(SignalKind.POWER_OFF) or self.facts.leaving:
+
+        None for other boots, and if the machine was switched off.
+        """
+        if (
+            not self.facts.has_non_log_signals
+            or self.facts.has_any(SignalKind.POWER_OFF)
+            or self.facts.is_reboot_requested
+        ):
             return None
-        position = Reading(self.node, self.facts).position()
-        ran = ORDER[Stage.HTTP_KERNEL] if self.facts.has(SignalKind.REBOOT) else ORDER[Stage.KERNEL_START]
-        if not ran <= position < ORDER[Stage.INSTALLER_UP]:
+        position = BootStages(self.node, self.facts).reached_index()
+        ran = (
+            INDEX_BY_STAGE[Stage.HTTP_KERNEL]
+            if self.facts.has_any(SignalKind.REBOOT)
+            else INDEX_BY_STAGE[Stage.KERNEL_START]
+        )
+        if not ran <= position < INDEX_BY_STAGE[Stage.INSTALLER_UP]:
             return None  # with `quiet`, a kernel may print only that it restarts
-        last = max(self.facts.marks.values(), key=lambda m: (m.kind in _ENDS, m.last_order))
+        last = max(self.facts.signal_groups.values(), key=lambda m: (m.kind in _BOOT_END_KINDS, m.last_order))
         return last.last
 
 
-class _Track:
+class _NodeBoots:
     """The boots of one node: the current one, and past ones with the latest last."""
 
     def __init__(self) -> None:
         self.current = BootFacts(1)
-        self.ended: deque[_Ended] = deque(maxlen=HISTORY_KEPT)
+        self.past_boots: deque[_PastBoot] = deque(maxlen=MAX_PAST_BOOTS)
 
     @property
     def previous(self) -> BootFacts | None:
         """The previous boot, to which late lines may belong."""
-        return self.ended[-1].facts if self.ended else None
+        return self.past_boots[-1].facts if self.past_boots else None
 
-    def network_boots(self, number: int) -> int:
-        """Count the boots in a row before boot `number` that started the installer from the network and restarted by
-        themselves. After a power-off, the next boot is intended and does not count."""
+    def count_installer_boots_before(self, boot_number: int) -> int:
+        """Count the boots in a row before this one that started the installer from the network.
+
+        They must have restarted by themselves. After a power-off, the next boot is intended and does not count.
+        """
         count = 0
-        for ended in reversed(self.ended):
-            if ended.facts.number >= number:
+        for past_boot in reversed(self.past_boots):
+            if past_boot.facts.boot_number >= boot_number:
                 continue
-            if not ended.installer_from_network or ended.facts.has(SignalKind.POWER_OFF):
+            if not past_boot.is_network_installer_boot or past_boot.facts.has_any(SignalKind.POWER_OFF):
                 break
             count += 1
         return count
 
-    def restarts(self, number: int) -> tuple[Signal, ...]:
-        """Return the last signal of each boot in a row before boot `number` that broke off with the kernel running,
-        the latest first."""
-        before = [ended for ended in reversed(self.ended) if ended.facts.number < number]
-        return tuple(each for each in takewhile(bool, (ended.broke_off for ended in before)) if each is not None)
+    def interrupted_boots_before(self, boot_number: int) -> tuple[Signal, ...]:
+        """Return the last signal of each interrupted boot in a row before this one, the latest first.
+
+        A boot counts if it was interrupted with the kernel running.
+        """
+        before = [past_boot for past_boot in reversed(self.past_boots) if past_boot.facts.boot_number < boot_number]
+        return tuple(
+            each
+            for each in takewhile(bool, (past_boot.last_signal_if_interrupted for past_boot in before))
+            if each is not None
+        )
 
 
-class Correlator:
-    """Builds the boot timelines of all nodes. `usual` returns the seconds that a stage usually takes. `servers` is
+class BootTimelineBuilder:
+    """Builds the boot timelines of all nodes.
+
+    `usual_stage_seconds` returns the seconds that a stage usually takes. `servers` is
     set in a replay, where all logs are already read; else the state of the servers is learned from the signals.
 
-    `feed` takes constant time; memory is bounded per node and in total. `timeline` does the interpretation, so call it
-    only for nodes that changed.
+    `feed` takes constant time; memory is bounded per node and in total. `current_timeline` does the interpretation, so
+    call it only for nodes that changed.
 
     Attributes:
-        normal: alarming lines of good boots. rules: returns the rules that the consoles were read with.
-        last_login: returns a node's `Case.last_login`.
+        normal_lines: alarming lines of good boots. get_rulebook: returns the rules that the consoles were read with.
+        last_login: returns a node's `BootCase.last_login`.
         clock: returns the present in Unix seconds. In a replay, every line is of the past.
     """
 
     def __init__(
-        self, nodes: Iterable[NodeIdentity], usual: Usual | None = None, servers: Servers | None = None
+        self,
+        nodes: Iterable[NodeIdentity],
+        usual_stage_seconds: UsualStageSeconds | None = None,
+        servers: BootServerStates | None = None,
     ) -> None:
-        self.normal = NormalLines()
-        self.rules: Callable[[], Rulebook] = shipped_rules
+        self.normal_lines = GoodBootLines()
+        self.get_rulebook: Callable[[], Rulebook] = shipped_rules
         self.last_login: Callable[[str], IdentityReading | None] = lambda _: None
         self.clock: Callable[[], float] = lambda: math.inf
-        self._identity = Identity(nodes)
-        self._usual = usual
-        self._servers = servers or Servers()
-        self._learns = servers is None
-        self._tracks: dict[str, _Track] = {}
-        self._quiet: set[str] = set()
-        self._told: dict[str, tuple[str, ...]] = {}
+        self._resolver = NodeResolver(nodes)
+        self._usual_stage_seconds = usual_stage_seconds
+        self._servers = servers or BootServerStates()
+        self._is_live = servers is None
+        self._boots_by_node: dict[str, _NodeBoots] = {}
+        self._settled_nodes: set[str] = set()
+        self._reported_finding_ids: dict[str, tuple[str, ...]] = {}
 
     def feed(self, signal: Signal, now: float, node: str = "") -> frozenset[str]:
-        """Add a signal that arrived at `now` (Unix seconds). Return the nodes whose timeline changed. Pass `node` if
-        it is known."""
-        if self._learns:
-            self._servers.note(signal)
+        """Add a signal that arrived at `now` (Unix seconds).
+
+        Return the nodes whose timeline changed. Pass `node` if it is known.
+        """
+        if self._is_live:
+            self._servers.record_signal(signal)
         if node:
-            self._identity.learn(signal, node)
+            self._resolver.learn_addresses(signal, node)
         else:
-            node = self._identity.node_of(signal)
-        if node not in self._identity.nodes:
-            return _NOBODY
-        track = self._tracks.get(node)
-        if track is None:
-            track = self._tracks[node] = _Track()
-        facts = track.current
+            node = self._resolver.node_of(signal)
+        if node not in self._resolver.nodes:
+            return _NO_NODES
+        node_boots = self._boots_by_node.get(node)
+        if node_boots is None:
+            node_boots = self._boots_by_node[node] = _NodeBoots()
+        facts = node_boots.current
         if is_old_panic(facts, signal):
-            return _NOBODY
-        if starts_boot(facts, signal):
-            facts = self._next_boot(node, track, signal)
-        elif (previous := track.previous) is not None and (
-            is_late(facts, signal, self.clock()) or is_interrupted_download(previous, facts, signal)
+            return _NO_NODES
+        if starts_new_boot(facts, signal):
+            facts = self._begin_next_boot(node, node_boots, signal)
+        elif (previous := node_boots.previous) is not None and (
+            belongs_to_previous_boot(facts, signal, self.clock()) or is_interrupted_download(previous, facts, signal)
         ):
             facts = previous
-        if signal.wall is not None and signal.wall - now > facts.skew:
-            facts.skew, facts.skew_line = signal.wall - now, signal
-        if self._learns and signal.kind is SignalKind.LOGIN and not facts.has(SignalKind.LOGIN, SignalKind.EMERGENCY):
-            self.normal.add(line for _, line in facts.suspects)
-        if _leaves_network(facts, signal):
-            facts.error_before_loader = self._read(node, track, facts, now, at_end=False).error
+        if signal.wall is not None and signal.wall - now > facts.clock_skew_seconds:
+            facts.clock_skew_seconds, facts.skewed_signal = signal.wall - now, signal
+        if (
+            self._is_live
+            and signal.kind is SignalKind.LOGIN
+            and not facts.has_any(SignalKind.LOGIN, SignalKind.EMERGENCY)
+        ):
+            self.normal_lines.add(line for _, line in facts.suspects)
+        if _leaves_network_boot(facts, signal):
+            facts.error_before_loader = self._build_timeline(node, node_boots, facts, now, is_final=False).error
         changed = facts.record(signal, now)
-        self._quiet.discard(node)
-        return frozenset((node,)) if changed else _NOBODY
+        self._settled_nodes.discard(node)
+        return frozenset((node,)) if changed else _NO_NODES
 
-    def timeline(self, node: str, now: float | None = None, *, at_end: bool = False) -> BootTimeline | None:
-        """Return the current boot of a node, or None if it has no signals. `at_end`: no more signals will come."""
-        track = self._tracks.get(node)
-        if track is None or not (track.current.order or (at_end and track.current.suspects)):
+    def current_timeline(self, node: str, now: float | None = None, *, is_final: bool = False) -> BootTimeline | None:
+        """Return the current boot of a node, or None if it has no signals. `is_final`: no more signals will come."""
+        node_boots = self._boots_by_node.get(node)
+        if node_boots is None or not (node_boots.current.latest_order or (is_final and node_boots.current.suspects)):
             return None
-        return self._read(node, track, track.current, now, at_end=at_end)
+        return self._build_timeline(node, node_boots, node_boots.current, now, is_final=is_final)
 
-    def number(self, node: str) -> int:
-        """Return the number of the boot that `timeline` would return, without interpreting it; 0 for none."""
-        track = self._tracks.get(node)
-        return track.current.number if track is not None and track.current.order else 0
+    def boot_number_of(self, node: str) -> int:
+        """Return the number of the boot that `current_timeline` would return, without interpreting it; 0 for none."""
+        node_boots = self._boots_by_node.get(node)
+        return node_boots.current.boot_number if node_boots is not None and node_boots.current.latest_order else 0
 
-    def history(self, node: str, after: int = 0) -> tuple[BootTimeline, ...]:
-        """Return the past boots after boot number `after`, the latest last."""
-        track = self._tracks.get(node)
-        if track is None:
+    def past_timelines(self, node: str, after_boot_number: int = 0) -> tuple[BootTimeline, ...]:
+        """Return the past boots after boot number `after_boot_number`, the latest last."""
+        node_boots = self._boots_by_node.get(node)
+        if node_boots is None:
             return ()
         return tuple(
-            self._read(node, track, ended.facts, None, at_end=True)
-            for ended in track.ended
-            if ended.facts.number > after
+            self._build_timeline(node, node_boots, ended.facts, None, is_final=True)
+            for ended in node_boots.past_boots
+            if ended.facts.boot_number > after_boot_number
         )
 
     def replace_nodes(self, nodes: Iterable[NodeIdentity]) -> None:
-        """Go on with another list of nodes. The boots of those that stay do not change."""
-        former, self._identity = self._identity, Identity(nodes)
-        self._identity.take_over(former)
-        for node in former.nodes.keys() - self._identity.nodes.keys():
+        """Continue with another list of nodes. The boots of those that stay do not change."""
+        former, self._resolver = self._resolver, NodeResolver(nodes)
+        self._resolver.inherit_from(former)
+        for node in former.nodes.keys() - self._resolver.nodes.keys():
             self.forget(node)
 
     def forget(self, node: str) -> None:
         """Free the memory for a node's boots."""
-        self._tracks.pop(node, None)
+        self._boots_by_node.pop(node, None)
 
-    def tick(self, now: float) -> frozenset[str]:
-        """Check nodes that fell silent. Return those whose findings changed only because time passed. Call this
-        about once a second."""
+    def check_idle_nodes(self, now: float) -> frozenset[str]:
+        """Check nodes without recent signals, and return those whose findings changed as time passed.
+
+        Call this about once a second.
+        """
         changed: set[str] = set()
-        for node, track in self._tracks.items():
-            if node in self._quiet or now - track.current.heard_at < QUIET:
+        for node, node_boots in self._boots_by_node.items():
+            if node in self._settled_nodes or now - node_boots.current.last_received_at < IDLE_AFTER_SECONDS:
                 continue
-            timeline = self._read(node, track, track.current, now, at_end=False)
+            timeline = self._build_timeline(node, node_boots, node_boots.current, now, is_final=False)
             ids = tuple(finding.id for finding in timeline.findings)
-            if self._told.get(node) != ids:
-                self._told[node] = ids
+            if self._reported_finding_ids.get(node) != ids:
+                self._reported_finding_ids[node] = ids
                 changed.add(node)
             if timeline.outcome != "running":
-                self._quiet.add(node)  # its findings no longer change with time alone
+                self._settled_nodes.add(node)  # its findings no longer change with time alone
         return frozenset(changed)
 
     def serial_ports(self, node: str) -> frozenset[str]:
         """Names of serial ports that the node's console showed as its own in its current boot."""
-        track = self._tracks.get(node)
-        return frozenset(track.current.serial_ports) if track is not None else frozenset()
+        node_boots = self._boots_by_node.get(node)
+        return frozenset(node_boots.current.serial_ports) if node_boots is not None else frozenset()
 
     def host_keys(self, node: str) -> frozenset[str]:
         """Fingerprints of SSH host keys that the node's console showed in its current boot."""
-        track = self._tracks.get(node)
-        return frozenset(track.current.host_keys) if track is not None else frozenset()
+        node_boots = self._boots_by_node.get(node)
+        return frozenset(node_boots.current.host_keys) if node_boots is not None else frozenset()
 
-    def address(self, node: str) -> str:
+    def last_address_of(self, node: str) -> str:
         """Return the IPv4 address that the node had last in its current boot, "" if none was seen."""
-        track = self._tracks.get(node)
-        marks = [mark for mark in track.current.find(*_ADDRESSED) if "." in mark.last.ip] if track is not None else []
-        return max(marks, key=lambda mark: mark.last_order).last.ip if marks else ""
+        node_boots = self._boots_by_node.get(node)
+        groups = (
+            [group for group in node_boots.current.groups_of(*_KINDS_WITH_ADDRESS) if "." in group.last.ip]
+            if node_boots is not None
+            else []
+        )
+        return max(groups, key=lambda group: group.last_order).last.ip if groups else ""
 
     def unknown_clients(self) -> tuple[UnknownClient, ...]:
         """Return machines that sent requests but are not in the inventory."""
-        return self._identity.unknown_clients()
+        return self._resolver.unknown_clients()
 
-    def _next_boot(self, node: str, track: _Track, signal: Signal) -> BootFacts:
-        old = track.current
-        question = (
-            old.take_last_question() if signal.kind in (SignalKind.TFTP_REQUEST, SignalKind.HTTP_REQUEST) else None
+    def _begin_next_boot(self, node: str, node_boots: _NodeBoots, signal: Signal) -> BootFacts:
+        old = node_boots.current
+        moved_exchange = (
+            old.pop_exchange_of_next_boot()
+            if signal.kind in (SignalKind.TFTP_REQUEST, SignalKind.HTTP_REQUEST)
+            else None
         )
-        track.ended.append(_Ended(node, old))
-        track.current = BootFacts(old.number + 1)
-        track.current.expected = old.expected
-        if old.ended:  # what the firmware printed before its first known line
-            end = max(mark.last_order for mark in old.find(*_ENDS))
-            while old.suspects and old.suspects[-1][0] >= end and old.has(SignalKind.REBOOT, SignalKind.POWER_OFF):
-                track.current.suspects.appendleft((0, old.suspects.pop()[1]))
-        if question is not None:
-            track.current.give_question(question)
-        return track.current
+        node_boots.past_boots.append(_PastBoot(node, old))
+        node_boots.current = BootFacts(old.boot_number + 1)
+        node_boots.current.expected_system = old.expected_system
+        if old.has_ended:  # what the firmware printed before its first known line
+            end = max(group.last_order for group in old.groups_of(*_BOOT_END_KINDS))
+            while old.suspects and old.suspects[-1][0] >= end and old.has_any(SignalKind.REBOOT, SignalKind.POWER_OFF):
+                node_boots.current.suspects.appendleft((0, old.suspects.pop()[1]))
+        if moved_exchange is not None:
+            node_boots.current.adopt_exchange(moved_exchange)
+        return node_boots.current
 
-    def _read(self, node: str, track: _Track, facts: BootFacts, now: float | None, *, at_end: bool) -> BootTimeline:
-        from plasmatui.watch.rules.order import RULES  # they are loaded with the first boot
+    def _build_timeline(
+        self, node: str, node_boots: _NodeBoots, facts: BootFacts, now: float | None, *, is_final: bool
+    ) -> BootTimeline:
+        from plasmatui.watch.rules.order import BOOT_RULES  # they are loaded with the first boot
 
-        reading = Reading(node, facts, self._servers.sizes)
-        waited = max(0.0, now - facts.heard_at) if now is not None and facts.heard_at else 0.0
-        case = Case(
-            reading,
-            at_end,
-            partial(track.network_boots, facts.number),
-            waited,
-            self._usual,
-            partial(track.restarts, facts.number),
-            self._identity.nodes[node].macs,
+        stages = BootStages(node, facts, self._servers.file_sizes)
+        idle_seconds = max(0.0, now - facts.last_received_at) if now is not None and facts.last_received_at else 0.0
+        case = BootCase(
+            stages,
+            is_final,
+            partial(node_boots.count_installer_boots_before, facts.boot_number),
+            idle_seconds,
+            self._usual_stage_seconds,
+            partial(node_boots.interrupted_boots_before, facts.boot_number),
+            self._resolver.nodes[node].macs,
             self._servers,
-            self.normal,
-            self.rules,
+            self.normal_lines,
+            self.get_rulebook,
             self.last_login(node),
         )
-        findings = diagnose(case, RULES)
-        prompt = _passphrase_prompt(case)
+        findings = diagnose_boot(case, BOOT_RULES)
+        prompt = _open_passphrase_prompt(case)
         return BootTimeline(
             node=node,
-            number=facts.number,
-            begin=facts.begin,
-            reached=reading.reached,
-            outcome=_outcome(case, findings_stop=any(f.severity is Severity.ERROR for f in findings), at_end=at_end),
-            stages=spans_of(reading, self._usual),
+            number=facts.boot_number,
+            begin=facts.began_at,
+            reached=stages.reached_stage,
+            outcome=_outcome_of(
+                case, has_error_finding=any(f.severity is Severity.ERROR for f in findings), is_final=is_final
+            ),
+            stages=to_stage_spans(stages, self._usual_stage_seconds),
             halted=is_halted(case),
             resets_itself=resets_itself(case),
             has_crashed=has_crashed(case),
             findings=findings,
-            nothing_boots=nothing_boots(case),
+            nothing_boots=found_no_boot_device(case),
             passphrase_prompt=prompt,
-            network_error=reading.network_error,
+            network_error=stages.network_error,
             dead_end=not prompt and is_dead_end(case, findings),
-            programs_seen=facts.has(SignalKind.INITRD, SignalKind.STAGE2, SignalKind.SYSTEMD),
+            programs_seen=facts.has_any(SignalKind.INITRD, SignalKind.STAGE2, SignalKind.SYSTEMD),
         )
 
 
-def _leaves_network(facts: BootFacts, signal: Signal) -> bool:
-    """Whether a boot that has tried the network goes on to a boot loader. The rules then excuse what went before."""
-    if signal.kind is not SignalKind.DISK_LOADER or facts.has(SignalKind.DISK_LOADER):
+def _leaves_network_boot(facts: BootFacts, signal: Signal) -> bool:
+    """Whether a boot that has tried the network continues with a boot loader.
+
+    The rules then excuse what went before.
+    """
+    if signal.kind is not SignalKind.DISK_LOADER or facts.has_any(SignalKind.DISK_LOADER):
         return False
-    return facts.has(SignalKind.PXE_START, SignalKind.IPXE_START)
+    return facts.has_any(SignalKind.PXE_START, SignalKind.IPXE_START)
 
 
-def _passphrase_prompt(case: Case) -> str:
-    """Return the prompt for a disk's passphrase if it is still open. An initrd goes on starting its network and sshd
-    meanwhile, so only what needs the disk, or ends the boot, closes it."""
-    prompts = [mark for mark in case.reading.facts.find(_WAITS) if mark.first.code == "passphrase"]
-    is_open = prompts and not case.reading.facts.ended and prompts[0].last_order > case.after(*_PAST_PROMPT)
+def _open_passphrase_prompt(case: BootCase) -> str:
+    """Return the prompt for a disk's passphrase if it is still open.
+
+    An initrd goes on starting its network and sshd meanwhile, so only what needs the disk, or ends the boot, closes it.
+    """
+    prompts = [group for group in case.stages.facts.groups_of(_CONSOLE_WAITS_KIND) if group.first.code == "passphrase"]
+    is_open = (
+        prompts
+        and not case.stages.facts.has_ended
+        and prompts[0].last_order > case.last_order_of(*_PROMPT_CLOSING_KINDS)
+    )
     return prompts[0].last.text if is_open else ""
 
 
-def _outcome(case: Case, *, findings_stop: bool, at_end: bool) -> str:
-    """Return the outcome of a boot. An installed system is healthy if it reached its login prompt without an error.
-    A boot without a visible end or an error counts as running."""
-    if findings_stop:
+def _outcome_of(case: BootCase, *, has_error_finding: bool, is_final: bool) -> str:
+    """Return the outcome of a boot.
+
+    An installed system is healthy if it reached its login prompt without an error. A boot without a visible end or an
+    error counts as running.
+    """
+    if has_error_finding:
         return "stopped"
-    reading = case.reading
-    done = {stage for stage, span in reading.spans.items() if span.done}
+    stages = case.stages
+    done = {stage for stage, span in stages.record_by_stage.items() if span.is_done}
     if Stage.FIRST_BOOT in done:
-        return "healthy" if doubt_of(case) is None else "running"
+        return "healthy" if suspect_other_system(case) is None else "running"
     if Stage.INSTALLER_UP in done or Stage.SSH_READY in done:
         return "installer-up"
-    facts = reading.facts
-    if reading.restarting:
+    facts = stages.facts
+    if stages.is_restarting_cleanly:
         return "running"
-    ends = facts.find(*_ENDS, *((_WAITS,) if at_end else ()))
-    if ends and ends[-1].last_order >= max((m.last_order for m in facts.marks.values() if m not in ends), default=0):
+    ends = facts.groups_of(*_BOOT_END_KINDS, *((_CONSOLE_WAITS_KIND,) if is_final else ()))
+    if ends and ends[-1].last_order >= max(
+        (m.last_order for m in facts.signal_groups.values() if m not in ends), default=0
+    ):
         return "stopped"
-    failed = at_end and any(not reading.overcome(m, Stage.TFTP_LOADER) for m in facts.find(SignalKind.PXE_ERROR))
-    return "stopped" if facts.ended or failed else "running"
+    failed = is_final and any(
+        not stages.has_overcome(m, Stage.TFTP_LOADER) for m in facts.groups_of(SignalKind.PXE_ERROR)
+    )
+    return "stopped" if facts.has_ended or failed else "running"

@@ -1,4 +1,4 @@
-"""Asks every cluster whether nodes may be out, together with those that are out already."""
+"""Ask every cluster whether nodes may go out of service, together with those that are out already."""
 
 from __future__ import annotations
 
@@ -14,18 +14,18 @@ from plasmatui.model.facts import WorkloadFacts
 from plasmatui.model.node import NodeState
 from plasmatui.model.step import Effect, Step
 from plasmatui.model.words import Power
-from plasmatui.workloads.registry import Cluster, Workloads
+from plasmatui.workloads.registry import ClusterWorkload, WorkloadRegistry
 from plasmatui.workloads.workload import WorkloadError, some
 
-NOTICE: Final = 60.0
+OUTAGE_DETECTION_SECONDS: Final = 60.0
 """Seconds until a cluster has noticed that a node is gone: Kubernetes waits 50 (node-monitor-grace-period), Ceph 20
 (osd_heartbeat_grace)."""
 
-FIRST: Final = 4
+MAX_NODES_CHECKED_IN_PLAN: Final = 4
 """Nodes of a rolling order that its plan asks about. Each is asked about again when its turn has come."""
 
 
-class Leaving(IntEnum):
+class WorkloadImpact(IntEnum):
     """What a disruptive step means for the work on a node."""
 
     STAYS = 0
@@ -35,141 +35,167 @@ class Leaving(IntEnum):
     DRAINED = 2
 
 
-_OF_A_SERVICE: Final = (Effect.STOPS_SERVICE, Effect.RELOADS_SERVICE, Effect.LEAVES_GROUP)
+_SINGLE_SERVICE_EFFECTS: Final = (Effect.STOPS_SERVICE, Effect.RELOADS_SERVICE, Effect.LEAVES_GROUP)
 
 
-def leaving(steps: Iterable[Step], inventory: Inventory) -> Leaving:
+def workload_impact_of(steps: Iterable[Step], inventory: Inventory) -> WorkloadImpact:
     """Return how the work leaves a node on which these disruptive steps run."""
 
-    def of(step: Step) -> Leaving:
+    def impact_of(step: Step) -> WorkloadImpact:
         service = inventory.services.get(step.service)
-        if step.effect in _OF_A_SERVICE and (service is None or service.kind not in CLUSTER_KINDS):
-            return Leaving.STAYS
-        return Leaving.DRAINED if step.effect is Effect.MOVES_WORK else Leaving.ABRUPTLY
+        if step.effect in _SINGLE_SERVICE_EFFECTS and (service is None or service.kind not in CLUSTER_KINDS):
+            return WorkloadImpact.STAYS
+        return WorkloadImpact.DRAINED if step.effect is Effect.MOVES_WORK else WorkloadImpact.ABRUPTLY
 
-    return max(map(of, steps), default=Leaving.STAYS)
+    return max(map(impact_of, steps), default=WorkloadImpact.STAYS)
 
 
 @dataclass(frozen=True)
-class Objection:
-    """Why clusters cannot spare nodes. `lasting`: as in `Blocker`. `services`: the names of these clusters."""
+class WorkloadObjection:
+    """Why clusters cannot spare nodes. `is_permanent`: as in `Blocker`. `services`: the names of these clusters."""
 
     text: str
-    lasting: bool
+    is_permanent: bool
     services: tuple[str, ...]
 
 
 @dataclass(frozen=True)
-class Objections:
+class WorkloadObjections:
     """What the clusters have against a plan.
 
     Attributes:
-        all: set if they refuse every node that they were asked about.
+        for_all_nodes: set if they refuse every node that they were asked about.
         notes: how each cluster stands.
     """
 
-    nodes: dict[str, Objection]
-    all: Objection | None = None
+    by_node: dict[str, WorkloadObjection]
+    for_all_nodes: WorkloadObjection | None = None
     notes: tuple[str, ...] = ()
 
 
 class WorkloadGuard:
-    """See the module. A cluster that cannot be asked refuses.
+    """Asks the clusters whether nodes may be disrupted. A cluster that cannot be asked refuses.
 
     Args:
-        idle: returns those of some nodes that certainly run nothing: they are off, or being installed.
+        find_idle_nodes: returns those of some nodes that certainly run nothing: they are off, or being installed.
     """
 
     def __init__(
         self,
-        workloads: Workloads,
-        states: Callable[[], Mapping[str, NodeState]],
-        idle: Callable[[frozenset[str]], Awaitable[frozenset[str]]],
+        workloads: WorkloadRegistry,
+        get_node_states: Callable[[], Mapping[str, NodeState]],
+        find_idle_nodes: Callable[[frozenset[str]], Awaitable[frozenset[str]]],
     ) -> None:
         self._workloads = workloads
-        self._states = states
-        self._idle = idle
-        self._disturbed: dict[str, tuple[float, object]] = {}
+        self._get_node_states = get_node_states
+        self._find_idle_nodes = find_idle_nodes
+        self._recently_disrupted: dict[str, tuple[float, object]] = {}
 
-    async def look(self, nodes: frozenset[str], how: Leaving, *, together: bool) -> Objections:
+    async def check_plan(
+        self, nodes: frozenset[str], impact: WorkloadImpact, *, all_at_once: bool
+    ) -> WorkloadObjections:
         """Return what the clusters have against a plan. Nodes that operations work on are waited for later."""
-        clusters = self._clusters(nodes) if how else []
+        clusters = self._clusters_of(nodes) if impact else []
         if not clusters:
-            return Objections({})
+            return WorkloadObjections({})
         members = frozenset(node for node in nodes if any(node in each.members for each in clusters))
-        sets = [members] if together else [frozenset((node,)) for node in sorted(members)[:FIRST]]
-        seen, found = await asyncio.gather(
-            asyncio.gather(*map(self._workloads.observe, clusters)),
-            asyncio.gather(*(self._blockers(each, frozenset(), how) for each in sets)),
+        sets = (
+            [members] if all_at_once else [frozenset((node,)) for node in sorted(members)[:MAX_NODES_CHECKED_IN_PLAN]]
         )
-        objections = zip(sets, map(_joined, found), strict=True)
+        facts_by_cluster, found = await asyncio.gather(
+            asyncio.gather(*map(self._workloads.read_facts_or_problem, clusters)),
+            asyncio.gather(*(self._collect_objections(each, frozenset(), impact) for each in sets)),
+        )
+        objections = zip(sets, map(_merge_objections, found), strict=True)
         refused = {node: objection for each, objection in objections if objection for node in sorted(each)}
-        whole = _joined([each for blockers in found for each in blockers]) if all(found) else None
-        return Objections(refused, whole, tuple(filter(None, map(_summary, seen))))
+        common_objection = _merge_objections([each for blockers in found for each in blockers]) if all(found) else None
+        return WorkloadObjections(
+            refused, common_objection, tuple(filter(None, map(_summarise_cluster, facts_by_cluster)))
+        )
 
-    async def enter(
-        self, node: str, away: frozenset[str], how: Leaving, *, override: bool, overridden: Collection[str] = ()
-    ) -> Objection | None:
-        """Return why a node must not be disturbed now, or None. `override`: no cluster is asked. `overridden`: these
-        are not."""
-        found = await self._blockers(frozenset((node,)), away, how, overridden) if how and not override else ()
-        if not found and how is Leaving.ABRUPTLY:
-            self._disturbed[node] = time.monotonic(), self._standing(node)
-        return _joined(found)
+    async def admit_disruption(
+        self,
+        node: str,
+        out_of_service: frozenset[str],
+        impact: WorkloadImpact,
+        *,
+        skip_all_checks: bool,
+        skipped_clusters: Collection[str] = (),
+    ) -> WorkloadObjection | None:
+        """Return why a node must not be disrupted now, or None.
 
-    def _clusters(self, nodes: frozenset[str]) -> list[Cluster]:
+        With `skip_all_checks`, no cluster is asked. Those in `skipped_clusters` are not.
+        """
+        found = (
+            await self._collect_objections(frozenset((node,)), out_of_service, impact, skipped_clusters)
+            if impact and not skip_all_checks
+            else ()
+        )
+        if not found and impact is WorkloadImpact.ABRUPTLY:
+            self._recently_disrupted[node] = time.monotonic(), self._registration_key(node)
+        return _merge_objections(found)
+
+    def _clusters_of(self, nodes: frozenset[str]) -> list[ClusterWorkload]:
         return [each for each in self._workloads.clusters() if any(node in each.members for node in nodes)]
 
-    async def _blockers(
-        self, nodes: frozenset[str], away: frozenset[str], how: Leaving, overridden: Collection[str] = ()
-    ) -> tuple[Objection, ...]:
-        if not self._clusters(nodes):
+    async def _collect_objections(
+        self,
+        nodes: frozenset[str],
+        out_of_service: frozenset[str],
+        impact: WorkloadImpact,
+        skipped_clusters: Collection[str] = (),
+    ) -> tuple[WorkloadObjection, ...]:
+        if not self._clusters_of(nodes):
             return ()
-        nodes -= await self._idle(nodes)
-        out = (away | self._unnoticed()) - nodes
+        nodes -= await self._find_idle_nodes(nodes)
+        out = (out_of_service | self._undetected_outages()) - nodes
 
-        async def ask(cluster: Cluster) -> Iterable[Objection]:
-            own = frozenset(node for node in nodes if node in cluster.members)
+        async def check_cluster(cluster: ClusterWorkload) -> Iterable[WorkloadObjection]:
+            member_nodes = frozenset(node for node in nodes if node in cluster.members)
             try:
-                found = await cluster.blockers(own, out, abrupt=how is Leaving.ABRUPTLY)
+                found = await cluster.find_blockers(member_nodes, out, is_abrupt=impact is WorkloadImpact.ABRUPTLY)
             except WorkloadError as error:
                 text = f"{error.message} ({error.remedy.removesuffix('.')})"
-                return (Objection(text, error.lasting, (cluster.name,)),)
-            return (Objection(f"{cluster.name}: {each.text}", each.lasting, (cluster.name,)) for each in found)
+                return (WorkloadObjection(text, error.is_permanent, (cluster.name,)),)
+            return (
+                WorkloadObjection(f"{cluster.name}: {each.text}", each.is_permanent, (cluster.name,)) for each in found
+            )
 
-        asked = (each for each in self._clusters(nodes) if each.name not in overridden)
-        return tuple(each for found in await asyncio.gather(*map(ask, asked)) for each in found)
+        asked = (each for each in self._clusters_of(nodes) if each.name not in skipped_clusters)
+        return tuple(each for found in await asyncio.gather(*map(check_cluster, asked)) for each in found)
 
-    def _unnoticed(self) -> frozenset[str]:
-        """Return the nodes that a cluster may still take for ready: they are off, or were disturbed a moment ago and
-        are not known to be back."""
-        since = time.monotonic() - NOTICE
-        self._disturbed = {
+    def _undetected_outages(self) -> frozenset[str]:
+        """Return the nodes that a cluster may still take for ready.
+
+        They are off, or were disrupted a moment ago and are not known to be back.
+        """
+        since = time.monotonic() - OUTAGE_DETECTION_SECONDS
+        self._recently_disrupted = {
             node: (at, standing)
-            for node, (at, standing) in self._disturbed.items()
-            if at > since and standing == self._standing(node)
+            for node, (at, standing) in self._recently_disrupted.items()
+            if at > since and standing == self._registration_key(node)
         }
-        off = (name for name, state in self._states().items() if state.power.value is Power.OFF)
-        return frozenset((*off, *self._disturbed))
+        off = (name for name, state in self._get_node_states().items() if state.power.value is Power.OFF)
+        return frozenset((*off, *self._recently_disrupted))
 
-    def _standing(self, node: str) -> object:
+    def _registration_key(self, node: str) -> object:
         """Return what changes when a node has registered after a boot, or was put back by its operation."""
-        state = self._states().get(node) or NodeState(node)
+        state = self._get_node_states().get(node) or NodeState(node)
         return tuple((each.boot, each.ours) for each in state.facts.workloads if each.ready is not None)
 
 
-def _joined(found: Collection[Objection]) -> Objection | None:
+def _merge_objections(found: Collection[WorkloadObjection]) -> WorkloadObjection | None:
     if not found:
         return None
     services = dict.fromkeys(name for each in found for name in each.services)
     texts = dict.fromkeys(each.text for each in found)
-    return Objection(some(texts, 2), any(each.lasting for each in found), tuple(services))
+    return WorkloadObjection(some(texts, 2), any(each.is_permanent for each in found), tuple(services))
 
 
-def _summary(found: Mapping[str, WorkloadFacts]) -> str:
+def _summarise_cluster(facts_by_node: Mapping[str, WorkloadFacts]) -> str:
     """Return how a cluster stands: "kubernetes: 2 of 3 nodes ready; n3 (NotReady)". "" if that is not known."""
-    if all(each.problem for each in found.values()):
+    if all(each.problem for each in facts_by_node.values()):
         return ""
-    odd = [f"{node} ({each.state})" for node, each in found.items() if not each.ready or each.cordoned]
-    counts = f"{sum(bool(each.ready) for each in found.values())} of {len(found)} nodes ready"
-    return f"{next(iter(found.values())).service}: {counts}" + (f"; {some(odd)}" if odd else "")
+    not_ready = [f"{node} ({each.state})" for node, each in facts_by_node.items() if not each.ready or each.cordoned]
+    counts = f"{sum(bool(each.ready) for each in facts_by_node.values())} of {len(facts_by_node)} nodes ready"
+    return f"{next(iter(facts_by_node.values())).service}: {counts}" + (f"; {some(not_ready)}" if not_ready else "")

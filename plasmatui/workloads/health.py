@@ -5,15 +5,17 @@ from __future__ import annotations
 from plasmatui.cluster.service_health import ServiceHealth
 from plasmatui.model.facts import WorkloadFacts
 from plasmatui.model.words import Health
-from plasmatui.workloads.workload import UNREADABLE
+from plasmatui.workloads.workload import WORKLOAD_UNREADABLE_ID
 
 
-def health_of(node: str, service: str, facts: WorkloadFacts | None, *, off: bool = False) -> ServiceHealth:
-    """Return the health. A cordon is no fault, and neither is a node that is `off` and therefore not ready."""
+def health_from_workload_facts(
+    node: str, service: str, facts: WorkloadFacts | None, *, is_powered_off: bool = False
+) -> ServiceHealth:
+    """Return the health. A cordon is no fault, and neither is a node that is off and therefore not ready."""
     if facts is None:
         return ServiceHealth(node, service, message="not asked yet")
     if facts.problem:
-        return ServiceHealth(node, service, message=facts.state, finding=UNREADABLE, remedy=facts.remedy)
-    if off:
-        return ServiceHealth(node, service, message=facts.state, finding="service-silent")
+        return ServiceHealth(node, service, message=facts.state, finding_id=WORKLOAD_UNREADABLE_ID, remedy=facts.remedy)
+    if is_powered_off:
+        return ServiceHealth(node, service, message=facts.state, finding_id="service-silent")
     return ServiceHealth(node, service, Health.OK if facts.ready else Health.FAILED, facts.state)

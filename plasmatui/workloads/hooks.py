@@ -1,5 +1,7 @@
-"""A site's own commands as a workload. Nothing can be observed: the node is empty when the command has succeeded, so
-`cordon` is the one that waits."""
+"""A site's own commands as a workload.
+
+Nothing can be observed: the node is empty when the command has succeeded, so `cordon` is the one that waits.
+"""
 
 from __future__ import annotations
 
@@ -13,14 +15,14 @@ from plasmatui.model.operation import Step
 from plasmatui.model.step import Effect, Phase
 from plasmatui.text import clean_line
 from plasmatui.trace import private
-from plasmatui.workloads.workload import Blocker, WorkloadError
+from plasmatui.workloads.workload import WorkloadBlocker, WorkloadError
 
-Run = Callable[[str, OwnCommand], Awaitable[None]]
+HookRunner = Callable[[str, OwnCommand], Awaitable[None]]
 """Runs a command to its end as the step with this id. It goes on when the engine restarts."""
 
-STEP_PREFIX: Final = "hook-"
+HOOK_STEP_PREFIX: Final = "hook-"
 
-_TEXTS: Final = {
+_STEP_TEXT_BY_HOOK: Final = {
     "drain": "Run your hook that takes the node out of service",
     "undrain": "Run your hook that brings the node back into service",
 }
@@ -38,61 +40,65 @@ def hooks_of(inventory: Inventory, node: str) -> dict[str, Mapping[str, OwnComma
     return found
 
 
-def label(service: str, hook: str) -> str:
+def inventory_key_of_hook(service: str, hook: str) -> str:
     """Return where a hook stands in the inventory."""
     return f"services.{service}.{hook}" if service else f"hooks.{hook}"
 
 
-class Hooks:
-    """One entry of `hooks_of`. See `Workload`."""
+class HookWorkload:
+    """Drains and undrains a node with the site's own commands: one entry of `hooks_of`."""
 
-    def __init__(self, inventory: Inventory, name: str, hooks: Mapping[str, OwnCommand], run: Run) -> None:
+    def __init__(self, inventory: Inventory, name: str, hooks: Mapping[str, OwnCommand], run: HookRunner) -> None:
         self.name = name
         self._nodes = inventory.nodes
-        self._hooks = {hook: hooks[hook] for hook in _TEXTS if hook in hooks}
-        self._run = run
+        self._hooks = {hook: hooks[hook] for hook in _STEP_TEXT_BY_HOOK if hook in hooks}
+        self._run_hook = run
 
-    def steps(self, node: str) -> tuple[Step | None, Step | None]:
-        return self._step("drain", node), self._step("undrain", node)
+    def drain_and_undrain_steps(self, node: str) -> tuple[Step | None, Step | None]:
+        return self._make_step("drain", node), self._make_step("undrain", node)
 
-    async def status(self, nodes: Collection[str] | None = None) -> Mapping[str, WorkloadFacts]:
+    async def read_facts(self, nodes: Collection[str] | None = None) -> Mapping[str, WorkloadFacts]:
         return {}
 
-    async def blockers(self, nodes: frozenset[str], out: frozenset[str], *, abrupt: bool) -> tuple[Blocker, ...]:
+    async def find_blockers(
+        self, nodes: frozenset[str], out_of_service: frozenset[str], *, is_abrupt: bool
+    ) -> tuple[WorkloadBlocker, ...]:
         return ()
 
     async def cordon(self, node: str) -> tuple[str, ...]:
         for hook in self._hooks:  # take no node out that could not come back
-            self._check(hook, node)
-        await self._run(self._id("drain"), self._hooks["drain"])
+            self._require_placeholder_values(hook, node)
+        await self._run_hook(self._step_id_of("drain"), self._hooks["drain"])
         return ()
 
     async def uncordon(self, node: str) -> tuple[str, ...]:
-        self._check("undrain", node)
-        await self._run(self._id("undrain"), self._hooks["undrain"])
+        self._require_placeholder_values("undrain", node)
+        await self._run_hook(self._step_id_of("undrain"), self._hooks["undrain"])
         return ()
 
-    def _id(self, hook: str) -> str:
-        return STEP_PREFIX + (f"{self.name}-{hook}" if self.name else hook)
+    def _step_id_of(self, hook: str) -> str:
+        return HOOK_STEP_PREFIX + (f"{self.name}-{hook}" if self.name else hook)
 
-    def _step(self, hook: str, node: str) -> Step | None:
-        own = self._hooks.get(hook)
-        if own is None:
+    def _make_step(self, hook: str, node: str) -> Step | None:
+        hook_command = self._hooks.get(hook)
+        if hook_command is None:
             return None
-        command = clean_line(private.command(placeholders.filled(own.command, self._nodes[node])))
-        out = hook == "drain"
+        command = clean_line(
+            private.format_private_command(placeholders.filled(hook_command.command, self._nodes[node]))
+        )
+        is_drain = hook == "drain"
         return Step(
-            self._id(hook),
-            _TEXTS[hook],
+            self._step_id_of(hook),
+            _STEP_TEXT_BY_HOOK[hook],
             command,
-            own.limit,
+            hook_command.limit,
             proof="it exits with status 0",
-            effect=Effect.MOVES_WORK if out else Effect.HARMLESS,
-            phase=Phase.DRAIN if out else Phase.UNDRAIN,
+            effect=Effect.MOVES_WORK if is_drain else Effect.HARMLESS,
+            phase=Phase.DRAIN if is_drain else Phase.UNDRAIN,
             repeatable=True,  # a hook that still runs is attached to
         )
 
-    def _check(self, hook: str, node: str) -> None:
+    def _require_placeholder_values(self, hook: str, node: str) -> None:
         words = self._hooks[hook].command
         if why := placeholders.missing(words, self._nodes[node]):
-            raise WorkloadError(f"{label(self.name, hook)}: {why}", id="inventory", lasting=True)
+            raise WorkloadError(f"{inventory_key_of_hook(self.name, hook)}: {why}", id="inventory", is_permanent=True)

@@ -10,99 +10,102 @@ from typing import Literal
 
 import msgspec
 
-MARK = "plasmatui/cordoned-by"
+CORDON_ANNOTATION = "plasmatui/cordoned-by"
 """Annotation of a node that we cordoned."""
 
-_NOTHING = msgspec.Raw(b"")
+_EMPTY_RAW_JSON = msgspec.Raw(b"")
 
 
-class _Object(msgspec.Struct, frozen=True, rename="camel", gc=False):
+class _ApiObject(msgspec.Struct, frozen=True, rename="camel", gc=False):
     pass
 
 
-class Condition(_Object, frozen=True):
+class KubernetesCondition(_ApiObject, frozen=True):
     type: str
     status: str
     reason: str = ""
 
 
-class Owner(_Object, frozen=True):
+class OwnerReference(_ApiObject, frozen=True):
     kind: str
     controller: bool = False
 
 
-class Metadata(_Object, frozen=True):
+class Metadata(_ApiObject, frozen=True):
     name: str
     namespace: str = ""
     uid: str = ""
     labels: dict[str, str] = {}
-    owner_references: tuple[Owner, ...] = ()
+    owner_references: tuple[OwnerReference, ...] = ()
     deletion_timestamp: str | None = None
 
 
-class Page(_Object, frozen=True):
+class ListMetadata(_ApiObject, frozen=True):
     next: str = msgspec.field(default="", name="continue")
 
 
-class Managed(_Object, frozen=True):
+class ManagedFieldsEntry(_ApiObject, frozen=True):
     """Which fields a client has set ("Field management" in the manual of server-side apply)."""
 
     manager: str = ""
-    fields_v1: msgspec.Raw = _NOTHING
+    fields_v1: msgspec.Raw = _EMPTY_RAW_JSON
 
 
-class Annotations(_Object, frozen=True):
-    mark: str = msgspec.field(default="", name=MARK)
+class Annotations(_ApiObject, frozen=True):
+    mark: str = msgspec.field(default="", name=CORDON_ANNOTATION)
 
 
-class NodeMetadata(_Object, frozen=True):
+class NodeMetadata(_ApiObject, frozen=True):
     name: str
     annotations: Annotations = Annotations()
-    managed_fields: tuple[Managed, ...] = ()
+    managed_fields: tuple[ManagedFieldsEntry, ...] = ()
 
 
-class Taint(_Object, frozen=True):
+class Taint(_ApiObject, frozen=True):
     effect: str = ""
 
 
-class NodeSpec(_Object, frozen=True):
+class NodeSpec(_ApiObject, frozen=True):
     unschedulable: bool = False
     taints: tuple[Taint, ...] = ()
 
 
-class Address(_Object, frozen=True):
+class NodeAddressEntry(_ApiObject, frozen=True):
     address: str
 
 
-class NodeInfo(_Object, frozen=True):
+class NodeInfo(_ApiObject, frozen=True):
     boot_id: str = msgspec.field(default="", name="bootID")
 
 
-class NodeStatus(_Object, frozen=True):
-    conditions: tuple[Condition, ...] = ()
-    addresses: tuple[Address, ...] = ()
+class KubernetesNodeStatus(_ApiObject, frozen=True):
+    conditions: tuple[KubernetesCondition, ...] = ()
+    addresses: tuple[NodeAddressEntry, ...] = ()
     node_info: NodeInfo = NodeInfo()
 
 
-class Node(_Object, frozen=True):
+class KubernetesNode(_ApiObject, frozen=True):
     metadata: NodeMetadata
     spec: NodeSpec
-    status: NodeStatus
+    status: KubernetesNodeStatus
 
     @property
-    def ready(self) -> bool:
+    def is_ready(self) -> bool:
         return _is_ready(self.status.conditions)
 
     @property
-    def takes_pods(self) -> bool:
+    def is_schedulable(self) -> bool:
         """Whether the scheduler puts ordinary pods on it."""
         tainted = any(taint.effect in ("NoSchedule", "NoExecute") for taint in self.spec.taints)
-        return self.ready and not self.spec.unschedulable and not tainted
+        return self.is_ready and not self.spec.unschedulable and not tainted
 
     @property
     def cordoned_by(self) -> str:
-        """The client that set `unschedulable`; "" if it is not set. The API server's own record comes first, because
-        our annotation outlives somebody's uncordon. Not every node has that record."""
+        """The client that set `unschedulable`; "" if it is not set.
+
+        The API server's own record comes first, because our annotation outlives somebody's uncordon. Not every node has
+        that record.
+        """
         if not self.spec.unschedulable:
             return ""
         owners = (
@@ -111,81 +114,81 @@ class Node(_Object, frozen=True):
         return next(owners, "") or self.metadata.annotations.mark or "somebody"
 
 
-class Volume(_Object, frozen=True):
-    empty_dir: msgspec.Raw = _NOTHING
+class Volume(_ApiObject, frozen=True):
+    empty_dir: msgspec.Raw = _EMPTY_RAW_JSON
 
 
-class PodSpec(_Object, frozen=True):
+class PodSpec(_ApiObject, frozen=True):
     node_name: str = ""
     volumes: tuple[Volume, ...] = ()
 
 
-class PodStatus(_Object, frozen=True):
+class PodStatus(_ApiObject, frozen=True):
     phase: str = ""
-    conditions: tuple[Condition, ...] = ()
+    conditions: tuple[KubernetesCondition, ...] = ()
 
 
-class Pod(_Object, frozen=True):
+class Pod(_ApiObject, frozen=True):
     metadata: Metadata
     spec: PodSpec
     status: PodStatus = PodStatus()
 
     @property
-    def name(self) -> str:
+    def qualified_name(self) -> str:
         return f"{self.metadata.namespace}/{self.metadata.name}"
 
     @property
-    def key(self) -> tuple[str, str]:
+    def unique_key(self) -> tuple[str, str]:
         """Differs for a StatefulSet's new pod of the same name."""
-        return self.name, self.metadata.uid
+        return self.qualified_name, self.metadata.uid
 
     @property
-    def controller(self) -> str:
+    def controller_kind(self) -> str:
         """The kind of its controller, "" for none. That of a static pod is "Node"."""
         return next((owner.kind for owner in self.metadata.owner_references if owner.controller), "")
 
     @property
-    def terminating(self) -> bool:
+    def is_terminating(self) -> bool:
         return self.metadata.deletion_timestamp is not None
 
     @property
-    def healthy(self) -> bool:
+    def is_healthy(self) -> bool:
         """Whether a budget counts it."""
-        return _is_ready(self.status.conditions) and not self.terminating
+        return _is_ready(self.status.conditions) and not self.is_terminating
 
     @property
     def has_local_data(self) -> bool:
         return any(len(volume.empty_dir) for volume in self.spec.volumes)
 
 
-class Requirement(_Object, frozen=True):
+class LabelRequirement(_ApiObject, frozen=True):
     key: str
     operator: Literal["In", "NotIn", "Exists", "DoesNotExist"]
     values: tuple[str, ...] = ()
 
-    def holds(self, labels: Mapping[str, str]) -> bool:
+    def matches_labels(self, labels: Mapping[str, str]) -> bool:
         found = labels.get(self.key) in self.values if self.operator in ("In", "NotIn") else self.key in labels
         return found == (self.operator in ("In", "Exists"))
 
 
-class Selector(_Object, frozen=True):
+class LabelSelector(_ApiObject, frozen=True):
     match_labels: dict[str, str] = {}
-    match_expressions: tuple[Requirement, ...] = ()
+    match_expressions: tuple[LabelRequirement, ...] = ()
 
 
-class BudgetSpec(_Object, frozen=True):
-    selector: Selector | None = None
+class BudgetSpec(_ApiObject, frozen=True):
+    selector: LabelSelector | None = None
     unhealthy_pod_eviction_policy: str = ""
 
 
-class BudgetStatus(_Object, frozen=True):
+class BudgetStatus(_ApiObject, frozen=True):
     disruptions_allowed: int
     current_healthy: int
     desired_healthy: int
 
 
-class Budget(_Object, frozen=True):
-    """A PodDisruptionBudget."""
+class PodDisruptionBudget(_ApiObject, frozen=True):
+    """A budget that limits how many of an application's pods may be evicted at once."""
 
     metadata: Metadata
     spec: BudgetSpec
@@ -198,17 +201,20 @@ class Budget(_Object, frozen=True):
             selector is not None
             and pod.metadata.namespace == self.metadata.namespace
             and selector.match_labels.items() <= labels.items()
-            and all(each.holds(labels) for each in selector.match_expressions)
+            and all(each.matches_labels(labels) for each in selector.match_expressions)
         )
 
-    def holds(self, pod: Pod) -> bool:
-        """Whether it forbids the eviction of one of its pods now. One that is not ready is held, too, while its
-        application lacks pods ("Unhealthy Pod Eviction Policy" in the manual)."""
+    def blocks_eviction(self, pod: Pod) -> bool:
+        """Whether it forbids the eviction of one of its pods now.
+
+        One that is not ready is held, too, while its application lacks pods ("Unhealthy Pod Eviction Policy" in the
+        manual).
+        """
         status = self.status
         if status.disruptions_allowed > 0:
             return False
         spare = status.current_healthy >= status.desired_healthy > 0
-        return pod.healthy or not (spare or self.spec.unhealthy_pod_eviction_policy == "AlwaysAllow")
+        return pod.is_healthy or not (spare or self.spec.unhealthy_pod_eviction_policy == "AlwaysAllow")
 
     def __str__(self) -> str:
         about, status = self.metadata, self.status
@@ -216,27 +222,27 @@ class Budget(_Object, frozen=True):
         return f"budget {about.namespace}/{about.name} ({counts})"
 
 
-class Name(_Object, frozen=True):
+class ObjectName(_ApiObject, frozen=True):
     name: str
     namespace: str = ""
 
 
-class Placement(_Object, frozen=True):
+class PodPlacement(_ApiObject, frozen=True):
     node_name: str = ""
 
 
-class Outline(_Object, frozen=True):
+class ObjectOutline(_ApiObject, frozen=True):
     """What says whom an object concerns, if the rest of it is not understood."""
 
-    metadata: Name
-    spec: Placement = Placement()
+    metadata: ObjectName
+    spec: PodPlacement = PodPlacement()
 
 
-class ObjectList(_Object, frozen=True):
+class ObjectList(_ApiObject, frozen=True):
     kind: Literal["NodeList", "PodList", "PodDisruptionBudgetList"]
     items: tuple[msgspec.Raw, ...]
-    metadata: Page = Page()
+    metadata: ListMetadata = ListMetadata()
 
 
-def _is_ready(conditions: tuple[Condition, ...]) -> bool:
+def _is_ready(conditions: tuple[KubernetesCondition, ...]) -> bool:
     return any(each.type == "Ready" and each.status == "True" for each in conditions)

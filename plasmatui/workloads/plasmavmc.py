@@ -15,8 +15,8 @@ from plasmatui.cluster import balancer, vms
 from plasmatui.cluster.clients import ClusterClients
 from plasmatui.cluster.errors import ServiceError
 from plasmatui.cluster.service_health import ServiceHealth
-from plasmatui.cluster.services import shown_stopped
-from plasmatui.cluster.vms import SERVICE, Migration, Move, Placement, Vm, VmList
+from plasmatui.cluster.services import confirm_service_stopped
+from plasmatui.cluster.vms import VM_SERVICE, MigrationStatus, Vm, VmList, VmMove, VmPlacement
 from plasmatui.model.command import CommandError
 from plasmatui.model.consequences import Work
 from plasmatui.model.facts import WorkloadFacts
@@ -24,59 +24,67 @@ from plasmatui.model.operation import Step
 from plasmatui.model.step import Effect, Phase
 from plasmatui.remote.retrying import run_with_retries
 from plasmatui.remote.units import read_unit
-from plasmatui.workloads.preview import Preview
-from plasmatui.workloads.workload import Blocker, WorkloadError, shown_work, some
+from plasmatui.workloads.preview import DrainPreview
+from plasmatui.workloads.workload import WorkloadBlocker, WorkloadError, first_work_items, some
 
 if TYPE_CHECKING:
     from plasmatui.remote.hosts import Hosts
 
-MOVE_TIMEOUT: Final = 3600.0
-ONE_TIMEOUT: Final = 900.0
+DRAIN_TIMEOUT: Final = 3600.0
+SINGLE_MIGRATION_TIMEOUT: Final = 900.0
 """Seconds for all VMs of a node, and for one."""
 
-LAG: Final = 30.0
+VM_COUNT_LAG_SECONDS: Final = 30.0
 """Seconds for which a node may still count a VM that has left it."""
 
 BALANCER_TIMEOUT: Final = 60.0
 SSH_TIMEOUT: Final = 60.0
 
-_FAILED: Final = "migration-failed"
-_UNITS: Final = ("systemctl", "list-units", "--state=running", "--no-legend", "--no-pager", f"{SERVICE}-vm@*")
-_UNIT: Final = re.compile(rf"{SERVICE}-vm@[\w.:\\-]{{1,100}}", re.ASCII)
+_MIGRATION_FAILED_ID: Final = "migration-failed"
+_LIST_VM_UNITS_ARGV: Final = (
+    "systemctl",
+    "list-units",
+    "--state=running",
+    "--no-legend",
+    "--no-pager",
+    f"{VM_SERVICE}-vm@*",
+)
+_VM_UNIT_RE: Final = re.compile(rf"{VM_SERVICE}-vm@[\w.:\\-]{{1,100}}", re.ASCII)
 
 
-class PlasmaVmc:
+class PlasmaVmcDrain:
     """One drain of VMs. See `Workload`.
 
     Args:
-        closed: returns the nodes that take no VMs.
-        placing: held while a new host is chosen and requested, so that two drains do not plan for the same memory.
+        get_unavailable_nodes: returns the nodes that take no VMs.
+        placement_lock: held while a new host is chosen and requested, so that two drains do not plan for the same
+            memory.
     """
 
-    name = SERVICE
+    name = VM_SERVICE
 
     def __init__(
         self,
         clients: ClusterClients,
         hosts: Callable[[], Hosts],
-        closed: Callable[[], frozenset[str]],
-        placing: asyncio.Lock,
+        get_unavailable_nodes: Callable[[], frozenset[str]],
+        placement_lock: asyncio.Lock,
     ) -> None:
         self._clients = clients
         self._hosts = hosts
-        self._closed = closed
-        self._placing = placing
-        self._move: Move | None = None
-        self._progress = ""
-        self._since = time.monotonic()  # when a migration last began or ended
+        self._get_unavailable_nodes = get_unavailable_nodes
+        self._placement_lock = placement_lock
+        self._current_move: VmMove | None = None
+        self._progress_text = ""
+        self._last_change_at = time.monotonic()  # when a migration last began or ended
 
-    def steps(self, node: str) -> tuple[Step, None]:
+    def drain_and_undrain_steps(self, node: str) -> tuple[Step, None]:
         text, call = "Move its VMs to nodes with free capacity", "POST /api/vms/ID/migrate for each"
         return Step(
             "move-vms",
             text,
             call,
-            MOVE_TIMEOUT,
+            DRAIN_TIMEOUT,
             proof="no VM is listed on it",
             effect=Effect.MOVES_WORK,
             service=self.name,
@@ -84,105 +92,132 @@ class PlasmaVmc:
             repeatable=True,
         ), None
 
-    async def status(self, nodes: Collection[str] | None = None) -> Mapping[str, WorkloadFacts]:
-        """A node may list only its own VMs, so there is no call for the whole cluster: see `counted` for polls."""
-        listed = await vms.list_vms(self._clients, nodes or ())
+    async def read_facts(self, nodes: Collection[str] | None = None) -> Mapping[str, WorkloadFacts]:
+        """There is no call for the whole cluster, since a node may list only its own VMs.
+
+        For polls, see `vm_facts_from_health`.
+        """
+        vm_list = await vms.list_vms(self._clients, nodes or ())
         found = {}
         for node in nodes or ():
-            left = [self._describe(vm) for vm in listed.on(node)]
-            if self._move is not None and not left:
-                left = [f"VM {self._progress}"]
-            left = left or await self._unlisted(node, listed)
+            left = [self._describe_vm(vm) for vm in vm_list.running_on(node)]
+            if self._current_move is not None and not left:
+                left = [f"VM {self._progress_text}"]
+            left = left or await self._find_unlisted_vms(node, vm_list)
             found[node] = WorkloadFacts(
-                SERVICE, time.time(), SERVICE, count=len(left), noun="VM", work=shown_work(left)
+                VM_SERVICE, time.time(), VM_SERVICE, count=len(left), noun="VM", work=first_work_items(left)
             )
         return found
 
-    async def blockers(self, nodes: frozenset[str], out: frozenset[str], *, abrupt: bool) -> tuple[Blocker, ...]:
-        """None: room is looked for when a VM's turn has come, and the plan says which has none."""
+    async def find_blockers(
+        self, nodes: frozenset[str], out_of_service: frozenset[str], *, is_abrupt: bool
+    ) -> tuple[WorkloadBlocker, ...]:
+        """Return no blockers: capacity is checked when a VM's turn has come, and the plan says which has none."""
         return ()
 
-    async def preview(self, nodes: Sequence[str], together: frozenset[str]) -> dict[str, Preview]:
-        """Return for each node's plan where its VMs would go. `together`: all nodes that are drained at once."""
-        listed = await vms.list_vms(self._clients, nodes)
+    async def preview(self, nodes: Sequence[str], drained_together: frozenset[str]) -> dict[str, DrainPreview]:
+        """Return for each node's plan where its VMs would go.
+
+        `drained_together`: all nodes that are drained at once.
+        """
+        vm_list = await vms.list_vms(self._clients, nodes)
         found = {}
         for node in nodes:
-            if node in listed.unknown:
-                found[node] = Preview(notes=(f"{node}: its VMs are unknown: {listed.unknown[node]}",))
+            if node in vm_list.error_by_node:
+                found[node] = DrainPreview(notes=(f"{node}: its VMs are unknown: {vm_list.error_by_node[node]}",))
                 continue
-            placement = await self._place(node, listed, together)
-            lines = [f"no other node can take VM {vm.id}: {why}" for vm, why in placement.homeless]
-            lines += [f"{node}: {why}" for why in (_placeless(listed),) if why]
-            moved = Work(len(placement.moves), "VM", tuple(sorted({move.target for move in placement.moves})))
-            details = tuple(f"VM {_name(move.vm)} moves to {move.target}" for move in placement.moves)
-            found[node] = Preview((moved,) if moved.count else (), tuple(lines), details)
+            placement = await self._plan_placement(node, vm_list, drained_together)
+            lines = [f"no other node can take VM {vm.id}: {why}" for vm, why in placement.unplaced]
+            lines += [f"{node}: {why}" for why in (_describe_vms_without_node(vm_list),) if why]
+            moved = Work(len(placement.moves), "VM", tuple(sorted({move.target_node for move in placement.moves})))
+            details = tuple(f"VM {_vm_label(move.vm)} moves to {move.target_node}" for move in placement.moves)
+            found[node] = DrainPreview((moved,) if moved.count else (), tuple(lines), details)
         return found
 
     async def cordon(self, node: str) -> tuple[str, ...]:
         """Each VM's new host is chosen right before its migration: others may drain at the same time."""
-        done = await self._follow(node)
-        if self._move is not None:
+        done = await self._check_current_migration(node)
+        if self._current_move is not None:
             return done
-        async with self._placing:
-            listed = await vms.list_vms(self._clients, (node,))
-            left = listed.on(node) if node not in listed.unknown else ()
+        async with self._placement_lock:
+            vm_list = await vms.list_vms(self._clients, (node,))
+            left = vm_list.running_on(node) if node not in vm_list.error_by_node else ()
             if not left:
                 return done
-            begun = next((Move(vm, vm.target) for vm in left if vm.target), None)  # before the engine restarted
-            move = begun or await self._next(node, listed)
-            done += (f"VM {_name(move.vm)} moves to {move.target}", *(() if begun else await self._ask(node, move)))
-        self._move, self._since = move, time.monotonic()
-        self._progress = f"{move.vm.id} is migrating from {node} to {move.target}"
+            begun = next(
+                (VmMove(vm, vm.migration_target) for vm in left if vm.migration_target), None
+            )  # before the engine restarted
+            move = begun or await self._choose_next_move(node, vm_list)
+            done += (
+                f"VM {_vm_label(move.vm)} moves to {move.target_node}",
+                *(() if begun else await self._request_migration(node, move)),
+            )
+        self._current_move, self._last_change_at = move, time.monotonic()
+        self._progress_text = f"{move.vm.id} is migrating from {node} to {move.target_node}"
         return done
 
     async def uncordon(self, node: str) -> tuple[str, ...]:
         return ()
 
-    def _describe(self, vm: Vm) -> str:
-        return f"VM {self._progress if self._move is not None and self._move.vm.id == vm.id else _name(vm)}"
+    def _describe_vm(self, vm: Vm) -> str:
+        is_moving = self._current_move is not None and self._current_move.vm.id == vm.id
+        return f"VM {self._progress_text if is_moving else _vm_label(vm)}"
 
-    async def _follow(self, node: str) -> tuple[str, ...]:
+    async def _check_current_migration(self, node: str) -> tuple[str, ...]:
         """Check the running migration. Return a line if it has ended."""
-        if self._move is None:
+        if self._current_move is None:
             return ()
-        seen = await vms.migration(self._clients, self._move.vm.id, node, self._move.target)
-        self._progress = seen.message
-        if seen.state is Migration.DONE:
-            self._move, self._since = None, time.monotonic()
+        seen = await vms.read_migration_state(
+            self._clients, self._current_move.vm.id, node, self._current_move.target_node
+        )
+        self._progress_text = seen.message
+        if seen.state is MigrationStatus.DONE:
+            self._current_move, self._last_change_at = None, time.monotonic()
             return (seen.message,)
-        if seen.state is Migration.FAILED or time.monotonic() - self._since >= ONE_TIMEOUT:
-            raise WorkloadError(seen.message, id=_FAILED, lasting=True, evidence=(seen.message,))
+        if seen.state is MigrationStatus.FAILED or time.monotonic() - self._last_change_at >= SINGLE_MIGRATION_TIMEOUT:
+            raise WorkloadError(seen.message, id=_MIGRATION_FAILED_ID, is_permanent=True, evidence=(seen.message,))
         return ()
 
-    async def _unlisted(self, node: str, listed: VmList) -> list[str]:
-        """Return the VMs that the node itself knows of although no list places one on it. The fields of the lists are
-        not documented, so they do not prove that it is empty."""
-        if node in listed.unknown:
-            if not await self._stopped_empty(node):
-                text = f"plasmavmc does not list its VMs: {listed.unknown[node]}"
-                raise WorkloadError(text, "Check that plasmavmc runs on the node.", id=_FAILED, lasting=True)
+    async def _find_unlisted_vms(self, node: str, vm_list: VmList) -> list[str]:
+        """Return the VMs that the node itself knows of although no list places one on it.
+
+        The fields of the lists are not documented, so they do not prove that it is empty.
+        """
+        if node in vm_list.error_by_node:
+            if not await self._is_stopped_without_vms(node):
+                text = f"plasmavmc does not list its VMs: {vm_list.error_by_node[node]}"
+                raise WorkloadError(
+                    text, "Check that plasmavmc runs on the node.", id=_MIGRATION_FAILED_ID, is_permanent=True
+                )
             return []
         capacity = await vms.read_capacities(self._clients, (node,))
-        running = capacity[0].running if capacity else None
-        units = _UNIT.findall(await self._ssh(node, _UNITS) or "")
+        running = capacity[0].running_vm_count if capacity else None
+        units = _VM_UNIT_RE.findall(await self._try_ssh_output(node, _LIST_VM_UNITS_ARGV) or "")
         signs = [f"the unit {unit}" for unit in units] or [f"vms_running {running} in /health"] * bool(running)
-        placeless = _placeless(listed)
-        if (placeless and (signs or running is None)) or (signs and time.monotonic() - self._since >= LAG):
+        placeless = _describe_vms_without_node(vm_list)
+        if (placeless and (signs or running is None)) or (
+            signs and time.monotonic() - self._last_change_at >= VM_COUNT_LAG_SECONDS
+        ):
             text = (placeless or "no VM is listed on the node") + (f"; it has {some(signs)}" if signs else "")
-            raise WorkloadError(text, "Migrate or stop its VMs by hand, then drain it again.", id=_FAILED, lasting=True)
+            raise WorkloadError(
+                text,
+                "Migrate or stop its VMs by hand, then drain it again.",
+                id=_MIGRATION_FAILED_ID,
+                is_permanent=True,
+            )
         return signs
 
-    async def _stopped_empty(self, node: str) -> bool:
+    async def _is_stopped_without_vms(self, node: str) -> bool:
         """Whether the node's VM service is stopped, and no other node lists a VM on it."""
-        unit = self._clients.inventory.services[SERVICE].unit_name
+        unit = self._clients.inventory.services[VM_SERVICE].unit_name
         try:
             if (await read_unit(self._hosts().system(node), unit, SSH_TIMEOUT)).is_running:
                 return False
         except CommandError:
             return False
-        return (await shown_stopped(self._clients, node, SERVICE)).ok is not False
+        return (await confirm_service_stopped(self._clients, node, VM_SERVICE)).is_confirmed is not False
 
-    async def _ssh(self, node: str, argv: tuple[str, ...]) -> str | None:
+    async def _try_ssh_output(self, node: str, argv: tuple[str, ...]) -> str | None:
         try:
             return (await run_with_retries(self._hosts().system(node), argv, timeout=SSH_TIMEOUT)).out.decode(
                 errors="replace"
@@ -190,70 +225,74 @@ class PlasmaVmc:
         except CommandError:
             return None
 
-    async def _place(self, node: str, listed: VmList, together: frozenset[str] = frozenset()) -> Placement:
-        closed = self._closed() | together | {node}
-        takers = [each for each in self._clients.nodes_of(SERVICE) if each not in closed]
-        return vms.choose_targets(listed.on(node), await vms.read_capacities(self._clients, takers), listed.vms, closed)
+    async def _plan_placement(
+        self, node: str, vm_list: VmList, drained_together: frozenset[str] = frozenset()
+    ) -> VmPlacement:
+        unavailable = self._get_unavailable_nodes() | drained_together | {node}
+        candidates = [each for each in self._clients.nodes_of(VM_SERVICE) if each not in unavailable]
+        return vms.choose_migration_targets(
+            vm_list.running_on(node), await vms.read_capacities(self._clients, candidates), vm_list.vms, unavailable
+        )
 
-    async def _next(self, node: str, listed: VmList) -> Move:
-        placement = await self._place(node, listed)
-        if placement.homeless:
-            vm, why = placement.homeless[0]
-            evidence = tuple(f"{each.id}: {reason}" for each, reason in placement.homeless)
+    async def _choose_next_move(self, node: str, vm_list: VmList) -> VmMove:
+        placement = await self._plan_placement(node, vm_list)
+        if placement.unplaced:
+            vm, why = placement.unplaced[0]
+            evidence = tuple(f"{each.id}: {reason}" for each, reason in placement.unplaced)
             text = f"no other node can take VM {vm.id}: {why}. Make room on another node, or stop the VM"
-            raise WorkloadError(text, id="no-capacity", lasting=True, evidence=evidence)
+            raise WorkloadError(text, id="no-capacity", is_permanent=True, evidence=evidence)
         return placement.moves[0]
 
-    async def _ask(self, node: str, move: Move) -> tuple[str, ...]:
+    async def _request_migration(self, node: str, move: VmMove) -> tuple[str, ...]:
         try:
-            await vms.migrate(self._clients, move.vm.id, move.target, (node, move.target))
+            await vms.request_migration(self._clients, move.vm.id, move.target_node, (node, move.target_node))
         except ServiceError as error:
-            if not error.uncertain:
+            if not error.may_have_taken_effect:
                 raise WorkloadError(
-                    f"VM {move.vm.id}: {error.cause}. {error.remedy}", id=_FAILED, lasting=True
+                    f"VM {move.vm.id}: {error.cause}. {error.remedy}", id=_MIGRATION_FAILED_ID, is_permanent=True
                 ) from error
             return (f"{error.message}; it may still be running",)
         return ()
 
 
-def counted(health: ServiceHealth) -> WorkloadFacts:
+def vm_facts_from_health(health: ServiceHealth) -> WorkloadFacts:
     """Return the facts in a node's answer to `/health`."""
     running = health.details.get("vms_running", "")
     count = int(running) if running.isdecimal() and len(running) < 10 else None
-    return WorkloadFacts(SERVICE, health.at, SERVICE, count=count, noun="VM")
+    return WorkloadFacts(VM_SERVICE, health.checked_at, VM_SERVICE, count=count, noun="VM")
 
 
-def _name(vm: Vm) -> str:
+def _vm_label(vm: Vm) -> str:
     return f"{vm.id} ({vm.name})" if vm.name else vm.id
 
 
-def _placeless(listed: VmList) -> str:
-    ids = [vm.id for vm in listed.vms if vm.present and not listed.places.get(vm.id)]
+def _describe_vms_without_node(vm_list: VmList) -> str:
+    ids = [vm.id for vm in vm_list.vms if vm.uses_resources and not vm_list.nodes_by_vm.get(vm.id)]
     return f"the list of VMs does not say where these run: {some(ids)}" if ids else ""
 
 
-class FiberLb:
+class FiberLbWorkload:
     """The load balancer. Every node is a backend of it. See `Workload`.
 
     Args:
         warn: called with what a user should know although the step succeeds.
     """
 
-    name = balancer.SERVICE
+    name = balancer.BALANCER_SERVICE
 
     def __init__(self, clients: ClusterClients, warn: Callable[[str], None]) -> None:
         self._clients = clients
         self._warn = warn
 
-    def steps(self, node: str) -> tuple[Step, Step]:
-        def step(wanted: str, effect: Effect, phase: Phase) -> Step:
+    def drain_and_undrain_steps(self, node: str) -> tuple[Step, Step]:
+        def step(wanted_state: str, effect: Effect, phase: Phase) -> Step:
             text, call = (
-                f"Set the node to {wanted} on every FiberLB",
-                f'POST /api/backend/{node} {{"status": "{wanted}"}}',
+                f"Set the node to {wanted_state} on every FiberLB",
+                f'POST /api/backend/{node} {{"status": "{wanted_state}"}}',
             )
             proof = "every FiberLB that can be queried confirms it"
             return Step(
-                f"balancer-{wanted}",
+                f"balancer-{wanted_state}",
                 text,
                 call,
                 BALANCER_TIMEOUT,
@@ -265,26 +304,28 @@ class FiberLb:
 
         return step("drain", Effect.MOVES_WORK, Phase.DRAIN), step("active", Effect.HARMLESS, Phase.UNDRAIN)
 
-    async def status(self, nodes: Collection[str] | None = None) -> Mapping[str, WorkloadFacts]:
-        """Nothing: open connections are not reported."""
+    async def read_facts(self, nodes: Collection[str] | None = None) -> Mapping[str, WorkloadFacts]:
+        """Return no facts, because open connections are not reported."""
         return {}
 
-    async def blockers(self, nodes: frozenset[str], out: frozenset[str], *, abrupt: bool) -> tuple[Blocker, ...]:
+    async def find_blockers(
+        self, nodes: frozenset[str], out_of_service: frozenset[str], *, is_abrupt: bool
+    ) -> tuple[WorkloadBlocker, ...]:
         return ()
 
     async def cordon(self, node: str) -> tuple[str, ...]:
-        return await self._set(node, "drain")
+        return await self._set_backend_state(node, "drain")
 
     async def uncordon(self, node: str) -> tuple[str, ...]:
-        return await self._set(node, "active")
+        return await self._set_backend_state(node, "active")
 
-    async def _set(self, node: str, wanted: balancer.Wanted) -> tuple[str, ...]:
-        changes = await balancer.set_backend(self._clients, node, wanted)
-        failed = tuple(change.message for change in changes if not change.done)
+    async def _set_backend_state(self, node: str, wanted_state: balancer.BackendState) -> tuple[str, ...]:
+        changes = await balancer.set_backend_state(self._clients, node, wanted_state)
+        failed = tuple(change.message for change in changes if not change.has_succeeded)
         if failed and len(failed) == len(changes):
-            raise WorkloadError(failed[0], id="balancer", lasting=True, evidence=failed)
+            raise WorkloadError(failed[0], id="balancer", is_permanent=True, evidence=failed)
         if failed:
             self._warn(f"not every FiberLB accepted it: {failed[0]}")
-        elif wanted == "active" and (without := [change for change in changes if not change.has_backend]):
+        elif wanted_state == "active" and (without := [change for change in changes if not change.has_backend]):
             self._warn(f"{without[0].message}, and will send it no traffic")
         return tuple(change.message for change in changes)

@@ -13,7 +13,7 @@ from plasmatui.model.operation import NodePlan
 
 
 @dataclass(frozen=True)
-class Preview:
+class DrainPreview:
     """`moves`: the work that leaves the node. `notes`: what may hold the drain up. `details`: each move."""
 
     moves: tuple[Work, ...] = ()
@@ -21,11 +21,17 @@ class Preview:
     details: tuple[str, ...] = ()
 
 
-def with_drain(plan: NodePlan, vms: Preview | None, clusters: Iterable[WorkloadFacts]) -> NodePlan:
+def add_drain_to_plan(
+    plan: NodePlan, vm_preview: DrainPreview | None, cluster_facts: Iterable[WorkloadFacts]
+) -> NodePlan:
     """Return a plan with what its drain moves, what it waits for, and whose cordon stays."""
-    node, vms = plan.node, vms or Preview()
-    moves, notes, details = list(vms.moves), [*plan.notes, *vms.notes], [*plan.details, *vms.details]
-    for facts in (each for each in clusters if not each.problem):  # the guard says that
+    node, vm_preview = plan.node, vm_preview or DrainPreview()
+    moves, notes, details = (
+        list(vm_preview.moves),
+        [*plan.notes, *vm_preview.notes],
+        [*plan.details, *vm_preview.details],
+    )
+    for facts in (each for each in cluster_facts if not each.problem):  # the guard says that
         if facts.cordoned and not facts.ours:
             notes.append(f"{node}: {facts.service}: {facts.summary}; that will not change")
         else:

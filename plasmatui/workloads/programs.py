@@ -11,39 +11,39 @@ from typing import TYPE_CHECKING, Final, TypeVar
 import msgspec
 
 from plasmatui.base import sent_commands
-from plasmatui.base.proxies import direct_environment
+from plasmatui.base.proxies import environment_without_proxy
 from plasmatui.inventory.inventory import Inventory, Service
 from plasmatui.model.command import CommandError, Completed, shown
 from plasmatui.nix.local_programs import run_local
 from plasmatui.nix.tools import tool_path
 from plasmatui.text import clean_line, last_lines
 from plasmatui.trace import private, unexpected_answers
-from plasmatui.workloads.workload import Unreadable, WorkloadError
+from plasmatui.workloads.workload import UnreadableItem, WorkloadError
 
 if TYPE_CHECKING:
     from plasmatui.remote.hosts import Hosts
 
 T = TypeVar("T")
 
-TIMEOUT: Final = 25.0
+COMMAND_TIMEOUT: Final = 25.0
 """Seconds for one call. `health` waits 30."""
 
-MAX_BYTES: Final = 256 * 1024 * 1024
+MAX_OUTPUT_BYTES: Final = 256 * 1024 * 1024
 """Of one answer. Kubernetes supports 5000 nodes, and describes each in about 15 KB."""
 
-AT_ONCE: Final = 6
+MAX_CONCURRENT_COMMANDS: Final = 6
 """Programs of one cluster that run at the same time. kubectl and ceph take 50 MB each."""
 
-_GO: Final = {"GOMAXPROCS": "1", "GOGC": "800"}
+_GO_RUNTIME_ENVIRONMENT: Final = {"GOMAXPROCS": "1", "GOGC": "800"}
 """Defaults for kubectl, which spends a fifth of a short call on idle threads and on collecting garbage."""
 
-_MAX_ERRORS: Final = 16 * 1024
-_NOT_FOUND: Final = 127  # of a shell and of env
+_MAX_STDERR_BYTES: Final = 16 * 1024
+_EXIT_COMMAND_NOT_FOUND: Final = 127  # of a shell and of env
 
-_NO_NUMBER: Final = re.compile(rb'("[^"\\]*(?:\\.[^"\\]*)*"?)|-?\b(?:inf|nan)\b')
+_STRING_OR_NAN_RE: Final = re.compile(rb'("[^"\\]*(?:\\.[^"\\]*)*"?)|-?\b(?:inf|nan)\b')
 """A string, or what C prints for a float that JSON has no form for. Ceph 18.2 before 18.2.5 does, in `osd dump`."""
 
-_REFUSED: Final = re.compile(
+_LOGIN_REFUSED_RE: Final = re.compile(
     r"must be logged in|provide credentials|\(Forbidden\)|x509:|error loading config|no such file or directory"
     r"|context .* does not exist|localhost:8080|Please enter Username"  # kubectl
     r"|Invalid user id|Access/permission denied|Invalid authentication credential|Munge encode failed"
@@ -54,45 +54,47 @@ _REFUSED: Final = re.compile(
 """How the programs say that they have no login, or one that is refused."""
 
 
-class Programs:
-    """The programs of one workload.
+class ClusterToolRunner:
+    """Runs the command-line tools of one workload.
 
     Args:
-        login: what to do about a refused login.
+        login_remedy: what to do about a refused login.
     """
 
-    def __init__(self, inventory: Inventory, service: Service, hosts: Callable[[], Hosts], login: str) -> None:
+    def __init__(self, inventory: Inventory, service: Service, hosts: Callable[[], Hosts], login_remedy: str) -> None:
         self._service = service
-        self._path = tool_path(inventory)
+        self._search_path = tool_path(inventory)
         self._hosts = hosts
-        self._login = login
-        self._via = list(service.workload.ssh)
-        self._slots = asyncio.Semaphore(AT_ONCE)
+        self._login_remedy = login_remedy
+        self._ssh_nodes = list(service.workload.ssh)
+        self._slots = asyncio.Semaphore(MAX_CONCURRENT_COMMANDS)
 
-    def shown(self, *argv: str) -> str:
+    def format_command(self, *argv: str) -> str:
         """Return a call as a plan shows it."""
-        via = ("ssh", self._service.workload.ssh[0]) if self._via else ()
-        parts = (shlex.join(via), private.command(self._service.workload.wrapper), shlex.join(argv))
+        via = ("ssh", self._service.workload.ssh[0]) if self._ssh_nodes else ()
+        parts = (shlex.join(via), private.format_private_command(self._service.workload.wrapper), shlex.join(argv))
         return " ".join(filter(None, parts))
 
-    async def output(self, *argv: str) -> bytes:
+    async def run_for_output(self, *argv: str) -> bytes:
         """Return the output of a program that must succeed. Raises `WorkloadError`."""
-        asked = self._via[:1]
-        done = await self.run(*argv)
-        if done.status != 0 and len(self._via) > 1:  # the server on that node may be the one that was stopped
-            self._try_last(asked[0])
-            done = await self.run(*argv)
-        if done.status != 0:
-            raise self.failure(argv, done)
-        return done.out
+        asked = self._ssh_nodes[:1]
+        completed = await self.run(*argv)
+        if (
+            completed.status != 0 and len(self._ssh_nodes) > 1
+        ):  # the server on that node may be the one that was stopped
+            self._move_node_to_end(asked[0])
+            completed = await self.run(*argv)
+        if completed.status != 0:
+            raise self.error_for_failure(argv, completed)
+        return completed.out
 
-    async def json(self, form: type[T], *argv: str) -> T:
-        """Same as `output`, for JSON of a known form."""
-        data = await self.output(*argv)
+    async def run_for_json(self, result_type: type[T], *argv: str) -> T:
+        """Run a program that must succeed, and decode its JSON output. Raises `WorkloadError`."""
+        data = await self.run_for_output(*argv)
         try:
-            return _decode(data, form)
+            return _decode_json_allowing_nan(data, result_type)
         except (msgspec.MsgspecError, UnicodeError, RecursionError) as error:
-            raise self.not_understood(argv, str(error)) from None
+            raise self.error_for_unreadable_output(argv, str(error)) from None
 
     async def run(self, *argv: str, stdin: bytes = b"") -> Completed:
         """Run a program, whatever its exit status. It may be run twice if a connection breaks.
@@ -101,87 +103,95 @@ class Programs:
             WorkloadError: it is missing, cannot be reached, timed out, or its answer is too long.
         """
         whole = (*self._service.workload.wrapper, *argv)
-        private.command(self._service.workload.wrapper)  # the trace and errors quote the whole call
+        private.format_private_command(self._service.workload.wrapper)  # the trace and errors quote the whole call
         async with self._slots:
-            done = await (self._over_ssh(whole, stdin) if self._via else self._here(whole, stdin))
-        if done.status == _NOT_FOUND:
-            raise self._missing(argv[0])
-        if done.left_out:
-            raise self.not_understood(argv, f"it is longer than {MAX_BYTES >> 20} MiB")
-        return done
+            completed = await (self._run_over_ssh(whole, stdin) if self._ssh_nodes else self._run_locally(whole, stdin))
+        if completed.status == _EXIT_COMMAND_NOT_FOUND:
+            raise self._error_for_missing_program(argv[0])
+        if completed.left_out:
+            raise self.error_for_unreadable_output(argv, f"it is longer than {MAX_OUTPUT_BYTES >> 20} MiB")
+        return completed
 
-    def failure(self, argv: Sequence[str], done: Completed) -> WorkloadError:
+    def error_for_failure(self, argv: Sequence[str], completed: Completed) -> WorkloadError:
         """Return the error for a program that failed."""
-        lines = last_lines(done.err or done.out, 5)
-        text = f"{self._service.name}: {argv[0]} failed on {self._where}: {lines[-1] if lines else done.status}"
-        if any(_REFUSED.search(line) for line in lines):
-            return WorkloadError(text, self._login, lasting=True, evidence=lines)
-        return WorkloadError(text, f"Try it by hand: `{self.shown(*argv)}`.", evidence=lines)
+        lines = last_lines(completed.err or completed.out, 5)
+        text = (
+            f"{self._service.name}: {argv[0]} failed on {self._host_label}: {lines[-1] if lines else completed.status}"
+        )
+        if any(_LOGIN_REFUSED_RE.search(line) for line in lines):
+            return WorkloadError(text, self._login_remedy, is_permanent=True, evidence=lines)
+        return WorkloadError(text, f"Try it by hand: `{self.format_command(*argv)}`.", evidence=lines)
 
-    def not_understood(self, argv: Sequence[str], why: str) -> WorkloadError:
+    def error_for_unreadable_output(self, argv: Sequence[str], why: str) -> WorkloadError:
         """Return the error for an answer of an unknown form."""
         text = f"{self._service.name}: the answer of {shown(argv)} is not understood: {clean_line(why, 160)}"
-        report = unexpected_answers.how_to_report(next(iter(self._via), ""))
-        return WorkloadError(text, f"Try it by hand: `{self.shown(*argv)}`. {report}.", lasting=True)
+        report = unexpected_answers.how_to_report(next(iter(self._ssh_nodes), ""))
+        return WorkloadError(text, f"Try it by hand: `{self.format_command(*argv)}`. {report}.", is_permanent=True)
 
     @property
-    def _where(self) -> str:
-        return self._via[0] if self._via else "this host"
+    def _host_label(self) -> str:
+        return self._ssh_nodes[0] if self._ssh_nodes else "this host"
 
-    def _missing(self, program: str) -> WorkloadError:
+    def _error_for_missing_program(self, program: str) -> WorkloadError:
         key = f"services.{self._service.name}"
         remedy = (
             f"Install the program there. Or list nodes that have it in `{key}.ssh`, or set `{key}.wrapper` to a "
             "command that starts it."
         )
-        return WorkloadError(f"{self._service.name}: {program} is not found on {self._where}", remedy, lasting=True)
+        return WorkloadError(
+            f"{self._service.name}: {program} is not found on {self._host_label}", remedy, is_permanent=True
+        )
 
-    async def _here(self, argv: Sequence[str], stdin: bytes) -> Completed:
-        errors, env = bytearray(), {**_GO, **direct_environment(), "PATH": self._path}
+    async def _run_locally(self, argv: Sequence[str], stdin: bytes) -> Completed:
+        errors, env = bytearray(), {**_GO_RUNTIME_ENVIRONMENT, **environment_without_proxy(), "PATH": self._search_path}
 
         def take(data: bytes) -> None:
             errors.extend(data)
-            del errors[:-_MAX_ERRORS]
+            del errors[:-_MAX_STDERR_BYTES]
 
-        sent_commands.note(argv)
+        sent_commands.note_sent_command(argv)
         try:
-            async with asyncio.timeout(TIMEOUT):
-                ran = await run_local(argv, env, take, stdin=stdin, max_output_bytes=MAX_BYTES + 1)
+            async with asyncio.timeout(COMMAND_TIMEOUT):
+                ran = await run_local(argv, env, take, stdin=stdin, max_output_bytes=MAX_OUTPUT_BYTES + 1)
         except TimeoutError:
-            text = f"{self._service.name}: {shown(argv)} timed out after {TIMEOUT:g} s"
+            text = f"{self._service.name}: {shown(argv)} timed out after {COMMAND_TIMEOUT:g} s"
             raise WorkloadError(text, "Check that the cluster's servers are running and reachable.") from None
         except CommandError:
-            raise self._missing(argv[0]) from None
-        return Completed(ran.code, ran.out, bytes(errors), int(len(ran.out) > MAX_BYTES))
+            raise self._error_for_missing_program(argv[0]) from None
+        return Completed(ran.code, ran.out, bytes(errors), int(len(ran.out) > MAX_OUTPUT_BYTES))
 
-    async def _over_ssh(self, argv: Sequence[str], stdin: bytes) -> Completed:
+    async def _run_over_ssh(self, argv: Sequence[str], stdin: bytes) -> Completed:
         """Run it on the first node that answers."""
         errors: list[CommandError] = []
-        for node in self._via[:3]:
+        for node in self._ssh_nodes[:3]:
             try:
-                return await self._hosts().system(node).run(argv, timeout=TIMEOUT, input=stdin, most=MAX_BYTES)
+                return (
+                    await self._hosts()
+                    .system(node)
+                    .run(argv, timeout=COMMAND_TIMEOUT, input=stdin, most=MAX_OUTPUT_BYTES)
+                )
             except CommandError as error:
                 errors.append(error)
-                self._try_last(node)
+                self._move_node_to_end(node)
         remedy = f"List nodes that can be reached in `services.{self._service.name}.ssh`."
-        lasting = len(errors) == len(self._via) and all(error.lasting for error in errors)
-        raise WorkloadError(f"{self._service.name}: {errors[0].message}", remedy, lasting=lasting)
+        lasting = len(errors) == len(self._ssh_nodes) and all(error.lasting for error in errors)
+        raise WorkloadError(f"{self._service.name}: {errors[0].message}", remedy, is_permanent=lasting)
 
-    def _try_last(self, node: str) -> None:
-        self._via.remove(node)
-        self._via.append(node)
+    def _move_node_to_end(self, node: str) -> None:
+        self._ssh_nodes.remove(node)
+        self._ssh_nodes.append(node)
 
 
-def _decode(data: bytes, form: type[T]) -> T:
+def _decode_json_allowing_nan(data: bytes, result_type: type[T]) -> T:
     try:
-        return msgspec.json.decode(data, type=form)
+        return msgspec.json.decode(data, type=result_type)
     except msgspec.DecodeError:
-        return msgspec.json.decode(_NO_NUMBER.sub(lambda found: found[1] or b"null", data), type=form)
+        return msgspec.json.decode(_STRING_OR_NAN_RE.sub(lambda found: found[1] or b"null", data), type=result_type)
 
 
-def member(data: msgspec.Raw, form: type[T]) -> T | Unreadable:
+def decode_list_item(data: msgspec.Raw, result_type: type[T]) -> T | UnreadableItem:
     """Decode one item of a list on its own, so that an odd field costs only that item."""
     try:
-        return msgspec.json.decode(data, type=form)
+        return msgspec.json.decode(data, type=result_type)
     except (msgspec.MsgspecError, UnicodeError) as error:
-        return Unreadable(str(error))
+        return UnreadableItem(str(error))

@@ -11,49 +11,53 @@ from typing import TYPE_CHECKING, Final
 from plasmatui.cluster.request_descriptions import running_services
 from plasmatui.inventory.inventory import CLUSTER_KINDS, Inventory, OwnCommand
 from plasmatui.model.facts import WorkloadFacts
-from plasmatui.workloads.ceph import Ceph
-from plasmatui.workloads.hooks import Hooks, Run, hooks_of
-from plasmatui.workloads.kubernetes import Kubernetes, KubernetesDrain
-from plasmatui.workloads.preview import Preview
-from plasmatui.workloads.slurm import Slurm
+from plasmatui.workloads.ceph import CephWorkload
+from plasmatui.workloads.hooks import HookRunner, HookWorkload, hooks_of
+from plasmatui.workloads.kubernetes import KubernetesDrain, KubernetesWorkload
+from plasmatui.workloads.preview import DrainPreview
+from plasmatui.workloads.slurm import SlurmWorkload
 from plasmatui.workloads.workload import Workload, WorkloadError
 
 if TYPE_CHECKING:
     from plasmatui.cluster.clients import ClusterClients
     from plasmatui.remote.hosts import Hosts
-    from plasmatui.workloads.plasmavmc import PlasmaVmc
+    from plasmatui.workloads.plasmavmc import PlasmaVmcDrain
 
-Cluster = Kubernetes | Slurm | Ceph
+ClusterWorkload = KubernetesWorkload | SlurmWorkload | CephWorkload
 
-KINDS: Final[dict[str, type[Cluster]]] = {"kubernetes": Kubernetes, "slurm": Slurm, "ceph": Ceph}
+WORKLOAD_CLASS_BY_KIND: Final[dict[str, type[ClusterWorkload]]] = {
+    "kubernetes": KubernetesWorkload,
+    "slurm": SlurmWorkload,
+    "ceph": CephWorkload,
+}
 
 
-async def _not_run(step: str, command: OwnCommand) -> None:
+async def _refuse_to_run_hook(step: str, command: OwnCommand) -> None:
     raise AssertionError("only an operation runs hooks")
 
 
 @dataclass(frozen=True)
-class Drain:
+class DrainContext:
     """What an operation gives the workloads of one node. A plan gives nothing.
 
     Attributes:
-        together: nodes that are drained at the same time, and take no VMs.
+        drained_together: nodes that are drained at the same time, and take no VMs.
         warn: called with what a user should know although a step succeeds.
     """
 
-    together: frozenset[str] = frozenset()
-    run: Run = _not_run
+    drained_together: frozenset[str] = frozenset()
+    run_hook: HookRunner = _refuse_to_run_hook
     warn: Callable[[str], None] = lambda _: None
 
 
-class Workloads:
-    """See the module.
+class WorkloadRegistry:
+    """Makes the workloads of an inventory, and publishes what they report.
 
     Args:
-        cordoned: returns the nodes that this engine has taken out of service.
+        get_cordoned_nodes: returns the nodes that this engine has taken out of service.
 
     Attributes:
-        on_facts: called with a service's name and all that `status` reads.
+        on_facts: called with a service's name and all that `read_and_publish_facts` reads.
     """
 
     def __init__(
@@ -61,80 +65,92 @@ class Workloads:
         inventory: Callable[[], Inventory],
         hosts: Callable[[], Hosts],
         clients: Callable[[], ClusterClients],
-        cordoned: Callable[[], frozenset[str]],
+        get_cordoned_nodes: Callable[[], frozenset[str]],
     ) -> None:
         self.on_facts: Callable[[str, Mapping[str, WorkloadFacts]], None] = lambda _, __: None
         self._inventory = inventory
         self._hosts = hosts
         self._clients = clients
-        self._cordoned = cordoned
-        self._placing = asyncio.Lock()
-        self._made_for: Inventory | None = None
-        self._clusters: tuple[Cluster, ...] = ()
-        self._running: frozenset[str] = frozenset()
+        self._get_cordoned_nodes = get_cordoned_nodes
+        self._placement_lock = asyncio.Lock()
+        self._cached_inventory: Inventory | None = None
+        self._clusters: tuple[ClusterWorkload, ...] = ()
+        self._services_in_use: frozenset[str] = frozenset()
 
-    def clusters(self) -> tuple[Cluster, ...]:
+    def clusters(self) -> tuple[ClusterWorkload, ...]:
         """Return the workloads that are asked as a whole. Ceph is last, because the others may keep data there."""
         inventory = self._inventory()
-        if inventory is not self._made_for:
-            self._made_for = inventory
-            self._running = running_services(inventory)
+        if inventory is not self._cached_inventory:
+            self._cached_inventory = inventory
+            self._services_in_use = running_services(inventory)
             services = [each for kind in CLUSTER_KINDS for each in inventory.services.values() if each.kind == kind]
-            made = (KINDS[service.kind](inventory, service, self._hosts) for service in services)
+            made = (WORKLOAD_CLASS_BY_KIND[service.kind](inventory, service, self._hosts) for service in services)
             self._clusters = tuple(each for each in made if each.members.nodes)
         return self._clusters
 
-    def runs(self, node: str, service: str) -> bool:
+    def node_runs_service(self, node: str, service: str) -> bool:
         """Whether a node's profile names a service."""
         inventory = self._inventory()
         profile = inventory.profiles.get(inventory.nodes[node].profile) if node in inventory.nodes else None
         return profile is not None and service in profile.services
 
-    def of(self, node: str, drain: Drain = Drain(), *, again: bool = False) -> tuple[Workload, ...]:
+    def workloads_of(
+        self, node: str, drain: DrainContext = DrainContext(), *, was_drained_before: bool = False
+    ) -> tuple[Workload, ...]:
         """Return a node's workloads in the order in which it leaves them.
 
         Args:
-            again: the node was drained before. Only those in which somebody else may have put it back.
+            was_drained_before: the node was drained before. Only those in which somebody else may have put it back.
         """
-        from plasmatui.workloads.plasmavmc import FiberLb, PlasmaVmc  # httpx takes a fifth of a second
+        from plasmatui.workloads.plasmavmc import FiberLbWorkload, PlasmaVmcDrain  # httpx takes a fifth of a second
 
         inventory, clusters = self._inventory(), self.clusters()
-        found: list[Workload] = [Hooks(inventory, *each, drain.run) for each in hooks_of(inventory, node).items()]
-        if FiberLb.name in self._running and not again:
-            found.append(FiberLb(self._clients(), drain.warn))
-        if self.runs(node, PlasmaVmc.name) and not again:
-            found.append(self._vms(drain.together))
+        found: list[Workload] = [
+            HookWorkload(inventory, *each, drain.run_hook) for each in hooks_of(inventory, node).items()
+        ]
+        if FiberLbWorkload.name in self._services_in_use and not was_drained_before:
+            found.append(FiberLbWorkload(self._clients(), drain.warn))
+        if self.node_runs_service(node, PlasmaVmcDrain.name) and not was_drained_before:
+            found.append(self._make_vm_drain(drain.drained_together))
         own = (each for each in clusters if node in each.members)
-        return (*found, *(KubernetesDrain(each) if isinstance(each, Kubernetes) else each for each in own))
+        return (*found, *(KubernetesDrain(each) if isinstance(each, KubernetesWorkload) else each for each in own))
 
-    def _vms(self, together: frozenset[str]) -> PlasmaVmc:
-        from plasmatui.workloads.plasmavmc import PlasmaVmc
+    def _make_vm_drain(self, drained_together: frozenset[str]) -> PlasmaVmcDrain:
+        from plasmatui.workloads.plasmavmc import PlasmaVmcDrain
 
-        return PlasmaVmc(self._clients(), self._hosts, lambda: self._cordoned() | together, self._placing)
+        return PlasmaVmcDrain(
+            self._clients(), self._hosts, lambda: self._get_cordoned_nodes() | drained_together, self._placement_lock
+        )
 
-    async def placements(self, nodes: Sequence[str], together: frozenset[str]) -> dict[str, Preview]:
+    async def preview_vm_placements(
+        self, nodes: Sequence[str], drained_together: frozenset[str]
+    ) -> dict[str, DrainPreview]:
         """Return for a plan where the VMs of these nodes would go."""
-        asked = [node for node in nodes if self.runs(node, "plasmavmc")]
-        return await self._vms(together).preview(asked, together) if asked else {}
+        asked = [node for node in nodes if self.node_runs_service(node, "plasmavmc")]
+        return await self._make_vm_drain(drained_together).preview(asked, drained_together) if asked else {}
 
-    async def status(self, workload: Workload, nodes: Collection[str] | None = None) -> Mapping[str, WorkloadFacts]:
-        """Same as `Workload.status`, and publishes the answer."""
-        found = await workload.status(nodes)
+    async def read_and_publish_facts(
+        self, workload: Workload, nodes: Collection[str] | None = None
+    ) -> Mapping[str, WorkloadFacts]:
+        """Read a workload's facts about these nodes, and publish them."""
+        found = await workload.read_facts(nodes)
         self.on_facts(workload.name, found)
         return found
 
-    async def observe(self, cluster: Cluster, nodes: Collection[str] | None = None) -> Mapping[str, WorkloadFacts]:
-        """Same as `status`, but raises nothing: an error becomes the `problem` of each node."""
+    async def read_facts_or_problem(
+        self, cluster: ClusterWorkload, nodes: Collection[str] | None = None
+    ) -> Mapping[str, WorkloadFacts]:
+        """Read and publish a cluster's facts. An error is not raised, but becomes the `problem` of each node."""
         try:
-            return await self.status(cluster, nodes)
+            return await self.read_and_publish_facts(cluster, nodes)
         except WorkloadError as error:
             facts = WorkloadFacts(cluster.name, time.time(), cluster.kind, problem=error.message, remedy=error.remedy)
             found = dict.fromkeys(cluster.members.nodes if nodes is None else nodes, facts)
             self.on_facts(cluster.name, found)
             return found
 
-    async def facts_of(self, nodes: Sequence[str]) -> dict[str, tuple[WorkloadFacts, ...]]:
+    async def read_facts_by_node(self, nodes: Sequence[str]) -> dict[str, tuple[WorkloadFacts, ...]]:
         """Ask Kubernetes, Slurm and Ceph about these nodes now. Raises nothing."""
         asked = [(each, own) for each in self.clusters() if (own := [node for node in nodes if node in each.members])]
-        found = await asyncio.gather(*(self.observe(cluster, own) for cluster, own in asked))
+        found = await asyncio.gather(*(self.read_facts_or_problem(cluster, own) for cluster, own in asked))
         return {node: tuple(each[node] for each in found if node in each) for node in nodes}

@@ -18,217 +18,235 @@ from plasmatui.inventory.ranges import expand
 from plasmatui.model.facts import WorkloadFacts
 from plasmatui.model.operation import Step
 from plasmatui.text import clean_line, decode
-from plasmatui.workloads.programs import Programs
+from plasmatui.workloads.programs import ClusterToolRunner
 from plasmatui.workloads.workload import (
-    US,
-    Blocker,
-    Listing,
-    Members,
-    Reading,
-    Unreadable,
-    cluster_steps,
-    known,
-    shown_work,
+    OUR_CORDON_NAME,
+    ClusterMembership,
+    CoalescedRead,
+    MemberListing,
+    UnreadableItem,
+    WorkloadBlocker,
+    first_work_items,
+    make_drain_and_undrain_steps,
+    require_known_facts,
     some,
 )
 
 if TYPE_CHECKING:
     from plasmatui.remote.hosts import Hosts
 
-_NODES: Final = ("scontrol", "--all", "show", "nodes")
-_ON_NODES: Final = "running,completing,configuring,suspended,stopped,signaling,resizing,stage_out"
-_JOBS: Final = ("squeue", "--all", "--noheader", f"--states={_ON_NODES}", "--format=%i|%u|%T|%e|%N")
+_SHOW_NODES_ARGV: Final = ("scontrol", "--all", "show", "nodes")
+_ACTIVE_JOB_STATES: Final = "running,completing,configuring,suspended,stopped,signaling,resizing,stage_out"
+_LIST_JOBS_ARGV: Final = ("squeue", "--all", "--noheader", f"--states={_ACTIVE_JOB_STATES}", "--format=%i|%u|%T|%e|%N")
 
-_FIELD: Final = re.compile(r"(?<!\S)(NodeName|NodeAddr|NodeHostName|State|SlurmdStartTime)=(\S+)")
-_REASON: Final = re.compile(r"^ +Reason=(.*?)(?: \[([^@\[\]]*)@[^\[\]]*\])?$", re.MULTILINE)
-_HOSTS: Final = re.compile(r"(?:[^,\[]|\[[^\]]*\])+")
-_ISO: Final = re.compile(r"(?<=[0-9])T")  # SLURM_TIME_FORMAT gives other forms: "Tomorr 12:00"
-_NO_END: Final = ("NONE", "Unknown", "N/A")
+_NODE_FIELD_RE: Final = re.compile(r"(?<!\S)(NodeName|NodeAddr|NodeHostName|State|SlurmdStartTime)=(\S+)")
+_REASON_RE: Final = re.compile(r"^ +Reason=(.*?)(?: \[([^@\[\]]*)@[^\[\]]*\])?$", re.MULTILINE)
+_HOST_LIST_ITEM_RE: Final = re.compile(r"(?:[^,\[]|\[[^\]]*\])+")
+_ISO_TIME_SEPARATOR_RE: Final = re.compile(r"(?<=[0-9])T")  # SLURM_TIME_FORMAT gives other forms: "Tomorr 12:00"
+_NO_END_TIME_VALUES: Final = ("NONE", "Unknown", "N/A")
 
-_STATES: Final = frozenset(
+_KNOWN_NODE_STATES: Final = frozenset(
     {"IDLE", "ALLOCATED", "MIXED", "DOWN", "UNKNOWN", "ERROR", "FUTURE", "MAINT", "RESERVED", "REBOOT"}
 )
 """Releases up to 20.11 print the last three in place of IDLE."""
 
-_BUSY: Final = frozenset({"ALLOCATED", "MIXED", "COMPLETING"})
-_OWN_REASONS: Final = ("Not responding", "Node unexpectedly rebooted")
+_BUSY_NODE_FLAGS: Final = frozenset({"ALLOCATED", "MIXED", "COMPLETING"})
+_REASONS_SET_BY_SLURMCTLD: Final = ("Not responding", "Node unexpectedly rebooted")
 """What slurmctld writes itself. It may return such a node to service by itself, too (ReturnToService)."""
 
-_PINGS: Final = 10
+_RESUME_PING_WAIT_SECONDS: Final = 10
 """Seconds to wait after a RESUME. slurmctld calls the node not responding until it has pinged it, which is no fault."""
 
 
 @dataclass(frozen=True)
-class _Node:
-    """A node of `scontrol show nodes`. `flags`: its state and the flags of it. `started`: when slurmd did."""
+class _SlurmNode:
+    """A node of `scontrol show nodes`. `flags`: its state and the flags of it. `slurmd_start_time`: when slurmd did."""
 
     name: str
     state: str
     flags: frozenset[str]
     reason: str
-    cause: str
+    base_reason: str
     """The reason without what slurmctld appends to it, such as " : reboot issued"."""
-    user: str
-    started: str
+    reason_set_by: str
+    slurmd_start_time: str
 
     @property
-    def responds(self) -> bool:
+    def is_responding(self) -> bool:
         return self.flags.isdisjoint({"NOT_RESPONDING", "UNKNOWN", "FUTURE"})
 
     @property
-    def cordoned(self) -> bool:
-        by_hand = "DOWN" in self.flags and self.cause not in _OWN_REASONS
+    def is_cordoned(self) -> bool:
+        by_hand = "DOWN" in self.flags and self.base_reason not in _REASONS_SET_BY_SLURMCTLD
         return by_hand or not self.flags.isdisjoint({"DRAIN", "FAIL"})
 
     @property
-    def ours(self) -> bool:
-        return self.cordoned and self.cause == US
+    def is_cordoned_by_us(self) -> bool:
+        return self.is_cordoned and self.base_reason == OUR_CORDON_NAME
 
     @property
-    def ready(self) -> bool:
+    def is_ready(self) -> bool:
         """A cordoned node is DOWN after its reboot until it is resumed. That is no fault of it."""
-        return self.responds and "INVALID_REG" not in self.flags and (self.cordoned or "DOWN" not in self.flags)
+        return self.is_responding and "INVALID_REG" not in self.flags and (self.is_cordoned or "DOWN" not in self.flags)
 
 
 @dataclass(frozen=True)
-class _Jobs:
-    """The state and a description of each job, the last to end first. `by_prefix`: jobs whose list of nodes is not
-    understood. They count for every node whose name begins alike."""
+class _SlurmJobs:
+    """The state and a description of each job, the last to end first.
+
+    `by_node_prefix`: jobs whose list of nodes is not understood. They count for every node whose name begins alike.
+    """
 
     by_node: dict[str, list[tuple[str, str]]]
-    by_prefix: list[tuple[str, str, str]]
+    by_node_prefix: list[tuple[str, str, str]]
 
-    def on(self, name: str) -> list[tuple[str, str]]:
-        doubtful = [(state, text) for prefix, state, text in self.by_prefix if name.startswith(prefix)]
+    def running_on(self, name: str) -> list[tuple[str, str]]:
+        doubtful = [(state, text) for prefix, state, text in self.by_node_prefix if name.startswith(prefix)]
         return self.by_node.get(name, []) + doubtful
 
 
-class Slurm:
-    """See the module and `Workload`."""
+class SlurmWorkload:
+    """Drains and resumes nodes in Slurm, and reports the jobs that run on them."""
 
     def __init__(self, inventory: Inventory, service: Service, hosts: Callable[[], Hosts]) -> None:
         self.name = service.name
         self.kind = service.kind
-        self.members = Members(inventory, service)
+        self.members = ClusterMembership(inventory, service)
         self._service = service
-        login = (
+        login_remedy = (
             "Slurm's commands need slurm.conf, a running munged, and a user who is a Slurm administrator. List a "
             f"node that has these in `services.{self.name}.ssh`."
         )
-        self._programs = Programs(inventory, service, hosts, login)
-        self._nodes = Reading(self._read_nodes)
-        self._jobs = Reading(self._read_jobs)
+        self._runner = ClusterToolRunner(inventory, service, hosts, login_remedy)
+        self._get_nodes = CoalescedRead(self._read_nodes)
+        self._get_jobs = CoalescedRead(self._read_jobs)
 
-    def steps(self, node: str) -> tuple[Step, Step]:
+    def drain_and_undrain_steps(self, node: str) -> tuple[Step, Step]:
         text = f"Drain it in {self.name} and wait for its jobs to finish"
-        out = (text, self._programs.shown(*_drain(node)), "no job is running on it")
-        return cluster_steps(self._service, out, self._programs.shown(*_resume(node)))
+        out = (text, self._runner.format_command(*_drain_argv(node)), "no job is running on it")
+        return make_drain_and_undrain_steps(self._service, out, self._runner.format_command(*_resume_argv(node)))
 
-    async def status(self, nodes: Collection[str] | None = None) -> Mapping[str, WorkloadFacts]:
-        listing = await self._nodes()
-        jobs, now = await self._jobs(), time.time()
+    async def read_facts(self, nodes: Collection[str] | None = None) -> Mapping[str, WorkloadFacts]:
+        listing = await self._get_nodes()
+        jobs, now = await self._get_jobs(), time.time()
         return {
-            node: self._facts(found, jobs.on(found.name), now)
-            if (found := listing.found.get(node))
-            else self.members.missing(node, listing, now)
+            node: self._facts_of_node(found, jobs.running_on(found.name), now)
+            if (found := listing.member_by_node.get(node))
+            else self.members.facts_for_missing(node, listing, now)
             for node in (self.members.nodes if nodes is None else nodes)
         }
 
-    async def blockers(self, nodes: frozenset[str], out: frozenset[str], *, abrupt: bool) -> tuple[Blocker, ...]:
+    async def find_blockers(
+        self, nodes: frozenset[str], out_of_service: frozenset[str], *, is_abrupt: bool
+    ) -> tuple[WorkloadBlocker, ...]:
         """Refuse to kill jobs. All nodes may be drained together: jobs then wait in the queue."""
-        found = {node: known(facts) for node, facts in (await self.status(sorted(nodes))).items()}
+        found = {node: require_known_facts(facts) for node, facts in (await self.read_facts(sorted(nodes))).items()}
         return tuple(
-            Blocker(f"{node} is running {some(facts.work, 1)}; a drain will wait for its jobs", lasting=True)
+            WorkloadBlocker(
+                f"{node} is running {some(facts.work, 1)}; a drain will wait for its jobs", is_permanent=True
+            )
             for node, facts in found.items()
-            if abrupt and facts.ready and facts.count
+            if is_abrupt and facts.ready and facts.count
         )
 
     async def cordon(self, node: str) -> tuple[str, ...]:
-        found = await self._member(node)
-        if found is None or found.cordoned:  # a node has one reason: ours would erase somebody's
+        found = await self._read_node(node)
+        if found is None or found.is_cordoned:  # a node has one reason: ours would erase somebody's
             return ()
-        await self._programs.output(*_drain(found.name))
+        await self._runner.run_for_output(*_drain_argv(found.name))
         return (f"{self.name}: set to DRAIN",)
 
     async def uncordon(self, node: str) -> tuple[str, ...]:
-        found = await self._member(node)
-        if found is None or not found.ours:
+        found = await self._read_node(node)
+        if found is None or not found.is_cordoned_by_us:
             return ()
-        await self._programs.output(*_resume(found.name))
-        for _ in range(_PINGS if found.responds else 0):
-            if (now := (await self._read_nodes()).found.get(node)) is None or now.responds:
+        await self._runner.run_for_output(*_resume_argv(found.name))
+        for _ in range(_RESUME_PING_WAIT_SECONDS if found.is_responding else 0):
+            if (now := (await self._read_nodes()).member_by_node.get(node)) is None or now.is_responding:
                 break
             await asyncio.sleep(1.0)
         return (f"{self.name}: resumed",)
 
-    async def _member(self, node: str) -> _Node | None:
-        listing = await self._nodes()
-        if node not in listing.found:
-            known(self.members.missing(node, listing, 0.0))
-        return listing.found.get(node)
+    async def _read_node(self, node: str) -> _SlurmNode | None:
+        listing = await self._get_nodes()
+        if node not in listing.member_by_node:
+            require_known_facts(self.members.facts_for_missing(node, listing, 0.0))
+        return listing.member_by_node.get(node)
 
-    def _facts(self, node: _Node, jobs: list[tuple[str, str]], now: float) -> WorkloadFacts:
+    def _facts_of_node(self, node: _SlurmNode, jobs: list[tuple[str, str]], now: float) -> WorkloadFacts:
         # A job stays COMPLETING for as long as its node does not respond.
-        work = [text for state, text in jobs if node.responds or state != "COMPLETING"]
-        if not jobs and node.responds and node.flags & _BUSY:
+        work = [text for state, text in jobs if node.is_responding or state != "COMPLETING"]
+        if not jobs and node.is_responding and node.flags & _BUSY_NODE_FLAGS:
             work = ["a job that squeue does not show to this user"]
-        by = (US if node.ours else node.user or "somebody") if node.cordoned else ""
+        by = (
+            (OUR_CORDON_NAME if node.is_cordoned_by_us else node.reason_set_by or "somebody")
+            if node.is_cordoned
+            else ""
+        )
         return WorkloadFacts(
             self.name,
             now,
             self.kind,
-            ready=node.ready,
+            ready=node.is_ready,
             status=clean_line(node.state.lower(), 80),
             cordoned_by=clean_line(by, 80),
-            reason="" if node.ours else clean_line(node.reason, 200),
-            ours=node.ours,
+            reason="" if node.is_cordoned_by_us else clean_line(node.reason, 200),
+            ours=node.is_cordoned_by_us,
             count=len(work),
             noun="job",
-            work=shown_work(work),
-            boot=clean_line(node.started, 80),
+            work=first_work_items(work),
+            boot=clean_line(node.slurmd_start_time, 80),
         )
 
-    async def _read_nodes(self) -> Listing[_Node]:
-        text = decode(await self._programs.output(*_NODES))
+    async def _read_nodes(self) -> MemberListing[_SlurmNode]:
+        text = decode(await self._runner.run_for_output(*_SHOW_NODES_ARGV))
         records = re.split(r"^(?=NodeName=\S)", text, flags=re.MULTILINE)[1:]
         if not records:
-            raise self._programs.not_understood(_NODES, text.strip() or "it is empty")
-        return self.members.match(map(_parse_node, records))
+            raise self._runner.error_for_unreadable_output(_SHOW_NODES_ARGV, text.strip() or "it is empty")
+        return self.members.match_to_nodes(map(_parse_node, records))
 
-    async def _read_jobs(self) -> _Jobs:
-        jobs, rows = _Jobs(defaultdict(list), []), []
-        for line in decode(await self._programs.output(*_JOBS)).splitlines():
+    async def _read_jobs(self) -> _SlurmJobs:
+        jobs, rows = _SlurmJobs(defaultdict(list), []), []
+        for line in decode(await self._runner.run_for_output(*_LIST_JOBS_ARGV)).splitlines():
             if len(row := line.strip().split("|")) != 5:  # nothing says on which nodes it runs
-                raise self._programs.not_understood(_JOBS, line)
+                raise self._runner.error_for_unreadable_output(_LIST_JOBS_ARGV, line)
             rows.append(row)
         for job, user, state, end, hosts in sorted(rows, key=lambda row: (row[3], row), reverse=True):
-            until = "without a time limit" if end in _NO_END else f"until {_ISO.sub(' ', end)}"
+            until = (
+                "without a time limit"
+                if end in _NO_END_TIME_VALUES
+                else f"until {_ISO_TIME_SEPARATOR_RE.sub(' ', end)}"
+            )
             text = f"job {job} of {user} {until if state == 'RUNNING' else f'({state.lower()})'}"
-            for pattern in _HOSTS.findall(hosts):
+            for pattern in _HOST_LIST_ITEM_RE.findall(hosts):
                 try:
                     for name in expand(pattern):
                         jobs.by_node[name].append((state, text))
                 except ValueError:
-                    jobs.by_prefix.append((pattern.partition("[")[0], state, f"{text}, which may run on it"))
+                    jobs.by_node_prefix.append((pattern.partition("[")[0], state, f"{text}, which may run on it"))
         return jobs
 
 
-def _parse_node(record: str) -> tuple[str, tuple[str, str], _Node | Unreadable]:
+def _parse_node(record: str) -> tuple[str, tuple[str, str], _SlurmNode | UnreadableItem]:
     """Return the name, the other names and the description of a node."""
-    fields = dict(reversed(_FIELD.findall(record)))  # the first counts: reasons and comments come later
+    fields = dict(reversed(_NODE_FIELD_RE.findall(record)))  # the first counts: reasons and comments come later
     name, state = fields["NodeName"], fields.get("State", "")
     aliases = fields.get("NodeHostName", ""), fields.get("NodeAddr", "")
     flags = re.findall(r"[A-Z_]+", state) + ["NOT_RESPONDING"] * ("*" in state)  # a star until 21.08
-    if not flags or flags[0] not in _STATES:
-        return name, aliases, Unreadable(f"State={state}")
-    reason, user = found.groups("") if (found := _REASON.search(record)) else ("", "")
+    if not flags or flags[0] not in _KNOWN_NODE_STATES:
+        return name, aliases, UnreadableItem(f"State={state}")
+    reason, user = found.groups("") if (found := _REASON_RE.search(record)) else ("", "")
     cause = reason.partition(" : ")[0]
-    return name, aliases, _Node(name, state, frozenset(flags), reason, cause, user, fields.get("SlurmdStartTime", ""))
+    return (
+        name,
+        aliases,
+        _SlurmNode(name, state, frozenset(flags), reason, cause, user, fields.get("SlurmdStartTime", "")),
+    )
 
 
-def _drain(node: str) -> tuple[str, ...]:
-    return ("scontrol", "update", f"NodeName={node}", "State=DRAIN", f"Reason={US}")
+def _drain_argv(node: str) -> tuple[str, ...]:
+    return ("scontrol", "update", f"NodeName={node}", "State=DRAIN", f"Reason={OUR_CORDON_NAME}")
 
 
-def _resume(node: str) -> tuple[str, ...]:
+def _resume_argv(node: str) -> tuple[str, ...]:
     return ("scontrol", "update", f"NodeName={node}", "State=RESUME")

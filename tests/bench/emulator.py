@@ -6,7 +6,7 @@ from pathlib import Path
 
 import pyte
 
-from plasmatui.ui.console.vt import Vt
+from plasmatui.ui.console.vt import TerminalEmulator
 from tests.bench.report import Figure, Report, median, own_cpu
 
 CONSOLES = Path(__file__).parents[1] / "data" / "consoles"
@@ -25,7 +25,7 @@ async def throughput(report: Report) -> None:
 
 def _ours(data: bytes) -> float:
     begin = own_cpu()
-    Vt().feed(data)
+    TerminalEmulator().feed(data)
     return own_cpu() - begin
 
 

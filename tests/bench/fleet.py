@@ -53,7 +53,7 @@ async def unattended(report: Report) -> None:
         modules = ("engine.process.main", "cluster.health", "bmc.ipmi.decoders", "remote.hosts")
         imports = "; ".join(f"import plasmatui.{each}" for each in modules)
         later = "import asyncio; asyncio.run(plasmatui.engine.process.main.import_remaining_modules(0))"
-        assert not await process.failure_of([sys.executable, "-c", f"{imports}; {later}"], timeout=LIMIT)
+        assert not await process.run_and_describe_failure([sys.executable, "-c", f"{imports}; {later}"], timeout=LIMIT)
         async with rack_process(nodes=nodes, on=nodes) as rack:
             rack.inventory.write_text(rack.inventory.read_text() + "\nhooks: {notify: [cat]}\n")
             await fill_journal(rack.inventory)

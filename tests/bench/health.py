@@ -16,7 +16,7 @@ from pathlib import Path
 import msgspec
 
 from plasmatui.cluster.clients import ClusterClients
-from plasmatui.cluster.health import AT_ONCE, HealthChecks
+from plasmatui.cluster.health import MAX_CONCURRENT_CHECKS, ServiceHealthChecker
 from plasmatui.cluster.service_health import ServiceHealth
 from plasmatui.inventory.inventory import Inventory
 from plasmatui.model.words import Health
@@ -43,11 +43,11 @@ async def cycle(report: Report) -> None:
 
 async def _rounds(report: Report, found: Inventory) -> None:
     clients = ClusterClients(found)
-    checks = HealthChecks(clients)
+    checks = ServiceHealthChecker(clients)
     plain = _Plain(found)
 
     async def round_() -> None:
-        told = await checks.cycle()
+        told = await checks.check_nodes()
         assert all(each.status is Health.OK for node in told.values() for each in node)
 
     name = f"{SERVICES} services x {NODES} nodes"
@@ -82,7 +82,7 @@ async def _with_silent(report: Report, found: Inventory) -> None:
         for name, node in found.nodes.items()
     }
     clients = ClusterClients(replace(found, nodes=nodes))
-    checks = HealthChecks(clients)
+    checks = ServiceHealthChecker(clients)
     loop = asyncio.get_running_loop()
     for label in ("first cycle", "later"):
         last = begin = loop.time()
@@ -93,9 +93,9 @@ async def _with_silent(report: Report, found: Inventory) -> None:
                 last = loop.time()
                 assert each.status is Health.OK
             else:
-                assert each.finding == "service-silent"
+                assert each.finding_id == "service-silent"
 
-        await checks.cycle(on_health=hear)
+        await checks.check_nodes(on_health=hear)
         goal = 5.0 if label == "later" else None
         report.add(Figure(f"{SILENT} of {NODES} silent, {label}: all others told", last - begin, "s", goal=goal))
         report.add(Figure(f"{SILENT} of {NODES} silent, {label}: whole cycle", loop.time() - begin, "s"))
@@ -108,7 +108,7 @@ class _Plain:
     def __init__(self, found: Inventory) -> None:
         self._context = ssl.create_default_context(cafile=found.ca)
         self._found = found
-        self._gate = asyncio.Semaphore(AT_ONCE)
+        self._gate = asyncio.Semaphore(MAX_CONCURRENT_CHECKS)
         self._streams: dict[tuple[str, str], tuple[asyncio.StreamReader, asyncio.StreamWriter]] = {}
 
     async def round(self) -> None:

@@ -204,8 +204,8 @@ async def _serve(path: Path) -> None:
 
 if __name__ == "__main__":
     if sys.argv[2:] == ["short"]:
-        pruning.MAX_BYTES //= 10
-        lines.LineStore.__init__.__defaults__ = (lines.CAP // 10,)
+        pruning.MAX_JOURNAL_BYTES //= 10
+        lines.LineStore.__init__.__defaults__ = (lines.MAX_STORE_BYTES // 10,)
         memory_tuning.TRIM_INTERVAL = 1.0  # once a day
         step_logs.MAX_KEPT_BYTES, step_logs.PRUNE_INTERVAL = 5_000_000, 10.0
         recording_segments.SegmentFiles.__init__.__kwdefaults__["size"] = 4096

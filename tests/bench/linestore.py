@@ -13,8 +13,8 @@ from collections.abc import Coroutine
 from pathlib import Path
 
 from plasmatui.watch.lines.filter import LineFilter, TextMatch
-from plasmatui.watch.lines.store import CAP, LineStore
-from plasmatui.watch.sources.base import LogLine
+from plasmatui.watch.lines.store import MAX_STORE_BYTES, LineStore
+from plasmatui.watch.sources.base import RawLogLine
 from tests.bench.racklogs import write_logs
 from tests.bench.report import Figure, Report, child_cpu, own_cpu
 from tests.support.terminal import resident_mb
@@ -39,11 +39,11 @@ async def memory(report: Report) -> None:
     with tempfile.TemporaryDirectory(prefix="pt-") as name:
         path = _million(Path(name))
         size = path.stat().st_size
-        bounded, kept = _child(path, CAP)
+        bounded, kept = _child(path, MAX_STORE_BYTES)
         whole, lines = _child(path, WHOLE)
         lnav = _lnav_mb(path)
-    note = f"{kept} of {LINES} lines kept, {CAP >> 20} MB is the bound"
-    report.add(Figure("a million lines, bounded: memory", bounded, "MB", goal=1.5 * CAP / 1e6, note=note))
+    note = f"{kept} of {LINES} lines kept, {MAX_STORE_BYTES >> 20} MB is the bound"
+    report.add(Figure("a million lines, bounded: memory", bounded, "MB", goal=1.5 * MAX_STORE_BYTES / 1e6, note=note))
     note = f"{whole * 1e6 / lines:.0f} bytes a line, {size / lines:.0f} of them text"
     report.add(Figure("a million lines, all kept: memory", whole, "MB", lnav or None, "lnav", note=note))
 
@@ -60,9 +60,9 @@ async def search(report: Report) -> None:
             await store.tail(1, wanted)
             first = time.perf_counter() - begin
             before = own_cpu()
-            hits = await store.count(wanted)
+            hits = await store.count_matches(wanted)
             taken = own_cpu() - before
-            longest = await _longest_turn(store.count(wanted))
+            longest = await _longest_turn(store.count_matches(wanted))
             what = f"a million lines, {what}"
             report.add(
                 Figure(f"{what}: last hit, all counted", taken, "s", grep or None, "grep -c", note=f"{hits.total}")
@@ -96,10 +96,10 @@ def filled(path: Path, cap: int) -> LineStore:
     """A store that was given all lines of a file, as a source gives them."""
     store = LineStore(cap)
     store.add_source("log", "dhcp")
-    lines: list[LogLine] = []
+    lines: list[RawLogLine] = []
     with path.open("rb") as file:
         for number, raw in enumerate(file, 1):
-            lines.append(LogLine("log", number, raw[:-1]))
+            lines.append(RawLogLine("log", number, raw[:-1]))
             if len(lines) == BATCH:
                 store.append("log", lines, float(number), nodes=[f"node{number // BATCH % 1000:04d}"] * BATCH)
                 lines = []
@@ -130,4 +130,4 @@ if __name__ == "__main__":
     before = resident_mb(os.getpid())
     made = filled(Path(sys.argv[1]), int(sys.argv[2]))
     grown = resident_mb(os.getpid()) - before
-    print(grown, sum(count.lines for count in made.counts().values()))  # noqa: T201 - for the parent process
+    print(grown, sum(count.lines for count in made.counts_by_source().values()))  # noqa: T201 - for the parent process

@@ -11,13 +11,13 @@ from pathlib import Path
 from plasmatui.engine.operations.recorder import JournalRecorder
 from plasmatui.engine.operations.step_logs import StepLogs
 from plasmatui.engine.state.store import Store
-from plasmatui.journal.locks import MemoryLocks
+from plasmatui.journal.locks import InMemoryNodeLocks
 from plasmatui.journal.sqlite import SqliteJournal
 from plasmatui.model.operation import OperationRecord, Pace, RollbackOrder, Step
 from plasmatui.model.step import Effect
 from plasmatui.model.words import OperationState
 from plasmatui.nix.nixos_anywhere_progress import NixosAnywhereParser
-from plasmatui.nix.output_lines import LineSplitter, display_line
+from plasmatui.nix.output_lines import OutputLineSplitter, display_line
 from plasmatui.operations import kind_registry
 from plasmatui.operations.kind import OperationKind
 from plasmatui.operations.runner.local_jobs import StepJob
@@ -58,7 +58,7 @@ class _Engine:
         ledger = JournalRecorder(self.store, self.journal, self.logs, lambda: None)
         site: SiteAccess = make_site(inventory, FakeBackend(inventory), ledger, directory / "jobs")
         kind_registry.KINDS_BY_ORDER_TYPE[RollbackOrder] = kind
-        self.runner = Runner(site, MemoryLocks(), pace=lambda: Pace(NODES))
+        self.runner = Runner(site, InMemoryNodeLocks(), pace=lambda: Pace(NODES))
         self.nodes = tuple(inventory.nodes)
 
     async def run(self) -> OperationRecord:
@@ -124,7 +124,7 @@ async def streams(report: Report) -> None:
     script = _PRINTER.format(lines=LINES, seconds=SECONDS)
 
     async def act(work: NodeWork, _: RollbackOrder) -> None:
-        progress, lines = NixosAnywhereParser(), LineSplitter()
+        progress, lines = NixosAnywhereParser(), OutputLineSplitter()
 
         def take(data: bytes) -> None:
             state = progress.feed(data)

@@ -19,7 +19,7 @@ from plasmatui.model.boot import Signal
 from plasmatui.model.node import Node
 from plasmatui.watch.identity import identity_of
 from plasmatui.watch.parsers import make_parser
-from plasmatui.watch.timeline import Correlator
+from plasmatui.watch.timeline import BootTimelineBuilder
 from tests.bench.racklogs import MIXES, rack_nodes, write_logs
 from tests.bench.report import Figure, Report, child_cpu, median, own_cpu
 from tests.engine.conftest import until
@@ -99,11 +99,11 @@ def _settled(hub: BootWatchHub) -> bool:
 
 def _parsed(logs: dict[str, Path], nodes: list[Node]) -> float:
     """CPU seconds of parsers and correlation alone."""
-    correlator = Correlator(identity_of(node) for node in nodes)
+    correlator = BootTimelineBuilder(identity_of(node) for node in nodes)
     signals: list[Signal] = []
     begin = own_cpu()
     for format_, path in logs.items():
-        parser = make_parser(format_, path.name, reference=time.time())
+        parser = make_parser(format_, path.name, reference_time=time.time())
         with path.open() as file:
             for number, line in enumerate(file, 1):
                 signals.extend(parser.feed(line.rstrip("\n"), number))

@@ -6,12 +6,12 @@ import json
 import resource
 
 from plasmatui.inventory.loader import load
-from plasmatui.workloads.kubernetes import PAGE, Kubernetes
+from plasmatui.workloads.kubernetes import PODS_PER_PAGE, KubernetesWorkload
 from tests.bench.report import Figure, Report, median
 from tests.lab.clusters import servers
 from tests.lab.clusters.rack import CONDA, rack_of
 
-NODES, PODS, ROUNDS = 1000, PAGE - 100, 3
+NODES, PODS, ROUNDS = 1000, PODS_PER_PAGE - 100, 3
 """More pods than a page would not be read at all."""
 
 _IMAGES = [{"names": [f"example.com/team/app{n}@sha256:{n:064x}", f"example.com/team/app{n}:1.{n}"]} for n in range(50)]
@@ -60,11 +60,11 @@ async def poll(report: Report) -> None:
             )
         )
         inventory = load(file)
-        cluster = Kubernetes(inventory, inventory.services["kubernetes"], None)
+        cluster = KubernetesWorkload(inventory, inventory.services["kubernetes"], None)
         ours, plain = [], []
         for _ in range(ROUNDS):
             before = _cpu()
-            found = await cluster.status()
+            found = await cluster.read_facts()
             ours.append(_cpu() - before)
             assert sum(each.count for each in found.values() if each.ready) == PODS
             before = _cpu()

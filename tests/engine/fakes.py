@@ -36,7 +36,7 @@ from plasmatui.operations.runner.interfaces import (
 )
 from plasmatui.operations.runner.site_access import SiteAccess
 from plasmatui.remote.hosts import Hosts
-from plasmatui.workloads.registry import Workloads
+from plasmatui.workloads.registry import WorkloadRegistry
 
 
 @dataclass
@@ -394,4 +394,6 @@ def make_site(inventory: Inventory, machines: BmcAccess, ledger: OperationRecord
 
     without_host_keys = unknown_hosts(SimpleNamespace(keys_of=lambda _: ()))
     outside = (lambda: inventory, lambda: without_host_keys, absent, frozenset)
-    return SiteAccess(machines, ledger, FakeBoots(), FakeGuard(), *outside, jobs, absent, workloads=Workloads(*outside))
+    return SiteAccess(
+        machines, ledger, FakeBoots(), FakeGuard(), *outside, jobs, absent, workloads=WorkloadRegistry(*outside)
+    )

@@ -15,7 +15,7 @@ from plasmatui.model.words import Stage, StepResult
 from plasmatui.operations.power.boot_after_command import boot_started_by, remember_current_boot
 from plasmatui.operations.runner.node_work import NodeWork
 from plasmatui.operations.runner.step_history import StepHistory
-from plasmatui.watch.timeline import Correlator
+from plasmatui.watch.timeline import BootTimelineBuilder
 from tests.unit.watch.timeline.signals import A, console, net_boot
 
 ORDERED = 1000.0
@@ -84,11 +84,11 @@ def test_nothing_known_is_no_boot() -> None:
 @pytest.mark.parametrize("behind", [0.9, 90.0])
 def test_logs_of_a_server_whose_clock_is_behind_do_not_make_the_console_older(behind: float) -> None:
     """An engine that took over from a killed one would otherwise wait for this boot until its limit."""
-    correlator = Correlator([A])
+    correlator = BootTimelineBuilder([A])
     correlator.feed(console(SignalKind.FIRMWARE, ORDERED + 0.3), ORDERED + 0.3)
     for each in net_boot(A):
         correlator.feed(replace(each, wall=ORDERED + 0.4 - behind), ORDERED + 0.4)
-    found = correlator.timeline(A.name)
+    found = correlator.current_timeline(A.name)
     assert found is not None
     assert found.reached is not None
     assert seen(found)

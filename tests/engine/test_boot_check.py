@@ -13,9 +13,9 @@ from plasmatui.model.boot import BootTimeline, StageSpan
 from plasmatui.model.operation import BootOrder, NodePlan
 from plasmatui.model.words import Stage
 from plasmatui.operations.power import netboot_check, stalled_boot
-from plasmatui.pxe.render.ipxe import boot_script
+from plasmatui.pxe.render.ipxe import render_boot_script
 from plasmatui.pxe.render.site import make_site
-from plasmatui.pxe.service.boot_source import BOOTSTRAP
+from plasmatui.pxe.service.boot_source import BOOTSTRAP_SCRIPT
 
 INVENTORY = """version: 1
 cluster: {name: lab}
@@ -28,13 +28,13 @@ nodes:
 """
 
 
-@pytest.mark.parametrize("served", ["rendered", BOOTSTRAP, ""], ids=["rendered", "boot service", "unreachable"])
+@pytest.mark.parametrize("served", ["rendered", BOOTSTRAP_SCRIPT, ""], ids=["rendered", "boot service", "unreachable"])
 async def test_only_a_rendered_script_that_would_boot_the_disk_is_refused(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch, served: str
 ) -> None:
     (tmp_path / "inventory.yaml").write_text(INVENTORY)
     inventory = load(tmp_path / "inventory.yaml")
-    script = boot_script(make_site(inventory), {}, ("n1",)) if served == "rendered" else served
+    script = render_boot_script(make_site(inventory), {}, ("n1",)) if served == "rendered" else served
     monkeypatch.setattr(netboot_check, "_fetch_boot_script", lambda _: asyncio.sleep(0, script))
     plans = [NodePlan(node) for node in inventory.nodes]
     (n1, n2, n3), _ = await netboot_check.check_netboot_plans(BootOrder(), plans, inventory, boots=True)

@@ -27,7 +27,7 @@ async def test_of_a_long_log_the_newest_lines_are_kept(
         server.fetch(IPS["n1"], f"/file{number}")
     running.backend.on_console("n1", b"0123456789")
     lines = running.engine._boot_watch.lines
-    await until(lambda: sum(count.lines for count in lines.counts().values()) == 9)
+    await until(lambda: sum(count.lines for count in lines.counts_by_source().values()) == 9)
     directory = tmp_path / "bundle"
     async with await running.client() as client:
         reply = await client.ask(wire.MakeBundle(("n1",), str(directory)))

@@ -29,7 +29,7 @@ def test_contradiction_that_a_client_is_given_becomes_a_finding_at_once():
 
 def test_only_the_named_nodes_are_warned_of_as_other_machines():
     files = Mock()
-    files._memory.under.return_value = {"n1": b"n1", "n2": b"n2"}
+    files._memory.get_by_prefix.return_value = {"n1": b"n1", "n2": b"n2"}
     (warning,) = NodeFolderMover._uncertain_machine_warnings(files, {"n1"})
     assert warning.startswith("The hardware of n1 has changed.")
 

@@ -34,10 +34,10 @@ def workload(kind, *, ready):
     ("service", "has_failed"),
     [
         (ServiceHealth("n1", "iam", Health.FAILED), True),
-        (ServiceHealth("n1", "iam", finding="service-silent"), True),
+        (ServiceHealth("n1", "iam", finding_id="service-silent"), True),
         (ServiceHealth("n1", "iam", Health.DEGRADED), False),
-        (ServiceHealth("n1", "iam", finding="certificate-untrusted"), False),
-        (ServiceHealth("n1", "iam", finding="service-silent", askable=False), False),
+        (ServiceHealth("n1", "iam", finding_id="certificate-untrusted"), False),
+        (ServiceHealth("n1", "iam", finding_id="service-silent", can_be_checked=False), False),
     ],
 )
 def test_monitoring_and_recover_call_the_same_services_failed(service, has_failed):

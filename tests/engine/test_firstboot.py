@@ -7,18 +7,20 @@ from pathlib import Path
 
 import pytest
 
-from plasmatui.cluster.raft import Member, RaftGroup
+from plasmatui.cluster.raft import RaftGroup, RaftGroupMember
 from plasmatui.inventory.loader import load
 from plasmatui.operations.install.bootstrap_or_join import (
     cluster_exists_without_node,
     config_for_joining,
     leader_to_join,
 )
-from plasmatui.pxe.render.first_boot import cluster_config
+from plasmatui.pxe.render.first_boot import render_cluster_config
 
 
 def group(name: str, *members: str, leader: str = "") -> RaftGroup:
-    return RaftGroup(name, tuple(Member(each, each, status="healthy") for each in members), leader, asked=members)
+    return RaftGroup(
+        name, tuple(RaftGroupMember(each, each, status="healthy") for each in members), leader, answering_nodes=members
+    )
 
 
 @pytest.mark.parametrize(
@@ -57,7 +59,7 @@ def test_a_bootstrap_configuration_becomes_one_that_joins_by_the_leader(tmp_path
         f"nodes:\n{nodes}"
     )
     inventory = load(path)
-    first = json.loads(cluster_config(inventory, inventory.nodes["n1"]))
+    first = json.loads(render_cluster_config(inventory, inventory.nodes["n1"]))
     assert first["bootstrap"] is True
     joins = config_for_joining({**first, "ours": 1}, inventory, "n3")
     assert joins == {

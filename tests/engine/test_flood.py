@@ -21,7 +21,7 @@ from plasmatui.journal.sqlite import SqliteJournal
 from plasmatui.model.node import Node
 from plasmatui.model.words import Stage
 from plasmatui.watch.identity import identity_of
-from plasmatui.watch.timeline import Correlator
+from plasmatui.watch.timeline import BootTimelineBuilder
 from tests.engine.conftest import until
 
 NODES = [
@@ -35,14 +35,14 @@ class SlowDisk:
 
     def __init__(self, monkeypatch: pytest.MonkeyPatch) -> None:
         self.fast = threading.Event()
-        commit = sqlite._commit
+        commit = sqlite._commit_batch
 
         def held(connection: sqlite3.Connection, work: Any) -> int:
             if work.rows:
                 self.fast.wait(30)
             return commit(connection, work)
 
-        monkeypatch.setattr(sqlite, "_commit", held)
+        monkeypatch.setattr(sqlite, "_commit_batch", held)
 
 
 def flood(path: Path) -> int:
@@ -63,7 +63,7 @@ async def test_a_flood_waits_for_a_slow_journal_and_loses_no_signal(
     disk = SlowDisk(monkeypatch)
     monkeypatch.setattr(journal_write_buffer, "MAX_PENDING_SIGNALS", 50)
     monkeypatch.setattr(SignalOrdering, "push", _at_once)
-    monkeypatch.setattr(sqlite, "MAX_PENDING", 100)  # a dropped row would be one of these
+    monkeypatch.setattr(sqlite, "MAX_PENDING_ROWS_WHILE_FAILING", 100)  # a dropped row would be one of these
     log = tmp_path / "access.log"
     log.touch()
     journal = SqliteJournal(tmp_path / "journal.db")
@@ -92,14 +92,14 @@ async def test_a_flood_waits_for_a_slow_journal_and_loses_no_signal(
     disk.fast.set()
     await until(lambda: feed.source.position.number == wanted and hub.boots.backpressure.has_room.is_set())
     await hub.close()
-    recalled = await BootJournal(journal).recall()
+    recalled = await BootJournal(journal).load()
     await journal.close()
-    assert journal.lost == 0
+    assert journal.lost_row_count == 0
     assert len(recalled.signals) == wanted
-    correlator = Correlator(identity_of(node) for node in NODES)
+    correlator = BootTimelineBuilder(identity_of(node) for node in NODES)
     for kept in recalled.signals:
         correlator.feed(kept.signal, kept.heard)
-    reached = {node.name: correlator.timeline(node.name) for node in NODES}
+    reached = {node.name: correlator.current_timeline(node.name) for node in NODES}
     assert {boot.reached for boot in reached.values() if boot is not None} == {Stage.HTTP_INITRD}
     assert len(reached) == len(NODES)
 

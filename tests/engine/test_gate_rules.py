@@ -7,7 +7,7 @@ from unittest.mock import AsyncMock
 
 import pytest
 
-from plasmatui.cluster.raft import Member, RaftGroup
+from plasmatui.cluster.raft import RaftGroup, RaftGroupMember
 from plasmatui.cluster.service_health import ServiceHealth
 from plasmatui.model.command import Completed
 from plasmatui.model.words import Health
@@ -33,7 +33,7 @@ LOCKED_DISK = {"multi-user.target": Unit("active"), "systemd-cryptsetup@data.ser
 
 def sample(status=Health.OK, unit="active", *, askable=True, groups=(), loaded=None, **units):
     """Return a reading of a node with the service etcd."""
-    health = {"etcd": ServiceHealth("n1", "etcd", status, askable=askable)} if status else {}
+    health = {"etcd": ServiceHealth("n1", "etcd", status, can_be_checked=askable)} if status else {}
     own = {"etcd.service": Unit(unit)} if unit else {}
     return HealthSample(
         "n1", {"etcd": "etcd.service"}, health, groups, UnitsSnapshot(loaded=own | (loaded or {}), **units)
@@ -41,7 +41,7 @@ def sample(status=Health.OK, unit="active", *, askable=True, groups=(), loaded=N
 
 
 def member(name="etcd", leader="n2", status="healthy", **fields):
-    return sample(groups=(RaftGroup(name, (Member("n1", "n1", status=status, **fields),), leader),))
+    return sample(groups=(RaftGroup(name, (RaftGroupMember("n1", "n1", status=status, **fields),), leader),))
 
 
 def restarted(count):
@@ -69,9 +69,9 @@ FAILED_JOB, CRASHING_JOB, BOOTING = sample(failed=("job",)), sample(loaded={"job
         (STOPPED, member("other", status="dead"), []),
         (STOPPED, member(leader=""), ["etcd: no leader that a majority agrees on"]),
         (member(), member(), []),
-        (member(), member(status="dead"), [f"etcd: {member(status='dead').raft_groups[0].members[0].condition}"]),
-        (member(), member(voter=False), ["etcd: it is no longer a voter"]),
-        (member(voter=False), member(voter=False), []),
+        (member(), member(status="dead"), [f"etcd: {member(status='dead').raft_groups[0].members[0].condition_text}"]),
+        (member(), member(is_voter=False), ["etcd: it is no longer a voter"]),
+        (member(is_voter=False), member(is_voter=False), []),
         (member(status="dead"), member(status="dead"), []),
     ],
 )

@@ -6,12 +6,12 @@ from types import SimpleNamespace
 
 import pytest
 
-from plasmatui.cluster.quorum import Remark
-from plasmatui.cluster.raft import Member, RaftGroup
-from plasmatui.coordination.coordinator import Alone, CoordinationError
+from plasmatui.cluster.quorum import GroupRemark
+from plasmatui.cluster.raft import RaftGroup, RaftGroupMember
+from plasmatui.coordination.coordinator import CoordinationError, SingleEngineCoordinator
 from plasmatui.engine.health import quorum_guard
 from plasmatui.inventory.loader import load
-from plasmatui.journal.memory import Memory
+from plasmatui.journal.memory import JournalKeyValueStore
 from plasmatui.operations.runner.interfaces import RaftAbsence, RefusalEndCondition
 
 INVENTORY = """version: 1
@@ -26,14 +26,14 @@ nodes:
 """
 
 
-class Cluster(Alone):
+class Cluster(SingleEngineCoordinator):
     """Stands for the services and for the engines on other hosts."""
 
     def __init__(self, inventory, patch):
         self.voters, self.down, self.drained, self.elsewhere, self.installed = "v1 v2 v3", "", "", {}, ()
         self.silent = self.cut_off = self.split = False
-        self.readings, self.memory = 0, Memory(SimpleNamespace(put_rows=lambda _: None))
-        patch.setattr("plasmatui.cluster.members.read_groups", self._read)
+        self.readings, self.memory = 0, JournalKeyValueStore(SimpleNamespace(put_rows=lambda _: None))
+        patch.setattr("plasmatui.cluster.members.read_all_raft_groups", self._read)
         patch.setattr(quorum_guard, "why_no_leader_without", self._split)
         self.guard = quorum_guard.QuorumGuard(
             lambda: inventory,
@@ -49,21 +49,23 @@ class Cluster(Alone):
     async def _read(self, _):
         self.readings += 1
         if self.silent:
-            return (RaftGroup("chainfire", unknown={"v1": "no answer"}),)
+            return (RaftGroup("chainfire", error_by_node={"v1": "no answer"}),)
         down = (*self.down.split(), *self.drained.split())
-        members = (Member(name, name, status="down" if name in down else "healthy") for name in self.voters.split())
-        return (RaftGroup("chainfire", tuple(members), "v1", asked=("v1",)),)
+        members = (
+            RaftGroupMember(name, name, status="down" if name in down else "healthy") for name in self.voters.split()
+        )
+        return (RaftGroup("chainfire", tuple(members), "v1", answering_nodes=("v1",)),)
 
     async def _split(self, *_):
-        return Remark("chainfire", "the others do not reach each other") if self.split else None
+        return GroupRemark("chainfire", "the others do not reach each other") if self.split else None
 
-    def away(self):
+    def voters_out_of_service(self):
         return self.elsewhere
 
-    async def claim(self, node, number, judge):
+    async def claim_voter(self, node, operation_number, check_claims):
         if self.cut_off:
             raise CoordinationError("the shared store is silent")
-        return await judge()
+        return await check_claims()
 
     async def arrange(self, seen=True, busy="", reset="", **facts):
         """`busy`: operation 1 works on these nodes. `reset`: this one got a power order, and is not down yet."""
@@ -279,8 +281,8 @@ async def test_a_node_waits_for_its_turn_only_while_another_one_is_taken(cluster
     ],
 )
 async def test_what_ends_the_refusal_of_a_workload(cluster, lasting, busy, ends):
-    found = SimpleNamespace(lasting=lasting, text="ceph is degraded", services=("ceph",))
-    cluster.guard._workload_guard = SimpleNamespace(enter=lambda *_, **__: asyncio.sleep(0, found))
+    found = SimpleNamespace(is_permanent=lasting, text="ceph is degraded", services=("ceph",))
+    cluster.guard._workload_guard = SimpleNamespace(admit_disruption=lambda *_, **__: asyncio.sleep(0, found))
     await cluster.arrange(busy=busy)
     refusal = await cluster.guard.admit_node("plain", 2, override=False)
     assert (refusal.ends, "add --override ceph" in refusal.text) == (ends, True)

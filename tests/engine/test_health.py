@@ -12,9 +12,9 @@ from unittest.mock import Mock
 import msgspec
 import pytest
 
-from plasmatui.cluster.clients import Answer, ClusterClients
+from plasmatui.cluster.clients import ClusterClients, ServiceResponse
 from plasmatui.cluster.errors import ServiceError
-from plasmatui.cluster.raft import Member, RaftGroup
+from plasmatui.cluster.raft import RaftGroup, RaftGroupMember
 from plasmatui.cluster.service_health import ServiceHealth
 from plasmatui.engine.health import service_monitor
 from plasmatui.engine.health.connections import NodeConnections
@@ -30,7 +30,7 @@ from plasmatui.engine.health.service_states import (
 from plasmatui.engine.health.service_trends import MAX_POINTS, ServiceTrends
 from plasmatui.inventory import catalogue
 from plasmatui.inventory.inventory import Inventory, Profile, Service
-from plasmatui.journal.memory import Memory
+from plasmatui.journal.memory import JournalKeyValueStore
 from plasmatui.model import wire
 from plasmatui.model.event import PowerSeen
 from plasmatui.model.health import ANSWERED
@@ -57,15 +57,15 @@ class FakeCluster(ClusterClients):
         self.leader = "n1"
         self.asked: list[tuple[str, str, str]] = []
 
-    async def ask(  # type: ignore[override]
+    async def request(  # type: ignore[override]
         self, method: str, node: str, service: str, path: str, body: Mapping[str, object] | None = None, **_: object
-    ) -> Answer:
+    ) -> ServiceResponse:
         self.asked.append((node, service, path))
         if self.late[node, service, path] > 0:
             self.late[node, service, path] -= 1
             raise ServiceError("service-silent", node, service, "timed out")
         if node in self.silent:
-            raise ServiceError("service-silent", node, service, "no answer within 3 s", unreached=True)
+            raise ServiceError("service-silent", node, service, "no answer within 3 s", is_unreachable=True)
         if node in self.bad:
             raise ServiceError(self.bad[node], node, service, "the certificate expired yesterday")
         told: object = self.says.get((node, service), {"status": "healthy"})
@@ -83,7 +83,7 @@ class FakeCluster(ClusterClients):
             }
         elif path.endswith("leader"):
             told = {"leader": self.leader}
-        return Answer(node, service, 200, told, True, 0.004)  # type: ignore[arg-type]
+        return ServiceResponse(node, service, 200, told, True, 0.004)  # type: ignore[arg-type]
 
 
 @pytest.fixture
@@ -373,7 +373,7 @@ def test_pace(facts: dict[str, object], pace: float, monkeypatch: pytest.MonkeyP
 
 
 def expected_of(state, record=None, *, seen=True):
-    memory = Memory(Mock())
+    memory = JournalKeyValueStore(Mock())
     if seen:
         memory.put(ANSWERED + state.name, b"1")
     return Expectations(Mock(operations=Rows([record] if record else [])), memory).expected_of(state)
@@ -436,27 +436,29 @@ def test_a_majority_that_is_lost_is_a_finding_unless_it_is_only_coming(
     missing: set[str], out: set[str], joining: set[str], found: str
 ) -> None:
     names = ("n1", "n2", "n3")
-    members = tuple(Member(name, name, status="dead" if name in missing else "healthy") for name in names)
-    state = to_group_state(RaftGroup("chainfire", members, "n3", asked=("n3",)), None, 1.0)
+    members = tuple(RaftGroupMember(name, name, status="dead" if name in missing else "healthy") for name in names)
+    state = to_group_state(RaftGroup("chainfire", members, "n3", answering_nodes=("n3",)), None, 1.0)
     findings = quorum_findings((state,), {"chainfire": names}, 1.0, out, joining)
     assert {id_ for each in findings.values() for id_ in each} == ({found} if found else set())
 
 
 def test_a_group_that_nobody_tells_of_is_unknown_not_lost() -> None:
-    found = to_group_state(RaftGroup("chainfire", unknown={"n1": "no answer"}), None, 1.0)
+    found = to_group_state(RaftGroup("chainfire", error_by_node={"n1": "no answer"}), None, 1.0)
     assert (found.health, found.lost, found.message) == (
         Health.UNKNOWN, False, "its members cannot be read: n1: no answer",
     )  # fmt: skip
-    one = to_group_state(RaftGroup("chainfire", (Member("n1", "n1", status="ok"),), "n1", asked=("n1",)), found, 2.0)
+    one = to_group_state(
+        RaftGroup("chainfire", (RaftGroupMember("n1", "n1", status="ok"),), "n1", answering_nodes=("n1",)), found, 2.0
+    )
     assert (one.health, one.at_risk, one.since) == (Health.OK, False, 2.0)
 
 
 def test_certificates_that_end_soon_and_clocks_that_are_off_are_warnings() -> None:
     day = 86400.0
     found = (
-        ServiceHealth("n1", "iam", Health.OK, ends=100 * day, skew=7.5),
-        ServiceHealth("n1", "chainfire", Health.OK, ends=12.5 * day, skew=-6.0),
-        ServiceHealth("n1", "old", Health.OK, ends=-day),
+        ServiceHealth("n1", "iam", Health.OK, certificate_expires_at=100 * day, clock_skew_seconds=7.5),
+        ServiceHealth("n1", "chainfire", Health.OK, certificate_expires_at=12.5 * day, clock_skew_seconds=-6.0),
+        ServiceHealth("n1", "old", Health.OK, certificate_expires_at=-day),
     )
     findings = service_findings(found, 0.0, should_answer=True)
     assert findings.keys() == {"certificate-ends-soon", "certificate-expired", "clock-skew"}
@@ -477,9 +479,9 @@ def test_trends_are_kept_per_node_and_over_all() -> None:
             bad = number == 3 and round_ == MAX_POINTS + 4
             status = Health.DEGRADED if bad else Health.OK
             trends.add_results(
-                f"n{number}", (ServiceHealth(f"n{number}", "iam", status, latency=0.001 * (number + 1)),)
+                f"n{number}", (ServiceHealth(f"n{number}", "iam", status, latency_seconds=0.001 * (number + 1)),)
             )
-        trends.add_results("n99", (ServiceHealth("n99", "iam"), ServiceHealth("n99", "k8shost", askable=False)))
+        trends.add_results("n99", (ServiceHealth("n99", "iam"), ServiceHealth("n99", "k8shost", can_be_checked=False)))
         over_all = trends.finish_check()
     assert [trend.service for trend in over_all] == ["iam"]
     assert over_all[0].latencies == (19.0,) * MAX_POINTS

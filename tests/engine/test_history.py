@@ -17,8 +17,8 @@ from plasmatui.engine.boots.boot_tracker import BootTracker
 from plasmatui.engine.process.process_setup import make_directories
 from plasmatui.engine.server import outbound
 from plasmatui.journal import pruning
-from plasmatui.journal.boots import SAMPLES, BootJournal, Duration
-from plasmatui.journal.schema import ROW_BITS, VERSION, prepare
+from plasmatui.journal.boots import DURATION_SAMPLES_PER_STAGE, BootJournal, StageDuration
+from plasmatui.journal.schema import NODE_INDEX_BITS, SCHEMA_VERSION, prepare_schema
 from plasmatui.journal.sqlite import SqliteJournal
 from plasmatui.model import wire
 from plasmatui.model.boot import BootTimeline
@@ -26,7 +26,7 @@ from plasmatui.model.operation import RECORD_FORMAT, NodeRecord, OperationRecord
 from plasmatui.model.step import Effect, Phase, PhaseState
 from plasmatui.model.words import OperationState, PowerAction, Stage, StepResult
 from plasmatui.paths import engine_paths
-from plasmatui.watch.timeline import Correlator
+from plasmatui.watch.timeline import BootTimelineBuilder
 from tests.engine.bootserver import KERNEL
 from tests.engine.running import until
 from tests.engine.test_released_state import holds
@@ -91,7 +91,7 @@ async def test_a_journal_that_locked_everybody_out_opens_whole(start, private_di
 
 async def test_old_steps_get_their_effect_phase_and_value(private_directories):
     journal = await opened(old_journal(private_directories, [old_update(1, 1)]))
-    (record,) = await journal.operations(1)
+    (record,) = await journal.read_operations(1)
     await journal.close()
     steps = {step.id: step for step in record.nodes[0].steps}
     assert (steps["stop-etcd"].effect, steps["stop-etcd"].service) == (Effect.STOPS_SERVICE, "etcd")
@@ -119,7 +119,7 @@ asyncio.run(SqliteJournal(pathlib.Path(sys.argv[1])).open())
 
 @pytest.mark.parametrize(
     ("statement", "left"),
-    [("ADD COLUMN operation", (1, 0)), (f"operation_nodes VALUES ({2 << ROW_BITS | 2},", (VERSION, 1))],
+    [("ADD COLUMN operation", (1, 0)), (f"operation_nodes VALUES ({2 << NODE_INDEX_BITS | 2},", (SCHEMA_VERSION, 1))],
     ids=["in the tables", "in the second operation"],
 )
 async def test_a_migration_that_is_killed_goes_on(private_directories, statement, left):
@@ -130,7 +130,7 @@ async def test_a_migration_that_is_killed_goes_on(private_directories, statement
     with closing(sqlite3.connect(f"file:{path}?mode=ro", uri=True)) as connection:  # which leaves the log as it is
         split = "SELECT user_version, TOTAL(length(record) < 10000) FROM pragma_user_version, operations"
         assert connection.execute(split).fetchone() == left
-    assert holds(msgspec.to_builtins(await SqliteJournal(path).operations(9)), stored[::-1]), "readable halfway"
+    assert holds(msgspec.to_builtins(await SqliteJournal(path).read_operations(9)), stored[::-1]), "readable halfway"
     journal = await opened(path)
     assert holds(msgspec.to_builtins(await journal.operations(9)), stored[::-1])
     assert [each.tally.done for each in await journal.summaries(9)] == [4, 4, 4]
@@ -200,7 +200,7 @@ async def test_the_journal_is_pruned_by_bytes(tmp_path, monkeypatch):
         step = StepRecord("build", "", chance.randbytes(25_000).hex(), 1.0, 2.0, StepResult.DONE)
         journal.put_operation(power(number, RUNNING if number == 1 else DONE, [NodeRecord("n1", steps=(step,))]))
     await journal.close()
-    monkeypatch.setattr(pruning, "MAX_BYTES", 500_000)
+    monkeypatch.setattr(pruning, "MAX_JOURNAL_BYTES", 500_000)
     journal = await opened(path)
     kept = await journal.operations(99)
     await journal.close()
@@ -213,9 +213,9 @@ async def test_the_journal_is_pruned_by_bytes(tmp_path, monkeypatch):
 
 
 def test_pruning_visits_the_rows_that_it_deletes_and_no_others(monkeypatch):
-    monkeypatch.setattr(pruning, "KEPT_EVENTS", 5000)
+    monkeypatch.setattr(pruning, "MAX_EVENTS", 5000)
     with closing(sqlite3.connect(":memory:", isolation_level=None)) as connection:
-        prepare(connection)
+        prepare_schema(connection)
         connection.executemany("INSERT INTO events VALUES (?, 1, '', '', '', '', '')", zip(range(2, 10_007, 2)))
         steps = []
         connection.set_progress_handler(lambda: steps.append(1), 1)
@@ -229,8 +229,10 @@ async def test_a_start_interprets_each_stored_boot_once(start, monkeypatch):
     running.backend.on_console("n1", KERNEL)
     await until(lambda: running.engine._boot_watch.boots.current_boot("n1"))
     await running.close()
-    read, interpreted = Correlator._read, []
-    monkeypatch.setattr(Correlator, "_read", lambda *args, **more: interpreted.append(args[1]) or read(*args, **more))
+    read, interpreted = BootTimelineBuilder._build_timeline, []
+    monkeypatch.setattr(
+        BootTimelineBuilder, "_build_timeline", lambda *args, **more: interpreted.append(args[1]) or read(*args, **more)
+    )
     monkeypatch.setattr(
         BootTracker, "_evaluate_forever", lambda _: asyncio.Event().wait()
     )  # which would evaluate it again later
@@ -240,10 +242,12 @@ async def test_a_start_interprets_each_stored_boot_once(start, monkeypatch):
 
 async def test_a_start_restores_the_durations_that_are_still_needed(tmp_path):
     journal = await opened(tmp_path / "journal.db")
-    rare, last = Duration("n1", 1, "", Stage.DISK_BOOT, 9.0), Duration("n2", 1, "", Stage.FIRMWARE, 5.0)
-    many = [Duration("n1", boot, "", Stage.FIRMWARE, float(boot)) for boot in range(1, 4 * SAMPLES)]
-    BootJournal(journal).keep(boots=[BootTimeline("n2", 1, None, None, "healthy", ())], durations=[rare, last, *many])
-    assert (await BootJournal(journal).recall()).durations == (rare, last, *many[-SAMPLES:])
+    rare, last = StageDuration("n1", 1, "", Stage.DISK_BOOT, 9.0), StageDuration("n2", 1, "", Stage.FIRMWARE, 5.0)
+    many = [
+        StageDuration("n1", boot, "", Stage.FIRMWARE, float(boot)) for boot in range(1, 4 * DURATION_SAMPLES_PER_STAGE)
+    ]
+    BootJournal(journal).store(boots=[BootTimeline("n2", 1, None, None, "healthy", ())], durations=[rare, last, *many])
+    assert (await BootJournal(journal).load()).durations == (rare, last, *many[-DURATION_SAMPLES_PER_STAGE:])
     await journal.close()
 
 
@@ -263,13 +267,13 @@ async def test_an_operation_with_a_damaged_row_is_held(tmp_path, damage, nodes):
     with closing(sqlite3.connect(path)) as connection, connection:
         connection.execute(damage)
     journal = await opened(path)
-    (record,) = await journal.unfinished()
+    (record,) = await journal.read_unfinished_operations()
     assert (record.state, bool(record.unknown), [row.node for row in record.nodes]) == (
         OperationState.HELD,
         True,
         nodes,
     )
-    await journal.cancel(1, "cancelled by anna")
-    assert await journal.unfinished() == ()
-    assert [row.state for row in (await journal.operations(1))[0].nodes] == [OperationState.CANCELLED] * len(nodes)
+    await journal.cancel_foreign_operation(1, "cancelled by anna")
+    assert await journal.read_unfinished_operations() == ()
+    assert [row.state for row in (await journal.read_operations(1))[0].nodes] == [OperationState.CANCELLED] * len(nodes)
     await journal.close()

@@ -41,7 +41,7 @@ def operation(number: int, state: OperationState = OperationState.RUNNING) -> Op
 
 
 async def opened(path: Path, said: list[str] | None = None) -> SqliteJournal:
-    journal = SqliteJournal(path, (said if said is not None else []).append, retry=0.05)
+    journal = SqliteJournal(path, (said if said is not None else []).append, retry_interval=0.05)
     await journal.open()
     return journal
 
@@ -59,22 +59,22 @@ async def test_kept_over_a_restart(tmp_path: Path) -> None:
     await journal.close()
 
     journal = await opened(path)
-    numbers = await journal.last_numbers()
-    assert (numbers.event, numbers.audit, numbers.operation) == (10, 1, 2)
-    assert [each.number for each in await journal.events("", 0, 3)] == [10, 9, 8]
-    assert [each.number for each in await journal.events("n1", 7, 10)] == [5, 3, 1]
-    assert await journal.audit(5) == (AuditLine(1, 1.0, "anna", "n1", "power on", "done"),)
-    assert [each.number for each in await journal.operations(5)] == [2, 1]
-    assert [each.number for each in await journal.operations(5, before=2)] == [1]
-    assert await journal.operations(5, 1) == (operation(1, OperationState.DONE),)
-    assert await journal.unfinished() == (operation(2),)
+    numbers = await journal.read_last_numbers()
+    assert (numbers.last_event, numbers.last_audit_line, numbers.last_operation) == (10, 1, 2)
+    assert [each.number for each in await journal.read_events("", 0, 3)] == [10, 9, 8]
+    assert [each.number for each in await journal.read_events("n1", 7, 10)] == [5, 3, 1]
+    assert await journal.read_audit(5) == (AuditLine(1, 1.0, "anna", "n1", "power on", "done"),)
+    assert [each.number for each in await journal.read_operations(5)] == [2, 1]
+    assert [each.number for each in await journal.read_operations(5, before=2)] == [1]
+    assert await journal.read_operations(5, 1) == (operation(1, OperationState.DONE),)
+    assert await journal.read_unfinished_operations() == (operation(2),)
     await journal.close()
 
 
 async def test_the_oldest_rows_make_room(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-    for name in ("KEPT_EVENTS", "KEPT_AUDIT", "KEPT_OPERATIONS"):
+    for name in ("MAX_EVENTS", "MAX_AUDIT_LINES", "MAX_OPERATIONS"):
         monkeypatch.setattr(pruning, name, 3)
-    monkeypatch.setattr(sqlite, "PRUNE_EVERY", 5)
+    monkeypatch.setattr(sqlite, "ROWS_BETWEEN_PRUNES", 5)
     path = tmp_path / "journal.db"
     journal = await opened(path)
     journal.put_operation(operation(1))
@@ -87,10 +87,10 @@ async def test_the_oldest_rows_make_room(tmp_path: Path, monkeypatch: pytest.Mon
     await journal.close()
 
     journal = await opened(path)
-    assert [each.number for each in await journal.events("", 0, 9)] == [1002, 1001, 1000]
-    assert [each.number for each in await journal.audit(9)] == [1001, 1000, 3]
-    assert [each.number for each in await journal.operations(9)] == [1002, 1001, 4, 1]
-    assert await journal.unfinished() == (operation(1),)
+    assert [each.number for each in await journal.read_events("", 0, 9)] == [1002, 1001, 1000]
+    assert [each.number for each in await journal.read_audit(9)] == [1001, 1000, 3]
+    assert [each.number for each in await journal.read_operations(9)] == [1002, 1001, 4, 1]
+    assert await journal.read_unfinished_operations() == (operation(1),)
     await journal.close()
 
 
@@ -98,8 +98,8 @@ async def test_the_latest_record_of_an_operation_wins(tmp_path: Path) -> None:
     journal = await opened(tmp_path / "journal.db")
     for state in (OperationState.PLANNED, OperationState.RUNNING, OperationState.DONE):
         journal.put_operation(operation(7, state))
-    assert await journal.operations(5) == (operation(7, OperationState.DONE),)
-    assert await journal.unfinished() == ()
+    assert await journal.read_operations(5) == (operation(7, OperationState.DONE),)
+    assert await journal.read_unfinished_operations() == ()
     await journal.close()
 
 
@@ -109,13 +109,13 @@ async def test_a_bug_in_the_writer_is_reported_and_loses_nothing(tmp_path: Path)
     asyncio.get_running_loop().set_exception_handler(lambda _, context: logged.append(context["exception"]))
     journal = await opened(tmp_path / "journal.db", said)
     with pytest.MonkeyPatch.context() as patch:
-        patch.setattr(sqlite, "_commit", lambda *_: {}["hunter2"])
+        patch.setattr(sqlite, "_commit_batch", lambda *_: {}["hunter2"])
         journal.add_event(*line(1))
         assert not await journal.flush()
         await until(lambda: bool(said and logged))
-    await until(lambda: not journal.problem)
+    await until(lambda: not journal.write_problem)
     assert "crashes with KeyError" in said[0]
-    assert (len(logged), len(await journal.events("n1", 0, 10))) == (1, 1)
+    assert (len(logged), len(await journal.read_events("n1", 0, 10))) == (1, 1)
     await journal.close()
 
 
@@ -136,14 +136,14 @@ class FullDisk:
 
     def __init__(self, monkeypatch: pytest.MonkeyPatch) -> None:
         self.full = True
-        real = sqlite._commit
+        real = sqlite._commit_batch
 
-        def commit(connection: sqlite3.Connection, work: sqlite._Work) -> int:
+        def commit(connection: sqlite3.Connection, work: sqlite._WriteBatch) -> int:
             if self.full and (work.rows or work.operations):
                 raise sqlite3.OperationalError("database or disk is full")
             return real(connection, work)
 
-        monkeypatch.setattr(sqlite, "_commit", commit)
+        monkeypatch.setattr(sqlite, "_commit_batch", commit)
 
 
 async def test_a_full_disk_is_said_and_nothing_is_lost(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
@@ -152,27 +152,27 @@ async def test_a_full_disk_is_said_and_nothing_is_lost(tmp_path: Path, monkeypat
     journal = await opened(tmp_path / "journal.db", said)
     journal.add_event(*line(1))
     assert not await journal.flush()
-    assert "disk is full" in journal.problem
+    assert "disk is full" in journal.write_problem
     journal.add_event(*line(2))
     journal.put_operation(operation(1))
     assert not await asyncio.wait_for(journal.flush(), 1.0), "nobody waits for a disk that is known to be full"
-    assert [each.number for each in await journal.events("", 0, 10)] == [2, 1], "readers see the unwritten"
-    assert [each.number for each in await journal.operations(10)] == [1]
+    assert [each.number for each in await journal.read_events("", 0, 10)] == [2, 1], "readers see the unwritten"
+    assert [each.number for each in await journal.read_operations(10)] == [1]
     disk.full = False
-    await until(lambda: not journal.problem)
+    await until(lambda: not journal.write_problem)
     assert await journal.flush()
     assert said[0].endswith("disk is full")
     assert "kept again" in said[-1]
     await journal.close()
     journal = await opened(tmp_path / "journal.db")
-    assert [each.number for each in await journal.events("", 0, 10)] == [2, 1]
-    assert (await journal.last_numbers()).operation == 1
-    assert journal.lost == 0
+    assert [each.number for each in await journal.read_events("", 0, 10)] == [2, 1]
+    assert (await journal.read_last_numbers()).last_operation == 1
+    assert journal.lost_row_count == 0
     await journal.close()
 
 
 async def test_memory_is_bounded_and_losses_are_counted(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(sqlite, "MAX_PENDING", 10)
+    monkeypatch.setattr(sqlite, "MAX_PENDING_ROWS_WHILE_FAILING", 10)
     disk = FullDisk(monkeypatch)
     said: list[str] = []
     journal = await opened(tmp_path / "journal.db", said)
@@ -180,9 +180,9 @@ async def test_memory_is_bounded_and_losses_are_counted(tmp_path: Path, monkeypa
         journal.add_event(*line(number))
         await journal.flush()
     disk.full = False
-    await until(lambda: not journal.problem and journal._settled == journal._given)
-    assert [each.number for each in await journal.events("", 0, 100)] == list(range(25, 15, -1))
-    assert journal.lost == 15
+    await until(lambda: not journal.write_problem and journal._completed_request_count == journal._write_request_count)
+    assert [each.number for each in await journal.read_events("", 0, 100)] == list(range(25, 15, -1))
+    assert journal.lost_row_count == 15
     assert "15 lines were lost" in said[-1]
     await journal.close()
 
@@ -199,7 +199,7 @@ async def test_a_corrupt_journal_is_moved_aside(tmp_path: Path) -> None:
     assert len(aside) == 1
     assert str(aside[0]) in said[0]
     assert aside[0].read_bytes().startswith(b"this is no database")
-    assert [each.number for each in await journal.events("", 0, 10)] == [1]
+    assert [each.number for each in await journal.read_events("", 0, 10)] == [1]
     await journal.close()
 
 
@@ -219,11 +219,11 @@ async def test_what_a_damaged_journal_still_tells_is_taken_over(tmp_path: Path) 
     journal = await opened(path, said)
     journal.add_audit(AuditLine(5000, 2.0, "ben", "n1", "power off"))
     await journal.flush()
-    kept = await journal.audit(9999)
+    kept = await journal.read_audit(9999)
     assert (kept[0].number, kept[1].number, kept[-1].number) == (5000, 4000, 1)
     assert 3000 < len(kept) < 4001, "all but the damaged part"
     assert all("in words that fill" in line.text for line in kept[1:])
-    assert await journal.unfinished() == (operation(7),), "its nodes would be free otherwise"
+    assert await journal.read_unfinished_operations() == (operation(7),), "its nodes would be free otherwise"
     assert any("could be read and were taken over" in text for text in said)
     await journal.close()
 
@@ -231,10 +231,10 @@ async def test_what_a_damaged_journal_still_tells_is_taken_over(tmp_path: Path) 
 async def test_corruption_while_it_runs(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     said: list[str] = []
     journal = await opened(tmp_path / "journal.db", said)
-    real = sqlite._commit
+    real = sqlite._commit_batch
     broken = [True]
 
-    def commit(connection: sqlite3.Connection, work: sqlite._Work) -> int:
+    def commit(connection: sqlite3.Connection, work: sqlite._WriteBatch) -> int:
         if work.rows and broken.pop():
             error = sqlite3.DatabaseError("database disk image is malformed")
             error.sqlite_errorcode = sqlite3.SQLITE_CORRUPT
@@ -242,12 +242,12 @@ async def test_corruption_while_it_runs(tmp_path: Path, monkeypatch: pytest.Monk
             raise error
         return real(connection, work)
 
-    monkeypatch.setattr(sqlite, "_commit", commit)
+    monkeypatch.setattr(sqlite, "_commit_batch", commit)
     journal.add_event(*line(1))
     await journal.flush()
-    await until(lambda: not journal.problem)
+    await until(lambda: not journal.write_problem)
     assert any("moved to" in text for text in said)
-    assert [each.number for each in await journal.events("", 0, 10)] == [1]
+    assert [each.number for each in await journal.read_events("", 0, 10)] == [1]
     await journal.close()
 
 
@@ -259,8 +259,8 @@ async def test_a_newer_journal_is_left_alone(tmp_path: Path) -> None:
     before = path.read_bytes()
     journal = await opened(path)
     journal.add_event(*line(1))
-    assert "update plasmatui" in journal.problem
-    assert [each.number for each in await journal.events("", 0, 10)] == [1]
+    assert "update plasmatui" in journal.write_problem
+    assert [each.number for each in await journal.read_events("", 0, 10)] == [1]
     await journal.close()
     assert path.read_bytes() == before
 
@@ -268,13 +268,15 @@ async def test_a_newer_journal_is_left_alone(tmp_path: Path) -> None:
 async def test_a_place_that_cannot_be_written(tmp_path: Path) -> None:
     said: list[str] = []
     journal = await opened(tmp_path / "missing" / "journal.db", said)
-    assert journal.problem
-    assert (await journal.last_numbers()).event > 10**9, "numbers that cannot clash with those in the unread file"
+    assert journal.write_problem
+    assert (await journal.read_last_numbers()).last_event > 10**9, (
+        "numbers that cannot clash with those in the unread file"
+    )
     (tmp_path / "missing").mkdir()
     journal.add_event(*line(5))
-    await until(lambda: not journal.problem)
+    await until(lambda: not journal.write_problem)
     await journal.flush()
-    assert [each.number for each in await journal.events("", 0, 10)] == [5]
+    assert [each.number for each in await journal.read_events("", 0, 10)] == [5]
     await journal.close()
 
 
@@ -283,8 +285,8 @@ async def test_a_row_that_sqlite_never_takes_does_not_block_the_rest(tmp_path: P
     for number, node in enumerate(("n1", "\udc80", "n1", "\udc80", "\udc80", "n1"), 1):
         journal.add_audit(AuditLine(number, 1.0, "anna", node, "a lone surrogate is no text"))
     assert await journal.flush()
-    assert [each.number for each in await journal.audit(9)] == [6, 3, 1]
-    assert journal.lost == 3
+    assert [each.number for each in await journal.read_audit(9)] == [6, 3, 1]
+    assert journal.lost_row_count == 3
     await journal.close()
 
 
@@ -292,15 +294,15 @@ async def test_writing_never_waits_for_the_disk(tmp_path: Path, monkeypatch: pyt
     import threading
 
     stuck, committed = threading.Event(), []
-    real = sqlite._commit
+    real = sqlite._commit_batch
 
-    def commit(connection: sqlite3.Connection, work: sqlite._Work) -> int:
+    def commit(connection: sqlite3.Connection, work: sqlite._WriteBatch) -> int:
         if work.rows:
             stuck.wait(60)
             committed.append(work)
         return real(connection, work)
 
-    monkeypatch.setattr(sqlite, "_commit", commit)
+    monkeypatch.setattr(sqlite, "_commit_batch", commit)
     journal = await opened(tmp_path / "journal.db")
     for number in range(1, 2001):
         journal.add_event(*line(number))

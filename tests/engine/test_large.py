@@ -10,7 +10,7 @@ import pytest
 from plasmatui.engine.operations.recorder import JournalRecorder
 from plasmatui.engine.operations.step_logs import StepLogs
 from plasmatui.engine.state.store import Store
-from plasmatui.journal.locks import MemoryLocks
+from plasmatui.journal.locks import InMemoryNodeLocks
 from plasmatui.journal.sqlite import SqliteJournal
 from plasmatui.model.operation import Pace, PowerOrder
 from plasmatui.model.words import OperationState, PowerAction
@@ -28,7 +28,7 @@ async def test_an_order_to_all_nodes_holds_up_nobody(tmp_path: Path) -> None:
     store.subscribe(lambda changes, frame: None)
     ledger = JournalRecorder(store, journal, logs, lambda: None)
     site = make_site(inventory, FakeBackend(inventory), ledger, tmp_path / "jobs")
-    runner = Runner(site, MemoryLocks(), pace=lambda: Pace(NODES))
+    runner = Runner(site, InMemoryNodeLocks(), pace=lambda: Pace(NODES))
     await journal.open()
     logs.start()
     ended = asyncio.Event()

@@ -7,7 +7,7 @@ from dataclasses import replace
 
 import pytest
 
-from plasmatui.journal.locks import MemoryLocks
+from plasmatui.journal.locks import InMemoryNodeLocks
 from plasmatui.model.identity import Contradiction
 from plasmatui.model.operation import NodeRecord, OperationRecord, Pace, Step
 from plasmatui.model.step import Effect
@@ -59,10 +59,10 @@ async def test_a_node_that_turns_out_to_be_another_machine_is_not_wiped(booted, 
 
 
 async def test_a_node_that_another_engine_has_taken_is_not_wiped(booted, monkeypatch) -> None:
-    async def confirm(node: str, number: int, *, destroys: bool) -> str:
-        return "it was given to others" if destroys and node == "n1" else ""
+    async def confirm(node: str, number: int, *, destroys_data: bool) -> str:
+        return "it was given to others" if destroys_data and node == "n1" else ""
 
-    monkeypatch.setattr(booted.site.coordinator, "confirm", confirm)
+    monkeypatch.setattr(booted.site.coordinator, "confirm_reservation", confirm)
     assert await outcome(booted) == {"n1": (FAILED, "refused", "boot"), "n2": (DONE, "", "boot", "wipe")}
 
 
@@ -77,7 +77,7 @@ async def locked(monkeypatch: pytest.MonkeyPatch):
     )
     rig = Rig(world)
     rig.site = replace(rig.site, describe_locks=lambda asked, _: "olga has locked it" if nodes & set(asked) else "")
-    rig.runner = Runner(rig.site, MemoryLocks(), pace=Pace)
+    rig.runner = Runner(rig.site, InMemoryNodeLocks(), pace=Pace)
     yield rig, nodes
     await rig.runner.close(0.1)
 

@@ -13,7 +13,7 @@ from plasmatui.model import wire
 from plasmatui.model.orders.boot import BootOrder
 from plasmatui.operations.runner import installer_offer_cleanup
 from plasmatui.paths import boot_states, engine_paths, symlinks
-from plasmatui.pxe.service.install_once import BootStates
+from plasmatui.pxe.service.install_once import InstallStateStore
 from plasmatui.pxe.service.inventory_source import InventorySource
 
 
@@ -57,9 +57,9 @@ async def test_boot_service_follows_the_link(deploy, tmp_path):
     paths = engine_paths(deploy("1"))
     source = InventorySource(paths.inventory, tmp_path, paths.current)
     deploy("2", text(macs=(1, 2, 3)))
-    await source.look()
+    await source.rescan()
     source.close()
-    assert source.rules == 3
+    assert source.rule_count == 3
 
 
 @pytest.mark.parametrize(
@@ -135,5 +135,5 @@ async def test_plan_warns_of_a_boot_service_that_cannot_be_told(deploy, start, t
             return any("cannot control the boot service" in note for note in plan.notes)
 
         assert await warns()
-        BootStates(tmp_path / boot_states(path).name).prepare()
+        InstallStateStore(tmp_path / boot_states(path).name).ensure_file()
         assert not await warns()

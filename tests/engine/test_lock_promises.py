@@ -6,11 +6,11 @@ from types import SimpleNamespace
 
 import pytest
 
-from plasmatui.coordination.coordinator import Alone, CoordinationError
+from plasmatui.coordination.coordinator import CoordinationError, SingleEngineCoordinator
 from plasmatui.engine.interfaces import ProblemError
 from plasmatui.engine.state import notes_and_locks
 from plasmatui.engine.state.reducer import reduce
-from plasmatui.journal.memory import Memory
+from plasmatui.journal.memory import JournalKeyValueStore
 from plasmatui.model import wire
 from plasmatui.model.event import Event
 from plasmatui.model.node import NodeLock, NodeState
@@ -27,15 +27,19 @@ def person(name, uid, role=Role.OPERATOR):
 ANNA, BEN, ADMIN = person("anna", 1), person("ben", 2), person("root", 0, Role.ADMIN)
 
 
-class Team(Alone):
+class Team(SingleEngineCoordinator):
     """Stands for an engine's store, and for the store that it shares with other hosts."""
 
     def __init__(self, memory=None, nodes=NODES):
         self.nodes = self.states = {name: NodeState(name) for name in nodes}
         self.facts, self.puts, self.queued = SimpleNamespace(), [], {}
-        self.facts.put, self.facts.tell, self.facts.is_queued = self._put, self.queued.__setitem__, self.queued.get
+        self.facts.put_if_unchanged, self.facts.queue_fact, self.facts.is_queued = (
+            self._put,
+            self.queued.__setitem__,
+            self.queued.get,
+        )
         self.audited, self.refreshes, self.holder = [], 0, ""
-        self.memory = memory or Memory(SimpleNamespace(put_rows=lambda _: None))
+        self.memory = memory or JournalKeyValueStore(SimpleNamespace(put_rows=lambda _: None))
         self.marks = notes_and_locks.NotesAndLocks(self, self.memory)
         self.marks.coordinator = self
 
@@ -53,8 +57,8 @@ class Team(Alone):
     async def refresh(self):
         self.refreshes += 1
 
-    async def give_up(self, node, refuse_older):
-        await refuse_older(7)
+    async def break_reservation(self, node, refuse_older_tokens):
+        await refuse_older_tokens(7)
         return self.holder
 
     async def ask(self, who, request):
@@ -149,7 +153,7 @@ async def test_the_next_engine_has_the_locks_and_notes_of_the_nodes_that_it_know
     ],
 )
 async def test_a_lock_does_not_depend_on_the_shared_store_and_reaches_it_later(team, problem, puts, answer, locked):
-    team.problem, team.puts = problem, puts
+    team.store_problem, team.puts = problem, puts
     assert (answer in await team.ask(ANNA, LOCK), bool(team.marks.lock_of("n1"))) == (True, locked)
     assert bool(team.refreshes) == (not problem)
     for shared in (False, True):
@@ -165,7 +169,7 @@ async def test_a_lock_does_not_depend_on_the_shared_store_and_reaches_it_later(t
 async def test_a_lock_that_other_hosts_know_ends_only_with_the_shared_store(team, at_first, answer):
     team.puts = [*at_first]
     await team.ask(ANNA, LOCK)
-    team.problem, team.puts = "down", [SILENT]
+    team.store_problem, team.puts = "down", [SILENT]
     assert (await team.ask(ANNA, UNLOCK), bool(team.marks.lock_of("n1"))) == (answer, bool(answer))
 
 

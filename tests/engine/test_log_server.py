@@ -9,7 +9,7 @@ import pytest
 from plasmatui.engine.process.syslog_forwarder import MAX_MESSAGE_BYTES, to_syslog_messages
 from plasmatui.inventory.inventory import InventoryError, LogServer
 from plasmatui.inventory.loader import load
-from plasmatui.journal.forwarding import BATCH, Batch, Position
+from plasmatui.journal.forwarding import MAX_BATCH_ROWS, ForwardingBatch, ForwardingPosition
 from plasmatui.model import wire
 from plasmatui.model.event import AuditLine, FindingCleared, FindingRaised
 from plasmatui.model.node import Finding
@@ -83,7 +83,7 @@ async def test_audit_and_findings_are_sent_once(start, listener, logged):
 
 async def test_a_server_that_was_away_gets_everything_from_the_next_engine(start, listener, logged):
     running = await start(inventory=logged)
-    store, wanted = running.engine._store, [f"line {number}" for number in range(BATCH + 20)]
+    store, wanted = running.engine._store, [f"line {number}" for number in range(MAX_BATCH_ROWS + 20)]
     for text in wanted:
         store.audit("anna", "n1", text)
     await until(lambda: "cannot be reached" in store.notices.get("syslog", ""))
@@ -132,7 +132,7 @@ async def test_the_audit_from_before_the_key_was_set_is_not_sent(start, listener
 
 def test_a_long_line_with_line_breaks_stays_one_message_that_rsyslog_takes_whole():
     line = AuditLine(1, 0.0, "anna", "n1", 'ä\n<85>1 "' * 2000, "done")
-    (message,) = to_syslog_messages(Batch(Position(1, 0), (line,)), "lab")
+    (message,) = to_syslog_messages(ForwardingBatch(ForwardingPosition(1, 0), (line,)), "lab")
     assert len(message) <= MAX_MESSAGE_BYTES
     assert b"\n" not in message
     assert json.loads(message.split(b" ", 7)[7])["result"] == "done"

@@ -15,12 +15,12 @@ from msgspec import structs
 import plasmatui.cluster.services  # noqa: F401 - imported later, it would keep the fakes of `cluster` for good
 from plasmatui.bmc.controller import BmcError
 from plasmatui.cluster import members as cluster_members
-from plasmatui.cluster.raft import Member, RaftGroup
+from plasmatui.cluster.raft import RaftGroup, RaftGroupMember
 from plasmatui.engine.health.quorum_guard import QuorumGuard
 from plasmatui.inventory.inventory import Inventory
 from plasmatui.inventory.loader import load
 from plasmatui.inventory.text.edit import Editor
-from plasmatui.journal.locks import MemoryLocks
+from plasmatui.journal.locks import InMemoryNodeLocks
 from plasmatui.model.operation import (
     AddOrder,
     DecommissionOrder,
@@ -68,14 +68,14 @@ class Cluster:
 
     def group(self, name: str) -> RaftGroup:
         there = self.members[name]
-        found = tuple(Member(each, each, status="dead" if each in self.dead else "healthy") for each in there)
+        found = tuple(RaftGroupMember(each, each, status="dead" if each in self.dead else "healthy") for each in there)
         leader = next((each for each in there if each not in self.dead), "")
-        return RaftGroup(name, found, leader, asked=tuple(set(there) - self.dead))
+        return RaftGroup(name, found, leader, answering_nodes=tuple(set(there) - self.dead))
 
-    async def read_groups(self, _: object) -> tuple[RaftGroup, ...]:
+    async def read_all_raft_groups(self, _: object) -> tuple[RaftGroup, ...]:
         return tuple(map(self.group, GROUPS))
 
-    async def read_group(self, _: object, name: str) -> RaftGroup:
+    async def read_raft_group(self, _: object, name: str) -> RaftGroup:
         return self.group(name)
 
     async def remove_member(self, _: object, group: RaftGroup, id_: str) -> None:
@@ -114,7 +114,7 @@ class Rig:
             hosts=lambda: unknown_hosts(self.keys),
             edit_inventory=self.amend,
         )
-        self.runner = Runner(self.site, MemoryLocks(), pace=lambda: Pace(16, 0.0))
+        self.runner = Runner(self.site, InMemoryNodeLocks(), pace=lambda: Pace(16, 0.0))
 
     async def amend(self, change: InventoryEdit) -> str:
         editor = Editor(self.path)
@@ -139,7 +139,7 @@ class Rig:
 @pytest.fixture
 def cluster(monkeypatch: pytest.MonkeyPatch) -> Cluster:
     made = Cluster(*NAMES)
-    for name in ("read_groups", "read_group", "remove_member"):
+    for name in ("read_all_raft_groups", "read_raft_group", "remove_member"):
         monkeypatch.setattr(cluster_members, name, getattr(made, name))
     return made
 
@@ -277,7 +277,7 @@ def test_who_can_join() -> None:
 class Memory:
     """The journal's memory: the groups once had voters."""
 
-    def under(self, _: str) -> dict[str, bytes]:
+    def get_by_prefix(self, _: str) -> dict[str, bytes]:
         return {"chainfire": b"1"}
 
     def put(self, key: str, value: bytes) -> None: ...
@@ -309,14 +309,14 @@ async def test_a_voter_that_is_switched_off_while_the_groups_answer_counts_as_lo
     cluster.dead = {"n4"}
     assert await guard.admit_node("n1", 7, override=False) is None
 
-    async def read_groups(clients: object) -> tuple[RaftGroup, ...]:
-        found = await cluster.read_groups(clients)
+    async def read_all_raft_groups(clients: object) -> tuple[RaftGroup, ...]:
+        found = await cluster.read_all_raft_groups(clients)
         if "n1" not in cluster.dead:  # it was still up when it was asked, and now its operation ends
             cluster.dead.add("n1")
             guard.release_node("n1", 7)
         return found
 
-    monkeypatch.setattr(cluster_members, "read_groups", read_groups)
+    monkeypatch.setattr(cluster_members, "read_all_raft_groups", read_all_raft_groups)
     assert "refuses it" in told(await guard.admit_node("n2", 8, override=False))
 
 

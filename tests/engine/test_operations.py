@@ -11,7 +11,7 @@ import msgspec
 import pytest
 
 from plasmatui.bmc.controller import BmcError
-from plasmatui.journal.locks import MemoryLocks
+from plasmatui.journal.locks import InMemoryNodeLocks
 from plasmatui.model.bmc import BootDevice, Device
 from plasmatui.model.event import BootDeviceSeen, FindingCleared, FindingRaised, IdentifySeen, OperationTouched, Payload
 from plasmatui.model.operation import (
@@ -88,7 +88,7 @@ class Rig:
         inventory = rack(count, without_bmc=1)
         self.backend = FakeBackend(inventory)
         self.ledger = Ledger()
-        self.locks = MemoryLocks()
+        self.locks = InMemoryNodeLocks()
         self.site = make_site(inventory, self.backend, self.ledger)
         self.runner = Runner(self.site, self.locks, pace=lambda: Pace(16, 0.0), first_number=7)
 
@@ -211,7 +211,7 @@ async def test_power_is_done_when_the_bmc_says_so(
     touched = [payload.record.state for _, payload in rig.ledger.told if isinstance(payload, OperationTouched)]
     assert touched[0] is OperationState.WAITING
     assert touched[-1] is DONE
-    assert rig.locks.held() == {}
+    assert rig.locks.holders_by_node() == {}
 
 
 async def test_a_short_off_of_a_cycle_is_not_missed(rig: Rig) -> None:
@@ -325,7 +325,7 @@ async def test_a_bad_node_fails_alone(rig: Rig) -> None:
     assert [each.state for each in record.nodes] == [DONE, FAILED, DONE, FAILED]
     assert [each.error for each in record.nodes] == ["", "bmc-auth", "", "no-bmc"]
     assert record.state is FAILED
-    assert rig.locks.held() == {}
+    assert rig.locks.holders_by_node() == {}
 
 
 async def test_a_fault_of_the_program_fails_the_node_alone(rig: Rig) -> None:
@@ -414,7 +414,7 @@ async def test_cancel_leaves_waits_and_begins_nothing(rig: Rig) -> None:
     assert results(node(record, "n2"))["power-on"] is StepResult.DONE
     assert node(record, "n3").steps == ()
     assert rig.machine("n3").calls == []
-    assert rig.locks.held() == {}
+    assert rig.locks.holders_by_node() == {}
     assert ("ben", "", "cancel operation 7", "begun") in rig.ledger.audited
 
 

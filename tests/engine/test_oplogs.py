@@ -19,7 +19,7 @@ def texts(page: str) -> list[str]:
 
 
 async def test_pages_follow_one_another(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(step_output, "PAGE", 200)
+    monkeypatch.setattr(step_output, "MAX_PAGE_BYTES", 200)
     logs = StepLogs(tmp_path)
     for number in range(40):
         logs.add(7, "n1", f"line {number}\n\nmore {number}")

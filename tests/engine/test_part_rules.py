@@ -51,7 +51,7 @@ def test_only_the_failure_of_a_worn_disk_is_a_second_fault(condition, was_worn_o
     disk = DiskHealth("/dev/nvme0", condition, "Model", "S1", ("a reason",))
     reading = build_smart_reading(
         disks=[disk],
-        known=known,
+        parts=known,
         contents=lambda _: SimpleNamespace(kernel_name="", description=""),
         has_sleeping_disks=False,
         problems=(),

@@ -18,7 +18,7 @@ from plasmatui.engine.state.past_state_requests import ReplayedState, replay_eve
 from plasmatui.engine.state.records_as_of import boot_at, boots_at, operation_at
 from plasmatui.engine.state.reducer import persistent_node_state
 from plasmatui.engine.state.store import Store
-from plasmatui.journal.past import PastJournal
+from plasmatui.journal.past import PastStateReader
 from plasmatui.model import event as events
 from plasmatui.model import wire
 from plasmatui.model.bmc import BootDevice, Device
@@ -241,7 +241,7 @@ async def test_services_and_raft_groups_are_told_as_they_stood(start: Start) -> 
         assert ((await _past(client, at)).services, (await _past(client, at)).groups) == ((well,), (group,))
         now = await _past(client, time.time())
         assert (now.services, now.groups) == ((ill,), ())
-        kept = await PastJournal(running.engine._journal).events(0, 1 << 40)
+        kept = await PastStateReader(running.engine._journal).read_events(0, 1 << 40)
         assert [event.kind for _, event in kept].count("services") == 2, "a latency is no change"
 
 

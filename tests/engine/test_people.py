@@ -417,7 +417,7 @@ async def test_the_audit_tells_who_did_what_and_what_it_changed(people: People) 
 
 def test_lines_of_the_audit_are_never_changed(tmp_path: Path) -> None:
     connection = sqlite3.connect(tmp_path / "journal.db")
-    schema.prepare(connection)
+    schema.prepare_schema(connection)
     connection.execute("INSERT INTO audit (number, wall, actor, node, text, result) VALUES (1, 1, 'a', 'n', 't', 'r')")
     with pytest.raises(sqlite3.IntegrityError, match="never changed"):
         connection.execute("UPDATE audit SET actor = 'b'")
@@ -553,6 +553,6 @@ async def test_another_users_bundle_is_written_by_their_command(people: People, 
     async with people("ada") as ada:
         reply = await ada.ask(wire.MakeBundle(("n1",), str(tmp_path / "bundle"), can_unpack=True))
         assert not (tmp_path / "bundle").exists(), "the engine's user cannot write into her home"
-        bundle._unpack(reply, tmp_path / "bundle")
+        bundle._unpack_bundle(reply, tmp_path / "bundle")
     assert sorted(os.listdir(tmp_path / "bundle")) == sorted(reply.files)
     assert "n1" in (tmp_path / "bundle/bundle.yaml").read_text()

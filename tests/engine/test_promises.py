@@ -81,10 +81,10 @@ def test_intent_of_a_step_survives_a_power_cut(tmp_path, monkeypatch):
         modes.extend(connection.execute(f"PRAGMA {name}").fetchone()[0] for name in ("journal_mode", "synchronous"))
 
     modes = []
-    monkeypatch.setattr(sqlite.operations, "write", write)
+    monkeypatch.setattr(sqlite.operations, "write_changes", write)
     with contextlib.closing(sqlite3.connect(tmp_path / "journal", isolation_level=None)) as connection:
-        schema.prepare(connection)
-        sqlite._commit(connection, sqlite._Work([], {1: None}, 0, closing=False))
+        schema.prepare_schema(connection)
+        sqlite._commit_batch(connection, sqlite._WriteBatch([], {1: None}, 0, is_closing=False))
     assert modes == ["wal", 2]
 
 

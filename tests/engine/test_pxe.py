@@ -25,7 +25,7 @@ from plasmatui.model.pxe import DriftState, ImageState
 from plasmatui.model.words import Stage
 from plasmatui.pxe.images import stock as stocks
 from plasmatui.pxe.images.publishing import deploy
-from plasmatui.pxe.images.store import Store
+from plasmatui.pxe.images.store import ImageStore
 from tests.engine.conftest import Start
 from tests.support.images import OTHER, write_image
 from tests.support.pxe_clients import INVENTORY
@@ -106,11 +106,11 @@ async def test_a_change_of_the_inventory_is_a_drift_before_it_is_read_again(rig:
 
 async def test_the_boot_script_is_held_against_the_one_it_was_rendered_as(rig: Rig) -> None:
     script = rig.out / SCRIPT.format(root=rig.root)
-    deploy(Store(rig.root), write_image(rig.file.parent / "build"), "worker")
+    deploy(ImageStore(rig.root), write_image(rig.file.parent / "build"), "worker")
     rig.render("--images", str(rig.root / "nixos"))
     await rig.begin()
     assert ((await rig.drift()).files, (await rig.drift()).images) == ((), True)
-    deploy(Store(rig.root), write_image(rig.file.parent / "build", toplevel=OTHER), "worker")
+    deploy(ImageStore(rig.root), write_image(rig.file.parent / "build", toplevel=OTHER), "worker")
     (file,) = (await rig.drift()).files
     assert (file.path, file.state) == (str(script), DriftState.DIFFERS)
     assert file.fix == f"plasmatui render --only ipxe --images {rig.root}/nixos -o {rig.out}"
@@ -138,7 +138,7 @@ async def test_what_cannot_be_compared_is_said_with_its_reason(rig: Rig) -> None
 async def test_versions_are_told_with_what_is_active_whole_and_damaged(rig: Rig) -> None:
     await rig.begin()
     assert (await rig.images()).versions == ()
-    store = Store(rig.root)
+    store = ImageStore(rig.root)
     first = deploy(store, write_image(rig.file.parent / "a"), "worker").version
     second = deploy(store, write_image(rig.file.parent / "b", toplevel=OTHER), "worker").version
     told = await rig.images()
@@ -159,7 +159,7 @@ async def test_versions_are_told_with_what_is_active_whole_and_damaged(rig: Rig)
 
 async def test_reading_all_bytes_finds_what_sizes_do_not_tell(rig: Rig) -> None:
     await rig.begin()
-    name = deploy(Store(rig.root), write_image(rig.file.parent / "a"), "worker").version
+    name = deploy(ImageStore(rig.root), write_image(rig.file.parent / "a"), "worker").version
     (reply,) = [item async for item in rig.readers.stream(wire.VerifyImage(name))]
     assert isinstance(reply, wire.ImageVerified)
     assert all(check.ok is not False for check in reply.checks)
@@ -181,10 +181,10 @@ async def test_reading_all_bytes_finds_what_sizes_do_not_tell(rig: Rig) -> None:
 @pytest.mark.real_time
 async def test_a_reading_that_nobody_waits_for_ends(rig: Rig, monkeypatch: pytest.MonkeyPatch) -> None:
     await rig.begin()
-    name = deploy(Store(rig.root), write_image(rig.file.parent / "a"), "worker").version
+    name = deploy(ImageStore(rig.root), write_image(rig.file.parent / "a"), "worker").version
     begun, ended = threading.Event(), threading.Event()
 
-    def slow(store: Store, version: object, tick: object) -> None:
+    def slow(store: ImageStore, version: object, tick: object) -> None:
         begun.set()
         try:
             while True:
@@ -205,7 +205,7 @@ async def test_a_reading_that_nobody_waits_for_ends(rig: Rig, monkeypatch: pytes
 
 async def test_activating_and_rolling_back_is_audited_and_refused_to_readers(rig: Rig) -> None:
     await rig.begin()
-    store = Store(rig.root)
+    store = ImageStore(rig.root)
     first = deploy(store, write_image(rig.file.parent / "a"), "worker").version
     second = deploy(store, write_image(rig.file.parent / "b", toplevel=OTHER), "worker").version
     with pytest.raises(EngineError, match="read-only"):
@@ -216,7 +216,7 @@ async def test_activating_and_rolling_back_is_audited_and_refused_to_readers(rig
     assert reply == wire.ImageSwitched("worker", second, first)
     reply = await rig.client.ask(wire.ActivateImage(second))
     assert reply == wire.ImageSwitched("worker", first, second)
-    assert store.active() == {"worker": second}
+    assert store.active_by_profile() == {"worker": second}
     (rig.root / "versions" / first / "initrd").unlink()
     with pytest.raises(EngineError, match=f"{first} is not activated"):
         await rig.client.ask(wire.ActivateImage(first))
@@ -228,11 +228,11 @@ async def test_activating_and_rolling_back_is_audited_and_refused_to_readers(rig
 
 
 def test_who_booted_which_version_comes_from_boot_watch(tmp_path: Path) -> None:
-    name = deploy(Store(tmp_path), write_image(tmp_path / "a"), "worker").version
+    name = deploy(ImageStore(tmp_path), write_image(tmp_path / "a"), "worker").version
     path = f"GET /boot/versions/{name}/bzImage HTTP/1.1"
     span = StageSpan(Stage.HTTP_KERNEL, 5.0, 6.0, "done", (Evidence("access.log", 1, path),))
     boot = BootTimeline("n1", 1, 5.0, None, "running", (span,))
-    told = stocks.stock(tmp_path, {"n1": (boot,), "n2": ()}, {})
+    told = stocks.list_images(tmp_path, {"n1": (boot,), "n2": ()}, {})
     assert (told.versions[0].nodes, told.unknown) == (("n1",), ("n2",))
 
 

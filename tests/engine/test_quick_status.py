@@ -18,7 +18,7 @@ from tests.support.quickloop import in_thread
 def quick(private_directories, capsys):
     async def give(line):
         (path := private_directories / "inventory.yaml").touch()
-        code = await in_thread(direct.power_status, ["-i", str(path), *line.split()])
+        code = await in_thread(direct.try_quick_power_status, ["-i", str(path), *line.split()])
         return code, "".join(capsys.readouterr())
 
     return give

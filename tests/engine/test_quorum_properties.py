@@ -25,12 +25,12 @@ from hypothesis.stateful import (
 )
 
 from plasmatui.cluster import members as members_module
-from plasmatui.cluster.raft import Member, RaftGroup
+from plasmatui.cluster.raft import RaftGroup, RaftGroupMember
 from plasmatui.engine.health.possible_raft_members import PossibleRaftMemberFinder
 from plasmatui.engine.health.quorum_guard import RAFT_SEEN_KEY_PREFIX, QuorumGuard
 from plasmatui.inventory.inventory import Inventory
-from plasmatui.journal.locks import MemoryLocks
-from plasmatui.journal.memory import Memory
+from plasmatui.journal.locks import InMemoryNodeLocks
+from plasmatui.journal.memory import JournalKeyValueStore
 from plasmatui.model.node import Node, NodeState, StageState
 from plasmatui.model.operation import OperationRecord, Pace, RollbackOrder, Step
 from plasmatui.model.step import Effect
@@ -54,7 +54,7 @@ class FakeJournal:
     """Keeps what an engine leaves to the next."""
 
     def put_rows(self, rows: object) -> None:
-        """Nothing: `Memory` holds the same."""
+        """Nothing: `JournalKeyValueStore` holds the same."""
 
 
 class World:
@@ -96,12 +96,14 @@ class World:
     def _group(self, name: str, voters: tuple[str, ...]) -> RaftGroup:
         answering = () if self.dark else tuple(node for node in voters if self.up(node, name) and node not in self.mute)
         if not answering:
-            return RaftGroup(name, unknown=dict.fromkeys(voters, "no answer"))
+            return RaftGroup(name, error_by_node=dict.fromkeys(voters, "no answer"))
         told = tuple(
-            Member(node, node, status="healthy" if self.up(node, name) else "unhealthy", answers=node in answering)
+            RaftGroupMember(
+                node, node, status="healthy" if self.up(node, name) else "unhealthy", has_answered=node in answering
+            )
             for node in voters
         )
-        return RaftGroup(name, told, answering[0], asked=answering)
+        return RaftGroup(name, told, answering[0], answering_nodes=answering)
 
     def lost(self) -> frozenset[str]:
         """What is lost otherwise than by an order that the guard let pass."""
@@ -134,7 +136,7 @@ class Rack(RuleBasedStateMachine):
         real = self.loop.time
         self.loop.time = lambda: real() + self.passed  # type: ignore[method-assign]
         self.world = World()
-        self.memory = Memory(cast(Any, FakeJournal()))
+        self.memory = JournalKeyValueStore(cast(Any, FakeJournal()))
         self.memory.put(RAFT_SEEN_KEY_PREFIX + "chainfire", b"1")
         made = rack(6)
         nodes = {name: Node(name, profile="control-plane", voter=name in VOTERS) for name in made.nodes}
@@ -142,8 +144,8 @@ class Rack(RuleBasedStateMachine):
         self.ledger = Ledger()
         self.next = 1
         self.kinds = kind_registry.kind_of_order_type(RollbackOrder)
-        self.read = members_module.read_groups
-        members_module.read_groups = self._read  # type: ignore[assignment]
+        self.read = members_module.read_all_raft_groups
+        members_module.read_all_raft_groups = self._read  # type: ignore[assignment]
         kind_registry.KINDS_BY_ORDER_TYPE[RollbackOrder] = OperationKind(
             self._act, self._steps, lambda _: 2, needs_bmc=False
         )
@@ -164,7 +166,7 @@ class Rack(RuleBasedStateMachine):
         site = dataclasses.replace(
             make_site(self.inventory, cast(Any, FakeBackend(self.inventory)), cast(Any, self.ledger)), guard=guard
         )
-        self.runner = Runner(site, MemoryLocks(), pace=Pace, first_number=self.next)
+        self.runner = Runner(site, InMemoryNodeLocks(), pace=Pace, first_number=self.next)
 
     def teardown(self) -> None:
         for gate in self.world.gates.values():
@@ -172,7 +174,7 @@ class Rack(RuleBasedStateMachine):
         self.loop.run_until_complete(self.runner.close(0.05))
         self.loop.run_until_complete(self._settled())
         self.loop.close()
-        members_module.read_groups = self.read  # type: ignore[assignment]
+        members_module.read_all_raft_groups = self.read  # type: ignore[assignment]
         kind_registry.KINDS_BY_ORDER_TYPE[RollbackOrder] = self.kinds
 
     async def _settled(self) -> None:
@@ -457,8 +459,8 @@ class Unseen:
         self.powers: dict[str, Power] = {}
         self.states: dict[str, NodeState] = {}
         self.services = ("chainfire",)
-        self.memory = Memory(cast(Any, FakeJournal()))
-        self.told: RaftGroup = RaftGroup("chainfire", unknown={"n1": "no connection to port 2379 in time"})
+        self.memory = JournalKeyValueStore(cast(Any, FakeJournal()))
+        self.told: RaftGroup = RaftGroup("chainfire", error_by_node={"n1": "no connection to port 2379 in time"})
         bare = PossibleRaftMemberFinder(lambda node: self.states.get(node) or NodeState(node), self.power)
         self.guard = QuorumGuard(lambda: self.inventory, lambda: cast(Any, self), self.memory, bare)
 
@@ -476,7 +478,7 @@ def unseen(monkeypatch: pytest.MonkeyPatch) -> Unseen:
     async def read(_: object) -> tuple[RaftGroup, ...]:
         return (made.told,) if made.services else ()
 
-    monkeypatch.setattr(members_module, "read_groups", read)
+    monkeypatch.setattr(members_module, "read_all_raft_groups", read)
     return made
 
 

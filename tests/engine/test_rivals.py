@@ -8,7 +8,7 @@ from pathlib import Path
 import msgspec
 import pytest
 
-from plasmatui.cli.engine import status_lines
+from plasmatui.cli.engine import engine_status_lines
 from plasmatui.engine.process.other_engines import OTHER_ENGINE_WARNING, detect_other_engine, load_or_create_engine_id
 from plasmatui.model import wire
 from plasmatui.model.event import ConsoleChanged
@@ -50,7 +50,7 @@ async def test_status_screen_and_plan_say_so(start: Start) -> None:
         await until(lambda: any(OTHER_ENGINE_WARNING in (each.standing or ()) for each in changes))
         status = await client.ask(wire.AskEngine())
         assert isinstance(status, wire.EngineStatus)
-        assert f"WARNING: {OTHER_ENGINE_WARNING}" in status_lines(status)
+        assert f"WARNING: {OTHER_ENGINE_WARNING}" in engine_status_lines(status)
         reply = await client.ask(wire.PlanOrder(PowerOrder(PowerAction.CYCLE), ("n1",)))
         assert isinstance(reply, wire.PlanReply)
         assert OTHER_ENGINE_WARNING in reply.plan.notes

@@ -9,17 +9,17 @@ import pytest
 
 from plasmatui.base import routing
 from plasmatui.cluster.clients import ClusterClients
-from plasmatui.cluster.endpoint import Endpoint, Route
-from plasmatui.cluster.etcd.membership import peer_url
-from plasmatui.cluster.raft import node_of
+from plasmatui.cluster.endpoint import ServiceEndpoint, ServiceRoute
+from plasmatui.cluster.etcd.membership import peer_url_of
+from plasmatui.cluster.raft import node_of_member
 from plasmatui.engine.health import service_routes
 from plasmatui.engine.health.service_routes import ServiceRoutes
-from plasmatui.flake.generated import generate_again
+from plasmatui.flake.generated import update_generated_flake
 from plasmatui.inventory.loader import load
 from plasmatui.model.command import Completed
 from plasmatui.operations.runner.firewall_notes import firewall_warnings
 from plasmatui.remote import node_firewall
-from plasmatui.remote.target import Role, other_host_target, target_of
+from plasmatui.remote.target import TargetRole, other_host_target, target_of
 from tests.unit.pxe.test_firewall import BOOT_SERVER, HOST, MOVED, RACK
 
 NODE, VPN = "10.0.200.11", "10.9.0.1"
@@ -39,14 +39,14 @@ class Network:
     def set_up(self, text=RACK, service="kv"):
         self._file.write_text(text)
         self.inventory = load(self._file)
-        generate_again(self.inventory)
-        self.endpoint = ClusterClients(self.inventory).endpoint("n1", service, self.inventory.services[service].port)
+        update_generated_flake(self.inventory)
+        self.endpoint = ClusterClients(self.inventory).endpoint_of("n1", service, self.inventory.services[service].port)
 
     async def resolve_target(self, node, role):
         return self.system(node).target
 
     def system(self, node):
-        target = target_of(self.inventory, node, Role.SYSTEM)
+        target = target_of(self.inventory, node, TargetRole.SYSTEM)
         via = other_host_target(target.jump, "root", "") if target.jump else None
         return SimpleNamespace(
             target=replace(target, last_jump=via), run=self._run, disconnect_if_rerouted=lambda: None
@@ -180,7 +180,9 @@ async def test_request_is_repeated_on_another_route_only_if_it_was_never_sent(ne
         raise error("")
 
     with pytest.raises(error):
-        await Endpoint("n1", "kv", NODE, 2379, lambda _: asyncio.sleep(0, Route(VPN))).send(request, changing=True)
+        await ServiceEndpoint("n1", "kv", NODE, 2379, lambda _: asyncio.sleep(0, ServiceRoute(VPN))).send(
+            request, is_mutating=True
+        )
     assert addresses == tried
 
 
@@ -190,16 +192,18 @@ async def test_failure_of_a_tunnel_leaves_a_change_uncertain(changing, error):
         route.tunnel.last_error = ConnectionRefusedError()
         raise httpx.ReadError("")
 
-    endpoint = Endpoint("n1", "kv", NODE, 2379, None)
-    endpoint.route = Route(NODE, SimpleNamespace(socket_path="", last_error=None))
+    endpoint = ServiceEndpoint("n1", "kv", NODE, 2379, None)
+    endpoint.route = ServiceRoute(NODE, SimpleNamespace(socket_path="", last_error=None))
     with pytest.raises(error):
-        await endpoint.send(request, changing=changing)
+        await endpoint.send(request, is_mutating=changing)
 
 
 @pytest.mark.parametrize(("peer", "expected"), [(VPN, "10.9.0.2"), (NODE, "10.0.200.12")])
 async def test_new_etcd_member_joins_the_network_in_which_the_others_peer(network, peer, expected):
     text = RACK.replace("disks:", f"ssh: {{address: {VPN}}}, disks:")
     network.set_up(f"{text}  n2: {{production_ip: 10.0.200.12, ssh: {{address: 10.9.0.2}}}}\n")
-    member = SimpleNamespace(node=node_of(network.inventory, "7", "", f"{peer}:2380"), raft_addr=f"http://{peer}:2380")
+    member = SimpleNamespace(
+        node=node_of_member(network.inventory, "7", "", f"{peer}:2380"), raft_addr=f"http://{peer}:2380"
+    )
     group = SimpleNamespace(name="kv", members=[member])
-    assert peer_url(ClusterClients(network.inventory), group, "n2") == f"http://{expected}:2380"
+    assert peer_url_of(ClusterClients(network.inventory), group, "n2") == f"http://{expected}:2380"

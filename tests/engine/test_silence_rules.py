@@ -7,7 +7,7 @@ from unittest.mock import AsyncMock
 
 import pytest
 
-from plasmatui.cluster.health import HealthChecks
+from plasmatui.cluster.health import ServiceHealthChecker
 from plasmatui.cluster.service_health import ServiceHealth
 from plasmatui.engine.health.unreachable_nodes import UnreachableNodes
 from plasmatui.model.command import CommandError, Completed
@@ -104,7 +104,7 @@ def boot(**fields):
         ({"login": CommandError("ssh-timeout", "its programs hang")}, Liveness.UNRESPONSIVE),
         ({"login": ConnectError("x", "", ConnectFailure.SILENT)}, Liveness.UNRESPONSIVE),
         ({"service": {"status": Health.FAILED}}, Liveness.RUNS_WITHOUT_SSH),
-        ({"service": {"status": Health.OK, "askable": False}}, Liveness.UNRESPONSIVE),
+        ({"service": {"status": Health.OK, "can_be_checked": False}}, Liveness.UNRESPONSIVE),
         ({"power": Power.OFF}, Liveness.DEAD),
         ({"boot": boot(passphrase_prompt="Passphrase:")}, Liveness.WAITS_FOR_PASSPHRASE),
         ({"boot": boot(dead_end=True)}, Liveness.UNRESPONSIVE),
@@ -118,7 +118,7 @@ async def test_node_is_dead_only_if_it_is_off_or_its_boot_has_ended(monkeypatch,
     site.boots.current_boot.return_value = seen.get("boot")
     site.hosts().system().require_working_shell = AsyncMock(side_effect=seen.get("login", CommandError("ssh-lost", "")))
     answer(monkeypatch, unresponsive_node, is_locked_in_initrd=False)
-    answer(monkeypatch, HealthChecks, node=(ServiceHealth("n1", "iam", **seen.get("service", {})),))
+    answer(monkeypatch, ServiceHealthChecker, check_node=(ServiceHealth("n1", "iam", **seen.get("service", {})),))
     signs = await unresponsive_node.read_liveness("n1", site)
     assert (signs.liveness, signs.refuses_connections) == (life, False)
 

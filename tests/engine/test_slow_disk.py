@@ -24,18 +24,18 @@ class StuckDisk:
     def __init__(self, monkeypatch: pytest.MonkeyPatch) -> None:
         self.free = threading.Event()
         self.free.set()
-        real = sqlite._commit
+        real = sqlite._commit_batch
 
-        def commit(connection: sqlite3.Connection, work: sqlite._Work) -> int:
+        def commit(connection: sqlite3.Connection, work: sqlite._WriteBatch) -> int:
             self.free.wait(120.0)
             return real(connection, work)
 
-        monkeypatch.setattr(sqlite, "_commit", commit)
+        monkeypatch.setattr(sqlite, "_commit_batch", commit)
 
 
 async def test_a_disk_that_hangs_is_said_and_holds_up_no_machine(start: Start, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(sqlite, "LATE", 0.2)
-    monkeypatch.setattr(sqlite, "READ_LIMIT", 0.2)
+    monkeypatch.setattr(sqlite, "SLOW_WRITE_SECONDS", 0.2)
+    monkeypatch.setattr(sqlite, "FLUSH_BEFORE_READ_TIMEOUT", 0.2)
     monkeypatch.setattr(recorder, "FLUSH_TIMEOUT", 0.2)
     disk = StuckDisk(monkeypatch)
     running = await start(2)

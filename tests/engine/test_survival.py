@@ -15,8 +15,8 @@ from hypothesis import given, settings
 from hypothesis import strategies as st
 
 from plasmatui.engine.process.previous_engine import LAST_ALIVE_KEY, PreviousEngine
-from plasmatui.journal.locks import MemoryLocks
-from plasmatui.journal.memory import Memory
+from plasmatui.journal.locks import InMemoryNodeLocks
+from plasmatui.journal.memory import JournalKeyValueStore
 from plasmatui.model.node import Node
 from plasmatui.model.operation import NodeRecord, OperationRecord, Pace, RollbackOrder, Step
 from plasmatui.model.step import Effect
@@ -99,7 +99,7 @@ class Rig:
         self.ledger = Ledger()
         self.backend = FakeBackend(self.inventory)
         self.site = make_site(self.inventory, self.backend, self.ledger)
-        self.runner = Runner(self.site, MemoryLocks(), pace=Pace, first_number=1)
+        self.runner = Runner(self.site, InMemoryNodeLocks(), pace=Pace, first_number=1)
 
     @property
     def guard(self) -> FakeGuard:
@@ -296,7 +296,7 @@ def _begun(name: str, result: StepResult | None = None):  # type: ignore[no-unty
 
 def test_a_clock_that_was_set_back_does_not_tell_how_long_no_engine_ran() -> None:
     journal: Any = SimpleNamespace(put_rows=lambda _: None)
-    memory = Memory(journal)
+    memory = JournalKeyValueStore(journal)
     for ahead, away in ((3600.0, math.inf), (5.0, 0.0)):
         memory.put(LAST_ALIVE_KEY, repr(time.time() + ahead).encode())
         previous = PreviousEngine(memory, *[cast(Any, None)] * 4)
@@ -309,7 +309,7 @@ def test_a_clock_that_was_set_back_does_not_tell_how_long_no_engine_ran() -> Non
     [("same", 60, -7140, 60), ("same", 1000, 400, 1000), ("same", 5, 7200, 7200), ("other", 60, -7140, math.inf)],
 )
 def test_uptime_tells_how_long_no_engine_ran(monkeypatch, tmp_path, boot_id, by_uptime, by_wall_clock, away):
-    previous = PreviousEngine(Memory(SimpleNamespace(put_rows=lambda _: None)), *[None] * 4)
+    previous = PreviousEngine(JournalKeyValueStore(SimpleNamespace(put_rows=lambda _: None)), *[None] * 4)
     monkeypatch.setattr("plasmatui.engine.process.previous_engine.BOOT_ID", tmp_path / "boot_id")
 
     def set_clocks(id_, uptime, wall):

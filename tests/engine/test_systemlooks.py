@@ -20,7 +20,7 @@ from plasmatui.engine.health.system_monitor import SystemMonitor, short_system_v
 from plasmatui.engine.interfaces import ProblemError
 from plasmatui.engine.state.store import Store
 from plasmatui.inventory.inventory import Inventory, Profile
-from plasmatui.journal.memory import Memory
+from plasmatui.journal.memory import JournalKeyValueStore
 from plasmatui.model import wire
 from plasmatui.model.command import CommandError, Completed
 from plasmatui.model.event import PowerSeen, StageSeen
@@ -102,7 +102,11 @@ def looks(store: Store, hosts: FakeHosts) -> SystemMonitor:
         profiles={"cp": Profile("cp", services=CONTROL_PLANE)},
     )  # fmt: skip
     return SystemMonitor(
-        store, lambda: inventory, lambda: hosts, MachineMonitor(store, lambda: inventory, Memory(Mock())), AsyncMock()
+        store,
+        lambda: inventory,
+        lambda: hosts,
+        MachineMonitor(store, lambda: inventory, JournalKeyValueStore(Mock())),
+        AsyncMock(),
     )
 
 

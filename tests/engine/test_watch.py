@@ -20,7 +20,7 @@ from plasmatui.inventory.inventory import Inventory
 from plasmatui.inventory.inventory import LogSource as LogEntry
 from plasmatui.inventory.loader import load
 from plasmatui.journal import schema
-from plasmatui.journal.boots import BootJournal, encoded
+from plasmatui.journal.boots import BootJournal, encode_signal
 from plasmatui.journal.sqlite import SqliteJournal
 from plasmatui.model import wire
 from plasmatui.model.bmc import BootDevice, Device
@@ -30,7 +30,7 @@ from plasmatui.model.words import PowerAction
 from plasmatui.watch.bundle.replay import replay
 from plasmatui.watch.lines.filter import LineFilter
 from plasmatui.watch.lines.store import LineStore
-from plasmatui.watch.sources.base import LogLine
+from plasmatui.watch.sources.base import RawLogLine
 from tests.engine.bootserver import IPS, KERNEL, MACS, RESET, STRANGER, S, Server, boots, done, following, stage
 from tests.engine.conftest import Start, until
 
@@ -293,7 +293,7 @@ async def test_a_slow_follower_is_told_how_much_it_missed() -> None:
 
     def write(count: int) -> None:
         first = lines.next_seq
-        lines.append("log", [LogLine("log", first + i, b"text %d" % (first + i)) for i in range(count)], time.time())
+        lines.append("log", [RawLogLine("log", first + i, b"text %d" % (first + i)) for i in range(count)], time.time())
         followers.on_new_lines()
 
     await asyncio.sleep(0)
@@ -336,7 +336,7 @@ async def test_a_line_that_a_parser_fails_on_costs_nothing_but_itself(
         server.fetch(IPS["n1"], "/poison")
         server.fetch(IPS["n1"], "/boot.ipxe")
         await until(lambda: stage(running, "n1") is S.IPXE_SCRIPT)
-    hits = await running.engine._boot_watch.lines.count(LineFilter(sources=frozenset((str(server.http),))))
+    hits = await running.engine._boot_watch.lines.count_matches(LineFilter(sources=frozenset((str(server.http),))))
     assert hits.total == 2
     assert {source.status for source in running.engine._store.log_sources.values()} == {"running"}
 
@@ -441,7 +441,7 @@ def test_usual_is_the_median_of_enough_good_boots_of_a_profile() -> None:
 async def test_a_journal_of_the_first_version_is_taken_over(tmp_path: Path) -> None:
     path = tmp_path / "journal.db"
     connection = sqlite3.connect(path)
-    connection.executescript(schema._TABLES.partition("-- since version 2:")[0])
+    connection.executescript(schema._CREATE_TABLES_SQL.partition("-- since version 2:")[0])
     connection.execute("INSERT INTO audit VALUES (7, 1.0, 'anna', 'n1', 'power on', 'done')")
     connection.execute("PRAGMA user_version=1")
     connection.commit()
@@ -452,12 +452,12 @@ async def test_a_journal_of_the_first_version_is_taken_over(tmp_path: Path) -> N
     signal = Signal(kind=SignalKind.PANIC, evidence=Evidence("console n1", 3, "panic"), node="n1")
     for number in (1, 2, 3):
         boot = BootTimeline("n1", number, None, S.KERNEL_START, "stopped", ())
-        kept.keep([("n1", number, 5.0, encoded(signal))], {"log": b"%d" % number}, [boot])
-    recalled = await kept.recall()
-    assert journal.problem == ""
-    assert [line.number for line in await journal.audit(10)] == [7]
+        kept.store([("n1", number, 5.0, encode_signal(signal))], {"log": b"%d" % number}, [boot])
+    recalled = await kept.load()
+    assert journal.write_problem == ""
+    assert [line.number for line in await journal.read_audit(10)] == [7]
     assert recalled.positions == {"log": b"3"}
     assert [each.boot for each in recalled.signals] == [2, 3], "signals of older boots are forgotten"
     assert recalled.boots["n1"].number == 3
-    assert [each.number for each in await kept.boots("n1", 2)] == [3, 2]
+    assert [each.number for each in await kept.read_boots("n1", 2)] == [3, 2]
     await journal.close()

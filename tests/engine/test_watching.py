@@ -108,7 +108,7 @@ async def test_a_power_cut_is_one_message(watch):
 
 
 async def test_a_failing_hook_is_a_problem_and_loses_nothing(watch):
-    masking.add("tr0ub4dor&3")
+    masking.add_secret("tr0ub4dor&3")
     watch.failure = "mail ended with status 1: tr0ub4dor&3"
     for evidence in (("tr0ub4dor&3\n~!command",), ()):
         watch.machines.set_finding("n002", "identity-mismatch", evidence)
@@ -140,7 +140,7 @@ async def test_a_stop_waits_briefly_for_the_hook_and_else_sends_again(watch, dur
 
 @pytest.mark.real_time
 async def test_a_hook_that_hangs_is_stopped():
-    assert await process.failure_of(["sleep", "60"], timeout=0.05, stdin=b"x" * 99999) == (
+    assert await process.run_and_describe_failure(["sleep", "60"], timeout=0.05, stdin=b"x" * 99999) == (
         "sleep did not end within 0.05 s"
     )
 
@@ -229,11 +229,14 @@ async def test_an_operation_that_failed_before_there_was_a_hook_is_no_news(watch
 async def test_a_hook_has_ended_although_its_child_keeps_the_output_open(tmp_path):
     os.mkfifo(tmp_path / "go")
     try:
-        assert await process.failure_of(["sh", "-c", 'cat "$0" &', str(tmp_path / "go")], timeout=20) == ""
+        assert (
+            await process.run_and_describe_failure(["sh", "-c", 'cat "$0" &', str(tmp_path / "go")], timeout=20) == ""
+        )
     finally:
         (tmp_path / "go").write_text("")
     assert (
-        await process.failure_of(["sh", "-c", "cat; exit 3"], timeout=20, stdin=b"why") == "sh ended with status 3: why"
+        await process.run_and_describe_failure(["sh", "-c", "cat; exit 3"], timeout=20, stdin=b"why")
+        == "sh ended with status 3: why"
     )
 
 

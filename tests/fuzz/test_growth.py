@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from plasmatui.watch.parsers import FORMATS
+from plasmatui.watch.parsers import PARSEABLE_LOG_FORMATS
 from tests.fuzz.targets import TARGETS, logs
 
 LOG = (
@@ -27,7 +27,7 @@ def test_repeated_text(reader):
             TARGETS[f"growth-{reader}"].feed(f"{head}\0{unit}\0".encode())
 
 
-@pytest.mark.parametrize("format_", FORMATS)
+@pytest.mark.parametrize("format_", PARSEABLE_LOG_FORMATS)
 def test_repeated_text_in_a_log(format_):
     lines = [line for piece in logs.corpus(format_) for line in piece.splitlines()]
     for head in (b"", *lines[:: max(1, len(lines) // 5)]):

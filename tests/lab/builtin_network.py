@@ -17,14 +17,14 @@ from collections.abc import Iterator
 from itertools import count
 from pathlib import Path
 
-from plasmatui.base.host_nics import read_card
+from plasmatui.base.host_nics import read_nic
 from plasmatui.inventory.loader import load
 from plasmatui.paths import boot_states
-from plasmatui.pxe.builtin.status import Mode, Status, read_status, surveyed_status
-from plasmatui.pxe.builtin.supervisor import RETRY
-from plasmatui.pxe.builtin.survey import survey
-from plasmatui.pxe.installers.arrivals import Arrivals
-from plasmatui.pxe.installers.offers import Offer, Offers
+from plasmatui.pxe.builtin.status import BootServerStatus, DhcpMode, read_status, status_after_survey
+from plasmatui.pxe.builtin.supervisor import RESTART_INTERVAL
+from plasmatui.pxe.builtin.survey import survey_network
+from plasmatui.pxe.installers.arrivals import ArrivalStore
+from plasmatui.pxe.installers.offers import InstallerOffer, OfferStore
 from plasmatui.pxe.preflight.tftp import fetch
 from plasmatui.setup.host import serve_capabilities
 from tests.support import dhcp_lab
@@ -54,11 +54,11 @@ def write(pxe: str = "", node02: str = "", node01: str = NODE) -> None:
     new.replace(inventory)
 
 
-def until(what: str, met) -> Status:
+def until(what: str, met) -> BootServerStatus:
     return wait_for(what, lambda: (status := read_status(load(inventory).pxe)) and met(status) and status)
 
 
-def fault(id_: str) -> Status:
+def fault(id_: str) -> BootServerStatus:
     return until(id_, lambda status: id_ in [each.id for each in status.faults])
 
 
@@ -76,8 +76,8 @@ def is_ignored(mac: str, options: dict[str, str]) -> bool:
 
 
 def order(*, waits: bool) -> None:
-    offer = Offer("mark", time.time() + 600, learns=True) if waits else None
-    Offers(boot_states(inventory)).change("node02", lambda _: offer)
+    offer = InstallerOffer("mark", time.time() + 600, learns=True) if waits else None
+    OfferStore(boot_states(inventory)).update("node02", lambda _: offer)
 
 
 @contextlib.contextmanager
@@ -129,7 +129,7 @@ def alone() -> None:
     write()
     with serve(dnsmasq_ends=1) as process:
         status = until("the start", lambda status: status.ready)
-        assert (status.mode, status.pool, status.faults) == (Mode.DHCP, ("10.0.100.192", "10.0.100.254"), ())
+        assert (status.mode, status.pool, status.faults) == (DhcpMode.DHCP, ("10.0.100.192", "10.0.100.254"), ())
         answer = ask(NODE, UEFI)
         assert answer["address"] == "10.0.100.51"
         assert asyncio.run(fetch(SERVER, answer["file"])).data.startswith(b"MZ")
@@ -153,11 +153,11 @@ def alone() -> None:
         wait_for("the end of the old card's lease", lambda: (ask(SPARE, {}) or {}).get("address") == "10.0.100.51")
 
         os.kill(child_of(process), signal.SIGKILL)
-        assert ask(SPARE, {}, RETRY - 1) is not None
+        assert ask(SPARE, {}, RESTART_INTERVAL - 1) is not None
         directory = Path(load(inventory).pxe.directory)
         assert f"DHCPOFFER(eth0) 10.0.100.51 {NODE}" in (directory / "dhcp.log").read_text()
         assert "dnsmasq-tftp" in (directory / "tftp.log").read_text()
-        status = asyncio.run(surveyed_status(load(inventory).pxe, 0))
+        status = asyncio.run(status_after_survey(load(inventory).pxe, 0))
         assert [each.id for each in status.faults] == ["boot-servers-lost-card"], "we are not our own second server"
         assert " 02:" not in (directory / "dhcp.log").read_text(), "our own probe is no unknown machine"
 
@@ -168,7 +168,7 @@ def alone() -> None:
         assert "10.0.100.1" in fault("boot-servers-second-dhcp").closed.cause
         assert take(SPARE, "10.0.100.51")["address"] == "10.0.100.51"
         write(", proxy: true")
-        until("the proxy", lambda status: status.ready and status.mode is Mode.PROXY)
+        until("the proxy", lambda status: status.ready and status.mode is DhcpMode.PROXY)
 
 
 def two_cables() -> None:
@@ -223,17 +223,17 @@ def beside_a_router() -> None:
     write()
     with router(), serve():
         status = until("the start", lambda status: status.ready)
-        assert (status.mode, status.routers) == (Mode.PROXY, ("10.0.100.1",))
+        assert (status.mode, status.routers) == (DhcpMode.PROXY, ("10.0.100.1",))
     with serve():
         status = fault("boot-servers-no-router")
-        assert (status.ready, status.mode) == (True, Mode.PROXY)
+        assert (status.ready, status.mode) == (True, DhcpMode.PROXY)
         assert ask(NODE, UEFI)["address"] == "0.0.0.0"
         assert is_ignored(NEW, UEFI)
         order(waits=True)
         assert ask(NEW, UEFI)["address"] == "0.0.0.0"
         assert is_ignored(NEW, WAKING)
         assert is_ignored(NODE, WAKING)
-        arrivals = wait_for("the request", Arrivals(boot_states(inventory)).all)
+        arrivals = wait_for("the request", ArrivalStore(boot_states(inventory)).read_all)
         assert [(each.mac, each.address) for each in arrivals] == [(NODE, "10.0.100.205")]
         order(waits=False)
         write(node02=f"mac: '{NEW}'")
@@ -247,10 +247,10 @@ def faults() -> None:
         fault("boot-servers-privilege")
     write(", tftp: {root: /nonexistent}")
     with serve(), socket.socket(socket.AF_INET, socket.SOCK_DGRAM) as other:
-        assert "apt install ipxe" in fault("boot-servers-program").error.remedy
+        assert "apt install ipxe" in fault("boot-servers-program").blocking_fault.remedy
         other.bind(("", 69))
         write()
-        assert "UDP 69" in fault("boot-servers-port").error.cause
+        assert "UDP 69" in fault("boot-servers-port").blocking_fault.cause
         ip("address", "flush", "dev", "eth0")
         write(node02="rack: r1")
         fault("boot-servers-card")
@@ -258,7 +258,7 @@ def faults() -> None:
 
 def by_dhcp() -> None:
     def seen() -> bool:
-        return asyncio.run(survey(read_card("eth0"), listen=0.1)).by_dhcp
+        return asyncio.run(survey_network(read_nic("eth0"), listen_seconds=0.1)).is_nic_dhcp_client
 
     ip("route", "add", "default", "via", "10.0.100.1")
     assert not seen()

@@ -2,7 +2,7 @@
 
 import re
 
-from plasmatui.flake.node_configs import flake
+from plasmatui.flake.node_configs import render_flake
 from plasmatui.inventory.loader import load
 from tests.lab.clusters.rack import HEAD, Operator, address, marks, rack_of, until
 from tests.lab.clusters.routed import load_rules
@@ -28,7 +28,7 @@ nodes:
 
 def test_client_reaches_neither_raft_nor_the_store_while_health_checks_and_a_new_member_do(tmp_path):
     (tmp_path / "inventory.yaml").write_text(SITE)
-    rules = re.findall("ip saddr .*", flake(load(tmp_path / "inventory.yaml"))["nodes/n1/configuration.nix"])
+    rules = re.findall("ip saddr .*", render_flake(load(tmp_path / "inventory.yaml"))["nodes/n1/configuration.nix"])
     with rack_of(6) as rack:
         for node in ("n1", "n2", "n3", "n4"):
             load_rules(rack, node, "\n".join(rules))

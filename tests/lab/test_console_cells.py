@@ -6,8 +6,8 @@ import pyte
 import pytest
 
 from plasmatui.cli.console.passthrough import ConsoleFilter
-from plasmatui.cli.console.terminal import CLEAN_UP
-from plasmatui.ui.console.vt import Vt
+from plasmatui.cli.console.terminal import CLEANUP_SEQUENCE
+from plasmatui.ui.console.vt import TerminalEmulator
 from tests.support.screens import recording
 from tests.support.site import wait_for
 from tests.support.tmux import Tmux
@@ -48,7 +48,7 @@ def test_cells_equal_those_of_tmux(tmp_path, name):
     for data in accumulate(steps):
         # tmux knows neither code page 437, nor how this firmware spells column 100.
         expected = cells_of_tmux(tmp_path, data.decode(encoding).replace(";:0H", ";100H").encode(), size)
-        vt, passthrough, filtered = Vt(), ConsoleFilter(), b""
+        vt, passthrough, filtered = TerminalEmulator(), ConsoleFilter(), b""
         for at in range(0, len(data), 7):
             vt.feed(data[at : at + 7])
             filtered += passthrough.feed(data[at : at + 7])
@@ -61,4 +61,4 @@ def test_the_command_leaves_the_terminal_as_it_was(tmp_path):
     query = ("display", "-p", "#{scroll_region_upper} #{scroll_region_lower} #{insert_flag} #{keypad_cursor_flag}")
     data = ConsoleFilter().feed(b"\x1b[3;9r\x1b[4h\x1b[?1h")
     assert in_tmux(tmp_path, data, (80, 40), *query) == "2 8 1 1\n"
-    assert in_tmux(tmp_path, data + CLEAN_UP, (80, 40), *query) == "0 39 0 0\n"
+    assert in_tmux(tmp_path, data + CLEANUP_SEQUENCE, (80, 40), *query) == "0 39 0 0\n"

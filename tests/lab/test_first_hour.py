@@ -14,7 +14,7 @@ from collections.abc import Iterator
 import pytest
 import yaml
 
-from plasmatui.ui.dialogs.base import GUARD
+from plasmatui.ui.dialogs.base import CONFIRM_KEY_DELAY
 from tests.conftest import REQUIRE_LAB
 from tests.lab.jump.installer import IPTABLES
 from tests.lab.jump.installing import checkouts
@@ -102,7 +102,7 @@ def test_three_commands_lead_to_the_installer_s_login(lab: JumpLab) -> None:
     terminal.wait_for("installer, from the network")
     terminal.press(keys[1])
     terminal.wait_for(r"\[ y: ")
-    time.sleep(GUARD)  # until then, the dialog takes the key for one that was typed ahead
+    time.sleep(CONFIRM_KEY_DELAY)  # until then, the dialog takes the key for one that was typed ahead
     terminal.press(keys[2])
     screen = terminal.wait_for(r"operation 1 boot installer +. (done|failed)|Q answer")
     assert "✓ done" in screen, screen
@@ -127,7 +127,7 @@ def test_three_commands_lead_to_the_installer_s_login(lab: JumpLab) -> None:
 
     terminal.press("q")
     terminal.wait_for("Quit plasmatui")
-    time.sleep(GUARD)
+    time.sleep(CONFIRM_KEY_DELAY)
     terminal.press("y")
     terminal.wait_for(r"\$\s*\Z")
     if rack.sources:

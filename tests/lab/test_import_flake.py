@@ -8,7 +8,7 @@ import sys
 import pytest
 import yaml
 
-from plasmatui.cli.failure import USAGE
+from plasmatui.cli.failure import EXIT_USAGE
 from plasmatui.inventory.loader import load
 from tests.support import manual
 from tests.support.realnix import private_nix, write_flake
@@ -254,7 +254,7 @@ def test_impure_flake_is_read_with_the_options_of_the_inventory(imported, tmp_pa
     (tmp_path / "hardware.nix").write_text('{ networking = { hostName = "web1"; domain = "example.org"; }; }')
     outputs = outputs.replace("HARDWARE", f"{tmp_path}/hardware.nix")
     code, _, notes = imported(outputs)
-    assert code == USAGE
+    assert code == EXIT_USAGE
     assert "plasmatui help nixos impure" in notes
 
     (recipe,) = manual.files("nixos", "Import an impure flake")

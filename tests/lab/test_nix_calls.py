@@ -49,7 +49,7 @@ def build(tmp_path, monkeypatch):
     async def build(options, settings=""):
         (tmp_path / "f/flake.nix").write_text(FLAKE % settings)
         evaluations.clear()
-        nix = nix_calls.NixRunner("n1", site, nix_calls.PlanProgress(site), locked)
+        nix = nix_calls.NixRunner("n1", site, nix_calls.NixProgressLine(site), locked)
         system, found = await nix.build(("toplevel",), options)
         assert Path(system.toplevel).name.endswith("-nixos-system-n1")
         return found, evaluations

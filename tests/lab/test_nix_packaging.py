@@ -118,11 +118,13 @@ def test_the_built_in_servers_get_their_programs_and_ports(evaluated):
 
 def test_modules_engine_is_defined_like_the_one_that_setup_installs(evaluated, monkeypatch):
     monkeypatch.setenv("HOME", "/var/lib/plasmatui")
-    monkeypatch.setattr(services, "SELINUX", Path("/absent"))
+    monkeypatch.setattr(services, "SELINUX_ENFORCE_FILE", Path("/absent"))
     written = configparser.ConfigParser(interpolation=None)
     written.optionxform = str
-    written.read_string(services.Services(Path("/etc/rack.yaml"), Path("/environment")).texts[services.ENGINE])
-    module = evaluated["config"]["systemd"]["services"][services.MODULE_ENGINE.removesuffix(".service")]
+    written.read_string(
+        services.SystemdUnits(Path("/etc/rack.yaml"), Path("/environment")).text_by_unit[services.ENGINE_UNIT]
+    )
+    module = evaluated["config"]["systemd"]["services"][services.NIXOS_ENGINE_UNIT.removesuffix(".service")]
 
     of_the_site = {"User", "Group", "ExecStart", "Environment", "EnvironmentFile"}
     only_for_systemctl = {"ExecReload", "TimeoutStopSec"}
@@ -134,4 +136,4 @@ def test_modules_engine_is_defined_like_the_one_that_setup_installs(evaluated, m
     assert module["unitConfig"]["RequiresMountsFor"] == [written["Unit"]["RequiresMountsFor"]]
     assert module["wantedBy"] == [written["Install"]["WantedBy"]]
     not_on_nixos = {"/usr/local/bin", "/usr/bin", "/bin"}
-    assert set(services.service_path().split(":")) - {f"{each}/bin" for each in module["path"]} == not_on_nixos
+    assert set(services.engine_search_path().split(":")) - {f"{each}/bin" for each in module["path"]} == not_on_nixos

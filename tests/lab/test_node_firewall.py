@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import shlex
 
-from plasmatui.pxe.render.quoting import GENERATED
+from plasmatui.pxe.render.quoting import GENERATED_MARKER
 from tests.lab.clusters.routed import RULESET
 from tests.lab.node.marks import REAL_NODE
 from tests.lab.node.node import Node
@@ -27,7 +27,7 @@ def test_update_admits_a_blocked_host_but_one_that_closes_a_port_to_clients_is_r
     # As with a rendered flake, whose `networking.nftables.enable` puts nft into PATH.
     container.ssh("mkdir /var/bin; ln -s /usr/sbin/nft /var/bin/; sed -i s,^PATH=,PATH=/var/bin:, /etc/environment")
     (container.lab.directory / "flake/netboot").mkdir()
-    (container.lab.directory / "flake/netboot/base.nix").write_text(f"# {GENERATED}\n")
+    (container.lab.directory / "flake/netboot/base.nix").write_text(f"# {GENERATED_MARKER}\n")
     blocking = next_system(container, "blocking", OTHER_PORTS, MEMBERS)
     container.ssh("nft -f /var/blocking.nft; systemctl restart etcd")  # its connections were not tracked
     container.wait_until_healthy()

@@ -83,7 +83,10 @@ async def test_a_failed_part_and_its_repair_are_one_message_each(tmp_path, monke
                         assert part in text
                 assert engine._store.states["lab01"].console.status == "open"
                 words = re.search(r"plasmatui (check .*)", PAGE)[1].split()
-                assert await process.failure_of([PROGRAM, "-i", str(rig.inventory), *words], timeout=60) == ""
+                assert (
+                    await process.run_and_describe_failure([PROGRAM, "-i", str(rig.inventory), *words], timeout=60)
+                    == ""
+                )
                 assert "test message" in messages.get_nowait()
                 assert messages.empty()
             finally:
@@ -99,7 +102,7 @@ async def test_the_heartbeat_ends_with_the_engine_and_a_failed_start_is_told(tmp
         writer.close()
 
     async def shell(script):
-        return await process.failure_of(["sh", "-ec", script], timeout=120)
+        return await process.run_and_describe_failure(["sh", "-ec", script], timeout=120)
 
     recipe = ("hooks", "Detect that monitoring has stopped")
     steps = manual.commands(*recipe)

@@ -14,13 +14,13 @@ from typing import Any
 
 import pytest
 
-from plasmatui.flake.output import render
+from plasmatui.flake.output import render_all_outputs
 from plasmatui.inventory.loader import load
-from plasmatui.pxe.render.checkers import check
-from plasmatui.pxe.render.dnsmasq import HOSTS
+from plasmatui.pxe.render.checkers import check_syntax
+from plasmatui.pxe.render.dnsmasq import HOSTS_FILE_PATH
 from plasmatui.pxe.render.nix import to_nix
-from plasmatui.pxe.render.output import DHCP, File, Request
-from plasmatui.pxe.render.quoting import RefusedError
+from plasmatui.pxe.render.output import RENDERER_BY_DHCP_SERVER, RenderedFile, RenderRequest
+from plasmatui.pxe.render.quoting import UnquotableTextError
 from plasmatui.pxe.render.site import make_site
 from tests.support.pxe_clients import INVENTORY
 
@@ -54,22 +54,22 @@ CHECKERS = pytest.mark.needs(
 )
 
 
-def files_of(tmp_path: Path, text: str, engine: str = "kea") -> tuple[File, ...]:
+def files_of(tmp_path: Path, text: str, engine: str = "kea") -> tuple[RenderedFile, ...]:
     path = tmp_path / "inventory.yaml"
     path.write_text(text, encoding="utf-8")
     inventory = load(path)
-    return render(Request(inventory, replace(make_site(inventory), dhcp=engine)))
+    return render_all_outputs(RenderRequest(inventory, replace(make_site(inventory), dhcp=engine)))
 
 
 @CHECKERS
 @pytest.mark.parametrize("text", SITES.values(), ids=SITES.keys())
 def test_real_checkers_accept_what_is_rendered(tmp_path: Path, text: str) -> None:
     """For each DHCP server; what is the same for all of them is checked once."""
-    checked: set[File] = set()
+    checked: set[RenderedFile] = set()
     programs: set[str] = set()
-    for engine in DHCP:
+    for engine in RENDERER_BY_DHCP_SERVER:
         files = files_of(tmp_path, text, engine)
-        found = check(file for file in files if file not in checked or f"/{file.path}" == HOSTS)
+        found = check_syntax(file for file in files if file not in checked or f"/{file.path}" == HOSTS_FILE_PATH)
         assert [each for each in found if each.ok is False] == [], engine
         assert {each.program for each in found if each.ok is None} <= {"squid", "nft", "iptables-restore"}
         checked |= set(files)
@@ -92,7 +92,7 @@ BROKEN: dict[str, Callable[[str], str]] = {
 def test_real_checkers_refuse_what_is_broken(tmp_path: Path, name: str) -> None:
     engine = {"dhcpd.conf": "dhcpd", "etc/dnsmasq.d/pxe.conf": "dnsmasq"}.get(name, "kea")
     whole = next(file for file in files_of(tmp_path, INVENTORY, engine) if file.path.endswith(name))
-    (found,) = check([replace(whole, text=BROKEN[name](whole.text))])
+    (found,) = check_syntax([replace(whole, text=BROKEN[name](whole.text))])
     assert found.ok is False
     assert found.message
 
@@ -116,12 +116,12 @@ def test_checkers_that_may_not_read_temporary_files_check_all_the_same(
     suffix = "kea-dhcp4.conf" if engine == "kea" else "dhcpd.conf"
     file = next(each for each in files_of(tmp_path, INVENTORY, engine) if each.path.endswith(suffix))
     wrong = replace(file, text=BROKEN[suffix](file.text))
-    assert [each.ok for each in check([file])] == [True]
-    (found,) = check([wrong])
+    assert [each.ok for each in check_syntax([file])] == [True]
+    (found,) = check_syntax([wrong])
     assert found.ok is False
     assert "/proc/" not in found.message
     monkeypatch.delattr("os.memfd_create")
-    (asked,) = check([file])
+    (asked,) = check_syntax([file])
     assert asked.ok is None, asked
     assert "it was not allowed to" in asked.message
 
@@ -148,7 +148,7 @@ def evaluate(directory: Path, expression: str) -> Any:
 @pytest.fixture
 def flake(tmp_path: Path) -> Path:
     for file in files_of(tmp_path, INVENTORY):
-        path = tmp_path / file.relative
+        path = tmp_path / file.relative_path
         path.parent.mkdir(parents=True, exist_ok=True)
         path.write_text(file.text, encoding="utf-8")
     return tmp_path / "flake"
@@ -211,7 +211,7 @@ def test_the_netboot_image_is_an_installer_that_shows_its_host_keys(flake: Path)
 
 
 @pytest.mark.needs("nix-instantiate")
-@pytest.mark.parametrize("engine", DHCP)
+@pytest.mark.parametrize("engine", RENDERER_BY_DHCP_SERVER)
 def test_the_nixos_module_has_the_same_dhcp_settings(tmp_path: Path, engine: str) -> None:
     files = files_of(tmp_path, INVENTORY, engine)
     (tmp_path / "module.nix").write_text(next(file.text for file in files if file.path == "pxe-server.nix"))
@@ -272,10 +272,10 @@ def test_checkers_accept_hostile_text_that_can_be_written(tmp_path: Path, text: 
     path.write_text(INVENTORY, encoding="utf-8")
     inventory = load(path)
     site = replace(make_site(inventory), domain=text, http_root=f"/srv/{text}", tftp_root=f"/srv/{text}", dhcp="dhcpd")
-    request = Request(inventory, site)
+    request = RenderRequest(inventory, site)
     for name in ("dhcp", "nginx"):
         try:
-            files = render(request, [name])
-        except RefusedError:
+            files = render_all_outputs(request, [name])
+        except UnquotableTextError:
             continue
-        assert [each for each in check(files) if each.ok is False] == [], name
+        assert [each for each in check_syntax(files) if each.ok is False] == [], name

@@ -12,8 +12,8 @@ from pathlib import Path
 import pytest
 
 from plasmatui.inventory.loader import load
-from plasmatui.pxe.render.checkers import check
-from plasmatui.pxe.render.output import Request, render
+from plasmatui.pxe.render.checkers import check_syntax
+from plasmatui.pxe.render.output import RenderRequest, render_outputs
 from plasmatui.pxe.render.site import make_site
 from plasmatui.sim.servers.tls import Authority
 from tests.support.pxe_clients import INVENTORY
@@ -101,7 +101,7 @@ def rendered(tmp_path: Path, pxe: str, *only: str, top: str = "") -> dict[str, s
     path = tmp_path / "inventory.yaml"
     path.write_text(INVENTORY.replace("  interface: eth0\n", f"  interface: eth0\n{pxe}") + top, encoding="utf-8")
     inventory = load(path)
-    return {file.path: file.text for file in render(Request(inventory, make_site(inventory)), only)}
+    return {file.path: file.text for file in render_outputs(RenderRequest(inventory, make_site(inventory)), only)}
 
 
 def default_of(text: str, name: str) -> list[str]:
@@ -277,4 +277,6 @@ def test_nginx_serves_the_boot_script_over_https_and_http(tmp_path: Path, networ
             assert f"set base https://{SERVER}:8443/boot\n" in done.stdout, done.stderr
     (tmp_path / "web.key").unlink()  # `render --check` runs where the key cannot be read
     inventory = load(tmp_path / "inventory.yaml")
-    assert [each.ok for each in check(render(Request(inventory, make_site(inventory)), ["nginx"]))] == [True]
+    assert [
+        each.ok for each in check_syntax(render_outputs(RenderRequest(inventory, make_site(inventory)), ["nginx"]))
+    ] == [True]

@@ -10,14 +10,14 @@ from typing import Any
 
 import pytest
 
-from plasmatui.flake.generated import generate_again
-from plasmatui.flake.output import render
+from plasmatui.flake.generated import update_generated_flake
+from plasmatui.flake.output import render_all_outputs
 from plasmatui.inventory.catalogue import DISK_LAYOUTS
 from plasmatui.inventory.loader import TFTP_SERVERS, load
 from plasmatui.nix.flake import ConfigurationLocation
 from plasmatui.nix.hardware import Hardware, Nic, render_hardware_module
 from plasmatui.nix.install_configuration import configuration_argv, parse_configuration
-from plasmatui.pxe.render.output import DHCP, Request
+from plasmatui.pxe.render.output import RENDERER_BY_DHCP_SERVER, RenderRequest
 from plasmatui.pxe.render.site import make_site
 from tests.support.pxe_clients import INVENTORY
 from tests.support.released_flakes import released_site, replace_in
@@ -77,8 +77,8 @@ def put(tmp_path: Path, text: str) -> Path:
     path = tmp_path / "inventory.yaml"
     path.write_text(text, encoding="utf-8")
     found = load(path)
-    for file in render(Request(found, make_site(found)), ["flake"]):
-        target = tmp_path / file.relative
+    for file in render_all_outputs(RenderRequest(found, make_site(found)), ["flake"]):
+        target = tmp_path / file.relative_path
         target.parent.mkdir(parents=True, exist_ok=True)
         target.write_text(file.text, encoding="utf-8")
     return tmp_path / "flake"
@@ -226,13 +226,13 @@ def test_what_an_installation_asks_of_a_configuration(tmp_path: Path) -> None:
 
 def test_the_server_is_a_module_with_every_pair_of_dhcp_and_tftp_server(tmp_path: Path) -> None:
     log = "logs: [{kind: dhcp, format: kea, file: /var/log/kea/kea-dhcp4.log}]\n"
-    pairs = [(dhcp, tftp) for dhcp in DHCP for tftp in TFTP_SERVERS]
+    pairs = [(dhcp, tftp) for dhcp in RENDERER_BY_DHCP_SERVER for tftp in TFTP_SERVERS]
     for dhcp, tftp in pairs:
         keys = f"  interface: eth0\n  boot_service: 127.0.0.1:8082\n  tftp: {{engine: {tftp}}}\n"
         path = tmp_path / "inventory.yaml"
         path.write_text(log + INVENTORY.replace("  interface: eth0\n", keys), encoding="utf-8")
         found = load(path)
-        (module,) = render(Request(found, replace(make_site(found), dhcp=dhcp)), ["nixos"])
+        (module,) = render_all_outputs(RenderRequest(found, replace(make_site(found), dhcp=dhcp)), ["nixos"])
         (tmp_path / f"{dhcp}-{tftp}.nix").write_text(module.text, encoding="utf-8")
     names = " ".join(f'"{dhcp}-{tftp}"' for dhcp, tftp in pairs)
     systems = evaluate(tmp_path, SERVERS.format(nixpkgs=NIXPKGS, names=names))
@@ -358,6 +358,6 @@ def test_nodes_of_a_converted_flake_evaluate_as_before(tmp_path: Path, version: 
     replace_in(flake / "flake.nix", "disko.nixosModules.disko ", f"disko.nixosModules.disko {edit}")
     nodes = f"builtins.mapAttrs (name: _: ({EVALUATED.format(nixpkgs=NIXPKGS)}).${{name}}) (builtins.readDir ./nodes)"
     before = evaluate(flake, nodes)
-    assert "flake.nix is yours" in " ".join(generate_again(load(path)))
+    assert "flake.nix is yours" in " ".join(update_generated_flake(load(path)))
     assert evaluate(flake, nodes) == before
     assert {"mine" in node for node in before.values()} == {bool(edit)}

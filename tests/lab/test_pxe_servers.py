@@ -15,7 +15,7 @@ from typing import Any
 import pytest
 
 from plasmatui.inventory.loader import load
-from plasmatui.pxe.render.output import File, Request, render
+from plasmatui.pxe.render.output import RenderedFile, RenderRequest, render_outputs
 from plasmatui.pxe.render.site import make_site
 from tests.support.pxe_clients import GOLDEN, INVENTORY, IPXE_FEATURES, SERVER, Client
 
@@ -25,14 +25,14 @@ ROOT = Path(__file__).parents[2]
 NAMESPACE = ("--net",) if os.geteuid() == 0 else ("--map-root-user", "--net")
 
 
-def request_of(tmp_path: Path, text: str = INVENTORY, engine: str = "kea") -> Request:
+def request_of(tmp_path: Path, text: str = INVENTORY, engine: str = "kea") -> RenderRequest:
     path = tmp_path / "inventory.yaml"
     path.write_text(text, encoding="utf-8")
     inventory = load(path)
-    return Request(inventory, replace(make_site(inventory), dhcp=engine))
+    return RenderRequest(inventory, replace(make_site(inventory), dhcp=engine))
 
 
-def put(files: tuple[File, ...], directory: Path, change: Callable[[str], str]) -> dict[str, Path]:
+def put(files: tuple[RenderedFile, ...], directory: Path, change: Callable[[str], str]) -> dict[str, Path]:
     """The files in a directory, by their name there."""
     found = {}
     for file in files:
@@ -100,7 +100,7 @@ def hold_against_golden(found: list[dict[str, Any]]) -> None:
 
 def kea(directory: Path, monkeypatch: pytest.MonkeyPatch, text: str = INVENTORY) -> list[str]:
     files = put(
-        render(request_of(directory, text), ["dhcp"]),
+        render_outputs(request_of(directory, text), ["dhcp"]),
         directory,
         lambda text: text.replace("/var/lib/kea", str(directory)),
     )
@@ -130,8 +130,8 @@ def test_kea_gives_a_machines_address_to_the_card_that_boots(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch, pool: str
 ) -> None:
     """Firmware on one port, then on the other one, then a system there: all within the patience of firmware."""
-    monkeypatch.setattr("plasmatui.pxe.render.kea.BOOT_LEASE", 1)
-    monkeypatch.setattr("plasmatui.pxe.render.kea.SYSTEM_LEASE", 2)
+    monkeypatch.setattr("plasmatui.pxe.render.kea.BOOT_LEASE_SECONDS", 1)
+    monkeypatch.setattr("plasmatui.pxe.render.kea.SYSTEM_LEASE_SECONDS", 2)
     first, other = GOLDEN[1], replace(GOLDEN[1], mac="52:54:00:ab:34:56")
     system = replace(GOLDEN[1], mac=other.mac, options={60: b"dhcpcd-9.4.1:Linux"})
     server = kea(tmp_path, monkeypatch, INVENTORY.replace(", pool: 10.0.100.100-10.0.100.200", pool))
@@ -142,7 +142,7 @@ def test_kea_gives_a_machines_address_to_the_card_that_boots(
 
 @pytest.mark.needs("dhcpd", "unshare", "ip")
 def test_dhcpd_answers_every_machine_as_it_should(tmp_path: Path) -> None:
-    files = put(render(request_of(tmp_path, engine="dhcpd"), ["dhcp"]), tmp_path, lambda text: text)
+    files = put(render_outputs(request_of(tmp_path, engine="dhcpd"), ["dhcp"]), tmp_path, lambda text: text)
     (tmp_path / "leases").touch()
     server = ["dhcpd", "-f", "-d", "-4", "--no-pid", "-cf", str(files["dhcpd.conf"]), "-lf", str(tmp_path / "leases")]
     hold_against_golden(offers(tmp_path, [*server, "eth0"], GOLDEN))
@@ -152,7 +152,7 @@ def test_dhcpd_answers_every_machine_as_it_should(tmp_path: Path) -> None:
 @pytest.mark.skipif(os.geteuid() != 0, reason="dnsmasq changes its group, which only root may")
 def test_dnsmasq_answers_every_machine_as_it_should(tmp_path: Path) -> None:
     files = put(
-        render(request_of(tmp_path, engine="dnsmasq"), ["dhcp"]),
+        render_outputs(request_of(tmp_path, engine="dnsmasq"), ["dhcp"]),
         tmp_path,
         lambda text: text.replace("/etc/dnsmasq-pxe.hosts", str(tmp_path / "dnsmasq-pxe.hosts")),
     )
@@ -166,7 +166,7 @@ def test_dnsmasq_gives_addresses_though_its_tftp_root_is_missing(tmp_path: Path)
         "  interface: eth0\n", f"  interface: eth0\n  tftp: {{engine: dnsmasq, root: {tmp_path}/none}}\n"
     )
     files = put(
-        render(request_of(tmp_path, text, engine="dnsmasq"), ["dhcp"]),
+        render_outputs(request_of(tmp_path, text, engine="dnsmasq"), ["dhcp"]),
         tmp_path,
         lambda text: text.replace("/etc/dnsmasq-pxe.hosts", str(tmp_path / "dnsmasq-pxe.hosts")),
     )
@@ -176,7 +176,7 @@ def test_dnsmasq_gives_addresses_though_its_tftp_root_is_missing(tmp_path: Path)
 @pytest.mark.needs("dnsmasq", "unshare", "ip")
 @pytest.mark.skipif(os.geteuid() != 0, reason="dnsmasq changes its group, which only root may")
 def test_dnsmasq_beside_another_server_says_only_what_to_boot(tmp_path: Path) -> None:
-    files = put(render(request_of(tmp_path, engine="dnsmasq-proxy"), ["dhcp"]), tmp_path, lambda text: text)
+    files = put(render_outputs(request_of(tmp_path, engine="dnsmasq-proxy"), ["dhcp"]), tmp_path, lambda text: text)
     clients = tuple(each for each in GOLDEN if each.file and not each.vendor and not each.relay and 93 in each.options)
     for client, answer in zip(clients, offers(tmp_path, dnsmasq(tmp_path, files), clients), strict=True):
         assert answer["address"] == "0.0.0.0", client.name
@@ -222,14 +222,14 @@ def dnsmasq(directory: Path, files: dict[str, Path]) -> list[str]:
 def test_nginx_serves_scripts_and_images_and_nothing_else(tmp_path: Path) -> None:
     assets = tmp_path / "assets"
     request = request_of(tmp_path, INVENTORY.replace("  interface: eth0\n", f"  interface: eth0\n  assets: {assets}\n"))
-    for file in render(request, ["ipxe"]):
+    for file in render_outputs(request, ["ipxe"]):
         path = Path("/", file.path)
         path.parent.mkdir(parents=True, exist_ok=True)
         path.write_text(file.text, encoding="utf-8")
     (assets / "nixos/worker").mkdir(parents=True)
     (assets / "nixos/worker/initrd").write_bytes(bytes(range(256)) * 1000)
     (tmp_path / "secret").write_text("secret")
-    (server,) = render(request, ["nginx"])
+    (server,) = render_outputs(request, ["nginx"])
     temporary = "".join(f"{kind}_temp_path {tmp_path}/{kind};" for kind in ("client_body", "proxy", "fastcgi"))
     (tmp_path / "nginx.conf").write_text(
         f"daemon off; user root; pid {tmp_path}/pid; error_log stderr; events {{}}\n"
@@ -265,7 +265,7 @@ def fetched(directory: Path, server: list[str], urls: list[str]) -> list[dict[st
 @pytest.mark.needs("nft", "unshare", "ip")
 @pytest.mark.skipif(os.geteuid() != 0, reason="only root may load firewall rules, even in a namespace of its own")
 def test_the_firewall_can_be_loaded_again_and_again(tmp_path: Path) -> None:
-    files = put(render(request_of(tmp_path), ["firewall"]), tmp_path, lambda text: text)
+    files = put(render_outputs(request_of(tmp_path), ["firewall"]), tmp_path, lambda text: text)
     load_twice = f"nft -f {files['pxe.nft']} && nft -f {files['pxe.nft']} && nft list ruleset"
     done = subprocess.run(["unshare", "--net", "sh", "-c", load_twice], capture_output=True, text=True, timeout=60)
     assert done.returncode == 0, done.stderr
@@ -275,7 +275,7 @@ def test_the_firewall_can_be_loaded_again_and_again(tmp_path: Path) -> None:
 
 
 def server_of(engine, directory, monkeypatch, text):
-    rendered = render(request_of(directory, text, engine), ["dhcp"])
+    rendered = render_outputs(request_of(directory, text, engine), ["dhcp"])
     files = put(rendered, directory, lambda text: text.replace("/etc/dnsmasq-pxe", f"{directory}/dnsmasq-pxe"))
     (directory / "leases").touch()
     if engine == "dhcpd":

@@ -13,7 +13,7 @@ from pathlib import Path
 import pytest
 
 from plasmatui.flake import firewall
-from plasmatui.flake.generated import generate_again
+from plasmatui.flake.generated import update_generated_flake
 from plasmatui.inventory.loader import load
 from plasmatui.model.operation import AddOrder, ProvisionOrder, UpdateOrder
 from plasmatui.model.words import OperationState
@@ -52,7 +52,7 @@ def walk():
         production = str(inventory.networks["production"].cidr)
         subprocess.run(("ip", "route", "add", "local", production, "dev", "lo", "src", host), check=True)
         (flake / "flake.nix").unlink()
-        generate_again(inventory)
+        update_generated_flake(inventory)
         for node in inventory.nodes:
             filter_services(inventory, flake, node)
         site.engine()

@@ -12,7 +12,7 @@ from plasmatui.model.operation import NodePlan, UpdateOrder
 from plasmatui.nix.flake import FEATURE_ARGUMENTS
 from plasmatui.operations.runner.flake_locking import lock_flake_for_order
 from plasmatui.operations.update import flake_lock_update
-from plasmatui.pxe.render.quoting import GENERATED
+from plasmatui.pxe.render.quoting import GENERATED_MARKER
 from tests.support.realnix import imitate_nix_2_35, private_nix
 
 pytestmark = [pytest.mark.lab, pytest.mark.needs("nix")]
@@ -40,7 +40,7 @@ def site(tmp_path, monkeypatch, request):
     directory = "f/os" if request.param == "in a subdirectory" else "f"
     if request.param == "generated":
         (tmp_path / "f").mkdir()
-        (tmp_path / "f/flake.nix").write_text(f"# {GENERATED}\n{text}")
+        (tmp_path / "f/flake.nix").write_text(f"# {GENERATED_MARKER}\n{text}")
     else:
         commit(tmp_path / "f", tmp_path / directory / "flake.nix", text)
     if "2.35" in request.param:

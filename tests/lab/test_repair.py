@@ -11,8 +11,8 @@ from pathlib import Path
 import pytest
 
 from plasmatui.nix.raid_status import MDSTAT_ARGV, DiskNames, parse_md_faults
-from plasmatui.setup.files import Files
-from plasmatui.setup.flake import generate
+from plasmatui.setup.files import SetupFiles
+from plasmatui.setup.flake import generate_site_flake
 from tests.lab.disko import guest as disko
 from tests.lab.disko import system
 from tests.lab.disko.guest import NoBootError, boot
@@ -68,19 +68,19 @@ def disk_recipe(new, position):
 async def test_machine_keeps_a_file_through_a_dead_disk_a_new_board_and_a_lost_loader(tmp_path, evaluate, monkeypatch):  # noqa: F811
     monkeypatch.setattr(disko, "SIZE", 2 << 30)  # md copies all of it
     (inventory := tmp_path / "inventory.yaml").write_text(INVENTORY)
-    files, generations = Files(inventory), iter(range(2, 10))
+    files, generations = SetupFiles(inventory), iter(range(2, 10))
 
     async def update(guest, **options):
-        generate(files, **options)
+        generate_site_flake(files, **options)
         await system.add_generation(guest, await asyncio.to_thread(evaluate, system.READ), next(generations))
         await guest.shell(f"{system.PROFILE}/activate && {SWITCH} && sync")
 
     # The site is one from before the console password.
     async with boot(tmp_path, "AB") as guest:
-        generate(files)
+        generate_site_flake(files)
         (files.flake / "console.hash").unlink()
         (files.flake / "nodes/node07/hardware.nix").write_text("{ }")
-        generate(files)
+        generate_site_flake(files)
         await guest.shell(disko.evaluate(f"import {files.flake}/nodes/node07/disko.nix")[1])
         await guest.shell(Path(disko.__file__).with_name("install.sh").read_text())
         await system.add_generation(guest, await asyncio.to_thread(evaluate, system.READ), 1, "/mnt")
@@ -103,7 +103,7 @@ async def test_machine_keeps_a_file_through_a_dead_disk_a_new_board_and_a_lost_l
         await update(guest, emergency_access=True)
 
     async with boot(tmp_path, "C", from_disk=True, more=[*UEFI, *SPARE_CARD]) as guest:
-        await read_on_console(tmp_path, (files.passwords / "console").read_text().strip())
+        await read_on_console(tmp_path, (files.passwords_directory / "console").read_text().strip())
         await guest.shell("until systemctl show new-card | grep -x SubState=exited; do sleep 2; done")
         assert "10.0.3." not in await guest.shell("sleep 10; ip address; ip route; sync")
 

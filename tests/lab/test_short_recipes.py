@@ -14,8 +14,8 @@ from tests.unit.remote.opensshd import OpenSshd, free_port
 
 async def output_of(*argv):
     ran = await process.run(tuple(map(str, argv)), timeout=120)
-    assert ran.code == 0, ran.out + ran.err
-    return ran.out.decode()
+    assert ran.exit_code == 0, ran.stdout + ran.stderr
+    return ran.stdout.decode()
 
 
 @pytest.mark.needs("named-checkzone")

@@ -11,8 +11,8 @@ import pytest
 
 from plasmatui.cli.main import run
 from plasmatui.inventory.loader import load
-from plasmatui.pxe.builtin.supervisor import FaultError, _sign_loaders
-from plasmatui.pxe.images.store import Store
+from plasmatui.pxe.builtin.supervisor import DnsmasqCannotRunError, _sign_loaders
+from plasmatui.pxe.images.store import ImageStore
 from plasmatui.pxe.render.site import make_site
 from tests.support import guest, images
 from tests.support.serving import certify
@@ -69,7 +69,7 @@ def test_deploy_signs_the_kernel_once_for_each_key_and_names_the_loader_to_insta
 
     write_inventory(here, "new", "new")
     assert images_command(here, "deploy", here / "worker") == 0
-    assert len(Store(here / "http").versions()) == 2
+    assert len(ImageStore(here / "http").versions()) == 2
     assert is_signed(here / "http/nixos/worker/bzImage", here / "new.crt")
 
 
@@ -85,7 +85,7 @@ def test_an_image_that_cannot_be_signed_is_not_published(here, capfd, cert, key,
     write_inventory(here, cert, key)
     assert images_command(here, "deploy", here / "worker") == 1
     assert message in " ".join(capfd.readouterr().err.split())
-    assert Store(here / "http").versions() == ()
+    assert ImageStore(here / "http").versions() == ()
 
 
 async def test_the_built_in_servers_serve_signed_loaders_or_report_why_not(here, monkeypatch):
@@ -96,6 +96,6 @@ async def test_the_built_in_servers_serve_signed_loaders_or_report_why_not(here,
     assert is_signed(served / "snponly.efi", here / "db.crt")
     assert (served / "undionly.kpxe").read_bytes() == (IPXE / "undionly.kpxe").read_bytes()
     monkeypatch.setenv("PATH", str(here))
-    with pytest.raises(FaultError) as raised:
+    with pytest.raises(DnsmasqCannotRunError) as raised:
         await _sign_loaders(inventory.pxe)
     assert raised.value.fault.remedy == "sudo apt install sbsigntool"

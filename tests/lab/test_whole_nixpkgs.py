@@ -18,7 +18,7 @@ from types import SimpleNamespace
 import msgspec
 import pytest
 
-from plasmatui.flake.node_configs import IMAGES
+from plasmatui.flake.node_configs import PROFILES_WITH_OWN_IMAGE
 from plasmatui.inventory.catalogue import DISK_LAYOUTS, SERVICES
 from plasmatui.inventory.loader import load
 from plasmatui.nix.configured_nics import NETWORKS_NIX_FUNCTION as NETWORKS
@@ -27,10 +27,10 @@ from plasmatui.nix.disks.disks import Disk
 from plasmatui.nix.disks.partition_label_clashes import label_clashes
 from plasmatui.nix.flake import ConfigurationLocation
 from plasmatui.nix.install_configuration import configuration_argv, parse_configuration
-from plasmatui.offline.installer import RELEASE
+from plasmatui.offline.installer import RELEASE_URL
 from plasmatui.pxe.images.access import KEYS_CREDENTIAL
 from plasmatui.pxe.render import fingerprints
-from plasmatui.pxe.render.output import Request, render
+from plasmatui.pxe.render.output import RenderRequest, render_outputs
 from plasmatui.pxe.render.site import make_site
 from tests.lab.jump import installer as stand_in
 from tests.lab.node import programs
@@ -147,7 +147,7 @@ def test_nixos_images_publishes_the_plain_installer_of_nixpkgs():
     images, nixpkgs = (Path(os.environ[f"PLASMATUI_{name}"]) for name in ("NIXOS_IMAGES", "NIXPKGS"))
     assert '.netboot-nixos-${channel//./}")' in (images / "build-images.sh").read_text()
     flake = (images / "flake.nix").read_text()
-    assert f"ref={RELEASE.rpartition('/')[2]}" in flake
+    assert f"ref={RELEASE_URL.rpartition('/')[2]}" in flake
     assert "netboot-nixos-stable = netboot nixos-stable;" in flake
     assert 'netboot = nixpkgs: (import (nixpkgs + "/nixos/release.nix") { }).netboot.${system};' in flake
     module = re.search(r"(?ms)^  netboot = .*?module = (\S+);", (nixpkgs / "nixos/release.nix").read_text())
@@ -222,11 +222,11 @@ def test_generated_system_comes_up_on_its_card_and_its_serial_port(evaluate, tmp
     assert "DHCP=ipv4" in it.network
     for parameters in (it.parameters, it.image):
         assert [word for word in parameters if word.startswith("console=")] == ["console=tty0", "console=ttyS1,57600n8"]
-    assert "serial --unit=1 --speed=57600" in it.grub["extraConfig"]
+    assert "serial --unit=1 --speed=57600" in it.handle_grub["extraConfig"]
     grub = Path(os.environ["PLASMATUI_NIXPKGS"], "nixos/modules/system/boot/loader/grub/grub.nix").read_text()
     assert (configuration.has_efibootmgr, "optional cfg.efiSupport efibootmgr" in grub) == (True, True)
-    assert it.grub["efiInstallAsRemovable"]  # the path that our boot entry names
-    assert fingerprints.SCRIPT in it.prints
+    assert it.handle_grub["efiInstallAsRemovable"]  # the path that our boot entry names
+    assert fingerprints.PRINT_FINGERPRINTS_SCRIPT in it.prints
     old = Disk("sdb", "/dev/sdb", parts=((it.root.removeprefix("/dev/disk/by-partlabel/"), "ext4"),))
     assert list(label_clashes(configuration.layout, [old])) == [(old, ["disk-main-root"])]
 
@@ -304,7 +304,7 @@ def test_rendered_pxe_server(evaluate, tmp_path, dhcp, tftp):
     keys = f"  interface: eth0\n  boot_service: 127.0.0.1:8082\n  tftp: {{engine: {tftp}}}\n"
     (tmp_path / "inventory.yaml").write_text(INVENTORY.replace("  interface: eth0\n", keys))
     found = load(tmp_path / "inventory.yaml")
-    (module,) = render(Request(found, replace(make_site(found), dhcp=dhcp)), ["nixos"])
+    (module,) = render_outputs(RenderRequest(found, replace(make_site(found), dhcp=dhcp)), ["nixos"])
     (tmp_path / "server.nix").write_text(module.text)
     assert "-nixos-system-" in evaluate("system (host ./server.nix)")
 
@@ -326,11 +326,11 @@ def test_rendered_node_with_services_of_every_kind(evaluate, tmp_path, layout):
     assert f"-nixos-system-{layout}-" in read.toplevel
 
 
-@pytest.mark.parametrize("profile", [*IMAGES, "p-single"])
+@pytest.mark.parametrize("profile", [*PROFILES_WITH_OWN_IMAGE, "p-single"])
 def test_rendered_image(evaluate, tmp_path, profile):
     """The last one is for arm64."""
     text = inventory().replace("p-single: {", "p-single: {arch: arm64, ")
-    for own, name in zip(("p-lvm", "p-luks", "p-zfs"), IMAGES, strict=False):
+    for own, name in zip(("p-lvm", "p-luks", "p-zfs"), PROFILES_WITH_OWN_IMAGE, strict=False):
         text = text.replace(own, name)
     rendered(tmp_path, text)
     parts = "[ toplevel netbootRamdisk netbootIpxeScript ]"

@@ -11,13 +11,13 @@ import shlex
 
 import pytest
 
-from plasmatui.certs.sshkeys import make_key
-from plasmatui.flake.records import RECORD
+from plasmatui.certs.sshkeys import create_key_if_missing
+from plasmatui.flake.records import RECORD_FILE
 from plasmatui.nix import shadowed_networks
 from plasmatui.nix.flake import ConfigurationLocation
 from plasmatui.nix.install_configuration import configuration_argv, parse_configuration
-from plasmatui.setup.files import Files
-from plasmatui.setup.flake import generate
+from plasmatui.setup.files import SetupFiles
+from plasmatui.setup.flake import generate_site_flake
 from tests.lab.node.lab import ADDRESS
 from tests.lab.test_whole_nixpkgs import evaluate, pytestmark  # noqa: F401 - a fixture and the marks
 from tests.lab.test_whole_nixpkgs_systems import WITHOUT_SHELLCHECK
@@ -61,9 +61,9 @@ def module_of(heading, page="flake"):
 @pytest.fixture
 def files(tmp_path):
     (tmp_path / "inventory.yaml").write_text(INVENTORY)
-    make_key(str(tmp_path / "key"), "test")
-    made = Files(tmp_path / "inventory.yaml")
-    generate(made)
+    create_key_if_missing(str(tmp_path / "key"), "test")
+    made = SetupFiles(tmp_path / "inventory.yaml")
+    generate_site_flake(made)
     return made
 
 
@@ -118,9 +118,9 @@ def test_srvos_and_other_boot_loaders_evaluate(node, files, is_earlier, loader):
     loaders = {"grub": "{ }", "systemd-boot": module_of("Boot with systemd-boot"), "external": LANZABOOTE}
     lines = []
     if is_earlier:
-        (files.flake / "nodes/node07" / RECORD).unlink()
+        (files.flake / "nodes/node07" / RECORD_FILE).unlink()
         (files.flake / "nodes/node07/configuration.nix").write_text("{ }")
-        generate(files)
+        generate_site_flake(files)
         assert "grub.enable = true;" in (files.flake / "nodes/node07/configuration.nix").read_text()
         lines = re.findall(r"\| `(boot.*)` \|", manual.section("flake", OTHERS))
     module = f"{{ lib, ... }}: {{ imports = [ ({module_of(OTHERS)}) ({loaders[loader]}) ]; {' '.join(lines)} }}"

@@ -7,7 +7,7 @@ import subprocess
 import msgspec
 import pytest
 
-from plasmatui.certs.sshkeys import make_key
+from plasmatui.certs.sshkeys import create_key_if_missing
 from plasmatui.inventory import initrd
 from plasmatui.inventory.catalogue import DISK_LAYOUTS
 from plasmatui.inventory.loader import load
@@ -18,8 +18,8 @@ from plasmatui.nix.flake import ConfigurationLocation
 from plasmatui.nix.install_configuration import configuration_argv, parse_configuration
 from plasmatui.nix.ssh_lockout_prediction import ACCESS_NIX_FUNCTION as ACCESS
 from plasmatui.nix.ssh_lockout_prediction import AccessSettings, login_obstacles, why_trial_unrepresentative
-from plasmatui.setup.files import Files
-from plasmatui.setup.flake import generate
+from plasmatui.setup.files import SetupFiles
+from plasmatui.setup.flake import generate_site_flake
 from tests.lab.node import luks
 from tests.lab.node.units import provisioning_unit
 from tests.lab.test_pxe_nix import WATCHDOG_IS_ARMED
@@ -162,8 +162,8 @@ def password_hash(tmp_path):
         disks = [f"/dev/disk/by-id/{layout}{each}" for each in ("ab" if layout in ("raid1", "zfs") else "a")]
         lines.append(f'  {layout}: {{profile: {layout}, mac: "52:54:00:00:00:0{number}", disks: {disks}}}')
     (tmp_path / "inventory.yaml").write_text("\n".join(lines))
-    make_key(str(tmp_path / "key"), "test")
-    generate(Files(tmp_path / "inventory.yaml"))
+    create_key_if_missing(str(tmp_path / "key"), "test")
+    generate_site_flake(SetupFiles(tmp_path / "inventory.yaml"))
     return (tmp_path / "flake/console.hash").read_text().strip()
 
 
@@ -213,9 +213,9 @@ SCRIPTED = """{ networking = {
 
 
 def test_rented_server_evaluates_without_a_boot_server_and_is_reachable_by_keys_alone(evaluate, tmp_path):  # noqa: F811
-    make_key(str(tmp_path / "key"), "test")
+    create_key_if_missing(str(tmp_path / "key"), "test")
     (tmp_path / "inventory.yaml").write_text(f"{RENTED}ssh: {{key: {tmp_path}/key}}\n")
-    generate(Files(tmp_path / "inventory.yaml"))
+    generate_site_flake(SetupFiles(tmp_path / "inventory.yaml"))
     (tmp_path / "flake/modules/default.nix").write_text(WITHOUT_SHELLCHECK)
     query = configuration_argv("nix", ConfigurationLocation("", ()), ())[-1]
     found = evaluate(f"""let c = rendered.web1.config; in {{

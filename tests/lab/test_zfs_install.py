@@ -13,8 +13,8 @@ from plasmatui.engine.health.part_faults import NodeParts
 from plasmatui.engine.health.storage_readings import INITIAL_COMMANDS, StorageContext, read_storage
 from plasmatui.operations.runner.errors import NodeFailedError
 from plasmatui.remote.isolated_queries import run_isolated_queries
-from plasmatui.setup.files import Files
-from plasmatui.setup.flake import generate
+from plasmatui.setup.files import SetupFiles
+from plasmatui.setup.flake import generate_site_flake
 from tests.lab.disko import guest as disko
 from tests.lab.disko import system
 from tests.lab.disko.guest import LAYOUTS, NoBootError, boot
@@ -91,11 +91,11 @@ async def test_generated_system_boots_from_its_pool_and_again_after_a_rescue(tmp
     (inventory := tmp_path / "inventory.yaml").write_text(
         f"{INVENTORY}    profile: storage\nprofiles: {{storage: {{disk_layout: zfs}}}}\n"
     )
-    files = Files(inventory)
+    files = SetupFiles(inventory)
     async with boot(tmp_path, "AB", zfs=True) as guest:
-        generate(files)
+        generate_site_flake(files)
         (files.flake / "nodes/node07/hardware.nix").write_text("{ }")
-        generate(files)
+        generate_site_flake(files)
         found = await asyncio.to_thread(evaluate, system.READ)
         await guest.shell(disko.evaluate(f"import {files.flake}/nodes/node07/disko.nix")[1])
         await guest.shell("zfs set compression=off rpool/root")  # an emulated processor would need minutes for Debian

@@ -8,9 +8,9 @@ from textual.containers import Vertical
 from plasmatui.ui.terminal.internals import HookedApp
 from plasmatui.ui.widgets.console import ConsoleView
 from plasmatui.ui.widgets.grid import NodeGrid
-from plasmatui.ui.widgets.gridlayout import Cell, Column, Row
+from plasmatui.ui.widgets.gridlayout import Cell, GridColumn, GridRow
 
-COLUMNS = [Column(key, key.upper(), 14) for key in ("node", "power", "boot", "bmc", "os", "health", "temp")]
+COLUMNS = [GridColumn(key, key.upper(), 14) for key in ("node", "power", "boot", "bmc", "os", "health", "temp")]
 HOSTILE = "\x1b]52;c;c3RvbGVu\x07\x1b]0;owned\x07\x9b31m\u202e\x7f\x1b[?1049l\x1b[6n[@click=app.bell]x[/]"
 
 
@@ -25,7 +25,7 @@ class Drawn(HookedApp[None]):
     def on_mount(self) -> None:
         self.count = 0
         self.grid.set_rows(
-            Row(f"n{n:04}", {c.key: Cell(f"{c.key}{n:04}", "success" if n % 2 else "error") for c in COLUMNS})
+            GridRow(f"n{n:04}", {c.key: Cell(f"{c.key}{n:04}", "success" if n % 2 else "error") for c in COLUMNS})
             for n in range(1000)
         )
         self.call_after_refresh(self.console_view.feed, b"READY#")

@@ -13,7 +13,7 @@ from collections.abc import Iterator
 
 import pytest
 
-from plasmatui.ui.dialogs.base import GUARD
+from plasmatui.ui.dialogs.base import CONFIRM_KEY_DELAY
 from tests.support.output import modes_left, violations
 from tests.support.site import Screen, Site, site, wait_for, wait_for_end
 from tests.support.terminal import resident_mb
@@ -64,7 +64,7 @@ def begin(lab: Site, *, real: bool = False) -> Screen:
     screen.send(b"oa")
     screen.see(r"batch size: 1 ")
     screen.see("y: power ")
-    time.sleep(GUARD)  # until then the dialog ignores a y, and one too many would open the copy menu
+    time.sleep(CONFIRM_KEY_DELAY)  # until then the dialog ignores a y, and one too many would open the copy menu
     screen.send(b"y")
     screen.see(rf"operation 1 power on 3/8 done .*{HELD}: ")
     return screen

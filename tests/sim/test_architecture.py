@@ -7,7 +7,7 @@ import pytest
 
 from plasmatui.model.operation import BootOrder
 from plasmatui.pxe.images.publishing import deploy
-from plasmatui.pxe.images.store import Store
+from plasmatui.pxe.images.store import ImageStore
 from plasmatui.sim.machine.identity import BOOT_SERVER
 from plasmatui.sim.machine.machine import Phase
 from tests.sim.test_learning import started
@@ -21,7 +21,7 @@ def test_order_fails_at_once_and_names_the_profile_that_an_arm_machine_needs() -
     with started({}) as lab:
         images = lab.site.directory / "http"
         shutil.rmtree(images / "nixos/installer")
-        deploy(Store(images), write_image(lab.site.directory / "x86"), "installer")
+        deploy(ImageStore(images), write_image(lab.site.directory / "x86"), "installer")
         lab.site.rack.fault("node01", "no-dhcp-answer")  # the test asks in its place
         number = lab.operator.start(BootOrder(), "node01")
         lab.operator.wait(number, "the boot", lambda _: lab.machines["node01"].phase is not Phase.OFF)

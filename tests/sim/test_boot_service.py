@@ -19,12 +19,12 @@ from plasmatui.model.bmc import Device
 from plasmatui.model.operation import BootOrder, ProvisionOrder
 from plasmatui.model.words import OperationState, PowerAction, Stage
 from plasmatui.pxe.service import transfers
-from plasmatui.pxe.service.boot_source import Source
-from plasmatui.pxe.service.files import Images
-from plasmatui.pxe.service.install_once import BootStates
+from plasmatui.pxe.service.boot_source import BootConfigSource
+from plasmatui.pxe.service.files import ServedDirectory
+from plasmatui.pxe.service.install_once import InstallStateStore
 from plasmatui.pxe.service.inventory_source import InventorySource
-from plasmatui.pxe.service.server import BootService, listen
-from plasmatui.pxe.service.sources import open_directory
+from plasmatui.pxe.service.server import BootService, open_listening_socket
+from plasmatui.pxe.service.sources import open_data_directory
 from plasmatui.sim.bmc.boot_flags import BootFlags
 from plasmatui.sim.rack import Rack, RackOptions
 from plasmatui.sim.servers.boot_files import make_initrd, make_kernel
@@ -45,7 +45,7 @@ INIT = f"/nix/store/{STORE}-nixos-system-installer-24.11/init"
 class Site:
     rack: Rack
     log: Path
-    states: BootStates
+    states: InstallStateStore
 
 
 def make_images(root: Path) -> Path:
@@ -65,14 +65,18 @@ async def site(tmp_path: Path, data: Path | None = None) -> AsyncIterator[Site]:
     """A rack whose machines boot from a service of its inventory, or of a data directory."""
     images = make_images(tmp_path / "images")
     log = tmp_path / "serve.log"
-    states = BootStates(tmp_path / "state" / "boot.json")
-    states.prepare()
-    listener = listen("127.0.0.1", 0)
+    states = InstallStateStore(tmp_path / "state" / "boot.json")
+    states.ensure_file()
+    listener = open_listening_socket("127.0.0.1", 0)
     url = f"http://127.0.0.1:{listener.getsockname()[1]}/boot.ipxe"
     options = RackOptions(nodes=2, port=0, on=0, speed=100, boot=ServiceOptions(boot_url=url))
     async with Rack(options) as rack:
-        source: Source = InventorySource(rack.inventory_path, images) if data is None else open_directory(data)
-        service = BootService(source, Images(images), states if data is None else None, listener, print, log, 1.0)
+        source: BootConfigSource = (
+            InventorySource(rack.inventory_path, images) if data is None else open_data_directory(data)
+        )
+        service = BootService(
+            source, ServedDirectory(images), states if data is None else None, listener, print, log, 1.0
+        )
         task = asyncio.create_task(service.run())
         try:
             yield Site(rack, log, states)
@@ -102,7 +106,7 @@ async def until_logged(log: Path, text: str) -> None:
 async def test_a_boot_from_the_inventory_has_a_right_timeline(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch, console: bool
 ) -> None:
-    monkeypatch.setattr(transfers, "TELL_EVERY", 0.01)
+    monkeypatch.setattr(transfers, "PROGRESS_LOG_INTERVAL", 0.01)
     async with site(tmp_path) as here:
         recordings = await boot(here.rack, {"node01": ended})
         await until_logged(here.log, "/initrd HTTP/1.1")
@@ -139,7 +143,7 @@ async def test_an_installed_machine_boots_its_disk_although_its_firmware_tries_t
         machine.installed = True
         async with httpx.AsyncClient() as client:
             assert (await client.post(found[1])).status_code == 200
-        assert all(here.states.installed(mac) for mac in machine.identity.macs[:1])
+        assert all(here.states.is_installed(mac) for mac in machine.identity.macs[:1])
         machine.set_flags(BootFlags.of(Device.PXE))
         second = record(here.rack, ["node01"])["node01"]
         machine.order(PowerAction.CYCLE)

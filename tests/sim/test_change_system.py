@@ -30,7 +30,7 @@ from plasmatui.operations.recover import recover
 from plasmatui.operations.rollback import automatic_rollback
 from plasmatui.operations.update import trial_activation
 from plasmatui.sim.host.system import Generation, make_toplevel
-from plasmatui.workloads.plasmavmc import PlasmaVmc
+from plasmatui.workloads.plasmavmc import PlasmaVmcDrain
 from tests.support.operator import Operator, node_of, step_of, three_facts, told
 from tests.support.quicksite import quick_site
 from tests.support.updates import has_begun, release, system_of, workers
@@ -213,7 +213,7 @@ def test_cancel_during_the_drain_leaves_the_node_in_service(rack, operator, node
     async def never_empty(*_):
         return {node: WorkloadFacts("plasmavmc", 0.0, count=1, noun="VM", work=("VM vm-1",))}
 
-    monkeypatch.setattr(PlasmaVmc, "status", never_empty)
+    monkeypatch.setattr(PlasmaVmcDrain, "read_facts", never_empty)
     boots = counters(rack, node).boots
     number = operator.start(RebootOrder(), node)
     operator.wait(number, "the drain", partial(has_begun, "move-vms"))

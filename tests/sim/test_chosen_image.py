@@ -14,8 +14,8 @@ from plasmatui.model.operation import BootOrder, ProvisionOrder
 from plasmatui.model.words import OperationState
 from plasmatui.operations.power import secure_boot
 from plasmatui.pxe.images.publishing import deploy
-from plasmatui.pxe.images.signing import Signer, certificate_fingerprint
-from plasmatui.pxe.images.store import Store
+from plasmatui.pxe.images.signing import SecureBootSigner, certificate_fingerprint
+from plasmatui.pxe.images.store import ImageStore
 from plasmatui.pxe.service.app import BootApp
 from tests.sim.test_provision_answers import NODE as DEBIAN_NODE
 from tests.sim.test_provision_answers import started
@@ -35,7 +35,7 @@ def publish(root, profile, letter, kernel=None, parameters="loglevel=4", **more)
     (build / "bzImage").write_bytes(kernel or images.x86_kernel())
     (build / "initrd").write_bytes(images.cpio({"init": letter.encode()}))
     (build / "netboot.ipxe").write_text(images.script(f"/nix/store/{letter * 32}-nixos-system", parameters=parameters))
-    return deploy(Store(root), build, profile, **more).version
+    return deploy(ImageStore(root), build, profile, **more).version
 
 
 @pytest.fixture
@@ -88,7 +88,7 @@ def test_a_boot_service_that_ignores_the_choice_fails_the_order(lab, monkeypatch
     async def earlier_version(*_):
         return None
 
-    monkeypatch.setattr(BootApp, "_chosen_image", earlier_version)
+    monkeypatch.setattr(BootApp, "_chosen_image_script", earlier_version)
     record = lab.operator.run(BootOrder(netboot="rescue"), NODE)
     assert (record.state, record.nodes[0].error) == (OperationState.FAILED, "other-image"), told(record)
 
@@ -135,7 +135,7 @@ def test_a_site_with_its_own_key_is_warned_only_of_an_image_that_was_not_signed_
     )
     inventory = load(tmp_path / "inventory.yaml")
     key = inventory.pxe.secure_boot
-    monkeypatch.setattr(Signer, "sign", lambda *_: None)  # tests/lab/test_signing.py has the real sbsign
+    monkeypatch.setattr(SecureBootSigner, "sign", lambda *_: None)  # tests/lab/test_signing.py has the real sbsign
 
     def warning(order=BootOrder(), key=key):  # noqa: B008
         site = replace(inventory, pxe=replace(inventory.pxe, secure_boot=key))
@@ -143,7 +143,7 @@ def test_a_site_with_its_own_key_is_warned_only_of_an_image_that_was_not_signed_
 
     unsigned = publish(tmp_path / "http", "installer", "a")
     assert f"{unsigned} was not signed" in warning()
-    publish(tmp_path / "http", "installer", "a", signer=Signer(key, certificate_fingerprint(key)))
+    publish(tmp_path / "http", "installer", "a", signer=SecureBootSigner(key, certificate_fingerprint(key)))
     assert warning() == ""
     assert f"{unsigned} was not signed" in warning(BootOrder(netboot=unsigned))
     assert "was not signed" in warning(key=replace(key, cert=f"{tmp_path}/new.crt"))

@@ -12,11 +12,11 @@ import pytest_asyncio
 
 from plasmatui.cluster import balancer, vms
 from plasmatui.cluster.clients import ClusterClients
-from plasmatui.cluster.health import HealthChecks, node_health
-from plasmatui.cluster.join import JoinState, confirmed, progress
-from plasmatui.cluster.members import read_group, read_groups, remove_member
-from plasmatui.cluster.quorum import verdict
-from plasmatui.cluster.services import shown_started, shown_stopped
+from plasmatui.cluster.health import ServiceHealthChecker, node_health
+from plasmatui.cluster.join import JoinState, confirm_with_member_list, join_progress_from_lines
+from plasmatui.cluster.members import read_all_raft_groups, read_raft_group, remove_member
+from plasmatui.cluster.quorum import check_quorum
+from plasmatui.cluster.services import confirm_service_started, confirm_service_stopped
 from plasmatui.inventory import catalogue
 from plasmatui.inventory.inventory import Inventory, Profile, Service
 from plasmatui.model.node import Node
@@ -83,47 +83,47 @@ async def until_shown(look: Callable[[], Awaitable[bool]]) -> None:
 
 
 async def test_health_and_the_guard(rack: Site, clients: ClusterClients) -> None:
-    checks = HealthChecks(clients)
-    found = await checks.cycle()
+    checks = ServiceHealthChecker(clients)
+    found = await checks.check_nodes()
     assert {name: node_health(each) for name, each in found.items()} == dict.fromkeys(NAMES, Health.OK)
-    groups = await read_groups(clients)
+    groups = await read_all_raft_groups(clients)
     assert [(group.name, len(group.voters), group.disagreement) for group in groups] == [
         ("chainfire", 3, ""), ("flaredb", 3, ""),
     ]  # fmt: skip
     assert all(group.leader_node in VOTERS for group in groups)
     voters = frozenset(VOTERS)
-    assert verdict(groups, frozenset({"node02"}), AWAY, voters=voters).allowed
-    assert not verdict(groups, frozenset({"node02"}), frozenset({"node01"}), voters=voters).allowed
-    assert verdict(groups, frozenset({"node04"}), voters, voters=voters).allowed
+    assert check_quorum(groups, frozenset({"node02"}), AWAY, inventory_voters=voters).is_allowed
+    assert not check_quorum(groups, frozenset({"node02"}), frozenset({"node01"}), inventory_voters=voters).is_allowed
+    assert check_quorum(groups, frozenset({"node04"}), voters, inventory_voters=voters).is_allowed
     rack.halt("node03")
-    degraded = await read_groups(clients)
-    refused = verdict(degraded, frozenset({"node02"}), AWAY, voters=voters)
-    assert not refused.allowed
+    degraded = await read_all_raft_groups(clients)
+    refused = check_quorum(degraded, frozenset({"node02"}), AWAY, inventory_voters=voters)
+    assert not refused.is_allowed
     assert "2 of 3 voters healthy (node03 " in refused.reason
     rack.halt("node01", "node02")
-    dark = verdict(await read_groups(clients), frozenset({"node02"}), AWAY, voters=voters)
-    assert not dark.allowed
+    dark = check_quorum(await read_all_raft_groups(clients), frozenset({"node02"}), AWAY, inventory_voters=voters)
+    assert not dark.is_allowed
     assert "cannot be read" in dark.reason
-    found = await checks.cycle()
+    found = await checks.check_nodes()
     assert {name: node_health(each) for name, each in found.items()}["node02"] is Health.UNKNOWN
 
 
 async def test_a_drain_moves_every_guest_and_is_undone(rack: Site, clients: ClusterClients) -> None:
-    for change in await balancer.set_backend(clients, "node02", "drain"):
-        assert (change.done, change.confirmed) == (True, True), change
+    for change in await balancer.set_backend_state(clients, "node02", "drain"):
+        assert (change.has_succeeded, change.is_confirmed) == (True, True), change
     told = await vms.list_vms(clients, ("node02",))
-    guests = told.on("node02")
+    guests = told.running_on("node02")
     assert {vm.id for vm in guests} == {vm.id for vm in rack.cluster.vms.on("node02")}
     room = await vms.read_capacities(clients, clients.nodes_of("plasmavmc"))
-    placed = vms.choose_targets(guests, room, told.vms, {"node02"})
-    assert placed.homeless == ()
+    placed = vms.choose_migration_targets(guests, room, told.vms, {"node02"})
+    assert placed.unplaced == ()
     for move in placed.moves:
-        await vms.migrate(clients, move.vm.id, move.target, ("node01",))
+        await vms.request_migration(clients, move.vm.id, move.target_node, ("node01",))
 
-        async def moved(vm: str = move.vm.id, target: str = move.target) -> bool:
-            state = await vms.migration(clients, vm, "node02", target)
-            assert state.state in (vms.Migration.RUNNING, vms.Migration.DONE), state
-            return state.state is vms.Migration.DONE
+        async def moved(vm: str = move.vm.id, target: str = move.target_node) -> bool:
+            state = await vms.read_migration_state(clients, vm, "node02", target)
+            assert state.state in (vms.MigrationStatus.RUNNING, vms.MigrationStatus.DONE), state
+            return state.state is vms.MigrationStatus.DONE
 
         await until_shown(moved)
     assert rack.cluster.vms.on("node02") == []
@@ -133,33 +133,38 @@ async def test_a_drain_moves_every_guest_and_is_undone(rack: Site, clients: Clus
 
     async def stopped() -> bool:
         return all(
-            [(await shown_stopped(clients, "node02", name)).ok for name in ("plasmavmc", "chainfire", "flaredb")]
+            [
+                (await confirm_service_stopped(clients, "node02", name)).is_confirmed
+                for name in ("plasmavmc", "chainfire", "flaredb")
+            ]
         )
 
     await until_shown(stopped)
     rack.boot("node02")
-    checks = HealthChecks(clients)
+    checks = ServiceHealthChecker(clients)
 
     async def started() -> bool:
-        shown = [await shown_started(clients, checks, "node02", n) for n in ("chainfire", "flaredb", "plasmavmc")]
-        return all(each.ok for each in shown)
+        shown = [
+            await confirm_service_started(clients, checks, "node02", n) for n in ("chainfire", "flaredb", "plasmavmc")
+        ]
+        return all(each.is_confirmed for each in shown)
 
     await until_shown(started)
-    assert all(change.done for change in await balancer.set_backend(clients, "node02", "active"))
+    assert all(change.has_succeeded for change in await balancer.set_backend_state(clients, "node02", "active"))
 
 
 async def test_a_member_is_removed(rack: Site, clients: ClusterClients) -> None:
     rack.halt("node03")
 
     async def led() -> bool:
-        group = await read_group(clients, "chainfire")
+        group = await read_raft_group(clients, "chainfire")
         return group.leader_node in ("node01", "node02")
 
     await until_shown(led)
-    group = await read_group(clients, "chainfire")
+    group = await read_raft_group(clients, "chainfire")
     await remove_member(clients, group, "node03")
     await remove_member(clients, group, "node03")  # gone already
-    assert (await read_group(clients, "chainfire")).member("node03") is None
+    assert (await read_raft_group(clients, "chainfire")).member_on_node("node03") is None
 
 
 async def test_a_first_boot_until_it_votes(rack: Site, clients: ClusterClients) -> None:
@@ -167,17 +172,19 @@ async def test_a_first_boot_until_it_votes(rack: Site, clients: ClusterClients) 
     for name in ("chainfire", "flaredb"):
 
         async def led(name: str = name) -> bool:
-            return (await read_group(clients, name)).leader_node in ("node01", "node02")
+            return (await read_raft_group(clients, name)).leader_node in ("node01", "node02")
 
         await until_shown(led)
-        await remove_member(clients, await read_group(clients, name), "node03")
+        await remove_member(clients, await read_raft_group(clients, name), "node03")
     rack.install("node03", config={**rack.config("node03"), "bootstrap": False})
     rack.boot("node03")
 
     async def votes() -> bool:
         entries = rack.systems["node03"].journal.entries
         lines = [entry.message for entry in entries if entry.unit == "chainfire-cluster-join.service"]
-        found = confirmed(progress("chainfire", lines), await read_group(clients, "chainfire"), "node03")
+        found = confirm_with_member_list(
+            join_progress_from_lines("chainfire", lines), await read_raft_group(clients, "chainfire"), "node03"
+        )
         assert found.state is not JoinState.REFUSED, found
         return found.state is JoinState.VOTER
 

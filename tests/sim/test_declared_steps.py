@@ -7,7 +7,7 @@ from plasmatui.model.consequences import LossKind
 from plasmatui.model.operation import DrainOrder, RebootOrder, UpdateOrder
 from plasmatui.model.step import Effect, Phase, Step
 from plasmatui.model.words import OperationState, RebootRule
-from plasmatui.workloads.registry import Workloads
+from plasmatui.workloads.registry import WorkloadRegistry
 from tests.support.operator import Operator, told
 from tests.support.quicksite import quick_site
 
@@ -69,7 +69,7 @@ def test_the_audit_has_the_commands_that_were_sent(operator):
 @pytest.mark.parametrize("id_", ["silence-alerts", "stop-chainfire-alerts", "read-alerts", "power-alerts"])
 def test_the_name_of_a_step_changes_nothing(operator, monkeypatch, id_):
     alerts = Alerts(id_)
-    monkeypatch.setattr(Workloads, "of", lambda *_, **__: (alerts,))
+    monkeypatch.setattr(WorkloadRegistry, "workloads_of", lambda *_, **__: (alerts,))
     assert losses(operator, RebootOrder(), "node04") == []
     record = operator.run(RebootOrder(soak=1), "node04")
     assert (record.state, alerts.calls) == (OperationState.DONE, ["silence", "end"]), told(record)

@@ -20,7 +20,7 @@ from pathlib import Path
 import pytest
 
 from plasmatui.cluster.etcd.client import EtcdClient
-from plasmatui.cluster.etcd.encoding import below, decoded, encoded
+from plasmatui.cluster.etcd.encoding import decode_from_etcd, encode_for_etcd, prefix_range
 from plasmatui.model.operation import (
     BackupOrder,
     DrainOrder,
@@ -138,7 +138,7 @@ class Writer:
         link = next(links)
         while not self._over.wait(self._pause):
             number = self.confirmed + 1
-            body = json.dumps({"key": encoded(f"written/{number:08}"), "value": encoded(str(number))})
+            body = json.dumps({"key": encode_for_etcd(f"written/{number:08}"), "value": encode_for_etcd(str(number))})
             with contextlib.suppress(OSError, HTTPException):
                 link.request("POST", "/v3/kv/put", body.encode())
                 if b'"revision"' in link.getresponse().read():
@@ -217,8 +217,8 @@ def written(servers: EtcdServers) -> set[int]:
 
     async def read() -> set[int]:
         async with EtcdClient(servers.endpoints) as etcd:
-            found = await etcd.call("kv/range", below("written/") | {"keys_only": True})
-        return {int(decoded(kv["key"]).decode().removeprefix("written/")) for kv in found["kvs"]}
+            found = await etcd.call("kv/range", prefix_range("written/") | {"keys_only": True})
+        return {int(decode_from_etcd(kv["key"]).decode().removeprefix("written/")) for kv in found["kvs"]}
 
     return asyncio.run(read())
 

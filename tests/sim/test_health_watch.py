@@ -15,13 +15,13 @@ from plasmatui.cluster.replication import check_replication
 from plasmatui.engine.health.service_monitor import ServiceMonitor
 from plasmatui.engine.health.workload_monitor import WorkloadMonitor
 from plasmatui.engine.state.store import Store
-from plasmatui.journal.memory import Memory
+from plasmatui.journal.memory import JournalKeyValueStore
 from plasmatui.journal.sqlite import SqliteJournal
 from plasmatui.model.event import OperationTouched, PowerSeen
 from plasmatui.model.health import GroupState
 from plasmatui.model.operation import NodeRecord
 from plasmatui.model.words import Health, OperationState, Power, Severity
-from plasmatui.workloads.registry import Workloads
+from plasmatui.workloads.registry import WorkloadRegistry
 from tests.sim.test_cluster_clients import NAMES, inventory
 from tests.unit.sim.cluster_site import VOTERS, Site, site, until
 
@@ -65,8 +65,10 @@ async def watched(tmp_path: Path) -> AsyncIterator[Watched]:
         store = Store(found.nodes.values(), on_event_line=lambda _, __: None, on_audit=lambda _: None)
         for name in NAMES:
             store.apply_event(name, "test", PowerSeen(Power.ON))
-        memory = Memory(journal)
-        workloads = WorkloadMonitor(store, Workloads(lambda: found, None, lambda: clients, frozenset), lambda: True)
+        memory = JournalKeyValueStore(journal)
+        workloads = WorkloadMonitor(
+            store, WorkloadRegistry(lambda: found, None, lambda: clients, frozenset), lambda: True
+        )
         watch = ServiceMonitor(store, lambda: found, lambda: clients, memory, lambda: False, lambda: True, workloads)
         task = asyncio.create_task(watch.run(), name="health")
         made = Watched(rack, store, watch, clients)

@@ -36,7 +36,7 @@ async def world(private_directories, monkeypatch):
         inventory.write_text(
             re.sub(r"(?m)^(profiles|services):\n(  .*\n)+|^    profile:.*\n", "", inventory.read_text())
         )
-        await made.engines.engine.reload()
+        await made.engines.engine.reload_inventory()
         await asyncio.sleep(5)
         await made.engines.engine._system_monitor.check_machines((FOUND,))
         yield made

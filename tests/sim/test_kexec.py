@@ -66,9 +66,9 @@ def test_plan_says_that_a_logout_would_end_the_engine(rack, tmp_path, monkeypatc
     def warns():
         return any("loginctl enable-linger" in note for note in Operator(rack).plan(KEXEC, "node05").notes)
 
-    monkeypatch.setattr(logouts, "LOGIND", tmp_path)
-    monkeypatch.setattr(logouts, "LINGERING", tmp_path / "linger")
+    monkeypatch.setattr(logouts, "LOGIND_SEATS_PATH", tmp_path)
+    monkeypatch.setattr(logouts, "LINGER_DIRECTORY", tmp_path / "linger")
     assert not warns()
     (tmp_path / "cgroup").write_text("0::/user.slice/user-1000.slice/user@1000.service/app.slice/terminal.scope\n")
-    monkeypatch.setattr(logouts, "CGROUP", tmp_path / "cgroup")
+    monkeypatch.setattr(logouts, "OWN_CGROUP_PATH", tmp_path / "cgroup")
     assert warns()

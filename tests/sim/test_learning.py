@@ -31,12 +31,12 @@ from plasmatui.operations.power.address_learning import NicOwnership, ownership_
 from plasmatui.paths import boot_states
 from plasmatui.pxe.builtin import status
 from plasmatui.pxe.builtin.sightings import sightings_file
-from plasmatui.pxe.builtin.status import Fault, Mode, Status
-from plasmatui.pxe.installers.arrivals import Arrival, Arrivals
-from plasmatui.pxe.service.files import Images
-from plasmatui.pxe.service.install_once import BootStates
+from plasmatui.pxe.builtin.status import BootServerFault, BootServerStatus, DhcpMode
+from plasmatui.pxe.installers.arrivals import Arrival, ArrivalStore
+from plasmatui.pxe.service.files import ServedDirectory
+from plasmatui.pxe.service.install_once import InstallStateStore
 from plasmatui.pxe.service.inventory_source import InventorySource
-from plasmatui.pxe.service.server import BootService, listen
+from plasmatui.pxe.service.server import BootService, open_listening_socket
 from plasmatui.sim.bmc.boot_flags import BootFlags
 from plasmatui.sim.machine.identity import BOOT_SERVER
 from plasmatui.sim.servers.services import ServiceOptions
@@ -71,7 +71,7 @@ class Lab:
         identity = self.machines[node].identity
         return identity.macs[:1], str(identity.provisioning)
 
-    def publish(self, now: Status) -> None:
+    def publish(self, now: BootServerStatus) -> None:
         self.inside(lambda: status.write_status(load(self.site.inventory).pxe, now))
 
     async def script(self, mac: str, uuid: str = "", sender: str = "127.30.0.77") -> httpx.Response:
@@ -92,10 +92,10 @@ class Lab:
 
 @contextlib.contextmanager
 def started(
-    changes: dict[str, dict[str, object]], mode: Mode = Mode.DHCP, nodes: int = 2, on: int = 0
+    changes: dict[str, dict[str, object]], mode: DhcpMode = DhcpMode.DHCP, nodes: int = 2, on: int = 0
 ) -> Iterator[Lab]:
     """A rack of workers with the built-in servers. `changes`: fields of nodes, None to remove one."""
-    listener = listen(str(BOOT_SERVER), 0)
+    listener = open_listening_socket(str(BOOT_SERVER), 0)
     port = listener.getsockname()[1]
     boot = ServiceOptions(boot_url=f"http://{BOOT_SERVER}:{port}/boot.ipxe")
     with quick_site(nodes=nodes, on=on, boot=boot, speed=10.0) as site:
@@ -114,12 +114,12 @@ def started(
             editor.edit().apply()
 
         async def serve() -> tuple[asyncio.Task[None], int]:
-            states, pxe = BootStates(boot_states(site.inventory)), load(site.inventory).pxe
-            states.prepare()
+            states, pxe = InstallStateStore(boot_states(site.inventory)), load(site.inventory).pxe
+            states.ensure_file()
             Path(pxe.directory).mkdir()  # noqa: ASYNC240
             source, log = InventorySource(site.inventory, images), Path(pxe.directory, "http.log")
-            service = BootService(source, Images(images), states, listener, print, log)
-            return asyncio.create_task(service.run()), status.lock(pxe)
+            service = BootService(source, ServedDirectory(images), states, listener, print, log)
+            return asyncio.create_task(service.run()), status.acquire_serve_lock(pxe)
 
         async def end() -> None:
             service.cancel()
@@ -128,7 +128,7 @@ def started(
         lab.inside(change)
         service, lock = site.do(serve())
         try:
-            lab.publish(Status(mode, ready=True))
+            lab.publish(BootServerStatus(mode, ready=True))
             site.engine()
             yield lab
         finally:
@@ -207,7 +207,7 @@ def test_a_card_is_taken_only_if_the_evidence_names_one_node(bmcs, shown_by, ask
 def test_what_is_never_learnt_or_asked_about(request_: str) -> None:
     with started({"node01": BLANK}) as lab:
         lab.site.rack.fault("node01", "no-dhcp-answer")
-        arrivals = lab.inside(lambda: Arrivals(boot_states(lab.site.inventory)))
+        arrivals = lab.inside(lambda: ArrivalStore(boot_states(lab.site.inventory)))
         plan, uuid = lab.operator.plan(BootOrder(), "node01"), str(lab.machines["node01"].identity.guid)
         if request_ == "from before the power order":
             lab.inside(lambda: arrivals.add(Arrival(STRANGER, time.time(), uuid=uuid)))
@@ -231,7 +231,7 @@ def test_the_cards_of_many_nodes_share_an_edit(monkeypatch: pytest.MonkeyPatch) 
 
 
 def test_a_node_follows_its_router_and_no_other_machine_passes_for_it() -> None:
-    with started({"node01": {"production_ip": None, "ssh": None}}, Mode.PROXY, on=2) as lab:
+    with started({"node01": {"production_ip": None, "ssh": None}}, DhcpMode.PROXY, on=2) as lab:
         (mac,), written = lab.truth("node01")
 
         def moves_to_the_address_of(node: str) -> str:
@@ -293,7 +293,7 @@ def test_a_machine_that_waits_for_an_answer_is_in_no_loop() -> None:
 
 def test_a_second_card_and_the_routers_address_are_taken() -> None:
     with started(
-        {"node01": {"mac": STRANGER, "provisioning_ip": None}, "node02": {"provisioning_ip": None}}, Mode.PROXY
+        {"node01": {"mac": STRANGER, "provisioning_ip": None}, "node02": {"provisioning_ip": None}}, DhcpMode.PROXY
     ) as lab:
         macs, address = lab.truth("node01")
         lab.operator.ask(
@@ -338,7 +338,9 @@ def test_a_plan_refuses_what_cannot_boot_and_a_cancel_ends_the_offer() -> None:
         assert "images fetch" in lab.operator.plan(BootOrder(), "node01").nodes[0].skipped
         services = {each.name: each for each in lab.operator.ask(wire.AskPxeServices()).services}
         assert (services["images"].state, services["images"].fix) == ("failed", "plasmatui images fetch")
-        lab.publish(Status(faults=(Fault("boot-servers-port", "The port is taken.", "Stop the other."),)))
+        lab.publish(
+            BootServerStatus(faults=(BootServerFault("boot-servers-port", "The port is taken.", "Stop the other."),))
+        )
         assert "The port is taken. Stop the other." in lab.operator.plan(BootOrder(), "node01").nodes[0].skipped
         assert not lab.operator.plan(BootOrder(disk=True), "node01").nodes[0].skipped
 

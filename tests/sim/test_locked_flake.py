@@ -12,9 +12,9 @@ from types import SimpleNamespace
 
 import pytest
 
-from plasmatui.cli.failure import REFUSED
+from plasmatui.cli.failure import EXIT_REFUSED
 from plasmatui.client import EngineClient, EngineError
-from plasmatui.flake.generated import generate_again
+from plasmatui.flake.generated import update_generated_flake
 from plasmatui.inventory.loader import load
 from plasmatui.model import wire
 from plasmatui.model.operation import ProvisionOrder, ReprovisionOrder, UpdateOrder
@@ -137,7 +137,7 @@ def test_failed_renewal_names_its_remedy(rack, monkeypatch):
 def test_installed_node_gets_another_layout_only_when_its_disks_are_wiped(rack):
     flake, operator = rack.rack.rack.provisioning.flake, Operator(rack)
     (flake / "flake.nix").unlink()
-    generate_again(load(rack.inventory), {"node03": (old := "import ./installed.nix\n")})
+    update_generated_flake(load(rack.inventory), {"node03": (old := "import ./installed.nix\n")})
     layout = flake / "nodes/node03/disko.nix"
     plan = operator.plan(ReprovisionOrder(), "node03")
     confirmed = Path(plan.order.flake.path, "nodes/node03/disko.nix").read_text()
@@ -152,7 +152,7 @@ def test_installed_node_gets_another_layout_only_when_its_disks_are_wiped(rack):
 def generated(rack):
     flake = rack.rack.rack.provisioning.flake
     (flake / "flake.nix").unlink()
-    generate_again(load(rack.inventory))
+    update_generated_flake(load(rack.inventory))
     return flake
 
 
@@ -174,7 +174,7 @@ def test_unattended_update_builds_with_an_edit_until_the_inventory_needs_that_fi
     assert "# my line" in (built / "nodes/node03/configuration.nix").read_text()
     change_serial_ports(rack)
     ran = rack.cli("update", "node03", "--yes", "--detach")
-    assert (ran.code, "setup flake" in ran.err) == (REFUSED, True)
+    assert (ran.code, "setup flake" in ran.err) == (EXIT_REFUSED, True)
     with pytest.raises(EngineError, match="somebody has edited"):
         Operator(rack).ask(wire.StartOrder(UpdateOrder(), ("node03",)))
 

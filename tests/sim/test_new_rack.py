@@ -30,7 +30,8 @@ def rack(request):
     with make(nodes=4, redfish=3, on=4, hardware=False, password="as-delivered") as made:
         own = made.rack.rack
         nodes = "".join(
-            f"  {name}:\n    profile: small\n    bmc: {'ipmi' if name == 'node01' else 'https'}://{node.entry.address}:{node.entry.port}\n"
+            f"  {name}:\n    profile: small\n    bmc: "
+            f"{'ipmi' if name == 'node01' else 'https'}://{node.entry.address}:{node.entry.port}\n"
             for name, node in own.nodes.items()
         )
         made.inventory.write_text(

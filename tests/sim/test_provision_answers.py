@@ -31,11 +31,11 @@ from plasmatui.model.starting import retry_request, start_request
 from plasmatui.model.words import Lifecycle, OperationState, PowerAction
 from plasmatui.operations.install import answer_file_install, installer_progress
 from plasmatui.paths import boot_states
-from plasmatui.pxe.installers.offers import Offers, Phase
-from plasmatui.pxe.service.files import Images
-from plasmatui.pxe.service.install_once import BootStates
+from plasmatui.pxe.installers.offers import OfferPhase, OfferStore
+from plasmatui.pxe.service.files import ServedDirectory
+from plasmatui.pxe.service.install_once import InstallStateStore
 from plasmatui.pxe.service.inventory_source import InventorySource
-from plasmatui.pxe.service.server import BootService, listen
+from plasmatui.pxe.service.server import BootService, open_listening_socket
 from plasmatui.sim.machine.identity import BOOT_SERVER
 from plasmatui.sim.servers.boot_files import make_initrd, make_kernel
 from plasmatui.sim.servers.services import ServiceOptions
@@ -61,7 +61,7 @@ def preseed(late: str = REPORT, disk: str = DISK) -> str:
 class Lab:
     """A rack with a machine whose profile has an installer."""
 
-    def __init__(self, site: QuickSite, offers: Offers, log: Path) -> None:
+    def __init__(self, site: QuickSite, offers: OfferStore, log: Path) -> None:
         self.site, self.offers, self.log = site, offers, log
         self.operator = Operator(site)
         self.machine = site.rack.rack.machines[NODE]
@@ -71,7 +71,7 @@ class Lab:
     def wipes(self) -> int:
         return sum(disk.wipes for disk in self.machine.disks)
 
-    def until(self, number: int, phase: Phase) -> OperationRecord:
+    def until(self, number: int, phase: OfferPhase) -> OperationRecord:
         return self.operator.wait(number, phase, lambda _: (offer := self.offers.get(NODE)) and offer.phase is phase)
 
     def held(self, number: int) -> str:
@@ -105,7 +105,7 @@ class Lab:
 
 @contextlib.contextmanager
 def started(template: str = preseed(), *, cluster: bool = False, install: str = INSTALL) -> Iterator[Lab]:
-    listener = listen(str(BOOT_SERVER), 0)
+    listener = open_listening_socket(str(BOOT_SERVER), 0)
     port = listener.getsockname()[1]
     boot = ServiceOptions(boot_url=f"http://{BOOT_SERVER}:{port}/boot.ipxe")
     with quick_site(nodes=4, on=3 if cluster else 0, boot=boot, speed=10.0) as site:
@@ -125,12 +125,12 @@ def started(template: str = preseed(), *, cluster: bool = False, install: str = 
             text.replace("logs:\n", f"logs:\n  - {{kind: http, format: plasmatui-serve, file: {log}}}\n")
         )
 
-        async def serve() -> tuple[asyncio.Task[None], BootStates]:
-            states = BootStates(boot_states(site.inventory))
-            states.prepare()
+        async def serve() -> tuple[asyncio.Task[None], InstallStateStore]:
+            states = InstallStateStore(boot_states(site.inventory))
+            states.ensure_file()
             source = InventorySource(site.inventory, here / "http")
             return asyncio.create_task(
-                BootService(source, Images(here / "http"), states, listener, print, log).run()
+                BootService(source, ServedDirectory(here / "http"), states, listener, print, log).run()
             ), states
 
         async def end() -> None:
@@ -141,7 +141,7 @@ def started(template: str = preseed(), *, cluster: bool = False, install: str = 
         service, states = site.do(serve())
         try:
             site.consoles_open(4)
-            yield Lab(site, Offers(states.path), log)
+            yield Lab(site, OfferStore(states.path), log)
         finally:
             site.do(end())
 
@@ -181,7 +181,7 @@ def test_a_machine_that_always_boots_from_the_network_is_installed_once_and_beco
         assert SECRET not in repr(plan)
         assert plan.order == ProvisionOrder(), "no flake is locked"
         number = lab.operator.begin(plan)
-        lab.until(number, Phase.FETCHED)
+        lab.until(number, OfferPhase.FETCHED)
         url = lab.answers_url()
         assert lab.get(url) == 200
         record = lab.operator.ended(number)
@@ -252,7 +252,7 @@ def test_kickstart_adds_a_node_and_replaces_it_with_answers_for_the_new_card() -
         time.sleep(30)  # until the cluster misses it
         lab.machine.identity = replace(lab.machine.identity, macs=(mac,))
         number = lab.operator.start(ReplaceOrder(mac=mac), NODE)
-        lab.until(number, Phase.FETCHED)
+        lab.until(number, OfferPhase.FETCHED)
         assert f"--device={mac} " in lab.offers.get(NODE).files["kickstart.cfg"]
         assert_installed(lab, lab.operator.ended(number), wipes=2)
 
@@ -277,7 +277,7 @@ def test_nothing_but_a_confirmed_and_unchanged_plan_starts_the_installer() -> No
             f"{NODE}: {lab.template}:2: dsik has no value; did you mean disk?",
         )
         lab.template.write_text(preseed())
-        lab.offers.states.unlink()
+        lab.offers.state_file.unlink()
         assert "plasmatui serve" in lab.operator.plan(ProvisionOrder(), NODE).nodes[0].skipped
         lab.site.inventory.with_name("http").joinpath("linux").unlink()
         assert "linux is missing" in lab.operator.plan(ProvisionOrder(), NODE).nodes[0].skipped
@@ -328,7 +328,7 @@ def test_a_cancel_while_the_installer_starts_leaves_the_disks() -> None:
     with started() as lab:
         number = lab.operator.start(ProvisionOrder(), NODE)
         lab.site.rack.fault(NODE, "stalled")
-        lab.until(number, Phase.BOOTED)
+        lab.until(number, OfferPhase.BOOTED)
         url = lab.answers_url()
         lab.operator.ask(wire.CancelOperation(number))
         assert lab.operator.ended(number, 5).state is OperationState.CANCELLED
@@ -345,7 +345,7 @@ def test_the_next_engine_finishes_what_a_killed_one_began(step: str) -> None:
         number = lab.operator.start(ProvisionOrder(), NODE)
         lab.operator.wait(number, step, lambda record: step_of(record.nodes[0], step))
         if step == "run-installer":
-            lab.until(number, Phase.BOOTED)
+            lab.until(number, OfferPhase.BOOTED)
         lab.site.stop_engine(signal.SIGKILL)
         time.sleep(30)
         assert lab.wipes == (step != "wait-request"), "only an engine releases the installer"
@@ -357,9 +357,9 @@ def test_the_next_engine_finishes_what_a_killed_one_began(step: str) -> None:
 def test_a_lost_offer_is_not_made_again() -> None:
     with started() as lab:
         number = lab.operator.start(ProvisionOrder(), NODE)
-        lab.until(number, Phase.FETCHED)
+        lab.until(number, OfferPhase.FETCHED)
         lab.site.stop_engine(signal.SIGKILL)
-        lab.offers.change(NODE, lambda _: None)
+        lab.offers.update(NODE, lambda _: None)
         lab.site.engine()
         (node,) = lab.operator.ended(number, 10).nodes
         assert (node.error, lab.wipes) == ("uncertain", 1)

@@ -10,7 +10,7 @@ from pathlib import Path
 import pytest
 import yaml
 
-from plasmatui.cli.failure import FAILED
+from plasmatui.cli.failure import EXIT_FAILED
 from plasmatui.inventory.loader import load
 from plasmatui.nix import flake as nix_flake
 from plasmatui.nix.tools import nix_environment
@@ -212,7 +212,7 @@ def test_failed_supply_is_silenced_and_replaced(site):
     site.do(asyncio.sleep(300))
     silence = ("repair", "Silence a fault until its repair")
     look, reload = manual.blocks(*silence)
-    assert "PSU2 Status" in follow(site, *look, code=FAILED)
+    assert "PSU2 Status" in follow(site, *look, code=EXIT_FAILED)
     before = site.inventory.read_text()
     add_to_inventory(site, *manual.files(*silence))
     assert "part-silenced" in follow(site, *reload, "nodes node07 --json")

@@ -10,7 +10,7 @@ import pytest
 
 from plasmatui.cli.main import run
 from plasmatui.client import EngineError
-from plasmatui.flake.generated import generate_again
+from plasmatui.flake.generated import update_generated_flake
 from plasmatui.inventory.loader import load
 from plasmatui.model import wire
 from plasmatui.model.operation import UpdateOrder
@@ -61,7 +61,7 @@ class Folder(QuickSite):
             self._patch.setenv(name, self.env[name])
         self._patch.setattr("plasmatui.operations.runner.flake_locking._lock_flake", without_nix)
         self.write(nodes)
-        generate_again(load(self.inventory))
+        update_generated_flake(load(self.inventory))
         for number, name in enumerate(nodes, 1):
             (self.top / "secrets" / name).mkdir(parents=True)
             (self.top / "secrets" / name / "tls.key").write_text(f"machine-{number}")

@@ -4,7 +4,7 @@ import asyncio
 
 import pytest
 
-from plasmatui.cli.failure import FAILED, REFUSED
+from plasmatui.cli.failure import EXIT_FAILED, EXIT_REFUSED
 from plasmatui.flake.console_password import hash_password
 from tests.sim.test_site_life import LOGIN, install
 from tests.support.new_site import NewSite
@@ -53,7 +53,7 @@ def test_node_keeps_its_system_through_a_dead_disk_a_new_board_and_a_rescue(site
 
     site.rack.fault(machine.name, "mirror-degraded")
     look, _shell, update, look_again = on_host(DISK)
-    assert site.cli(*look.split()).code == FAILED
+    assert site.cli(*look.split()).code == EXIT_FAILED
     assert "help disks replace-a-mirrors-disk" in site.type("nodes node07 --json").out
     replace_in(site.inventory, machine.disks[1].by_id, "/dev/disk/by-id/new")
     site.rack.clear(machine.name)
@@ -77,9 +77,9 @@ def test_node_keeps_its_system_through_a_dead_disk_a_new_board_and_a_rescue(site
             plan = " ".join(site.type(f"{order} node07 --plan").out.split())
             assert "for a rescue" in plan
             assert order == "recover" or end in plan
-        site.type("install node07 --confirm node07", REFUSED)
-        site.type("provision node07 --confirm node07", REFUSED)
-        assert end in site.type("recover node07 -y", FAILED).err
+        site.type("install node07 --confirm node07", EXIT_REFUSED)
+        site.type("provision node07 --confirm node07", EXIT_REFUSED)
+        assert end in site.type("recover node07 -y", EXIT_FAILED).err
         assert machine.host.installer
         site.stop_engine()
         site.engine()
@@ -128,7 +128,7 @@ def test_generation_that_a_person_has_chosen_is_kept(site):
 def test_node_in_rescue_can_be_wiped_on_purpose(site):
     install(site, node07=site.machines[0])
     follow(site, ["boot node07"])
-    for ran in (site.type("ssh -y @all true", FAILED), site.type("sshkeys rotate --plan")):
+    for ran in (site.type("ssh -y @all true", EXIT_FAILED), site.type("sshkeys rotate --plan")):
         assert "is running the installer" in " ".join((ran.out + ran.err).split())
     site.order("replace node07 --confirm node07")
     assert site.machines[0].disks[0].wipes == 2
@@ -137,7 +137,7 @@ def test_node_in_rescue_can_be_wiped_on_purpose(site):
 def test_node_that_was_switched_off_in_a_rescue_is_refused(site):
     install(site, node07=site.machines[0])
     follow(site, ["boot node07", "power off node07"])
-    site.type("provision node07 --confirm node07", REFUSED)
+    site.type("provision node07 --confirm node07", EXIT_REFUSED)
 
 
 def test_installation_that_failed_half_way_is_no_rescue(site):
@@ -178,7 +178,7 @@ def test_old_site_gets_a_password_only_by_the_documented_step(site):
     site.type(on_host(CONSOLE)[0])
     assert (site.flake / "console.hash").read_text().strip() == hashed
     file.write_text("\n")
-    assert "one line" in site.type(on_host(CONSOLE)[0], FAILED).err
+    assert "one line" in site.type(on_host(CONSOLE)[0], EXIT_FAILED).err
 
 
 def test_hash_is_the_one_that_libxcrypt_computes():

@@ -4,7 +4,7 @@ import pytest
 
 from plasmatui.base import routing
 from plasmatui.flake import firewall
-from plasmatui.flake.generated import generate_again
+from plasmatui.flake.generated import update_generated_flake
 from plasmatui.inventory.loader import load
 from plasmatui.model.operation import AddOrder, ProvisionOrder, UpdateOrder
 from plasmatui.model.words import OperationState
@@ -19,7 +19,7 @@ def test_provision_admits_the_host_and_later_plans_warn_when_it_has_moved(monkey
         flake, inventory = site.rack.rack.provisioning.flake, load(site.inventory)
         host, moved = (str(inventory.networks["management"].cidr[index]) for index in (-2, -3))
         (flake / "flake.nix").unlink()
-        generate_again(inventory)
+        update_generated_flake(inventory)
         monkeypatch.setattr(firewall, "is_loopback", lambda _: False)
         monkeypatch.setattr(routing, "own_address_towards", lambda _: host)
         site.engine()

@@ -9,7 +9,7 @@ from pathlib import Path
 import pytest
 
 from plasmatui.base.manual_pages import find_page
-from plasmatui.cli.failure import FAILED
+from plasmatui.cli.failure import EXIT_FAILED
 from plasmatui.inventory.loader import load
 from plasmatui.sim import toyflake
 from plasmatui.sim.host.host_keys import public_key
@@ -71,7 +71,7 @@ def update_roll_back_and_break(site):
     assert system.current == first
 
     (site.flake / LOCAL_MODULE).write_text(manual.files(PAGE, BREAK)[0])
-    result = confirm(site, *commands(BREAK), code=FAILED)
+    result = confirm(site, *commands(BREAK), code=EXIT_FAILED)
     assert "extra.service" in result
     assert "Rolled back to generation 1." in result
     assert system.current == first
@@ -101,7 +101,7 @@ def test_machine_with_a_bmc_goes_through_every_step(site):
     update_roll_back_and_break(site)
 
     (site.flake / LOCAL_MODULE).write_text(manual.files(PAGE, BREAK)[1])
-    result = confirm(site, *commands(BREAK), code=FAILED)
+    result = confirm(site, *commands(BREAK), code=EXIT_FAILED)
     assert "panic" in result
     assert "Rolled back to generation 1" in result
     assert machine.system.current == first

@@ -16,7 +16,7 @@ from plasmatui.operations.install.disk_checks import read_disks
 from plasmatui.operations.runner import system_fact_queries
 from plasmatui.operations.runner.errors import NodeFailedError
 from plasmatui.paths import engine_paths
-from plasmatui.remote.target import Role
+from plasmatui.remote.target import TargetRole
 from plasmatui.sim.bmc.redfish import RedfishBmc
 from plasmatui.sim.host.commands import table
 from tests.support.manual import commands
@@ -146,7 +146,7 @@ def test_identity_check_that_cannot_run_is_logged_and_a_working_one_is_not(monke
         read_facts = system_fact_queries.read_facts
 
         async def fails_on_installer(host, **options):
-            if host.target.role is Role.INSTALLER:
+            if host.target.role is TargetRole.INSTALLER:
                 raise CommandError("command-failed", "grep is missing")
             return await read_facts(host, **options)
 

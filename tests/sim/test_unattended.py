@@ -24,7 +24,7 @@ def receive(site, monkeypatch):
         messages.append(stdin.decode())
         return ""
 
-    monkeypatch.setattr(process, "failure_of", hook)
+    monkeypatch.setattr(process, "run_and_describe_failure", hook)
     site.inventory.write_text(site.inventory.read_text() + "\nhooks: {notify: [mail]}\n")
     return messages
 

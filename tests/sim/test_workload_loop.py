@@ -13,7 +13,7 @@ from plasmatui.model.command import Completed
 from plasmatui.model.operation import DrainOrder, PowerOrder, RebootOrder
 from plasmatui.model.starting import start_request
 from plasmatui.model.words import OperationState, PowerAction
-from plasmatui.workloads.programs import Programs
+from plasmatui.workloads.programs import ClusterToolRunner
 from tests.support.mistakes import power_orders
 from tests.support.operator import Operator, node_of, three_facts, told
 from tests.support.quicksite import quick_site
@@ -68,7 +68,7 @@ def slurm(rack, monkeypatch):
         return slurm.answer(*argv)
 
     slurm = Slurm(rack)
-    monkeypatch.setattr(Programs, "run", run)
+    monkeypatch.setattr(ClusterToolRunner, "run", run)
     return slurm
 
 

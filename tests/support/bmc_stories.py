@@ -16,7 +16,7 @@ from collections.abc import Callable
 from pathlib import Path
 from typing import Any
 
-from plasmatui.cli.failure import UNREACHABLE
+from plasmatui.cli.failure import EXIT_UNREACHABLE
 from plasmatui.cli.main import run as plasmatui
 from plasmatui.model.words import Stage
 from tests.support.bmc_lab import NODE
@@ -31,8 +31,8 @@ _CARD = re.compile(rf"^│ ▌\S {NODE} .*\n│ ▌(\S+(?: \S+)*)", re.M)
 def ask(inventory: Path, *words: str) -> dict[str, Any]:
     """A command's answer as JSON; with its exit code as `code`."""
     end = time.monotonic() + _START
-    code = UNREACHABLE
-    while code == UNREACHABLE and time.monotonic() < end:  # a busy machine takes longer than a command waits
+    code = EXIT_UNREACHABLE
+    while code == EXIT_UNREACHABLE and time.monotonic() < end:  # a busy machine takes longer than a command waits
         out = io.StringIO()
         with contextlib.redirect_stdout(out):
             code = plasmatui(["-i", str(inventory), *words, "--json"])

@@ -17,17 +17,17 @@ from types import SimpleNamespace
 
 import pytest
 
-from plasmatui.base.host_nics import Card
+from plasmatui.base.host_nics import HostNic
 from plasmatui.inventory.loader import load
 from plasmatui.model.operation import BootOrder, NodePlan
 from plasmatui.operations.power.netboot_check import check_netboot_plans
 from plasmatui.paths import boot_states
 from plasmatui.pxe.builtin import lease_holders, supervisor, survey, survey_scheduler
-from plasmatui.pxe.builtin.leases import LEASES
-from plasmatui.pxe.builtin.requests import Requests
-from plasmatui.pxe.builtin.settings import HOSTS
-from plasmatui.pxe.builtin.status import Fault, Status, read_status
-from plasmatui.pxe.installers.offers import Offer, Offers
+from plasmatui.pxe.builtin.leases import LEASES_FILE
+from plasmatui.pxe.builtin.requests import DhcpRequestListener
+from plasmatui.pxe.builtin.settings import HOSTS_FILE
+from plasmatui.pxe.builtin.status import BootServerFault, BootServerStatus, read_status
+from plasmatui.pxe.installers.offers import InstallerOffer, OfferStore
 from plasmatui.pxe.preflight import dhcp
 from plasmatui.pxe.service.inventory_source import InventorySource
 
@@ -41,11 +41,11 @@ class FakeDnsmasq:
     def __init__(self, configuration: Path, log) -> None:
         self._log = log
         self.directory, self.configuration = configuration.parent, configuration.read_text()
-        self.started, self.exit_code, self.last_line, self.lacks_capability = True, None, "", False
+        self.has_started, self.exit_code, self.last_line, self.lacks_capability = True, None, "", False
         self.reload_hosts()
 
     def reload_hosts(self) -> None:
-        self.hosts = [line.split(",") for line in (self.directory / HOSTS).read_text().splitlines()]
+        self.hosts = [line.split(",") for line in (self.directory / HOSTS_FILE).read_text().splitlines()]
         assert not any(word.startswith("set:") for line in self.hosts for word in line), "dnsmasq 2.90 would abort"
         assert len(self._reserved) == len(set(self._reserved)), "dnsmasq drops a line with a duplicate address"
 
@@ -61,13 +61,13 @@ class FakeDnsmasq:
 
     @property
     def leases(self) -> dict[str, tuple[int, str]]:
-        path = self.directory / LEASES
+        path = self.directory / LEASES_FILE
         lines = path.read_text().splitlines() if path.exists() else ()
         return {mac: (int(end), address) for end, mac, address, *_ in map(str.split, lines)}
 
     def store(self, leases: dict[str, tuple[int, str]]) -> None:
         lines = (f"{end} {mac} {address} * *\n" for mac, (end, address) in leases.items())
-        (self.directory / LEASES).write_text("".join(lines))
+        (self.directory / LEASES_FILE).write_text("".join(lines))
 
     def _line(self, mac: str, tags: set[str]) -> list[str] | None:
         """Lines with a condition come first, and among them those that name the card, from the end."""
@@ -109,47 +109,49 @@ class Network:
 
     def __init__(self, directory: Path, patch: pytest.MonkeyPatch) -> None:
         self.path = directory / "inventory.yaml"
-        self.card = Card("eth0", IPv4Interface(f"{HOST}/24"))
+        self.card = HostNic("eth0", IPv4Interface(f"{HOST}/24"))
         self.routers: list[str] = []
         self.devices: dict[str, str] = {}
         self.by_dhcp = False
-        self.tftp_fault: Fault | None = None
+        self.tftp_fault: BootServerFault | None = None
         self.children: list[FakeDnsmasq] = []
         self.notes: list[str] = []
         self.probes = 0
         self._source: InventorySource | None = None
-        self._requests: Requests | None = None
+        self._requests: DhcpRequestListener | None = None
         for name in ("dnsmasq", "undionly.kpxe"):
             (directory / name).touch(0o755)
         patch.setenv("PATH", str(directory))
         patch.setenv("PLASMATUI_IPXE", str(directory))
         for module in ("inventory.builtin", "pxe.builtin.supervisor", "pxe.builtin.survey_scheduler"):
-            patch.setattr(f"plasmatui.{module}.read_card", lambda _: self.card)
+            patch.setattr(f"plasmatui.{module}.read_nic", lambda _: self.card)
         patch.setattr("plasmatui.inventory.builtin.name_servers", lambda: (IPv4Address(NAME_SERVER),))
-        patch.setattr(survey, "probe", self._probe)
-        patch.setattr(survey, "sweep", self._sweep)
-        patch.setattr(survey, "_is_by_dhcp", lambda _: asyncio.sleep(0, self.by_dhcp))
-        patch.setattr(supervisor, "Dnsmasq", SimpleNamespace(start=self._start))
-        patch.setattr(supervisor, "port_fault", lambda *_: None)
+        patch.setattr(survey, "probe_dhcp_servers", self._probe)
+        patch.setattr(survey, "sweep_addresses", self._sweep)
+        patch.setattr(survey, "_is_dhcp_client", lambda _: asyncio.sleep(0, self.by_dhcp))
+        patch.setattr(supervisor, "DnsmasqProcess", SimpleNamespace(start=self._start))
+        patch.setattr(supervisor, "dhcp_port_fault", lambda *_: None)
         patch.setattr(supervisor, "tftp_port_fault", lambda _: self.tftp_fault)
         patch.setattr(supervisor, "end_lease", self._end_lease)
         patch.setattr(lease_holders, "end_lease", self._end_lease)
-        patch.setattr(lease_holders, "sweep", self._slow_sweep)
-        patch.setattr(Requests, "listen", lambda requests, _: self._listen(requests))
+        patch.setattr(lease_holders, "sweep_addresses", self._slow_sweep)
+        patch.setattr(DhcpRequestListener, "listen", lambda requests, _: self._listen(requests))
         self._write()
         image = Path(load(self.path).pxe.assets, "nixos/installer")
         image.mkdir(parents=True)
         for name in ("bzImage", "initrd", "netboot.ipxe"):
             (image / name).write_text(f"#!ipxe\nkernel bzImage init={INIT}\ninitrd initrd\n")
 
-    async def _probe(self, _: str, *, listen: float, transaction: int) -> tuple[dhcp.Offer, ...]:
+    async def _probe(self, _: str, *, listen_seconds: float, transaction: int) -> tuple[dhcp.DhcpOffer, ...]:
         self.probes += 1
-        await asyncio.sleep(listen)
+        await asyncio.sleep(listen_seconds)
         servers = [*self.routers, *([str(self._source.site.server)] if self.children else [])]
-        return tuple(dhcp.Offer(IPv4Address(each), IPv4Address("10.0.100.99"), IPv4Address(0), "") for each in servers)
+        return tuple(
+            dhcp.DhcpOffer(IPv4Address(each), IPv4Address("10.0.100.99"), IPv4Address(0), "") for each in servers
+        )
 
     async def _sweep(self, _: str, addresses: list[IPv4Address], wait: float) -> dict[IPv4Address, str]:
-        assert len(addresses) <= survey_scheduler.MAX_ADDRESSES
+        assert len(addresses) <= survey_scheduler.MAX_SWEEP_ADDRESSES
         return {each: self.devices[str(each)] for each in addresses if str(each) in self.devices}
 
     async def _slow_sweep(self, card: str, addresses: list[IPv4Address], wait: float) -> dict[IPv4Address, str]:
@@ -162,7 +164,7 @@ class Network:
     def _end_lease(self, lease, *_) -> None:
         self.dnsmasq.store({mac: each for mac, each in self.dnsmasq.leases.items() if mac != lease.mac})
 
-    async def _listen(self, requests: Requests) -> SimpleNamespace:
+    async def _listen(self, requests: DhcpRequestListener) -> SimpleNamespace:
         self._requests = requests
         return SimpleNamespace(close=lambda: None)
 
@@ -173,15 +175,15 @@ class Network:
     async def edit(self, nodes: str = NODES, pxe: str = "", more: str = "") -> None:
         self._write(nodes, pxe, more)
         if self._source is not None:
-            await self._source.look()
-            assert not any(problem.kept for problem in self._source.problems), self._source.problems
+            await self._source.rescan()
+            assert not any(problem.serves_last_valid for problem in self._source.problems), self._source.problems
             await asyncio.sleep(1)
 
     @contextlib.asynccontextmanager
     async def serving(self, settle: float = 12) -> AsyncIterator[None]:
         self._source = InventorySource(self.path, Path(load(self.path).pxe.assets))
-        offers = Offers(boot_states(self.path))
-        task = asyncio.create_task(supervisor.Supervisor(self._source, offers, self.notes.append).run())
+        offers = OfferStore(boot_states(self.path))
+        task = asyncio.create_task(supervisor.DnsmasqSupervisor(self._source, offers, self.notes.append).run())
         try:
             await asyncio.sleep(settle)
             yield
@@ -197,7 +199,7 @@ class Network:
         return self.children[-1]
 
     @property
-    def status(self) -> Status:
+    def status(self) -> BootServerStatus:
         return read_status(load(self.path).pxe)
 
     @property
@@ -210,14 +212,14 @@ class Network:
 
     def request_of_router(self, mac: str, address: str, *, firmware: bool = False) -> None:
         """Broadcast the REQUEST with which a card takes an address of the router."""
-        packet = dhcp.discover(bytes.fromhex(mac.replace(":", "")), 1)
+        packet = dhcp.encode_discover(bytes.fromhex(mac.replace(":", "")), 1)
         options = b"\x35\x01\x03\x32\x04" + IPv4Address(address).packed + (packet[243:] if firmware else b"\xff")
         self._requests.datagram_received(packet[:240] + options, None)
 
     async def order(self, *, waits: bool = True, settle: float = 8, node: str = "node02") -> None:
         """Begin or end an order that boots a node."""
-        offer = Offer("mark", time.time() + 3600, learns=True) if waits else None
-        Offers(boot_states(self.path)).change(node, lambda _: offer)
+        offer = InstallerOffer("mark", time.time() + 3600, learns=True) if waits else None
+        OfferStore(boot_states(self.path)).update(node, lambda _: offer)
         await asyncio.sleep(settle)
 
     async def plan(self, *nodes: str) -> tuple[dict[str, str], str]:

@@ -197,7 +197,7 @@ def begin(order: Order, nodes: tuple[str, ...], kills: Kills = NONE) -> tuple[in
 
         def leave(story: Story) -> Never:
             """What runs here is not tidied up."""
-            story.modules, story.indexes = tuple(sys.modules), tuple(shipped_rules()._indexes)
+            story.modules, story.indexes = tuple(sys.modules), tuple(shipped_rules()._pattern_indexes)
             with os.fdopen(writing, "wb") as pipe:
                 pipe.write(pickle.dumps(story))
             shutil.rmtree(directory, ignore_errors=True)
@@ -225,8 +225,8 @@ def end(playing: tuple[int, int]) -> Story:
         if name not in sys.modules:
             importlib.import_module(name)
     for phases, of_system in story.indexes:
-        shipped_rules().candidates(b"", phases, of_system=of_system)
-    reader._inert(shipped_rules())
+        shipped_rules().candidate_rules(b"", phases, is_system_line=of_system)
+    reader._prefilter_for(shipped_rules())
     return story
 
 

@@ -67,8 +67,8 @@ def _settings_of_commands_undone() -> Iterator[None]:
     """A command sets these for its whole process, which normally ends with it."""
     with (
         mock.patch.dict(os.environ),
-        mock.patch.object(units, "_zone", units._zone),
-        mock.patch.object(hints, "_options", hints._options),
+        mock.patch.object(units, "_display_zone", units._display_zone),
+        mock.patch.object(hints, "_get_global_options", hints._get_global_options),
         contextlib.chdir("."),
     ):
         yield

@@ -15,15 +15,15 @@ from collections.abc import Iterator
 from ipaddress import IPv4Interface
 from pathlib import Path
 
-from plasmatui.base.host_nics import Card
+from plasmatui.base.host_nics import HostNic
 from plasmatui.cli.main import run
 from plasmatui.inventory.loader import load
 from plasmatui.paths import boot_states
 from plasmatui.pxe.builtin import status
-from plasmatui.pxe.service.files import Images
-from plasmatui.pxe.service.install_once import BootStates
+from plasmatui.pxe.service.files import ServedDirectory
+from plasmatui.pxe.service.install_once import InstallStateStore
 from plasmatui.pxe.service.inventory_source import InventorySource
-from plasmatui.pxe.service.server import BootService, listen
+from plasmatui.pxe.service.server import BootService, open_listening_socket
 from plasmatui.sim import toyflake
 from plasmatui.sim.machine.identity import BOOT_SERVER, PROVISIONING
 from plasmatui.sim.servers.services import ServiceOptions
@@ -33,7 +33,7 @@ from tests.support.operator import Operator, told
 from tests.support.quicksite import QuickSite
 from tests.support.site import DIRECTORIES, Done
 
-CARD = Card("sim0", IPv4Interface(f"{BOOT_SERVER}/{PROVISIONING.prefixlen}"))
+CARD = HostNic("sim0", IPv4Interface(f"{BOOT_SERVER}/{PROVISIONING.prefixlen}"))
 
 
 class NewSite(QuickSite):
@@ -41,7 +41,7 @@ class NewSite(QuickSite):
 
     def __init__(self, capfd, nodes: int, **options) -> None:
         self._capfd = capfd
-        self._listener = listen(str(BOOT_SERVER), 0)
+        self._listener = open_listening_socket(str(BOOT_SERVER), 0)
         self._serving = contextlib.ExitStack()
         port = self._listener.getsockname()[1]
         boot = ServiceOptions(boot_url=f"http://{BOOT_SERVER}:{port}/boot.ipxe")
@@ -53,9 +53,9 @@ class NewSite(QuickSite):
         for node in self.rack.rack.nodes.values():
             # All racks of this host have these addresses, but only this one holds the port.
             node.sshd.address, node.sshd.port = str(node.machine.identity.provisioning), port
-        self._patch.setattr("plasmatui.cli.setup.steps.cards", lambda: (CARD,))
-        self._patch.setattr("plasmatui.cli.setup.steps.free_port", lambda *_: port)
-        self._patch.setattr("plasmatui.inventory.builtin.read_card", {CARD.name: CARD}.get)
+        self._patch.setattr("plasmatui.cli.setup.steps.list_nics", lambda: (CARD,))
+        self._patch.setattr("plasmatui.cli.setup.steps.find_free_port", lambda *_: port)
+        self._patch.setattr("plasmatui.inventory.builtin.read_nic", {CARD.name: CARD}.get)
         self._patch.setattr(evaluate, "load", read_flake)
         self._patch.setattr(nix, "_stored", _only_tracked(nix._stored))
 
@@ -129,10 +129,10 @@ class NewSite(QuickSite):
         shutil.rmtree(images / "nixos/control-plane")
 
         async def start() -> asyncio.Task[None]:
-            states = BootStates(boot_states(self.inventory))
-            states.prepare()
+            states = InstallStateStore(boot_states(self.inventory))
+            states.ensure_file()
             source, log = InventorySource(self.inventory, images), Path(pxe.directory, "http.log")
-            service = BootService(source, Images(images), states, self._listener.dup(), lambda _: None, log)
+            service = BootService(source, ServedDirectory(images), states, self._listener.dup(), lambda _: None, log)
             return asyncio.create_task(service.run())
 
         async def end() -> None:
@@ -140,8 +140,8 @@ class NewSite(QuickSite):
             await asyncio.gather(task, return_exceptions=True)
 
         Path(pxe.directory).mkdir(exist_ok=True)
-        task, lock = self.do(start()), status.lock(pxe)
-        status.write_status(pxe, status.Status(status.Mode.PROXY, ready=True))
+        task, lock = self.do(start()), status.acquire_serve_lock(pxe)
+        status.write_status(pxe, status.BootServerStatus(status.DhcpMode.PROXY, ready=True))
         try:
             yield
         finally:

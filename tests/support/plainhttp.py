@@ -25,12 +25,16 @@ async def _accept(server, listener):
 
 def drop_tls(patch: pytest.MonkeyPatch) -> None:
     """Call this before the rack starts."""
-    line, exchange = service_connections.Line, service_connections._exchange
+    line, exchange = service_connections.KeepAliveConnection, service_connections._send_with_httpx
 
     def plain_exchange(transport, request, body_limit):
         request.url = request.url.copy_with(scheme="http")
         return exchange(transport, request, body_limit)
 
     patch.setattr(ServiceServer, "_accept", _accept)
-    patch.setattr(service_connections, "Line", lambda address, name, _context, *more: line(address, name, None, *more))
-    patch.setattr(service_connections, "_exchange", plain_exchange)
+    patch.setattr(
+        service_connections,
+        "KeepAliveConnection",
+        lambda address, name, _context, *more: line(address, name, None, *more),
+    )
+    patch.setattr(service_connections, "_send_with_httpx", plain_exchange)

@@ -180,7 +180,7 @@ def simulate_time(patch: pytest.MonkeyPatch) -> None:
         patch.setitem(user.__init__.__kwdefaults__, "wall_clock", lambda: time.time())
     for name in ("open", "flush"):
         patch.setattr(SqliteJournal, name, _awaited_really(getattr(SqliteJournal, name)))
-    patch.setattr(SqliteJournal, "late", "")
+    patch.setattr(SqliteJournal, "slow_write_warning", "")
     patch.setattr(subprocess, "time", _REAL_TIME)  # its polling for a program's end would let minutes pass
     patch.setattr(
         boot_tracker, "CPU_SHARE_DIVISOR", 1

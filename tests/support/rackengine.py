@@ -540,10 +540,10 @@ class Engines:
         assert self.life is not None
         assert self.engine is not None
         journal: Any = self.engine._journal
-        writer = journal._thread
-        with journal._wake:
-            journal._closing = True
-            journal._wake.notify()
+        writer = journal._writer_thread
+        with journal._writer_condition:
+            journal._is_closing = True
+            journal._writer_condition.notify()
         writer.join()  # or the write that it is in would end when the next engine has read the file
         self.life.end()
         evaluation_queue._queue_by_loop.clear()  # the queue of evaluations dies with its process

@@ -2,7 +2,7 @@
 
 import re
 
-from plasmatui.flake.node_networks import networkd
+from plasmatui.flake.node_networks import networkd_units
 from plasmatui.inventory.loader import load
 from plasmatui.sim import toyflake
 from plasmatui.sim.host.commands.network import GATEWAY
@@ -24,7 +24,7 @@ def unit_texts(inventory, node):
         found += ["[Network]", *(f"{name}={each}" for key, name in _LISTS.items() for each in unit.get(key, ()))]
         return "\n".join(found + [line for route in unit.get("routes", ()) for line in lines("Route", route)])
 
-    netdevs, networks = networkd(inventory, inventory.nodes[node])
+    netdevs, networks = networkd_units(inventory, inventory.nodes[node])
     units = {f"{name}.netdev": unit for name, unit in netdevs.items()}
     units |= {f"{name}.network": unit for name, unit in networks.items()}
     return {name: text(unit) for name, unit in units.items()}

@@ -34,7 +34,7 @@ _OF_TRANSFER = ("content-length", "content-encoding", "transfer-encoding")
 
 
 def _answers(trace: Path, node: str, protocol: str) -> dict[str, Exchange]:
-    found = [each for each in files.read(trace) if (each.node, each.protocol) == (node, protocol)]
+    found = [each for each in files.read_exchanges(trace) if (each.node, each.protocol) == (node, protocol)]
     assert found, f"{trace} has no {protocol} exchange with {node}"
     ordered = sorted(found, key=lambda each: (bool(each.problem), each.end))
     return {each.request: each for each in ordered if each.status is not None or each.problem}

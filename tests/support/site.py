@@ -24,8 +24,8 @@ from pathlib import Path
 from typing import Any, TypeVar
 
 import plasmatui
-from plasmatui.base.pidfd import open_process
-from plasmatui.cli.failure import UNREACHABLE
+from plasmatui.base.pidfd import open_pidfd
+from plasmatui.cli.failure import EXIT_UNREACHABLE
 from plasmatui.client import EngineClient, EngineUnreachableError
 from plasmatui.model import wire
 from plasmatui.model.operation import OperationRecord
@@ -69,7 +69,7 @@ def wait_for(what: str, condition: Callable[[], T], limit: float = LIMIT) -> T:
 def wait_for_end(pid: int, limit: float = LIMIT) -> bool:
     """Wait until a process, which need not be a child, has ended."""
     try:
-        descriptor = open_process(pid)
+        descriptor = open_pidfd(pid)
     except ProcessLookupError:
         return True
     try:
@@ -382,7 +382,7 @@ class Site:
     def engine(self) -> int:
         """Start the engine when it does not run; its process id."""
         deadline = time.monotonic() + LIMIT
-        while (started := self.cli("engine", "start")).code == UNREACHABLE and time.monotonic() < deadline:
+        while (started := self.cli("engine", "start")).code == EXIT_UNREACHABLE and time.monotonic() < deadline:
             pass  # a busy machine takes longer than the command waits
         assert started.code == 0, started.err
         pid = self.engine_pid()

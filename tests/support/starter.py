@@ -35,7 +35,7 @@ from pathlib import Path
 from typing import Any, NoReturn
 
 import plasmatui
-from plasmatui.base.pidfd import open_process
+from plasmatui.base.pidfd import open_pidfd
 from tests.support.modules import import_all
 from tests.support.scripts import python_header
 
@@ -153,7 +153,7 @@ class Starter:
         with contextlib.suppress(OSError):  # the caller was killed
             caller.send(marshal.dumps(pid))
         if possible:
-            self._callers[open_process(pid)] = pid, caller
+            self._callers[open_pidfd(pid)] = pid, caller
 
     def _signal(self, pid: int, caller: int) -> None:
         """Pass on the signals that a caller got. When it was killed, its program is killed too."""

@@ -6,7 +6,7 @@ from unittest.mock import Mock
 from msgspec.structs import replace
 
 from plasmatui.engine.state.store import Store
-from plasmatui.journal.memory import Memory
+from plasmatui.journal.memory import JournalKeyValueStore
 from plasmatui.model.facts import NodeFacts, SystemFacts, SystemKind
 from plasmatui.model.failed import FailedOperation
 from plasmatui.model.findings import FINDINGS
@@ -66,7 +66,7 @@ class States:
         nodes = [Node(f"n{number}", voter=True) for number in (1, 2, 3)]
         self.store = Store(nodes, on_event_line=lambda *_: None, on_audit=lambda _: None)
         self.store.states.update({each.name: node(each.name, lifecycle=Lifecycle.ACTIVE) for each in nodes})
-        self.memory = Memory(Mock())
+        self.memory = JournalKeyValueStore(Mock())
 
     def __getitem__(self, name):
         return self.store.states[name]

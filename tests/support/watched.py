@@ -15,7 +15,7 @@ from plasmatui.engine.health.machine_findings import MachineMonitor
 from plasmatui.engine.health.system_monitor import SystemMonitor
 from plasmatui.engine.state.store import Store
 from plasmatui.inventory.loader import load
-from plasmatui.journal.memory import Memory
+from plasmatui.journal.memory import JournalKeyValueStore
 from plasmatui.model import wire
 from plasmatui.model.bmc import SensorReading
 from plasmatui.model.command import CommandError, Completed
@@ -140,14 +140,14 @@ class Watched:
     def __init__(self, folder, monkeypatch, count):
         self.folder = folder
         self.rack = {f"n{number:03}": Machine(f"n{number:03}") for number in range(1, count + 1)}
-        self.memory = Memory(Mock())
+        self.memory = JournalKeyValueStore(Mock())
         self.last_hook = FailedStartHook(SimpleNamespace(state=folder))
         self.messages = []
         self.failure = ""
         self.duration = 0
         self.tasks = []
         self.edit()
-        monkeypatch.setattr(process, "failure_of", self._hook)
+        monkeypatch.setattr(process, "run_and_describe_failure", self._hook)
         monkeypatch.setattr(isolated_queries, "run_batch", one_by_one)
 
     def edit(self, ignored="", settings="hooks: {notify: [mail]}"):

@@ -16,7 +16,7 @@ from textual._compositor import Compositor
 from textual.keys import _character_to_key
 from textual.pilot import Pilot
 
-from plasmatui.base.launch import own_command
+from plasmatui.base.launch import python_module_argv
 from plasmatui.model.operation import OperationRecord
 from plasmatui.model.words import Role
 from plasmatui.ui.app import PlasmatuiApp
@@ -26,7 +26,7 @@ from plasmatui.ui.lines import Line
 from plasmatui.ui.options import TuiOptions
 from plasmatui.ui.screens.main import MainScreen
 from plasmatui.ui.terminal.internals import make_keyboard
-from plasmatui.ui.terminal.pty_process import Child
+from plasmatui.ui.terminal.pty_process import PtyProcess
 from tests.support.rackengine import printing
 from tests.support.rackworld import RackWorld, rack_world
 from tests.ui import clocks, quick
@@ -103,7 +103,7 @@ class Cockpit:
         """Press keys, and wait until the dialog has its plan and takes an answer."""
         await self.press(*keys)
         await self.settle(lambda: getattr(self.dialog, "plan", None) is not None, 200)
-        await self.pilot.pause(base.GUARD)
+        await self.pilot.pause(base.CONFIRM_KEY_DELAY)
 
     async def start(self, *keys: str) -> OperationRecord:
         """Confirm with these keys, and return the operation that the real engine begins."""
@@ -132,11 +132,11 @@ def handed(monkeypatch: pytest.MonkeyPatch) -> list[str]:
     """The lines that the screen hands to the real command. None runs: it would find no engine of these tests."""
     lines: list[str] = []
 
-    async def run(child: Child, columns: int, rows: int) -> int:
-        lines.append(shlex.join(child._argv[len(own_command("plasmatui", "-i", "FILE")) :]))
+    async def run(child: PtyProcess, columns: int, rows: int) -> int:
+        lines.append(shlex.join(child._argv[len(python_module_argv("plasmatui", "-i", "FILE")) :]))
         return 0
 
-    monkeypatch.setattr(Child, "run", run)
+    monkeypatch.setattr(PtyProcess, "run", run)
     return lines
 
 
@@ -167,12 +167,14 @@ def cockpit(monkeypatch: pytest.MonkeyPatch) -> Callable[..., AbstractAsyncConte
             cockpit = Cockpit(pilot, world)
             await cockpit.settle(
                 lambda: (
-                    cockpit.main.opened
-                    and (world.down or (app.context.store.link.online and cockpit.main.query_one("#grid").order))
+                    cockpit.main.has_opened
+                    and (
+                        world.down or (app.context.store.link.online and cockpit.main.query_one("#grid").displayed_keys)
+                    )
                 )
             )
             status = cockpit.main.query_one("#status", Line)
-            await cockpit.settle(lambda: world.down or COUNT.search(status.plain))
+            await cockpit.settle(lambda: world.down or COUNT.search(status.plain_text))
             if not grid and not options.get("keep"):
                 cockpit.main.nodes_view.action_table()
                 await cockpit.settle()

@@ -12,8 +12,8 @@ from plasmatui.model.node import PowerState
 from plasmatui.model.parts import Defect, Part, PartKind
 from plasmatui.model.words import Power
 from plasmatui.report.glyphs import Glyphs
-from plasmatui.ui.nodes.activity import Shown, ShownActivity
-from plasmatui.ui.nodes.tile_readings import Widest, reading_lines
+from plasmatui.ui.nodes.activity import ShownActivity, ShownReading
+from plasmatui.ui.nodes.tile_readings import WidestTileTexts, reading_lines
 from plasmatui.ui.state.keeping import Kept, write
 from tests.support.states import finding
 from tests.ui.fake import NOW
@@ -39,9 +39,9 @@ def busy_world(**readings):
 
 def tile(ui, name):
     view = ui.main.view
-    layout = view.cells.cells
-    (left, top), room = layout.room_offset + layout.places[name], layout.room
-    rows = (view.cells.render_line(top + line).text[left : left + room.width] for line in range(room.height))
+    layout = view.cell_grid.cell_layout
+    (left, top), room = layout.text_area_offset + layout.places[name], layout.text_area_size
+    rows = (view.cell_grid.render_line(top + line).text[left : left + room.width] for line in range(room.height))
     return [" ".join(re.sub("[━─]", "", row).split()) for row in rows]
 
 
@@ -56,7 +56,7 @@ def tile(ui, name):
 )
 async def test_tile_shows_as_much_as_fits_and_the_pane_shows_all(cockpit, size, lines):
     async with cockpit(busy_world(node01=activity()), size, grid=True) as ui:
-        await ui.settle(lambda: "cpu 12% ▁▅█▁  mem 41%  47°C  180 W" in ui.main.view.detail.pane.text)
+        await ui.settle(lambda: "cpu 12% ▁▅█▁  mem 41%  47°C  180 W" in ui.main.view.detail_pane.pane.unwrapped_text)
         assert tile(ui, "node01") == lines
         assert tile(ui, "node02")[0] == "healthy"
         ui.world.activity["node01"] = activity(99)
@@ -79,7 +79,7 @@ async def test_old_reading_has_its_age_and_a_missing_one_is_left_out(cockpit, re
     world = busy_world(node01=readings)
     world.states["node01"] = replace(world.states["node01"], power=power or world.states["node01"].power)
     async with cockpit(world, LARGE, grid=True) as ui:
-        await ui.settle(lambda: "node01" in ui.main.view.cells.cells.places)
+        await ui.settle(lambda: "node01" in ui.main.view.cell_grid.cell_layout.places)
         assert tile(ui, "node01") == lines
 
 
@@ -87,12 +87,12 @@ async def test_fault_takes_the_tile_and_moves_no_box(cockpit):
     async with cockpit(busy_world(node01=activity()), LARGE, grid=True) as ui:
         await ui.settle(lambda: "cpu" in ui.text())
         view = ui.main.view
-        boxes = dict(view.frames.boxes)
-        assert boxes[view.cells].height < 24
-        assert boxes[view.panes.console].height > 30
+        boxes = dict(view.frames.region_by_child)
+        assert boxes[view.cell_grid].height < 24
+        assert boxes[view.lower_panes.console_box].height > 30
         ui.world.change("node01", findings=(finding("node-down", since=NOW - 5),))
         await ui.settle(lambda: tile(ui, "node01")[0] == "down")
-        assert (tile(ui, "node01")[1:], view.frames.boxes) == (["", ""], boxes)
+        assert (tile(ui, "node01")[1:], view.frames.region_by_child) == (["", ""], boxes)
 
 
 async def test_long_title_of_a_fault_takes_a_second_line(cockpit):
@@ -100,7 +100,7 @@ async def test_long_title_of_a_fault_takes_a_second_line(cockpit):
     world = busy_world(node01=activity())
     world.states["node01"] = replace(world.states["node01"], findings=(finding("part-failed", supply),))
     async with cockpit(world, (120, 40), grid=True) as ui:
-        await ui.settle(lambda: "node01" in ui.main.view.cells.cells.places)
+        await ui.settle(lambda: "node01" in ui.main.view.cell_grid.cell_layout.places)
         assert tile(ui, "node01") == ["PSU2 has no input", "power"]
 
 
@@ -120,7 +120,7 @@ async def test_table_sorts_by_a_reading_and_keeps_its_cursor(cockpit):
     world = busy_world(node01=activity(9), node02=activity(80), node03=activity(30, age=400))
     async with cockpit(world, LARGE) as ui:
         await ui.settle(lambda: re.search(r"node03 .* 30% 6m ago +41% 6m ago +47°C 6m ago +180 W 6m ago", ui.text()))
-        ui.main.view._order_by("cpu")
+        ui.main.view._sort_by_column("cpu")
         assert ui.context.order[:4] == ("node02", "node03", "node01", "node04")
         ui.world.activity["node01"] = activity(95)
         await ui.settle(lambda: ui.context.order[:3] == ("node01", "node02", "node03"))
@@ -165,39 +165,39 @@ async def test_busiest_node_shows_the_same_readings_as_the_others(cockpit, count
 async def test_warning_about_load_keeps_the_load_and_no_fault_changes_the_layout(cockpit, count, loaded):
     async with cockpit(busy_fleet(count), (120, 40), grid=True) as ui:
         await ui.settle(lambda: "100%" in tile(ui, "node001")[0])
-        before = ui.main.view.cells.cells
+        before = ui.main.view.cell_grid.cell_layout
         ui.world.change("node001", findings=found("resources-low"))
         ui.world.change("node002", findings=found("missed-update"))
         ui.world.change("node003", findings=found("node-down"))
         await ui.settle(lambda: tile(ui, "node003")[0] == "down")
         assert (tile(ui, "node001"), tile(ui, "node002")[0]) == (loaded, "missed update")
-        assert "△ node001" in ui.main.view.cells.render_line(0).text
-        assert ui.main.view.cells.cells == before
+        assert "△ node001" in ui.main.view.cell_grid.render_line(0).text
+        assert ui.main.view.cell_grid.cell_layout == before
 
 
 async def test_narrow_table_has_right_aligned_readings_and_drops_the_rest_before_them(cockpit):
     async with cockpit(busy_fleet(12), (80, 24)) as ui:
-        await ui.settle(lambda: "100%" in ui.main.view.grid.text)
-        header, first, second = ui.main.view.grid.text.splitlines()[:3]
+        await ui.settle(lambda: "100%" in ui.main.view.grid.unwrapped_text)
+        header, first, second = ui.main.view.grid.unwrapped_text.splitlines()[:3]
         assert header.split()[2:] == ["STATE", "CPU", "MEM", "WORK", "DETAIL", "TIME"]
         assert header.index("CPU") + 2 == first.index("%") == second.index("%")
         assert first.index("pods") == second.index("pods")
         ui.world.change("node003", findings=(replace(found("unit-failed")[0], id="a-fault-with-a-very-long-title"),))
-        await ui.settle(lambda: "WORK" not in ui.main.view.grid.text)
-        assert "CPU" in ui.main.view.grid.text
+        await ui.settle(lambda: "WORK" not in ui.main.view.grid.unwrapped_text)
+        assert "CPU" in ui.main.view.grid.unwrapped_text
         assert ui.main.view.grid.max_scroll_x == 0
 
 
 async def test_saved_choice_of_the_column_load_shows_the_work(cockpit, tmp_path):
     write(tmp_path / "screen.json", Kept(table=True, columns=("load",)))
     async with cockpit(busy_fleet(3), (80, 24), keep=tmp_path / "screen.json") as ui:
-        await ui.settle(lambda: ui.main.view.grid.text.split()[1:5] == ["WORK", "node001", "110", "pods"])
+        await ui.settle(lambda: ui.main.view.grid.unwrapped_text.split()[1:5] == ["WORK", "node001", "110", "pods"])
 
 
 def tile_text(values, work, room, *, age=0.0, is_ascii=False):
-    readings = (Shown(min(value, 100), f"{value}{unit}", age) for value, unit in zip(values, UNITS, strict=True))
+    readings = (ShownReading(min(value, 100), f"{value}{unit}", age) for value, unit in zip(values, UNITS, strict=True))
     shown = ShownActivity(*readings, () if age else (100,) * 40)
-    lines = reading_lines(shown, work, Glyphs(is_ascii), room, Widest(17, len("101 C 2161 W"), len("12 VMs")))
+    lines = reading_lines(shown, work, Glyphs(is_ascii), room, WidestTileTexts(17, len("101 C 2161 W"), len("12 VMs")))
     return ["".join(text for text, _ in line) for line in lines]
 
 

@@ -14,11 +14,11 @@ from plasmatui.model.operation import NodeRecord
 from plasmatui.model.parts import Part, PartFault, PartKind
 from plasmatui.model.switch_ports import SwitchPort
 from plasmatui.model.words import BmcStatus, Health, Lifecycle, OperationState, Power, Stage
-from plasmatui.report.conditions import Condition, NodeActivity, condition_of, legend_lines
+from plasmatui.report.conditions import Condition, NodeProgress, condition_of, legend_lines
 from plasmatui.report.glyphs import PLAIN_GLYPHS, Glyphs
 from plasmatui.report.node import node_table_row
 from plasmatui.report.node_summary import node_status
-from plasmatui.ui.nodes.suggested_actions import next_steps
+from plasmatui.ui.nodes.suggested_actions import suggested_actions
 from tests.ui.fake import NOW
 from tests.ui.test_cockpit import BOOTING
 from tests.ui.test_first_view import ON, calm
@@ -93,7 +93,7 @@ def test_a_tile_names_the_part_until_the_node_boots(faults, words):
 
 
 def test_a_queued_node_shows_its_fault_and_an_unwanted_installer_is_no_rescue():
-    queued = NodeActivity(1, "", NodeRecord("n1", OperationState.WAITING), "update")
+    queued = NodeProgress(1, "", NodeRecord("n1", OperationState.WAITING), "update")
     assert node_status(NodeState("n1", ON, findings=of_parts(SUPPLY)), PLAIN_GLYPHS, NOW, queued).word == "PSU2 fault"
     told = node_status(
         NodeState("n1", ON, holds_system=True, stage=INSTALLER, findings=found("in-installer")), PLAIN_GLYPHS, NOW
@@ -170,7 +170,7 @@ async def test_a_wipe_is_offered_only_without_a_system_or_after_raft_has_removed
     ):
         world.states[state.name] = state
     async with cockpit(world, (160, 40), grid=True) as ui:
-        offered = {name: dict(next_steps(ui.context, (name,))) for name in world.states}
+        offered = {name: dict(suggested_actions(ui.context, (name,))) for name in world.states}
         wiped = [name for name, steps in offered.items() if "install" in steps or "reprovision" in steps]
         assert wiped == ["node11", "node12"]
         assert "◈ 1 in rescue" in ui.text()

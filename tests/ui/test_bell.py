@@ -10,7 +10,7 @@ from plasmatui.model import wire
 from plasmatui.model.operation import OperationRecord as Record
 from plasmatui.model.operation import Pace, PowerOrder
 from plasmatui.model.words import OperationState, PowerAction
-from plasmatui.ui.terminal.bell import sequence
+from plasmatui.ui.terminal.bell import notification_sequence
 from tests.ui.fake import NOW
 
 
@@ -25,7 +25,7 @@ from tests.ui.fake import NOW
     ],
 )
 def test_what_the_terminal_is_sent(way: str, environment: dict[str, str], sent: str) -> None:
-    assert sequence(way, "done\x1b]0;title\a", environment) == sent
+    assert notification_sequence(way, "done\x1b]0;title\a", environment) == sent
 
 
 async def test_long_operations_of_ones_own(cockpit) -> None:
@@ -35,7 +35,7 @@ async def test_long_operations_of_ones_own(cockpit) -> None:
 
     async with cockpit() as ui:
         told: list[str] = []
-        ui.main.bell.ring = told.append
+        ui.main.bell.notify_unless_focused = told.append
         own = wire.ClientInfo(ui.context.store.welcome.client, "tui", "anna", "pts/1", NOW, False)
         ui.world.push(clients=(own,), operations=(record(1, "anna"), record(2, "anna"), record(3, "ben")))
         await ui.settle(lambda: len(ui.main.operations._running) == 3)
@@ -53,8 +53,8 @@ async def test_a_command(cockpit, tmp_path: Path, monkeypatch: pytest.MonkeyPatc
             await ui.press("enter")
         await ui.settle(lambda: [path for path in tmp_path.iterdir() if "has ended" in path.name])
         await ui.settle(lambda: any("no-such-program: " in toast for toast in ui.toasts()))
-        ui.app.focus_told = True  # the terminal says that it has the focus: nobody needs to be called
+        ui.app.terminal_reports_focus = True  # the terminal says that it has the focus: nobody needs to be called
         ui.main.bell.way = "touch"
-        ui.main.bell.ring("nobody")
+        ui.main.bell.notify_unless_focused("nobody")
         await ui.settle()
         assert not (tmp_path / "nobody").exists()

@@ -6,7 +6,7 @@ import pytest
 from msgspec.structs import astuple, replace
 from textual.geometry import Region, Size
 
-from plasmatui.ui.nodes.box_layout import BARS, Wishes, divide
+from plasmatui.ui.nodes.box_layout import BAR_LINES, LayoutPreferences, lay_out_boxes
 from tests.ui.fake import FakeWorld, rack
 from tests.ui.test_bad_day import DISK, of_parts
 from tests.ui.test_cockpit import BOOTING, MISSING, STOPPED
@@ -26,8 +26,12 @@ def test_boxes_fill_the_view_and_their_contents_never_overlap():
     sizes = itertools.product((60, 76, 80, 109, 110, 200, 300), (15, 20, 24, 29, 30, 48, 70))
     wishes, racks = itertools.product((False, True), repeat=4), (Size(1, 1), Size(999, 99))
     for (width, height), flags, needed, taken in itertools.product(sizes, wishes, racks, (0, 4)):
-        boxes = [box for box in astuple(divide(width, height, Wishes(*flags), needed, taken)) if box is not None]
-        assert Region.from_union(boxes) == Region(0, 0, width, height - BARS - taken)
+        boxes = [
+            box
+            for box in astuple(lay_out_boxes(width, height, LayoutPreferences(*flags), needed, taken))
+            if box is not None
+        ]
+        assert Region.from_union(boxes) == Region(0, 0, width, height - BAR_LINES - taken)
         boxes = [box for box in boxes if box.height != 1]  # the logs may lie on a border
         assert all(box.height >= 3 for box in boxes), (width, height, flags)
         for one, other in itertools.permutations(boxes, 2):
@@ -38,7 +42,7 @@ def test_every_box_has_room_inside_however_little_the_terminal_leaves():
     sizes = itertools.product((12, 60, 80, 110, 160), (3, 4, 15, 20, 30, 48))
     wishes = itertools.product((False, True), repeat=4)
     for (width, height), flags, taken in itertools.product(sizes, wishes, (0, 8, 40)):
-        room = divide(width, height, Wishes(*flags), Size(999, 99), taken)
+        room = lay_out_boxes(width, height, LayoutPreferences(*flags), Size(999, 99), taken)
         on_border = room.logs is not None and room.logs.y == room.console.bottom - 1 and room.logs.height == 1
         boxes = astuple(replace(room, logs=None) if on_border else room)
         assert all(box.height >= 3 for box in boxes if box is not None), (width, height, flags, taken)

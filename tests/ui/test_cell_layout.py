@@ -7,14 +7,14 @@ import random
 
 import pytest
 
-from plasmatui.ui.nodes.box_layout import Wishes, room_for_nodes
-from plasmatui.ui.widgets.cell_layout import CellLayout, Group, Shape, arrange
+from plasmatui.ui.nodes.box_layout import LayoutPreferences, max_nodes_box_size
+from plasmatui.ui.widgets.cell_layout import CellLayout, CellShape, LabelledNodeGroup, choose_cell_layout
 
 PREFIXES = ("n", "node", "compute-", "k8s-worker-eu-", "a-very-long-name.in-a-long-domain-")
 RACK_PREFIXES = ("r", "rack-", "room-2-row-14-rack-")
 
 
-def drawn_site(chance: random.Random) -> list[Group]:
+def drawn_site(chance: random.Random) -> list[LabelledNodeGroup]:
     count = chance.choice((chance.randint(1, 30), chance.randint(1, 120), chance.randint(1, 1000)))
     prefix, digits = chance.choice(PREFIXES), len(str(count))
     names = [f"{prefix}{number:0{digits}}" for number in range(1, count + 1)]
@@ -25,22 +25,22 @@ def drawn_site(chance: random.Random) -> list[Group]:
     return [(f"{rack}{index}", names[cuts[index] : cuts[index + 1]]) for index in range(len(cuts) - 1)]
 
 
-def could_fit(shape: Shape, groups: list[Group], layout: CellLayout, width: int, height: int) -> bool:
+def could_fit(shape: CellShape, groups: list[LabelledNodeGroup], layout: CellLayout, width: int, height: int) -> bool:
     """Whether the shape's narrowest cells fit, in one stack of groups or in several side by side."""
     name = min(24, max(map(len, layout.places)))
     number = min(24, max(map(len, layout.numbers.values())))
     card = max(19, name + 6) + 1
     columns, lines, blank = {
-        Shape.LARGE_CARD: (max(24, card), 4, 1),
-        Shape.TALL_CARD: (card, 3, 1),
-        Shape.CARD: (card, 2, 1),
-        Shape.TIGHT_CARD: (card, 2, 0),
-        Shape.LINE: (name + 13, 1, 0),
-        Shape.NAME: (name + 4, 1, 0),
-        Shape.NUMBER: (number + 3, 1, 0),
+        CellShape.LARGE_CARD: (max(24, card), 4, 1),
+        CellShape.TALL_CARD: (card, 3, 1),
+        CellShape.CARD: (card, 2, 1),
+        CellShape.TIGHT_CARD: (card, 2, 0),
+        CellShape.LINE: (name + 13, 1, 0),
+        CellShape.NAME: (name + 4, 1, 0),
+        CellShape.NUMBER: (number + 3, 1, 0),
     }[shape]
     label = min(14, max(len(text) for text, _ in groups))
-    margin = (label + 2 if label else 1) + (shape is Shape.NUMBER)
+    margin = (label + 2 if label else 1) + (shape is CellShape.NUMBER)
     for stacks in range(1, len(groups) + 1):
         per_row, per_stack = (width // stacks - margin) // columns, math.ceil(len(groups) / stacks)
         if per_row < 1:
@@ -57,8 +57,8 @@ def test_every_node_has_its_own_place_in_the_richest_shape_that_fits(seed: int) 
     chance = random.Random(seed)
     for _ in range(100):
         groups = drawn_site(chance)
-        width, height = room_for_nodes(chance.randint(60, 260), chance.randint(15, 80), Wishes())
-        layout = arrange(groups, width, height)
+        width, height = max_nodes_box_size(chance.randint(60, 260), chance.randint(15, 80), LayoutPreferences())
+        layout = choose_cell_layout(groups, width, height)
         case = f"{[(label, len(names), names[0]) for label, names in groups]} in {width}x{height}: {layout.shape}"
 
         assert layout.places.keys() == {name for _, names in groups for name in names}, case
@@ -66,21 +66,23 @@ def test_every_node_has_its_own_place_in_the_richest_shape_that_fits(seed: int) 
             (x + column, y + line)
             for x, y in layout.places.values()
             for column in range(layout.cell)
-            for line in range(layout.shape.lines)
+            for line in range(layout.shape.line_count)
         ]
         assert len(set(taken)) == len(taken), f"cells overlap: {case}"
         assert all(0 <= x < width and 0 <= y < layout.height for x, y in taken), case
-        assert layout.height <= height or layout.shape.is_sign, f"only signs may scroll: {case}"
+        assert layout.height <= height or layout.shape.is_single_glyph, f"only signs may scroll: {case}"
 
         name = chance.choice(sorted(layout.places))
-        assert layout.at(*layout.places[name]) == name, case
-        assert layout.places[layout.below(name, layout.height)][1] == max(layout.rows), case
+        assert layout.node_at(*layout.places[name]) == name, case
+        assert layout.places[layout.node_rows_below(name, layout.height)][1] == max(layout.rows), case
 
-        richer = [shape for shape in tuple(Shape)[: tuple(Shape).index(layout.shape)] if not shape.is_sign]
+        richer = [
+            shape for shape in tuple(CellShape)[: tuple(CellShape).index(layout.shape)] if not shape.is_single_glyph
+        ]
         assert not [shape for shape in richer if could_fit(shape, groups, layout, width, height)], case
 
 
 def test_spare_height_widens_the_lines() -> None:
     names = [f"node{number:02}" for number in range(1, 25)]
-    low, high = (arrange([("r1", names)], 65, height) for height in (8, 15))
-    assert (low.shape, len(low.rows[0]), high.shape, len(high.rows[0])) == (Shape.LINE, 3, Shape.LINE, 2)
+    low, high = (choose_cell_layout([("r1", names)], 65, height) for height in (8, 15))
+    assert (low.shape, len(low.rows[0]), high.shape, len(high.rows[0])) == (CellShape.LINE, 3, CellShape.LINE, 2)

@@ -27,13 +27,13 @@ from plasmatui.model.operation import (
 from plasmatui.model.parts import Part, PartKind
 from plasmatui.model.step import Effect
 from plasmatui.model.words import Health, Lifecycle, OperationState, Power, Severity, Stage
-from plasmatui.report.conditions import Condition, NodeActivity, condition_of, sign_of
+from plasmatui.report.conditions import Condition, NodeProgress, condition_of, sign_of
 from plasmatui.report.glyphs import Glyphs
 from plasmatui.report.node_summary import node_status
 from plasmatui.ui.dialogs import base
 from plasmatui.ui.screens.bars import quorum_parts
 from plasmatui.ui.state.keeping import Kept, write
-from plasmatui.ui.widgets.cell_layout import Shape
+from plasmatui.ui.widgets.cell_layout import CellShape
 from tests.ui.fake import NOW, FakeWorld
 from tests.ui.pipelines import UPDATE, in_waves, operation
 from tests.ui.test_operations import install
@@ -81,21 +81,21 @@ def test_no_two_conditions_have_the_same_sign(ascii_only: bool) -> None:
 @pytest.mark.parametrize(
     ("count", "size", "shape"),
     [
-        (1, (80, 24), Shape.LARGE_CARD),
-        (12, (80, 24), Shape.LINE),
-        (16, (80, 24), Shape.NAME),
-        (16, (120, 40), Shape.TIGHT_CARD),
-        (40, (120, 40), Shape.LINE),
-        (120, (120, 40), Shape.NUMBER),
-        (100, (200, 60), Shape.LINE),
-        (12, (120, 36), Shape.CARD),
-        (12, (120, 40), Shape.TALL_CARD),
-        (12, (200, 60), Shape.LARGE_CARD),
-        (200, (80, 24), Shape.SIGN),
-        (1000, (200, 60), Shape.SIGN),
+        (1, (80, 24), CellShape.LARGE_CARD),
+        (12, (80, 24), CellShape.LINE),
+        (16, (80, 24), CellShape.NAME),
+        (16, (120, 40), CellShape.TIGHT_CARD),
+        (40, (120, 40), CellShape.LINE),
+        (120, (120, 40), CellShape.NUMBER),
+        (100, (200, 60), CellShape.LINE),
+        (12, (120, 36), CellShape.CARD),
+        (12, (120, 40), CellShape.TALL_CARD),
+        (12, (200, 60), CellShape.LARGE_CARD),
+        (200, (80, 24), CellShape.SIGN),
+        (1000, (200, 60), CellShape.SIGN),
     ],
 )
-async def test_all_nodes_are_in_sight(cockpit, count: int, size: tuple[int, int], shape: Shape) -> None:
+async def test_all_nodes_are_in_sight(cockpit, count: int, size: tuple[int, int], shape: CellShape) -> None:
     async with cockpit(fleet(count), size, grid=True) as ui:
         grid = ui.main.view.cells
         assert grid.cells.shape is shape
@@ -105,7 +105,7 @@ async def test_all_nodes_are_in_sight(cockpit, count: int, size: tuple[int, int]
 async def test_large_tiles_stand_three_in_a_row_beside_a_full_console(cockpit) -> None:
     async with cockpit(fleet(6), (160, 50), grid=True) as ui:
         cells = ui.main.view.cells.cells
-        assert (cells.shape, [len(names) for names in cells.rows.values()]) == (Shape.LARGE_CARD, [3, 3])
+        assert (cells.shape, [len(names) for names in cells.rows.values()]) == (CellShape.LARGE_CARD, [3, 3])
 
 
 async def test_view_one_shows_grid_health_console_and_tail(cockpit) -> None:
@@ -151,7 +151,7 @@ async def test_the_table_opens_at_the_node_that_was_selected_in_the_grid(cockpit
     async with cockpit(fleet(100), grid=True) as ui:
         for key, node in (("end", "node100"), ("home", "node001"), ("end", "node100")):
             await ui.press(key, "T")
-            assert node in ui.main.view.grid.in_sight()
+            assert node in ui.main.view.grid.visible_row_keys()
             await ui.press("T")
 
 
@@ -199,7 +199,7 @@ def test_the_top_bar_has_the_worst_margin(groups: tuple[GroupState, ...], words:
 def test_a_stopped_boot_is_failed_until_its_retry_begins(begun: float, condition: Condition) -> None:
     part = NodeRecord("n1", OperationState.RUNNING, (StepRecord("build", "Build", "", begun),))
     state = NodeState("n1", ON, stage=STOPPED, findings=(MISSING,))
-    assert condition_of(state, NodeActivity(2, "", part, installs=True)) is condition
+    assert condition_of(state, NodeProgress(2, "", part, installs=True)) is condition
 
 
 async def test_the_margin_is_shown_while_no_finding_says_it(cockpit) -> None:
@@ -231,7 +231,7 @@ async def test_the_key_line_offers_what_fits_the_node(cockpit) -> None:
 
 @pytest.mark.parametrize("view", ["1", "2", "enter"])
 async def test_answer_and_cancel_have_the_same_keys_in_every_view(cockpit, monkeypatch, view: str) -> None:
-    monkeypatch.setattr(base, "GUARD", 0.0)
+    monkeypatch.setattr(base, "CONFIRM_KEY_DELAY", 0.0)
     world = FakeWorld()
     world.operations = {7: install()}
     async with cockpit(world, grid=True) as ui:
@@ -299,7 +299,7 @@ async def test_what_happened_while_the_screen_was_closed_is_said(cockpit, tmp_pa
             "node[001-002]: node-down at 22:05:00Z, for 5m",
             "node002: restarted at 22:10:00Z",
             "node003: disk-full 3 times since 22:04:10Z",
-            f"node009: kernel-missing at {units.clock(MISSING.since)}",
+            f"node009: kernel-missing at {units.time_of_day(MISSING.since)}",
             "operation 2 rollback node004: done",
             "The nodes were not monitored for 1m.",
             "To keep monitoring them, set up alerts: `plasmatui help hooks`.",

@@ -11,7 +11,7 @@ from textual import events
 from plasmatui.model import wire
 from plasmatui.ui.commands.actions import ACTIONS
 from plasmatui.ui.commands.command_line import CommandLine
-from plasmatui.ui.dialogs.finder import score
+from plasmatui.ui.dialogs.finder import match_score
 from plasmatui.ui.terminal import clipboard
 from plasmatui.ui.terminal.ascii_filter import to_ascii
 from tests.ui.fake import FakeWorld
@@ -237,7 +237,7 @@ async def test_palette_runs_what_is_found(cockpit) -> None:
         await ui.press("ctrl+p")
         await ui.type("problems only")
         await ui.press("enter")
-        await ui.settle(lambda: ui.main.view.only_problems)
+        await ui.settle(lambda: ui.main.view.shows_only_problems)
         await ui.press("ctrl+p")
         await ui.type("[/]")
         assert ui.app.is_running
@@ -265,9 +265,9 @@ async def test_help_is_searched_and_shows_levels(cockpit) -> None:
 
 
 def test_osc_52_is_wrapped_for_tmux_and_capped() -> None:
-    assert clipboard.sequence("hi", tmux=False) == "\x1b]52;c;aGk=\x07"
-    assert clipboard.sequence("hi", tmux=True) == "\x1b]52;c;aGk=\x07\x1bPtmux;\x1b\x1b]52;c;aGk=\x07\x1b\\"
-    assert clipboard.sequence("x" * 60_000, tmux=False) == ""
+    assert clipboard.osc_52_sequence("hi", tmux=False) == "\x1b]52;c;aGk=\x07"
+    assert clipboard.osc_52_sequence("hi", tmux=True) == "\x1b]52;c;aGk=\x07\x1bPtmux;\x1b\x1b]52;c;aGk=\x07\x1b\\"
+    assert clipboard.osc_52_sequence("x" * 60_000, tmux=False) == ""
 
 
 @pytest.mark.parametrize("text", ["┌─┐│└┘", "● on", "漢字 ok", "é", "…", "█▌", "\u00a0", "plain"])
@@ -326,4 +326,4 @@ async def test_reboot_dialog_offers_its_last_command_only_on_request(cockpit):
 )
 def test_finder_knows_the_usual_terms_for_bmc_commands(words, name):
     actions = (each for each in ACTIONS if each.scope in ("nodes", "global"))
-    assert max(actions, key=lambda action: score(words.split(), action)).word == f"{name} SET"
+    assert max(actions, key=lambda action: match_score(words.split(), action)).word == f"{name} SET"

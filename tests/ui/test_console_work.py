@@ -89,7 +89,7 @@ async def test_a_wrapped_line_is_found_and_copied_whole(cockpit, width):
         console = await open_console(ui, "c")
         await ui.send(b"/segfault\r")
         await ui.settle(lambda: "unit-77" in ui.text())
-        assert console.hit_text == "1 of 1"
+        assert console.hit_counter_text == "1 of 1"
         assert (LONG in ui.text()) == (width == 120)
         assert console.visible_text().split("\n")[0] == console.all_text().split("\n")[0] == LONG
         await ui.pilot.mouse_down(console, (1, 1))

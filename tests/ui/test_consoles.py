@@ -10,7 +10,7 @@ from plasmatui.model.node import ConsoleState, PenHolder
 from plasmatui.model.operation import PowerOrder
 from plasmatui.model.typist import Typist
 from plasmatui.model.words import ConsoleStatus, PowerAction
-from plasmatui.ui.nodes.detail_lines import console_text
+from plasmatui.ui.nodes.detail_lines import describe_console_state
 from tests.ui.fake import NOW, FakeWorld
 
 
@@ -83,10 +83,10 @@ async def test_an_open_console_counts_as_typing_only_after_a_keystroke(cockpit) 
     async with cockpit(world, (200, 50)) as ui:
         await ui.press("w")
         await ui.settle(lambda: "open: ber" in ui.text())
-        assert "typing" not in ui.text() + console_text(world.states["node01"])
+        assert "typing" not in ui.text() + describe_console_state(world.states["node01"])
         world.change("node01", console=replace(world.states["node01"].console, typist=Typist("bert[/]", "", NOW)))
         await ui.settle(lambda: "typing: b" in ui.text())
-        assert "is typing" in console_text(world.states["node01"])
+        assert "is typing" in describe_console_state(world.states["node01"])
 
 
 async def test_a_console_where_somebody_types_is_asked_for(cockpit) -> None:

@@ -41,7 +41,7 @@ from plasmatui.model.words import OperationState, PowerAction
 from plasmatui.report.glyphs import PLAIN_GLYPHS
 from plasmatui.report.plan_details import plan_overview_lines
 from plasmatui.report.plan_summary import plan_summary_lines
-from plasmatui.workloads.programs import Programs
+from plasmatui.workloads.programs import ClusterToolRunner
 from tests.ui.fake import NOW
 from tests.ui.test_cockpit import fleet
 from tests.ui.test_operations import install
@@ -52,9 +52,9 @@ def squeezed(lines) -> list[str]:
 
 
 async def dialog_of(ui, command: str) -> list[str]:
-    ui.main.do(command)
+    ui.main.run_command_line(command)
     await ui.plan()
-    return squeezed(ui.dialog.body.text.splitlines())
+    return squeezed(ui.dialog.body.unwrapped_text.splitlines())
 
 
 async def test_dialogs_of_the_real_planner(rack_cockpit) -> None:
@@ -92,14 +92,14 @@ async def test_dialogs_of_the_real_planner(rack_cockpit) -> None:
         assert len(await dialog_of(ui, "power on node[06-07]")) == 1
         await ui.press("escape")
 
-        ui.main.orders.give("rollback", ("node06",))
+        ui.main.orders.open_dialog("rollback", ("node06",))
         await ui.settle()
         assert (ui.dialog, ui.toasts()[-1]) == (ui.main, "Cannot roll back node06: the power is off")
 
 
 async def test_first_page_of_recover_names_what_speaks_against_it(rack_cockpit) -> None:
     async with rack_cockpit(nodes=5, on=5) as ui:
-        await ui.settle(lambda: ui.context.store.state("node05").facts.workloads and ui.context.store.groups)
+        await ui.settle(lambda: ui.context.store.state_of("node05").facts.workloads and ui.context.store.groups)
         for node in ("node04", "node05"):
             await ui.world.rack.set_fault(node, "service-silent")
         await ui.world.rack.set_fault("node05", "inhibitor")
@@ -226,7 +226,7 @@ async def test_a_refusal_of_workloads_alone_is_overridden_by_their_names(rack_co
             return Completed(0, b"7|ada|RUNNING|N/A|node02\n")
         return Completed(0, b"NodeName=node02 SlurmdStartTime=0\n   State=IDLE\n")
 
-    monkeypatch.setattr(Programs, "run", slurm)
+    monkeypatch.setattr(ClusterToolRunner, "run", slurm)
     async with rack_cockpit(nodes=2, on=2, voters=1) as ui:
         path = ui.world.rack.inventory_path
         text = re.sub(r"worker: \{services: .*", "worker: {services: [slurm]}", path.read_text())

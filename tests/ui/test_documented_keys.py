@@ -29,7 +29,7 @@ async def test_keys_reach_their_actions(cockpit, monkeypatch: pytest.MonkeyPatch
         async def run(main: MainScreen, action: Action) -> None:
             reached.append(action.id)
 
-        monkeypatch.setattr(MainScreen, "run", run)
+        monkeypatch.setattr(MainScreen, "run_if_enabled", run)
         own = {key for action in ACTIONS if action.scope == scope for key in action.keys}
         missed = []
         for action in ACTIONS:

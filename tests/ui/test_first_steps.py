@@ -50,5 +50,5 @@ def test_the_screens_page_names_keys_as_they_are() -> None:
     }  # fmt: skip
     for key, action in named.items():
         assert f"`{key}`" in page
-        assert key in keys.keys(action)
-    assert keys.first("consoles.write_all") == "a"
+        assert key in keys.keys_of(action)
+    assert keys.first_key_of("consoles.write_all") == "a"

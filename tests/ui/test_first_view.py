@@ -39,9 +39,9 @@ from plasmatui.paths import state_root
 from plasmatui.report.node_summary import last_event_text
 from plasmatui.report.operation import group_by_failure_reason
 from plasmatui.report.slow_steps import describe_if_slow
-from plasmatui.ui.dialogs.order import ANSWERED
-from plasmatui.ui.dialogs.running import ChangedDialog
-from plasmatui.ui.nodes.detail_lines import details
+from plasmatui.ui.dialogs.order import ALREADY_ANSWERED_MESSAGE
+from plasmatui.ui.dialogs.running import PlanChangedDialog
+from plasmatui.ui.nodes.detail_lines import node_detail_lines
 from tests.ui.fake import NOW, FakeWorld
 
 ON = PowerState(Power.ON, NOW - 60)
@@ -165,7 +165,7 @@ async def test_a_plan_in_the_background_outlives_the_screen_and_then_asks(rack_c
         path = ui.world.rack.inventory_path
         path.write_text(path.read_text().replace("52:54:", "52:56:"))
         await ui.press("y")
-        await ui.settle(lambda: isinstance(ui.dialog, ChangedDialog) and not store.pending)
+        await ui.settle(lambda: isinstance(ui.dialog, PlanChangedDialog) and not store.pending)
         assert machine.counters.orders == 0, "a stale plan is refused"
 
 
@@ -173,7 +173,7 @@ async def test_a_slow_plan_is_cancelled_or_returns_to_a_user_who_waits(rack_cock
     async with rack_cockpit(nodes=1, on=0) as ui:
         store = ui.context.store
         await ui.press("P", "o")
-        planning = ui.dialog._planning
+        planning = ui.dialog._planning_worker
         ui.dialog.cancel()
         assert planning.is_cancelled, "a plan that arrives while the dialog is removed must not be shown"
         await ui.settle(lambda: not builds.running)
@@ -243,7 +243,7 @@ async def test_esc_leaves_the_plan_of_another_screen_and_says_so(rack_cockpit, b
         await other.ask(wire.DropPlan(store.pending[0].number))
         await ui.settle(lambda: not store.pending)
         await ui.press("y")
-        assert (ANSWERED in ui.dialog.verdict.plain, ui.world.of(wire.StartOrder)) == (True, [])
+        assert (ALREADY_ANSWERED_MESSAGE in ui.dialog.verdict.plain, ui.world.of(wire.StartOrder)) == (True, [])
 
 
 async def test_silent_services_are_counted_and_80x24_shows_all_parts(cockpit):
@@ -361,6 +361,6 @@ async def test_pane_of_a_node_without_a_bmc_has_no_dashes_and_shows_where_ssh_go
         assert [line.split()[0] for line in detail.pane.text.strip().splitlines()] == ["state"]
         world.push(systems=(NodeSystem("spare", NOW, ssh_address="192.0.2.7", ssh_port=2222),))
         await ui.settle(lambda: "address 192.0.2.7 SSH port 2222" in " ".join(detail.pane.text.split()))
-        rows = [line.plain.split() for line in details(ui.context, "spare")]
+        rows = [line.plain.split() for line in node_detail_lines(ui.context, "spare")]
         assert ["addresses", "SSH", "192.0.2.7"] in rows
         assert not [row for row in rows if "-" in row]

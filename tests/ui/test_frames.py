@@ -20,10 +20,10 @@ from rich.style import Style
 from textual._compositor import ChopsUpdate, LayoutUpdate
 from textual.widget import Widget
 
-from plasmatui.ui.console.vt import Vt
+from plasmatui.ui.console.vt import TerminalEmulator
 from plasmatui.ui.terminal import internals
-from plasmatui.ui.terminal.frame_diff import Frames
-from plasmatui.ui.terminal.pacing import in_background
+from plasmatui.ui.terminal.frame_diff import TerminalFrameDiffer
+from plasmatui.ui.terminal.pacing import set_low_priority_timer
 from tests.ui.test_cockpit import MISSING, STOPPED, fleet
 
 ROOT = Path(__file__).resolve().parents[2]
@@ -41,7 +41,7 @@ def random_row(chance: random.Random) -> list[Segment]:
     return row
 
 
-def looks(vt: Vt) -> list[list[tuple[object, ...]]]:
+def looks(vt: TerminalEmulator) -> list[list[tuple[object, ...]]]:
     """Every cell as the eye sees it: the colour of a plain blank does not show."""
     rows = []
     for y in range(HEIGHT):
@@ -52,13 +52,17 @@ def looks(vt: Vt) -> list[list[tuple[object, ...]]]:
 
 @pytest.mark.parametrize("seed", range(5))
 def test_differences_give_the_same_picture_as_drawing_everything(seed: int) -> None:
-    chance, frames, terminal = random.Random(seed), Frames(ColorSystem.TRUECOLOR, SIZE), Vt(WIDTH, HEIGHT)
+    chance, frames, terminal = (
+        random.Random(seed),
+        TerminalFrameDiffer(ColorSystem.TRUECOLOR, SIZE),
+        TerminalEmulator(WIDTH, HEIGHT),
+    )
     rows = [random_row(chance) for _ in range(HEIGHT)]
     for _ in range(60):
         y = chance.randrange(HEIGHT)
         rows[y] = random_row(chance) if chance.random() < 0.5 else chance.sample(rows[y], len(rows[y]))
-        terminal.feed(frames.update((0, y, row) for y, row in enumerate(rows)).encode())
-        whole = Vt(WIDTH, HEIGHT)
+        terminal.feed(frames.output_for_changes((0, y, row) for y, row in enumerate(rows)).encode())
+        whole = TerminalEmulator(WIDTH, HEIGHT)
         for y, row in enumerate(rows):
             text = "".join(style.render(text) if style else text for text, style, _ in row)
             whole.feed(f"\x1b[{y + 1};1H{text}".encode())
@@ -73,13 +77,13 @@ TEXTS = st.lists(st.text("ab 日●", max_size=12), min_size=4, max_size=4)
 @given(SIZES, st.lists(st.tuples(SIZES, TEXTS, TEXTS, TEXTS), min_size=1, max_size=4))
 def test_no_cell_is_wrong_after_a_resize_in_the_middle_of_a_frame(size, resizes) -> None:
     """The terminal changes first. One frame is on its way, and one more is drawn before the layout has followed."""
-    frames, terminal = Frames(ColorSystem.TRUECOLOR, size), pyte.Screen(*size)
+    frames, terminal = TerminalFrameDiffer(ColorSystem.TRUECOLOR, size), pyte.Screen(*size)
     stream = pyte.Stream(terminal)
     stream.feed("\x1b[?7l")  # as Textual does
 
     def draw(texts: list[str], width: int, height: int) -> list[str]:
         rows = [set_cell_size(text, width) for text in texts[:height]]
-        stream.feed(frames.update((0, y, [Segment(row)]) for y, row in enumerate(rows)))
+        stream.feed(frames.output_for_changes((0, y, [Segment(row)]) for y, row in enumerate(rows)))
         return rows
 
     for new, on_its_way, old_layout, texts in resizes:
@@ -93,18 +97,18 @@ def test_no_cell_is_wrong_after_a_resize_in_the_middle_of_a_frame(size, resizes)
 
 
 def test_a_piece_that_covers_half_of_a_wide_character_blanks_the_other_half() -> None:
-    frames = Frames(ColorSystem.TRUECOLOR, SIZE)
-    frames.update([(0, 0, [Segment("日本")])])
-    assert frames.update([(1, 0, [Segment("ab")])]) == "\x1b[1;1H ab "
+    frames = TerminalFrameDiffer(ColorSystem.TRUECOLOR, SIZE)
+    frames.output_for_changes([(0, 0, [Segment("日本")])])
+    assert frames.output_for_changes([(1, 0, [Segment("ab")])]) == "\x1b[1;1H ab "
 
 
 @pytest.mark.parametrize("before", [(), ("P",)])
 async def test_ctrl_l_sends_every_cell_again(cockpit, monkeypatch, before) -> None:
-    terminal = Vt(120, 40)
+    terminal = TerminalEmulator(120, 40)
 
     def display(app: internals.HookedApp, _screen: object, update: object) -> None:
         if isinstance(update, LayoutUpdate | ChopsUpdate):
-            terminal.feed(app.frames.update(internals._pieces(update)).encode())
+            terminal.feed(app.frame_differ.output_for_changes(internals._positioned_segments_of(update)).encode())
 
     def shown() -> str:
         return "\n".join(terminal.line_text(terminal.top_line + y) for y in range(40))
@@ -119,19 +123,20 @@ async def test_ctrl_l_sends_every_cell_again(cockpit, monkeypatch, before) -> No
 
 
 def test_only_changed_cells_are_sent_until_the_terminal_is_forgotten() -> None:
-    frames = Frames(ColorSystem.EIGHT_BIT, SIZE)
-    assert frames.update([(3, 1, [Segment("node01 healthy")])]) == "\x1b[2;4Hnode01 healthy"
-    assert frames.update([(3, 1, [Segment("node01 healthy")])]) == ""
-    assert frames.update([(3, 1, [Segment("node02 healthy")])]) == "\x1b[2;4Hnode02"
-    frames.forget()
+    frames = TerminalFrameDiffer(ColorSystem.EIGHT_BIT, SIZE)
+    assert frames.output_for_changes([(3, 1, [Segment("node01 healthy")])]) == "\x1b[2;4Hnode01 healthy"
+    assert frames.output_for_changes([(3, 1, [Segment("node01 healthy")])]) == ""
+    assert frames.output_for_changes([(3, 1, [Segment("node02 healthy")])]) == "\x1b[2;4Hnode02"
+    frames.invalidate()
     assert (
-        frames.update([(3, 1, [Segment("node02", Style(color="#ff5f5f"))])]) == "\x1b[2;4H\x1b[38;5;203mnode02\x1b[0m"
+        frames.output_for_changes([(3, 1, [Segment("node02", Style(color="#ff5f5f"))])])
+        == "\x1b[2;4H\x1b[38;5;203mnode02\x1b[0m"
     )
 
 
 def test_a_colour_of_the_palette_is_sent_by_its_number() -> None:
     row = [Segment("a", Style(color="#ff5f5f")), Segment("b", Style(color="#ff5f60"))]
-    sent = Frames(ColorSystem.TRUECOLOR, SIZE).update([(0, 0, row)])
+    sent = TerminalFrameDiffer(ColorSystem.TRUECOLOR, SIZE).output_for_changes([(0, 0, row)])
     assert sent == "\x1b[1;1H\x1b[38;5;203ma\x1b[38;2;255;95;96mb\x1b[0m"
 
 
@@ -162,11 +167,15 @@ def test_private_names_of_textual_are_used_in_one_module() -> None:
 async def test_frames_of_changed_regions_add_up_to_the_whole_screen(cockpit, monkeypatch) -> None:
     """With toasts, the prompt and dialogs in front of what changes."""
     monkeypatch.setenv("COLORTERM", "truecolor")
-    world, frames, terminal = fleet(200), Frames(ColorSystem.TRUECOLOR, (120, 40)), Vt(120, 40)
+    world, frames, terminal = (
+        fleet(200),
+        TerminalFrameDiffer(ColorSystem.TRUECOLOR, (120, 40)),
+        TerminalEmulator(120, 40),
+    )
 
     def display(_app: object, _screen: object, update: object) -> None:
         if isinstance(update, LayoutUpdate | ChopsUpdate):
-            terminal.feed(frames.update(internals._pieces(update)).encode())
+            terminal.feed(frames.output_for_changes(internals._positioned_segments_of(update)).encode())
 
     monkeypatch.setattr(internals.HookedApp, "_display", display)
     async with cockpit(world, frames=True, grid=True) as ui:
@@ -191,7 +200,7 @@ async def test_a_move_of_the_cursor_renders_only_the_grid(cockpit, monkeypatch) 
 async def test_updates_give_way_to_a_key_that_is_held_down_for_a_quarter_second(cockpit) -> None:
     async with cockpit() as ui:
         keys, called = 0, asyncio.get_running_loop().create_future()
-        in_background(ui.main, 0.02, lambda: called.set_result(keys), "test")
+        set_low_priority_timer(ui.main, 0.02, lambda: called.set_result(keys), "test")
         while keys < 40:
             ui.app.pacer.key()
             await asyncio.sleep(0.01)

@@ -7,7 +7,7 @@ from concurrent.futures import ThreadPoolExecutor
 import pytest
 from msgspec.structs import replace
 
-from plasmatui.certs.sshkeys import make_key
+from plasmatui.certs.sshkeys import create_key_if_missing
 from plasmatui.cli.main import run
 from tests.support.images import write_release
 
@@ -42,7 +42,7 @@ async def test_installer_flake_and_nix_are_supplied_by_their_keys(cockpit, tmp_p
     started, extra = programs
     inventory = tmp_path / "inventory.yaml"
     inventory.write_text(INVENTORY.format(root=tmp_path, node=""))
-    make_key(str(tmp_path / "key"), "test")
+    create_key_if_missing(str(tmp_path / "key"), "test")
     (tmp_path / "flake.nix").touch()
     async with cockpit(grid=True) as ui:
         ui.context.options = replace(ui.context.options, inventory=inventory)

@@ -47,7 +47,7 @@ async def test_pane_shows_the_reason_and_the_dialog_searches_copies_and_switches
 
 
 async def test_dialog_follows_until_a_reading_fails(cockpit, monkeypatch):
-    monkeypatch.setattr(journal, "INTERVAL", 0.1)
+    monkeypatch.setattr(journal, "FOLLOW_POLL_INTERVAL", 0.1)
     async with cockpit(calm()) as ui:
         await ui.press("u")
         await ui.settle(lambda: "No entries." in ui.text())

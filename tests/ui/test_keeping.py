@@ -67,7 +67,7 @@ async def test_the_node_that_was_open_is_open_again_with_its_tab(cockpit, tmp_pa
     assert (read(keep).view, read(keep).node, read(keep).tab) == ("node", "node02", "console")
     async with cockpit(keep=keep) as ui:
         await ui.settle(lambda: ui.main.view_name == "node")
-        assert ui.main.shown_node() == ("node02", "console")
+        assert ui.main.shown_node_and_tab() == ("node02", "console")
         await ui.press("escape")
         assert ui.main.view_name == "nodes"
 

@@ -9,7 +9,7 @@ from plasmatui.model import wire
 from plasmatui.ui.commands import key_pause
 from plasmatui.ui.commands.action import Action
 from plasmatui.ui.commands.actions import ACTIONS
-from plasmatui.ui.commands.keymap import key_named, long_name
+from plasmatui.ui.commands.keymap import parse_key_name, textual_key_name
 from plasmatui.ui.console.view import ConsolesView
 from plasmatui.ui.screens.main import MainScreen
 from plasmatui.ui.terminal import external_viewers, shell
@@ -23,7 +23,7 @@ LAST = ("global.quit", "global.interrupt")
 
 def pressed(key: str) -> str:
     """A key of the registry as Pilot wants it."""
-    return "minus" if key == "-" else "plus" if key == "+" else "backslash" if key == "\\" else long_name(key)
+    return "minus" if key == "-" else "plus" if key == "+" else "backslash" if key == "\\" else textual_key_name(key)
 
 
 def no_past(*_: object) -> wire.ReplyBody:
@@ -37,10 +37,10 @@ async def begin(ui: Cockpit, scope: str) -> None:
     if ui.main.prompt.is_open:
         ui.main.prompt.close()
     if isinstance(ui.main.view, ConsolesView):
-        await ui.settle(lambda: ui.app.grab is None or ui.main.view.tile.console.writing)
-        ui.main.view.writer.leave()
-        ui.main.view.writer.feed(b" ")
-    await ui.settle(lambda: ui.app.grab is None)
+        await ui.settle(lambda: ui.app.input_interceptor is None or ui.main.view.tile.console.writing)
+        ui.main.view.writer.stop_typing()
+        ui.main.view.writer.handle_typed_bytes(b" ")
+    await ui.settle(lambda: ui.app.input_interceptor is None)
     if scope == "node":
         await ui.main.open_node("node02")
     else:
@@ -50,7 +50,7 @@ async def begin(ui: Cockpit, scope: str) -> None:
 @pytest.mark.parametrize("scope", ["global", *VIEWS])
 async def test_every_key_does_its_action(cockpit, scope: str, monkeypatch: pytest.MonkeyPatch) -> None:
     done: list[Action] = []
-    run = MainScreen.run
+    run = MainScreen.run_if_enabled
 
     async def spy(self: MainScreen, action: Action) -> None:
         done.append(action)
@@ -59,18 +59,18 @@ async def test_every_key_does_its_action(cockpit, scope: str, monkeypatch: pytes
     async def nothing(*_: object) -> int:
         return 0
 
-    monkeypatch.setattr(MainScreen, "run", spy)
+    monkeypatch.setattr(MainScreen, "run_if_enabled", spy)
     for module in (external_viewers, shell):
         monkeypatch.setattr(module, "run_in_terminal", nothing)
     world = FakeWorld()
     world.answers[wire.AskShell] = lambda engine, body: wire.Shell(("ssh", "root@10.0.0.1"))
     world.answers[wire.AskPast] = no_past
-    monkeypatch.setattr(key_pause, "PAUSE", 0.01)
+    monkeypatch.setattr(key_pause, "TYPING_PAUSE_SECONDS", 0.01)
     async with cockpit(world, size=(100, 30)) as ui:
         for action in ACTIONS:
             if action.scope != scope or not action.call or action.id in LAST:
                 continue
-            assert all(key_named(key) == key for key in action.keys)
+            assert all(parse_key_name(key) == key for key in action.keys)
             # That its other keys lead to the same action, test_documented_keys.py shows.
             for key in (key for key in action.keys if key == action.keys[0] or key in WIDGETS or scope == "checks"):
                 await begin(ui, scope)

@@ -13,10 +13,10 @@ from plasmatui.model.node import PowerState
 from plasmatui.model.operation import BootOrder, NodeRecord, OperationRecord, Pace, StepRecord, UpdateOrder
 from plasmatui.model.words import OperationState, Power
 from plasmatui.report.conditions import activity_by_node
-from plasmatui.ui.nodes.table import Table
+from plasmatui.ui.nodes.table import NodeTable
 from plasmatui.ui.state import work_index
-from plasmatui.ui.state.store import Store
-from plasmatui.ui.state.tally import Tally
+from plasmatui.ui.state.store import EngineStateStore
+from plasmatui.ui.state.tally import NodeTally
 from tests.support.turns import no_long_turns
 from tests.ui.clusters import cluster
 from tests.ui.fake import NOW, FakeWorld, rack
@@ -48,8 +48,10 @@ async def test_an_order_to_all_nodes_holds_up_no_key(cockpit, grid: bool) -> Non
 async def test_rows_out_of_sight_are_made_when_they_come_into_it(cockpit, monkeypatch: pytest.MonkeyPatch) -> None:
     async with cockpit(FakeWorld(rack(300)), size=(160, 40)) as ui:
         made: list[str] = []
-        cells = Table._measured
-        monkeypatch.setattr(Table, "_measured", lambda view, name: (made.append(name), cells(view, name))[1])
+        cells = NodeTable._build_and_measure_cells
+        monkeypatch.setattr(
+            NodeTable, "_build_and_measure_cells", lambda view, name: (made.append(name), cells(view, name))[1]
+        )
         names = ui.main.view.grid.order
         ui.world.push(*(msgspec.structs.replace(ui.world.states[name], last_event="seen again") for name in names))
         await ui.settle(lambda: "seen again" in ui.text())
@@ -67,8 +69,8 @@ async def test_a_change_of_one_node_judges_no_other(cockpit, monkeypatch) -> Non
     world.operations[9] = OperationRecord(9, BootOrder(), "ben", "", NOW, OperationState.RUNNING, tuple(rows), Pace())
     async with cockpit(world, (200, 60), grid=True) as ui:
         judged, renewed = [], []
-        add, work_of = Tally._add, work_index.activity_of
-        monkeypatch.setattr(Tally, "_add", lambda *given: (judged.append(given[1].name), add(*given))[1])
+        add, work_of = NodeTally._add_node, work_index.activity_of
+        monkeypatch.setattr(NodeTally, "_add_node", lambda *given: (judged.append(given[1].name), add(*given))[1])
         monkeypatch.setattr(
             work_index, "activity_of", lambda *given: (renewed.append(given[0][0][1].node), work_of(*given))[1]
         )
@@ -81,10 +83,10 @@ async def test_a_change_of_one_node_judges_no_other(cockpit, monkeypatch) -> Non
 
 @pytest.mark.parametrize("seed", range(3))
 def test_sums_and_work_that_follow_changes_equal_those_of_a_new_screen(seed) -> None:
-    chance, world, store, tally = random.Random(seed), cluster(), Store(), Tally()
+    chance, world, store, tally = random.Random(seed), cluster(), EngineStateStore(), NodeTally()
     states, facts = list(world.states.values()), NodeFacts(system=SystemFacts(NOW, SystemKind.NIXOS, version="25.11"))
     states += [msgspec.structs.replace(state, facts=facts) for state in bad_day().states.values()]
-    store.apply(wire.Changes(0, nodes=world.nodes))
+    store.apply_changes(wire.Changes(0, nodes=world.nodes))
     for _ in range(150):
         name, number = chance.choice(world.nodes).name, chance.randrange(1, 4)
         rows = in_waves(sorted(chance.sample(list(world.states), 3)), UPDATE, 1, chance.choice((10, 300, 9000)))
@@ -100,10 +102,10 @@ def test_sums_and_work_that_follow_changes_equal_those_of_a_new_screen(seed) -> 
             {"operations": (msgspec.structs.replace(known, held=chance.choice(("", "by anna"))),)},
             {"operations": (msgspec.structs.replace(known, state=OperationState.FAILED),)},
         )
-        store.apply(wire.Changes(0, **chance.choice(changes)))
-        assert store.work_index.work == activity_by_node(store.operations)
-        tally.update(store, store.work_index.work)
-        fresh = Tally()
+        store.apply_changes(wire.Changes(0, **chance.choice(changes)))
+        assert store.work_index.progress_by_node == activity_by_node(store.operations)
+        tally.update(store, store.work_index.progress_by_node)
+        fresh = NodeTally()
         fresh.update(store, activity_by_node(store.operations))
         sums = [name for name in vars(fresh) if not name.startswith("_")]
         assert [getattr(tally, name) for name in sums] == [getattr(fresh, name) for name in sums]

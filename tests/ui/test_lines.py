@@ -9,12 +9,12 @@ from rich.cells import cell_len
 from textual.app import App, ComposeResult
 
 from plasmatui.report.lines import text_line
-from plasmatui.ui.lines import LinesPane, wrapped
+from plasmatui.ui.lines import LinesPane, wrap_line
 
 
 def test_wrapping_cuts_at_blanks_and_indents() -> None:
     line = text_line(("    Set the boot device: ", ""), ("IPMI boot flags a0 04 00 00 00 (pxe)", "dim"), key="k")
-    pieces = wrapped(line, 30)
+    pieces = wrap_line(line, 30)
     assert [piece.plain for piece in pieces] == [
         "    Set the boot device: IPMI ",
         "      boot flags a0 04 00 00 ",
@@ -25,7 +25,7 @@ def test_wrapping_cuts_at_blanks_and_indents() -> None:
 
 def test_a_word_that_the_line_has_no_room_for_begins_the_next_one() -> None:
     line = text_line(("install 1m00s", "bold"), ("  copying 12 of 40 paths", ""), ("  /nix/store/" + "x" * 40, "dim"))
-    assert [piece.plain for piece in wrapped(line, 20)] == [
+    assert [piece.plain for piece in wrap_line(line, 20)] == [
         "install 1m00s  ",
         "  copying 12 of 40 ",
         "  paths  ",
@@ -37,7 +37,7 @@ def test_a_word_that_the_line_has_no_room_for_begins_the_next_one() -> None:
 
 def test_a_short_field_is_not_split() -> None:
     line = text_line(("WIPES node05  SAMSUNG MZQL21T9HCJR  ", ""), ("serial S67CCC3F  ", ""), ("/dev/nvme0n1", ""))
-    assert [piece.plain.strip() for piece in wrapped(line, 50)] == [
+    assert [piece.plain.strip() for piece in wrap_line(line, 50)] == [
         "WIPES node05  SAMSUNG MZQL21T9HCJR",
         "serial S67CCC3F  /dev/nvme0n1",
     ]
@@ -46,7 +46,7 @@ def test_a_short_field_is_not_split() -> None:
 @given(st.lists(st.text(max_size=60) | st.text("ab ", min_size=30, max_size=90), max_size=4), st.integers(20, 50))
 def test_wrapped_lines_fit_and_lose_nothing(texts: list[str], width: int) -> None:
     line = text_line(*((text, "") for text in texts))
-    pieces = wrapped(line, width)
+    pieces = wrap_line(line, width)
     assert all(cell_len(piece.plain) <= width for piece in pieces)
     assert "".join("".join(piece.plain.split()) for piece in pieces) == "".join(line.plain.split())
 

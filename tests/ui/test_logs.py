@@ -6,8 +6,8 @@ import msgspec
 
 from plasmatui.model import wire
 from plasmatui.model.boot import LogFilter, LogLine
-from plasmatui.ui.logs.events import SERVERS
-from plasmatui.ui.logs.text import Look, line_parts, saved_line
+from plasmatui.ui.logs.events import SERVER_LOG_KINDS
+from plasmatui.ui.logs.text import LogDisplayOptions, format_line_for_file, line_parts
 from tests.ui.fake import FakeWorld
 
 
@@ -25,12 +25,12 @@ async def test_lines_are_followed_and_moving_up_stands_still(cockpit) -> None:
         ui.world.log("a new line")
         await ui.settle(lambda: "a new line" in ui.text())
         await ui.press("up")
-        before = ui.main.view.pane._visible()
+        before = ui.main.view.pane._visible_rows()
         ui.world.log(*("flood" for _ in range(300)), severity="error")
         await ui.settle(lambda: "+300" in ui.text())
         assert "FOLLOW off" in ui.text()
         assert "flood" not in ui.text()
-        assert ui.main.view.pane._visible() == before, "nothing moves under the reader"
+        assert ui.main.view.pane._visible_rows() == before, "nothing moves under the reader"
         await ui.press("G")
         await ui.settle(lambda: "flood" in ui.text())
         assert "FOLLOW off" not in ui.text()
@@ -88,7 +88,7 @@ async def test_filters(cockpit) -> None:
         await ui.type("1[2-9]")
         await ui.press("enter")
         await ui.settle(lambda: [line.seq for line in ui.main.view.pane.lines] == [1, 10, 11])
-        assert ui.world.followed == LogFilter(SERVERS, include="number 1", exclude="1[2-9]")
+        assert ui.world.followed == LogFilter(SERVER_LOG_KINDS, include="number 1", exclude="1[2-9]")
         await ui.press("f")
         await ui.type("(")
         await ui.press("enter")
@@ -202,13 +202,13 @@ async def test_sources_and_nodes_side_by_side(cockpit) -> None:
         await ui.press("3", "v")
         await ui.settle(lambda: "fetch 40 end" in ui.text())
         await ui.press("c")
-        await ui.settle(lambda: [column.lane.title for column in view().columns] == ["dhcp", "http", "console"])
+        await ui.settle(lambda: [column.spec.title for column in view().columns] == ["dhcp", "http", "console"])
         await ui.settle(lambda: "lease 40 end" in ui.text() and "fetch 40 end" in ui.text())
         assert {line.kind for line in view().columns[0].pane.lines} == {"dhcp"}
         made.log("lease 41 end", kind="dhcp")
         await ui.settle(lambda: "lease 41 end" in ui.text())
         await ui.press("tab")
-        assert view().column.lane.title == "http"
+        assert view().column.spec.title == "http"
         await ui.press("slash")
         await ui.type(" 7 end")
         await ui.press("enter")
@@ -223,7 +223,7 @@ async def test_sources_and_nodes_side_by_side(cockpit) -> None:
         await ui.press("escape", "G")
         await ui.settle(lambda: all(column.pane.following for column in view().columns))
         await ui.press("1", "space", "space", "3", "c")
-        await ui.settle(lambda: [column.lane.title for column in view().columns] == ["node01", "node02"])
+        await ui.settle(lambda: [column.spec.title for column in view().columns] == ["node01", "node02"])
         assert {line.node for line in view().columns[1].pane.lines} == {"node02"}
         await ui.press("c")
         await ui.settle(lambda: len(view().columns) == 1)
@@ -252,15 +252,21 @@ def test_what_nobody_reads_is_left_out_until_lines_are_wrapped() -> None:
         (web, '10.100.4.2 "GET /boot.ipxe HTTP/1.1" 200 555'),
     ):
         line = LogLine(1, 1_700_000_000.9996, "log", "dhcp", "n1", text)
-        shown = line_parts(line, Look(), "*")
+        shown = line_parts(line, LogDisplayOptions(), "*")
         assert "".join(text for text, _ in shown).endswith(f" n1         {short}")
-        assert "".join(text for text, _ in line_parts(line, Look(whole=True), "*")).endswith(f" n1         {text}")
+        assert "".join(text for text, _ in line_parts(line, LogDisplayOptions(shows_original_line=True), "*")).endswith(
+            f" n1         {text}"
+        )
         assert shown[0][0] == " 22:13:21.000", "rounded once"
-        assert saved_line(line) == f"2023-11-14T22:13:21.000Z log n1 {text}\n"
+        assert format_line_for_file(line) == f"2023-11-14T22:13:21.000Z log n1 {text}\n"
 
 
 def test_a_narrow_screen_leaves_out_the_time_since_the_kernel_started() -> None:
     line = LogLine(1, 1_700_000_000.0, "console node01", "console", "node01", "[   51.908215] systemd[1]: Started.")
-    assert "51.9" in "".join(text for text, _ in line_parts(line, Look(), "*"))
-    assert "".join(text for text, _ in line_parts(line, Look(millis=False), "*")).endswith(" systemd[1]: Started.")
-    assert "51.9" in "".join(text for text, _ in line_parts(line, Look(millis=False, whole=True), "*"))
+    assert "51.9" in "".join(text for text, _ in line_parts(line, LogDisplayOptions(), "*"))
+    assert "".join(text for text, _ in line_parts(line, LogDisplayOptions(shows_millis=False), "*")).endswith(
+        " systemd[1]: Started."
+    )
+    assert "51.9" in "".join(
+        text for text, _ in line_parts(line, LogDisplayOptions(shows_millis=False, shows_original_line=True), "*")
+    )

@@ -17,7 +17,7 @@ from plasmatui.model import wire
 from plasmatui.model.words import Health, Lifecycle
 from plasmatui.ui.commands import key_pause
 from plasmatui.ui.commands.actions import ACTIONS
-from plasmatui.ui.commands.keymap import long_name
+from plasmatui.ui.commands.keymap import textual_key_name
 from plasmatui.ui.dialogs import base
 from plasmatui.ui.terminal import external_viewers, shell
 from tests.ui.clusters import cluster
@@ -56,8 +56,8 @@ async def test_monkey(cockpit, private_directories, monkeypatch) -> None:
     chance, world = random.Random(seed), cluster()
     for module in (external_viewers, shell):
         monkeypatch.setattr(module, "run_in_terminal", nothing)
-    monkeypatch.setattr(key_pause, "PAUSE", 0.01)
-    monkeypatch.setattr(base, "GUARD", 0.0)
+    monkeypatch.setattr(key_pause, "TYPING_PAUSE_SECONDS", 0.01)
+    monkeypatch.setattr(base, "CONFIRM_KEY_DELAY", 0.0)
     world.operations = {7: install()}
     world.log("DHCPACK on 10.0.0.9 to 52:54:00:00:00:01 via eth0", "x" * 300)
     world.answers[wire.AskPast] = lambda _, body: past(world, body.at + body.step)
@@ -79,7 +79,7 @@ async def test_monkey(cockpit, private_directories, monkeypatch) -> None:
 
         def send(key: str) -> None:
             character = " " if key == "space" else key if len(key) == 1 else None
-            ui.app.post_message(events.Key(long_name(key), character))
+            ui.app.post_message(events.Key(textual_key_name(key), character))
 
         for _ in range(count):
             dice, name = chance.random(), chance.choice(world.nodes).name

@@ -8,10 +8,10 @@ from plasmatui.model import wire
 async def click(ui, widget, word: str) -> None:
     """Click on a word in a line."""
     text = widget.plain
-    if not hasattr(widget, "_right"):
+    if not hasattr(widget, "_right_parts"):
         column = text.index(word)
     else:
-        left, right = ("".join(part for part, _ in parts) for parts in (widget._left, widget._right))
+        left, right = ("".join(part for part, _ in parts) for parts in (widget._left, widget._right_parts))
         column = left.index(word) if word in left else widget.size.width - len(right) + right.index(word)
     await ui.pilot.click(widget, offset=(column, 0))
     await ui.settle()

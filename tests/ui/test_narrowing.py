@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from pathlib import Path
 
-from plasmatui.ui.nodes.columns import BY_ID
+from plasmatui.ui.nodes.columns import COLUMN_BY_ID
 
 
 async def test_marks_and_only_the_marked(cockpit) -> None:
@@ -51,7 +51,7 @@ async def test_chosen_columns_are_kept(cockpit, tmp_path: Path) -> None:
         assert " TIME " in ui.text()
         assert "PROFILE" not in ui.text()
         await ui.press("t", "a")  # none
-        for _ in range(list(BY_ID).index("profile") - 1):
+        for _ in range(list(COLUMN_BY_ID).index("profile") - 1):
             await ui.press("down")
         await ui.press("space", "enter")
         assert "PROFILE" in ui.text()

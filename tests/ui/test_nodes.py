@@ -373,7 +373,7 @@ async def test_a_node_that_gets_on_in_an_operation_changes_no_other_row(cockpit)
         record = OperationRecord(9, BootOrder(), "ben", "", NOW, OperationState.RUNNING, parts, Pace())
         store, view = ui.context.store, ui.main.query_one(NodesView)
         store.remember_operation(record)
-        assert view._look_at_work() == {"node01", "node02", "node03"}
+        assert view._update_progress() == {"node01", "node02", "node03"}
         later = (parts[0], msgspec.structs.replace(parts[1], message="gets on"), parts[2])
         store.remember_operation(msgspec.structs.replace(record, nodes=later))
-        assert view._look_at_work() == {"node02"}
+        assert view._update_progress() == {"node02"}

@@ -25,7 +25,7 @@ from plasmatui.model.operation import (
 )
 from plasmatui.model.step import Phase
 from plasmatui.model.words import OperationState, PowerAction, StepResult
-from plasmatui.ui.commands.operations import way_back
+from plasmatui.ui.commands.operations import undo_action_of
 from plasmatui.ui.dialogs import base
 from plasmatui.ui.dialogs.commandlog import CommandLogDialog
 from plasmatui.ui.dialogs.running import AnswerDialog, RetryDialog
@@ -39,7 +39,7 @@ QUESTION = "node02: Wipe the disks: it was begun, and it is not known whether it
 
 @pytest.fixture
 def no_guard(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(base, "GUARD", 0.0)
+    monkeypatch.setattr(base, "CONFIRM_KEY_DELAY", 0.0)
 
 
 def step(id_: str, begin: float, end: float = 0.0, result: StepResult | None = None, **more: Any) -> StepRecord:
@@ -247,7 +247,7 @@ async def test_the_log_follows_stands_still_and_counts(cockpit) -> None:
         await ui.press("w")
         assert ui.main.view.log_panel.pane.wrap
         await ui.press("escape")
-        assert not ui.main.view.in_log
+        assert not ui.main.view.is_log_on_top
 
 
 async def test_the_log_is_asked_for_only_while_it_is_seen(cockpit) -> None:
@@ -357,7 +357,7 @@ async def test_ops_on_the_command_line(cockpit) -> None:
     ],
 )
 def test_what_leads_back(order, back) -> None:
-    assert way_back(order) == back
+    assert undo_action_of(order) == back
 
 
 async def test_undo_asks_for_the_nodes_where_it_was_done(cockpit) -> None:

@@ -35,7 +35,7 @@ async def test_an_order_takes_the_marked_nodes_that_a_filter_hides(cockpit) -> N
         await ui.type("rack=r1")
         await ui.press("enter")
         assert "node12" not in ui.context.order
-        assert ui.context.targets() == ("node01", "node12")
+        assert ui.context.selected_nodes() == ("node01", "node12")
 
 
 async def test_no_lower_case_key_ever_acts(cockpit) -> None:
@@ -81,7 +81,7 @@ async def test_a_disruptive_order_takes_only_a_y_that_is_meant_for_it(rack_cockp
         now = [0.0]  # before any key: their times come from a clock that began with the machine
         monkeypatch.setattr(base, "monotonic", lambda: now[0])
         await ui.plan("P", "f")
-        now[0] += base.GUARD - 0.01
+        now[0] += base.CONFIRM_KEY_DELAY - 0.01
         await ui.press("y")
         assert not ui.world.of(wire.StartOrder)
         now[0] += 0.02
@@ -109,7 +109,7 @@ async def test_a_dialog_outlasts_a_small_terminal_and_a_lost_engine(rack_cockpit
         await ui.pilot.resize_terminal(60, 15)
         await ui.settle(lambda: "y: power " in ui.text() and "cancel" in ui.text())
         await ui.pilot.resize_terminal(80, 24)
-        ui.context.store.offline("gone")
+        ui.context.store.mark_offline("gone")
         await ui.press("y")
         await ui.settle(lambda: "nothing was done, because the engine" in ui.text())
         assert (ui.act, ui.world.operations) == ("power", {})
@@ -140,7 +140,7 @@ async def test_a_refusal_is_told_and_an_operation_is_cancelled_after_a_question(
         await ui.press("4", "K", "enter")
         assert not ui.world.of(wire.CancelOperation)
         await ui.press("K")
-        await ui.pilot.pause(base.GUARD)
+        await ui.pilot.pause(base.CONFIRM_KEY_DELAY)
         await ui.press("y")
         await ui.settle(lambda: ui.world.operations[1].state is OperationState.CANCELLED)
 

@@ -24,7 +24,7 @@ from tests.ui.fake import FakeWorld
 def test_editors(command: str, argv: list[str], monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.delenv("VISUAL", raising=False)
     monkeypatch.setenv("EDITOR", command)
-    assert external_viewers.editor(Path("/i.yaml"), 7) == argv
+    assert external_viewers.editor_argv(Path("/i.yaml"), 7) == argv
 
 
 def test_the_line_of_a_node(tmp_path: Path) -> None:

@@ -19,8 +19,8 @@ from plasmatui.model.facts import NodeFacts, SystemFacts, SystemKind
 from plasmatui.model.health import NodeServices
 from plasmatui.model.operation import UpdateOrder
 from plasmatui.model.words import Health, Lifecycle
-from plasmatui.ui.terminal.frame_diff import Frames
-from plasmatui.ui.terminal.internals import HookedApp, _pieces
+from plasmatui.ui.terminal.frame_diff import TerminalFrameDiffer
+from plasmatui.ui.terminal.internals import HookedApp, _positioned_segments_of
 from tests.ui.clusters import SILENT, cluster, service
 from tests.ui.fake import NOW
 from tests.ui.pipelines import UPDATE, in_waves, operation
@@ -40,7 +40,9 @@ def painted(monkeypatch):
 
     def paint(app, screen, update) -> None:
         if isinstance(update, LayoutUpdate | ChopsUpdate) and not app._batch_count:
-            terminals.setdefault(app, Frames(ColorSystem.TRUECOLOR, (999, 999))).update(_pieces(update))
+            terminals.setdefault(app, TerminalFrameDiffer(ColorSystem.TRUECOLOR, (999, 999))).update(
+                _positioned_segments_of(update)
+            )
         display(app, screen, update)
 
     monkeypatch.setattr(HookedApp, "_display", paint)

@@ -20,7 +20,7 @@ def test_the_registrys_roles_are_those_of_the_engine() -> None:
     assert BY_ID["nodes.power"].role is role_of_order(PowerOrder(PowerAction.OFF)) is Role.OPERATOR
     assert BY_ID["nodes.install"].role is role_of_order(InstallOrder()) is Role.ADMIN
     assert BY_ID["nodes.reprovision"].role is role_of_order(ReprovisionOrder()) is Role.ADMIN
-    assert all(action.role is not Role.VIEWER for action in ACTIONS if action.acts)
+    assert all(action.role is not Role.VIEWER for action in ACTIONS if action.changes_machine)
 
 
 async def test_a_viewer_is_told_why_a_key_does_nothing(cockpit) -> None:

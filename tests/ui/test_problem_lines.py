@@ -26,11 +26,11 @@ from plasmatui.report.next_step_text import describe_next_step
 from plasmatui.report.node_summary import node_status
 from plasmatui.report.problems import list_problems
 from plasmatui.ui.dialogs.running import RetryDialog
-from plasmatui.ui.lines import wrapped
-from plasmatui.ui.nodes.problem_rows import problem_rows
-from plasmatui.ui.nodes.remedies import step_for
-from plasmatui.ui.nodes.status_lines import status_lines
-from plasmatui.ui.nodes.summary import problem_lines as problem_lines_of_box
+from plasmatui.ui.lines import wrap_line
+from plasmatui.ui.nodes.problem_rows import problem_box_rows
+from plasmatui.ui.nodes.remedies import next_step_for_selection
+from plasmatui.ui.nodes.status_lines import status_tab_lines
+from plasmatui.ui.nodes.summary import problem_box_lines as problem_lines_of_box
 from tests.support.states import FAILED_IAM, LOST_MAINS, finding, node
 from tests.support.states import STOPPED as STOPPED_ON_DISK
 from tests.ui.fake import NOW
@@ -76,7 +76,7 @@ async def test_box_list_key_command_and_alert_have_the_same_facts_in_the_same_or
         assert visited == ["node08", "node05", "node02", "node08"]
         await ui.press("exclamation_mark")
         assert squeezed(ui.dialog.pane.text)[2] == "△ node02 12m backup.service failed F how to fix it"
-        situation = ui.context.situation
+        situation = ui.context.next_step_advisor
 
     print_problems(situation, situation.state_by_node)
     printed = capfd.readouterr().err
@@ -107,7 +107,7 @@ async def test_a_narrow_box_cuts_the_fact_and_keeps_the_step(cockpit):
     async with cockpit(three_faults(), (100, 30), grid=True) as ui:
         await ui.settle(lambda: ui.context.problems)
         for row, step in zip(
-            problem_rows(ui.context, ui.context.problems, 28), ("power on", "help", "help"), strict=True
+            problem_box_rows(ui.context, ui.context.problems, 28), ("power on", "help", "help"), strict=True
         ):
             assert row.plain.endswith(f"F {step}")
             assert len(row.plain) == 28
@@ -126,7 +126,7 @@ async def test_nodes_share_an_entry_only_with_the_same_cause_and_step(cockpit):
             "⊘ node[08-09] AC lost since 22:10 ! then F power on",
             "⊘ node10 AC lost since 22:10 F check and power on",
         ]
-        assert step_for(ui.context, ("node07", "node08", "node09")).nodes == ("node08", "node09")
+        assert next_step_for_selection(ui.context, ("node07", "node08", "node09")).nodes == ("node08", "node09")
         await ui.press("exclamation_mark", "down", "F")
         await ui.settle(lambda: ui.act)
         assert ui.dialog.targets == ("node08", "node09")
@@ -145,7 +145,7 @@ async def test_pane_dialog_command_and_alert_show_fact_evidence_and_step_once(co
         await ui.press("F")
         await ui.settle(lambda: ui.act and "Thermal Trip" in ui.dialog.body.text)
         texts.append(to_plain_text(ui.context.fault))
-        situation = ui.context.situation
+        situation = ui.context.next_step_advisor
     print_problems(situation, ["node08"])
     texts.append(capfd.readouterr().err)
     texts.append("\n".join(problem_lines({AlertSubject("node08", "power-lost"): judge(state).worst}, NOW, situation)))
@@ -198,8 +198,8 @@ async def test_details_wrap_only_into_lines_that_are_free(cockpit):
         assert "more" not in to_plain_text(problem_lines_of_box(ui.context, 50, 3))
 
         def status(height):
-            lines = status_lines(ui.context, "node01", (), (60, height), False)
-            return " ".join(to_plain_text(piece for line in lines for piece in wrapped(line, 59)).split())
+            lines = status_tab_lines(ui.context, "node01", (), (60, height), False)
+            return " ".join(to_plain_text(piece for line in lines for piece in wrap_line(line, 59)).split())
 
         assert (long in status(40), long in status(8)) == (True, False)
 

@@ -85,11 +85,11 @@ async def test_tab_walks_through_the_sections_and_the_events(cockpit) -> None:
         view = ui.main.view
         seen = []
         for _ in range(6):
-            seen.append("events" if view._in_events else view.sections.cursor.split()[0])
+            seen.append("events" if view._events_have_focus else view.sections.cursor.split()[0])
             await ui.press("tab")
         assert seen == ["service", "image", "file", "client", "events", "service"]
         await ui.press("shift+tab", "shift+tab")
-        assert view._in_events
+        assert view._events_have_focus
         assert view.pane.has_focus
 
 

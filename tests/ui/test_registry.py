@@ -14,9 +14,15 @@ from plasmatui.paths import config_dir
 from plasmatui.ui.boot.view import BootView
 from plasmatui.ui.checks.view import ChecksView
 from plasmatui.ui.commands import actions
-from plasmatui.ui.commands.action import SCOPES
+from plasmatui.ui.commands.action import TITLE_BY_SCOPE
 from plasmatui.ui.commands.actions import ACTIONS, BY_ID
-from plasmatui.ui.commands.keymap import check, key_named, keymap_path, load_keymap, typed
+from plasmatui.ui.commands.keymap import (
+    check_key_assignment,
+    keymap_path,
+    load_keymap,
+    normalise_key_press,
+    parse_key_name,
+)
 from plasmatui.ui.commands.node_actions import NodeActions
 from plasmatui.ui.console.view import ConsolesView
 from plasmatui.ui.dialogs.base import Dialog
@@ -56,11 +62,11 @@ def write(text: str) -> Path:
 
 def test_ids_are_unique_and_scopes_known() -> None:
     assert len(BY_ID) == len(ACTIONS)
-    assert {action.scope for action in ACTIONS} <= set(SCOPES)
+    assert {action.scope for action in ACTIONS} <= set(TITLE_BY_SCOPE)
 
 
 def test_default_keys_keep_the_rules() -> None:
-    assert check(keys()) == []
+    assert check_key_assignment(keys()) == []
 
 
 def test_every_acting_action_has_a_dialog_that_exists() -> None:
@@ -70,8 +76,8 @@ def test_every_acting_action_has_a_dialog_that_exists() -> None:
             if inspect.isclass(thing) and issubclass(thing, Dialog):
                 dialogs.add(name)
     for action in ACTIONS:
-        assert not action.acts or action.dialog in dialogs, action.id
-        assert action.acts or not action.dialog, action.id
+        assert not action.changes_machine or action.dialog in dialogs, action.id
+        assert action.changes_machine or not action.dialog, action.id
 
 
 def test_every_call_is_a_method_of_its_scope() -> None:
@@ -84,14 +90,14 @@ def test_every_call_is_a_method_of_its_scope() -> None:
 
 def test_two_ids_for_one_key_are_named() -> None:
     changed = keys() | {"nodes.wide": ("x",)}
-    (fault,) = check(changed)
+    (fault,) = check_key_assignment(changed)
     assert fault.text == "'x' is claimed by both nodes.problems and nodes.wide"
-    assert fault.ids == ("nodes.problems", "nodes.wide")
+    assert fault.affected_action_ids == ("nodes.problems", "nodes.wide")
 
 
 @pytest.mark.parametrize(("action_id", "key"), [("nodes.power", "z"), ("nodes.wide", "Z"), ("nodes.power", "enter")])
 def test_capitals_act_and_nothing_else_does(action_id: str, key: str) -> None:
-    problems = check(keys() | {action_id: (key,)})
+    problems = check_key_assignment(keys() | {action_id: (key,)})
     assert any(action_id in problem.text and "upper-case" in problem.text for problem in problems)
 
 
@@ -99,11 +105,11 @@ def test_keymap_overrides_by_id() -> None:
     write('nodes.wide: z\nnodes.power: Z\nnodes.pane: null\nglobal.help: "? h"\nglobal.freeze: =\n')
     keymap, problems = load_keymap()
     assert problems == []
-    assert keymap.find("nodes", "z") is BY_ID["nodes.wide"]
-    assert keymap.find("nodes", "w") is None
-    assert keymap.find("nodes", "Z") is BY_ID["nodes.power"]
-    assert keymap.find("nodes", "p") is None
-    assert keymap.find("global", "h") is BY_ID["global.help"]
+    assert keymap.find_action("nodes", "z") is BY_ID["nodes.wide"]
+    assert keymap.find_action("nodes", "w") is None
+    assert keymap.find_action("nodes", "Z") is BY_ID["nodes.power"]
+    assert keymap.find_action("nodes", "p") is None
+    assert keymap.find_action("global", "h") is BY_ID["global.help"]
 
 
 @pytest.mark.parametrize(
@@ -122,11 +128,11 @@ def test_keymap_overrides_by_id() -> None:
 def test_a_bad_line_changes_nothing_and_says_why_and_the_others_hold(text: str, words: list[str]) -> None:
     write(f"{text}\nnodes.pane: z\n" if text[0] not in "-a" else text)
     keymap, problems = load_keymap()
-    assert text[0] in "-a" or keymap.find("nodes", "z") is BY_ID["nodes.pane"]
+    assert text[0] in "-a" or keymap.find_action("nodes", "z") is BY_ID["nodes.pane"]
     assert problems
     for word in words:
         assert any(word in problem for problem in problems)
-    assert keymap.find("nodes", "w") is BY_ID["nodes.wide"]
+    assert keymap.find_action("nodes", "w") is BY_ID["nodes.wide"]
 
 
 def test_two_keys_can_be_exchanged() -> None:
@@ -134,7 +140,7 @@ def test_two_keys_can_be_exchanged() -> None:
     write(f"{first.id}: {second.keys[0]}\n{second.id}: {first.keys[0]}\n")
     keymap, problems = load_keymap()
     assert problems == []
-    assert keymap.find("nodes", second.keys[0]) is first
+    assert keymap.find_action("nodes", second.keys[0]) is first
 
 
 def test_a_former_name_of_an_action_is_known_for_ever(monkeypatch: pytest.MonkeyPatch) -> None:
@@ -142,7 +148,7 @@ def test_a_former_name_of_an_action_is_known_for_ever(monkeypatch: pytest.Monkey
     write("nodes.broad: z\n")
     keymap, problems = load_keymap()
     assert problems == []
-    assert keymap.find("nodes", "z") is BY_ID["nodes.wide"]
+    assert keymap.find_action("nodes", "z") is BY_ID["nodes.wide"]
 
 
 def test_former_names_are_free_and_lead_somewhere() -> None:
@@ -159,25 +165,25 @@ def test_former_names_are_free_and_lead_somewhere() -> None:
     ],
 )  # fmt: skip
 def test_keys_as_people_write_them(written: str, key: str) -> None:
-    assert key_named(written) == key
+    assert parse_key_name(written) == key
 
 
 def test_every_key_of_the_registry_is_written_as_a_key() -> None:
-    assert [key for action in ACTIONS for key in action.keys if key_named(key) != key] == []
+    assert [key for action in ACTIONS for key in action.keys if parse_key_name(key) != key] == []
 
 
 def test_a_keymap_may_be_called_yml() -> None:
     write("nodes.wide: z\n")
     keymap_path().rename(keymap_path().with_suffix(".yml"))
-    assert load_keymap()[0].find("nodes", "z") is BY_ID["nodes.wide"]
+    assert load_keymap()[0].find_action("nodes", "z") is BY_ID["nodes.wide"]
 
 
 def test_keys_as_people_type_them() -> None:
-    assert typed("question_mark", "?") == "?"
-    assert typed("P", "P") == "P"
-    assert typed("escape", None) == "esc"
-    assert typed("ctrl+backslash", None) == "ctrl+\\"
-    assert typed("space", " ") == "space"
+    assert normalise_key_press("question_mark", "?") == "?"
+    assert normalise_key_press("P", "P") == "P"
+    assert normalise_key_press("escape", None) == "esc"
+    assert normalise_key_press("ctrl+backslash", None) == "ctrl+\\"
+    assert normalise_key_press("space", " ") == "space"
 
 
 def test_the_documented_keys_are_current() -> None:
@@ -193,9 +199,13 @@ def test_a_keymap_from_before_keeps_its_keys(tmp_path: Path) -> None:
     path.write_text("nodes.wide: s\nconsoles.save: s\nconsoles.layout: ctrl+s\n")
     keymap, problems = load_keymap(path)
     assert problems == []
-    assert [keymap.first(name) for name in ("nodes.wide", "consoles.save", "consoles.layout")] == ["s", "s", "ctrl+s"]
-    assert keymap.keys("nodes.shell") == keymap.keys("consoles.shell") == ()
-    assert keymap.keys("node.shell") == ("s",)
+    assert [keymap.first_key_of(name) for name in ("nodes.wide", "consoles.save", "consoles.layout")] == [
+        "s",
+        "s",
+        "ctrl+s",
+    ]
+    assert keymap.keys_of("nodes.shell") == keymap.keys_of("consoles.shell") == ()
+    assert keymap.keys_of("node.shell") == ("s",)
 
 
 def test_users_key_wins_over_every_default(tmp_path: Path) -> None:
@@ -204,19 +214,21 @@ def test_users_key_wins_over_every_default(tmp_path: Path) -> None:
     for scope in ("nodes", "node", "consoles", "logs", "operations", "health", "boot", "global"):
         own = [action for action in ACTIONS if action.scope == scope and action.call]
         for loser in own:
-            winner = next((each for each in own if each.acts == loser.acts and each is not loser), None)
+            winner = next(
+                (each for each in own if each.changes_machine == loser.changes_machine and each is not loser), None
+            )
             if loser.keys and winner is not None:
                 path.write_text(f"{winner.id}: '{loser.keys[0]}'\n")
                 keymap, problems = load_keymap(path)
                 assert problems == []
-                assert keymap.find(scope, loser.keys[0]) is winner
+                assert keymap.find_action(scope, loser.keys[0]) is winner
 
 
 def test_users_global_key_is_not_hidden_by_a_default_of_a_view() -> None:
     write("global.freeze: n\n")
     keymap, _ = load_keymap()
-    assert keymap.find("nodes", "n") is None
-    assert keymap.find("global", "n") is BY_ID["global.freeze"]
+    assert keymap.find_action("nodes", "n") is None
+    assert keymap.find_action("global", "n") is BY_ID["global.freeze"]
 
 
 def test_a_key_that_terminals_send_as_another_one_is_named(tmp_path):

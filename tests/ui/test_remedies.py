@@ -27,7 +27,7 @@ from plasmatui.model.words import BmcStatus, Health, Lifecycle, OperationState, 
 from plasmatui.operations.runner.hazard_check import with_hazard_notes
 from plasmatui.report.operation_next_steps import command_step
 from plasmatui.ui.dialogs.waiting import WaitingDialog
-from plasmatui.ui.nodes.remedies import RESCUE, label_of, offered, step_for
+from plasmatui.ui.nodes.remedies import RESCUE, command_after_manual_step, next_step_for_selection, step_label
 from plasmatui.ui.screens.docs import DocsScreen
 from tests.support.states import LOST_MAINS
 from tests.ui.fake import NOW, FakeWorld
@@ -40,7 +40,7 @@ STOPPED = StageState(Stage.HTTP_KERNEL, NOW - 9, state="failed", outcome="stoppe
 
 
 def way_out(context, node):
-    return label_of(step_for(context, (node,)), (node,))
+    return step_label(next_step_for_selection(context, (node,)), (node,))
 
 
 def test_command_of_each_cause_is_read_back_as_its_order_for_a_node_of_any_name() -> None:
@@ -82,7 +82,7 @@ async def test_the_key_runs_the_command_that_a_remedy_names(cockpit) -> None:
         signs = LifeSigns(is_locked_up=True)
         ui.world.change("node01", findings=(finding,), holds_system=True, power=PowerState(Power.ON), signs=signs)
         await ui.settle(lambda: "F recover" in ui.text())
-        assert "plasmatui" not in ui.main.view.detail.pane.text
+        assert "plasmatui" not in ui.main.view.detail_pane.pane.unwrapped_text
         await ui.press("F")
         await ui.settle(lambda: ui.world.of(wire.PlanOrder))
 
@@ -94,8 +94,8 @@ async def test_step_by_hand_shows_its_doubt_and_offers_its_command_for_all_nodes
         world.states[name] = replace(world.states[name], findings=(found("power-lost"),), **off)
     async with cockpit(world, (120, 40), grid=True) as ui:
         await ui.press("exclamation_mark", "F")
-        await ui.settle(lambda: ui.act and "does not say why" in " ".join(ui.dialog.body.text.split()))
-        assert (ui.dialog.order(), ui.dialog.targets) == (PowerOrder(PowerAction.ON), ("node01", "node02"))
+        await ui.settle(lambda: ui.act and "does not say why" in " ".join(ui.dialog.body.unwrapped_text.split()))
+        assert (ui.dialog.selected_order(), ui.dialog.targets) == (PowerOrder(PowerAction.ON), ("node01", "node02"))
         await ui.press("question_mark")
         await ui.settle(lambda: isinstance(ui.app.screen, DocsScreen))
         await ui.press("escape")
@@ -117,14 +117,14 @@ async def test_dialog_names_the_heat_once_and_still_warns_of_a_new_reason(cockpi
     world.planner = AsyncMock(**{"plan.return_value": plan})
     async with cockpit(world, (160, 40), grid=True) as ui:
         await ui.press("F")
-        await ui.settle(lambda: ui.act and "Power on node01" in ui.dialog.body.text)
-        assert ui.dialog.body.text.count("overheated") == 1
-        assert ("lid is open" in ui.dialog.body.text) is is_lid_opened
+        await ui.settle(lambda: ui.act and "Power on node01" in ui.dialog.body.unwrapped_text)
+        assert ui.dialog.body.unwrapped_text.count("overheated") == 1
+        assert ("lid is open" in ui.dialog.body.unwrapped_text) is is_lid_opened
 
 
 def test_offered_command_has_no_override_that_one_key_would_confirm() -> None:
     then = replace(command_step(RecoverOrder(), "n1"), options=("--override-quorum", "lab"))
-    assert offered(ByHand("", RESCUE, ("n1",), then=then)).line == "recover n1"
+    assert command_after_manual_step(ByHand("", RESCUE, ("n1",), then=then)).line == "recover n1"
 
 
 async def test_a_y_for_a_dialog_that_was_refused_copies_nothing(cockpit) -> None:
@@ -171,7 +171,7 @@ async def test_every_fault_has_a_remedy_and_none_is_a_wipe(cockpit):
                 states["node01"] = replace(states["node01"], findings=(found(kind.id),), holds_system=holds_system)
                 lifecycle = Lifecycle.DRAINED if kind.id == "drain-ended" else Lifecycle.ACTIVE
                 states["node01"] = replace(states["node01"], lifecycle=lifecycle)
-                step = step_for(ui.context, ("node01",))
+                step = next_step_for_selection(ui.context, ("node01",))
                 assert step is not None, kind.id
                 assert getattr(step, "name", "") not in wipes, kind.id
 
@@ -208,7 +208,7 @@ async def test_a_lost_majority_is_one_problem_whose_key_switches_the_voter_on(co
         ]
         await ui.press("right", "right")
         await ui.settle(lambda: "node03  status" in ui.text())
-        assert [" ".join(line.split()) for line in ui.main.view.detail.pane.text.splitlines()[:5]] == [
+        assert [" ".join(line.split()) for line in ui.main.view.detail_pane.pane.unwrapped_text.splitlines()[:5]] == [
             "✗ quorum lost etcd",
             "node01 down",
             "node02 AC lost",
@@ -218,7 +218,7 @@ async def test_a_lost_majority_is_one_problem_whose_key_switches_the_voter_on(co
         for keys in (("F",), ("end", "exclamation_mark", "F")):
             await ui.press(*keys)
             await ui.settle(lambda: ui.act)
-            assert (ui.dialog.order(), ui.dialog.targets) == (PowerOrder(PowerAction.ON), ("node02",))
+            assert (ui.dialog.selected_order(), ui.dialog.targets) == (PowerOrder(PowerAction.ON), ("node02",))
             await ui.press("escape")
 
 
@@ -230,8 +230,8 @@ async def test_lagging_voter_has_one_step(cockpit):
     findings = (found("quorum-at-risk"), replace(lag, severity=Severity.WARNING))
     world.states["node01"] = replace(world.states["node01"], findings=findings)
     async with cockpit(world, (160, 48), grid=True) as ui:
-        await ui.settle(lambda: "it lags" in ui.main.view.detail.pane.text)
-        assert ui.main.view.detail.pane.text.count("Check ") == 1
+        await ui.settle(lambda: "it lags" in ui.main.view.detail_pane.pane.unwrapped_text)
+        assert ui.main.view.detail_pane.pane.unwrapped_text.count("Check ") == 1
 
 
 async def test_a_node_that_was_rolled_back_is_not_told_to_go_back_again(cockpit):

@@ -13,7 +13,7 @@ from plasmatui.model.words import BmcStatus, Health, Lifecycle, Power, PowerActi
 from plasmatui.paths import state_root
 from plasmatui.ui.commands.actions import ACTIONS
 from plasmatui.ui.commands.command_line import CommandLine
-from plasmatui.ui.commands.orders import Orders
+from plasmatui.ui.commands.orders import OperationDialogOpener
 from tests.ui.clusters import cluster
 from tests.ui.fake import NOW, rack
 from tests.ui.pipelines import UPDATE, in_waves, operation
@@ -28,7 +28,7 @@ VIEWS = {"1": "nodes", "2": "consoles", "3": "logs", "4": "operations", "5": "he
 def given(monkeypatch):
     """The nodes of each dialog that a key or a command would open."""
     targets = []
-    monkeypatch.setattr(Orders, "give", lambda _, act, nodes, order=None: targets.append(nodes))
+    monkeypatch.setattr(OperationDialogOpener, "open_dialog", lambda _, act, nodes, order=None: targets.append(nodes))
     return targets
 
 
@@ -48,7 +48,7 @@ async def test_every_key_and_command_of_every_view_acts_on_the_selection(cockpit
         selection = marked or ("node07",)
         for key, scope in VIEWS.items():
             await ui.press("1", key)
-            assert scope == ui.main.view.SCOPE
+            assert scope == ui.main.view.KEY_SCOPE
             for action in ACTIONS:
                 if action.scope == scope and action.call.startswith("act("):
                     await ui.main.run(action)
@@ -137,7 +137,7 @@ async def test_the_filter_finds_the_words_that_the_screen_shows(cockpit):
     async with cockpit(world, grid=True) as ui:
         for text, names in expected.items():
             ui.main.view.set_filter(text)
-            assert ui.main.view.grid.order == names, text
+            assert ui.main.view.grid.displayed_keys == names, text
 
 
 async def test_y_copies_the_shown_address_and_a_problem_for_a_ticket(cockpit):
@@ -195,14 +195,14 @@ async def test_no_event_of_the_engine_changes_the_selection(cockpit, text, keys)
         if text:
             view.set_filter(text)
             await ui.settle()
-        selected, cursor = set(ui.context.targets()), ui.context.current
+        selected, cursor = set(ui.context.selected_nodes()), ui.context.current
         for _ in range(10):
             draw_event(chance, world, tuple(sorted({*selected, cursor} - {""})))
             await ui.settle(lambda: ui.context.store.link.online)
-            view.catch_up()
+            view.update_now()
             await ui.settle()
-            assert (set(ui.context.targets()), ui.context.current) == (selected, cursor)
-            if view.SCOPE in ("nodes", "health") and cursor:
+            assert (set(ui.context.selected_nodes()), ui.context.current) == (selected, cursor)
+            if view.KEY_SCOPE in ("nodes", "health") and cursor:
                 assert view.grid.cursor_key == cursor
 
 
@@ -213,9 +213,9 @@ async def test_a_node_that_has_left_the_filter_is_listed_until_the_cursor_leaves
         ui.world.change("node01", lifecycle=Lifecycle.DRAINED)
         await ui.settle(lambda: "/healthy  +1 selected" in ui.text())
         await ui.press("right")
-        assert (ui.context.targets(), "node01" in view.grid.order) == (("node02",), False)
+        assert (ui.context.selected_nodes(), "node01" in view.grid.displayed_keys) == (("node02",), False)
         view.set_filter("node05")
-        assert view.grid.order == ["node05"], "the user's own filter may hide the cursor's node"
+        assert view.grid.displayed_keys == ["node05"], "the user's own filter may hide the cursor's node"
 
 
 async def test_no_other_node_takes_the_place_of_one_that_has_left_the_inventory(cockpit):
@@ -223,9 +223,9 @@ async def test_no_other_node_takes_the_place_of_one_that_has_left_the_inventory(
         await ui.press("right", "right")
         ui.world.push(nodes=tuple(node for node in rack() if node.name != "node03"))
         await ui.settle(lambda: "node03" not in ui.text())
-        assert ui.context.targets() == ()
+        assert ui.context.selected_nodes() == ()
         await ui.press("down")
-        assert ui.context.targets() == ("node04",)
+        assert ui.context.selected_nodes() == ("node04",)
 
 
 async def test_f_retries_only_the_selected_node_of_a_failed_power_command(rack_cockpit):
@@ -245,8 +245,8 @@ async def test_a_step_for_another_node_than_the_selected_one_says_so_first(cockp
     async with cockpit(without_majority(), grid=True) as ui:
         await ui.press("right", "right", "F")
         await ui.settle(lambda: ui.act)
-        assert ui.dialog.body.text.startswith("This step acts on node02, which you have not selected.")
+        assert ui.dialog.body.unwrapped_text.startswith("This step acts on node02, which you have not selected.")
         await ui.press("escape")
-        ui.main.do("power on node02")
+        ui.main.run_command_line("power on node02")
         await ui.settle(lambda: ui.act)
         assert "not selected" not in ui.text(), "the user has named it"

@@ -30,12 +30,12 @@ def ran(monkeypatch: pytest.MonkeyPatch) -> list[tuple[str, ...]]:
         if len(started) > 1:
             return 0
         say(argv[2])
-        return shell.LOST
+        return shell.SSH_CONNECTION_ERROR_STATUS
 
     monkeypatch.setattr(shell, "run_in_terminal", run)
-    monkeypatch.setattr(key_pause, "PAUSE", 0.05)
-    monkeypatch.setattr(shell, "PAUSE", 0.05)
-    monkeypatch.setattr(typing_stopped, "BEFORE", 0.0)
+    monkeypatch.setattr(key_pause, "TYPING_PAUSE_SECONDS", 0.05)
+    monkeypatch.setattr(shell, "TYPING_PAUSE_SECONDS", 0.05)
+    monkeypatch.setattr(typing_stopped, "MIN_PAUSE_BEFORE_KEY_SECONDS", 0.0)
     return started
 
 
@@ -54,17 +54,17 @@ async def test_a_lost_connection_is_told_and_can_be_made_again(cockpit, ran) -> 
         await ui.press("P", "y")  # the rest of a line that was typed in the shell
         assert not ui.world.of(wire.PlanOrder)
         await ui.press("i")
-        await ui.settle(lambda: len(ran) == 2 and ui.app.grab is None)
+        await ui.settle(lambda: len(ran) == 2 and ui.app.input_interceptor is None)
         assert "No shell" not in ui.text()
 
 
 async def test_a_word_opens_no_shell(cockpit, ran, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(key_pause, "PAUSE", 0.4)
+    monkeypatch.setattr(key_pause, "TYPING_PAUSE_SECONDS", 0.4)
     async with cockpit(world()) as ui:
         await ui.type("ssh")
         await ui.settle(lambda: ui.toasts())
         assert "No shell was opened" in ui.toasts()[0]
-        assert ui.app.grab is None
+        assert ui.app.input_interceptor is None
         assert not ui.world.of(wire.AskShell)
         assert not ran
 
@@ -79,7 +79,7 @@ async def test_the_word_and_the_copy(cockpit, ran, monkeypatch: pytest.MonkeyPat
         await ui.settle(lambda: ran)
         assert ui.world.of(wire.AskShell) == [wire.AskShell("node02")]
         await ui.press("escape")
-        await ui.settle(lambda: ui.app.grab is None)
+        await ui.settle(lambda: ui.app.input_interceptor is None)
         await ui.press("y", "up", "enter")
         await ui.settle(lambda: copied)
         assert copied == ["ssh -p 2222 root@10.0.0.1"]
@@ -94,7 +94,7 @@ async def test_who_may_not(cockpit, ran, options) -> None:
         await ui.press("s")
         await ui.settle(lambda: ui.toasts())
         assert not ran
-        assert ui.app.grab is None
+        assert ui.app.input_interceptor is None
 
 
 async def test_marked_nodes_are_offered_before_the_unmarked_one_under_the_cursor(cockpit, ran):

@@ -5,7 +5,7 @@ import pytest
 from plasmatui.client import EngineError
 from plasmatui.model import wire
 from plasmatui.model.judgement import judge
-from plasmatui.ui.dialogs.base import GUARD
+from plasmatui.ui.dialogs.base import CONFIRM_KEY_DELAY
 
 
 async def test_a_dead_disk_is_silenced_after_a_question_and_watched_again(rack_cockpit):
@@ -21,7 +21,7 @@ async def test_a_dead_disk_is_silenced_after_a_question_and_watched_again(rack_c
             await ui.settle(lambda: "Known faults of node01" in ui.text())
             await ui.press("3")  # both the disk and its mirror
             await ui.settle(lambda: question in ui.text())
-            await ui.pilot.pause(GUARD)
+            await ui.pilot.pause(CONFIRM_KEY_DELAY)
             await ui.press(key)
 
         await ui.context.link.ask(wire.LookSystems(("node01",)))

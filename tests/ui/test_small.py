@@ -12,7 +12,7 @@ from plasmatui.model.words import Lifecycle
 from plasmatui.paths import state_root
 from plasmatui.ui import themes
 from plasmatui.ui.dialogs.menu import MenuDialog, MenuItem
-from plasmatui.ui.terminal.toasts import too_many
+from plasmatui.ui.terminal.toasts import toasts_to_evict
 from tests.ui.fake import FakeWorld
 
 
@@ -43,7 +43,7 @@ async def test_the_finder_explains_the_selected_action(cockpit) -> None:
 async def test_the_letter_of_an_unavailable_entry_says_why(cockpit) -> None:
     async with cockpit(size=(80, 24)) as ui:
         why = "Only an administrator may do this, and you look at the rack as a viewer, says its policy"
-        ui.app.push_screen(MenuDialog("Menu", (MenuItem("a", "x" * 30, disabled=why), MenuItem("b", "another"))))
+        ui.app.push_screen(MenuDialog("Menu", (MenuItem("a", "x" * 30, disabled_reason=why), MenuItem("b", "another"))))
         await ui.press("1")
         assert why in " ".join(ui.text().replace("│", " ").split())
 
@@ -99,13 +99,13 @@ async def test_while_writing_the_list_of_keys_is_always_in_sight(cockpit) -> Non
 def test_sixteen_colours_are_few(monkeypatch: pytest.MonkeyPatch, system: str, few: bool) -> None:
     monkeypatch.setattr(themes.constants, "COLOR_SYSTEM", system)
     monkeypatch.setenv("FORCE_COLOR", "1")
-    assert themes.few_colours() == few
+    assert themes.terminal_has_few_colours() == few
 
 
 async def test_few_colours_take_the_theme_that_has_no_others(cockpit, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(themes, "few_colours", lambda: True)
+    monkeypatch.setattr(themes, "terminal_has_few_colours", lambda: True)
     async with cockpit() as ui:
-        assert ui.app.theme == themes.SIXTEEN
+        assert ui.app.theme == themes.ANSI_16_THEME
         assert ui.main.query_one("#grid").get_component_rich_style("nodegrid--cursor").reverse
         assert "yellow" not in ui.app.theme_variables["role-warning"], "the terminal may be white"
         ui.app.set_theme("light")
@@ -118,9 +118,9 @@ def test_toasts_leave_most_of_the_screen_in_sight() -> None:
     shown = Notifications()
     for place, severity in enumerate(("error", "information", "warning", "information")):
         shown.add(Notification(str(place), severity=severity, raised_at=2e9 + place))
-    assert [each.message for each in too_many(shown, 24)] == ["1", "3", "2", "0"]
-    assert [each.message for each in too_many(shown, 40)] == ["1"]
-    assert too_many(shown, 60) == []
+    assert [each.message for each in toasts_to_evict(shown, 24)] == ["1", "3", "2", "0"]
+    assert [each.message for each in toasts_to_evict(shown, 40)] == ["1"]
+    assert toasts_to_evict(shown, 60) == []
 
 
 async def test_a_problem_leads_to_its_log_lines_and_back(cockpit) -> None:
@@ -147,7 +147,7 @@ async def test_logs_are_where_they_were_left(cockpit) -> None:
         world.log(f"line {place}")
     async with cockpit(world) as ui:
         await ui.press("3")
-        await ui.settle(lambda: "line 89" in ui.text() and not ui.main.view._loading, limit=30)
+        await ui.settle(lambda: "line 89" in ui.text() and not ui.main.view._is_loading_lines, limit=30)
         await ui.press("pageup", "pageup")
         here = ui.main.view.pane.current
         await ui.press("1", "3")

@@ -8,7 +8,7 @@ from plasmatui.model.node import BmcState, Finding, Node, NodeLock, NodeState, P
 from plasmatui.model.operation import BootOrder, NodeRecord, OperationRecord, Pace, StepRecord
 from plasmatui.model.step import Phase, PhaseRecord, PhaseState
 from plasmatui.model.words import BmcStatus, Health, Lifecycle, OperationState, Power, Severity, Stage
-from plasmatui.report.conditions import NodeActivity
+from plasmatui.report.conditions import NodeProgress
 from plasmatui.report.glyphs import Glyphs
 from plasmatui.ui.nodes import columns
 
@@ -21,15 +21,15 @@ FIRMWARE = StageState(Stage.FIRMWARE, NOW - 20, usual=10.0, begin=NOW - 22)
 UP = StageState(Stage.INSTALLER_UP, NOW - 10, state="done", outcome="installer-up")
 
 
-def work(state: OperationState, usual: float = 0.0, *later: PhaseRecord, **fields: object) -> NodeActivity:
+def work(state: OperationState, usual: float = 0.0, *later: PhaseRecord, **fields: object) -> NodeProgress:
     step = StepRecord("disko", "", "", NOW - 30, progress="wiping", phase=Phase.WIPE)
     phases = (PhaseRecord(Phase.WIPE, PhaseState.RUNNING, since=NOW - 30, usual=usual), *later)
     node = NodeRecord("n1", state, () if state is OperationState.WAITING else (step,), phases=phases, **fields)  # type: ignore[arg-type]
     record = OperationRecord(7, BootOrder(), "ben", "", NOW - 30, OperationState.RUNNING, (node,), Pace())
-    return NodeActivity(record.number, record.held, node, "install", installs=True)
+    return NodeProgress(record.number, record.held, node, "install", installs=True)
 
 
-def told(state: NodeState, doing: NodeActivity | None = None) -> tuple[str, str, str]:
+def told(state: NodeState, doing: NodeProgress | None = None) -> tuple[str, str, str]:
     row = columns.row_cells(columns.COLUMNS, Node("n1"), state, Glyphs(), NOW, doing)
     return row["state"].text, " ".join(row["detail"].text.split()), row["time"].text
 
@@ -77,7 +77,7 @@ def test_a_node_by_itself(state: NodeState, words: tuple[str, str, str]) -> None
         (work(OperationState.HELD, question="n1: Wipe?", answers=("wipe",)), ("▲ needs an answer", "Wipe?", "")),
     ],
 )
-def test_a_node_that_an_operation_works_on(doing: NodeActivity, words: tuple[str, str, str]) -> None:
+def test_a_node_that_an_operation_works_on(doing: NodeProgress, words: tuple[str, str, str]) -> None:
     assert told(NodeState("n1", ON, lifecycle=Lifecycle.ACTIVE, health=Health.OK), doing) == words
 
 

@@ -123,8 +123,8 @@ async def test_node_has_one_explanation(aftermath, cockpit, monkeypatch, operati
     async with cockpit(aftermath.world, (160, 48), grid=True) as ui:
         ui.world.push(failed=aftermath.failed, operations=tuple(ui.world.operations.values()))
         await ui.press("end")
-        await ui.settle(lambda: f"{operation} #1 failed" in ui.main.view.detail.pane.text.lower())
-        pane = " ".join(ui.main.view.detail.pane.text.split())
+        await ui.settle(lambda: f"{operation} #1 failed" in ui.main.view.detail_pane.pane.unwrapped_text.lower())
+        pane = " ".join(ui.main.view.detail_pane.pane.unwrapped_text.split())
         entries = [each for each in ui.context.problems if aftermath.node in each.nodes]
 
     assert aftermath.error == error

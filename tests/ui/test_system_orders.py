@@ -28,7 +28,7 @@ from plasmatui.model.operation import (
 from plasmatui.model.orders.own import OwnOrder
 from plasmatui.model.words import OperationState, RebootRule
 from plasmatui.ui.dialogs.generations import GenerationsDialog
-from plasmatui.ui.dialogs.running import ChangedDialog, RetryDialog
+from plasmatui.ui.dialogs.running import PlanChangedDialog, RetryDialog
 
 KEYS = [
     ("B i", BootOrder()),
@@ -99,20 +99,20 @@ async def test_pace_per_rack_is_offered_where_nodes_share_one(cockpit) -> None:
 
 async def test_what_has_no_usual_value_is_asked_for(cockpit) -> None:
     async with cockpit() as ui:
-        ui.main.orders.give("restore", ("node01",))
+        ui.main.orders.open_dialog("restore", ("node01",))
         await ui.settle(lambda: ui.act == "restore")
         assert not ui.world.of(wire.PlanOrder), "nothing is restored before it is said what is lost"
         await ui.press("c")
         assert asked(ui).order == RecoverClusterOrder()
         await ui.press("escape")
 
-        ui.main.orders.give("backup", ("node01",))
+        ui.main.orders.open_dialog("backup", ("node01",))
         await ui.settle(lambda: ui.act == "backup")
         await ui.press("r", "k")
         assert asked(ui).order == BackupOrder(live=True, secrets=True)
         await ui.press("escape")
 
-        ui.main.orders.give("own", ("node01", "node02"))
+        ui.main.orders.open_dialog("own", ("node01", "node02"))
         await ui.settle(lambda: ui.main.prompt.is_open)
         await ui.type("sync")
         await ui.press("enter")
@@ -154,7 +154,7 @@ async def test_a_wipe_shows_the_disks_and_wants_the_plans_phrase_typed(rack_cock
         plan = ui.dialog.plan
         for words in ("Erases", 'type "wipe 2" and press enter', "esc: cancel"):
             assert words in ui.text(), "all of the question fits the screen"
-        assert plan.nodes[1].disks[0].name.rpartition("/")[2] in ui.dialog.body.text
+        assert plan.nodes[1].disks[0].name.rpartition("/")[2] in ui.dialog.body.unwrapped_text
         await ui.plan("shift+tab", "a")
         assert asked(ui).choice.parallel == 1, "the letters of options work outside of the field"
         await ui.press("tab", "y", "enter")
@@ -203,7 +203,7 @@ async def test_a_retry_wants_the_phrase_until_the_disks_are_wiped(rack_cockpit) 
         await ui.settle(lambda: number in ui.context.store.operations, 60)
         await ui.settle(lambda: ui.context.store.operations[number].state is OperationState.FAILED, 300)
         await rack.clear_faults("node01")
-        await ui.settle(lambda: not ui.context.situation.awaits_planner())
+        await ui.settle(lambda: not ui.context.next_step_advisor.awaits_planner())
         await ui.plan(*keys)
         assert isinstance(ui.dialog, RetryDialog)
 
@@ -256,7 +256,7 @@ async def test_a_plan_that_changed_before_its_start_is_shown_and_confirmed_again
         path = ui.world.rack.inventory_path
         path.write_text(path.read_text().replace("rack: r1", "rack: r9").replace("52:54:", "52:56:"))
         await ui.press("y")
-        await ui.settle(lambda: isinstance(ui.dialog, ChangedDialog))
+        await ui.settle(lambda: isinstance(ui.dialog, PlanChangedDialog))
         assert "Changed" in ui.text()
         assert not ui.world.operations
         await ui.plan()

@@ -9,8 +9,8 @@ import pytest
 from plasmatui.engine.boots import log_sources
 from plasmatui.inventory.inventory import LogSource
 from plasmatui.model.boot import LogFilter, LogLine, SourceState
-from plasmatui.ui.logs.events import EventLine, EventReader
-from plasmatui.ui.logs.text import Look, line_parts
+from plasmatui.ui.logs.events import EventReader, ParsedLogLine
+from plasmatui.ui.logs.text import LogDisplayOptions, line_parts
 from tests.ui.fake import NOW, FakeWorld
 
 LOGS = Path(__file__).parents[1] / "data" / "logs"
@@ -36,9 +36,9 @@ def read(name: str, kind: str, format_: str, *more: str) -> list[LogLine]:
     ],
 )
 def test_recorded_lines_are_readable_in_38_columns(name: str, kind: str, format_: str, full: str, brief: str) -> None:
-    events = [line for line in read(name, kind, format_) if isinstance(line, EventLine)]
+    events = [line for line in read(name, kind, format_) if isinstance(line, ParsedLogLine)]
     event = next(line for line in events if line.texts[0].startswith(full))
-    look = Look(millis=False, kind=False, narrow=True, width=38)
+    look = LogDisplayOptions(shows_millis=False, shows_kind=False, is_narrow=True, column_width=38)
     assert (
         brief in "".join(text for text, _ in line_parts(event, look, ""))[:37]
         or full in "".join(text for text, _ in line_parts(event, look, ""))[:37]
@@ -49,7 +49,7 @@ def test_recorded_lines_are_readable_in_38_columns(name: str, kind: str, format_
 @pytest.mark.parametrize(("name", "format_"), [("kea-2.6-uefi", "kea"), ("dnsmasq-uefi-http", "dnsmasq")])
 def test_an_event_is_one_line_and_unknown_lines_stay(name: str, format_: str) -> None:
     lines = read(name, "dhcp", format_, "something that no parser knows", "HOOK_X tid=0xabcdef: another transaction")
-    others = [line.text for line in lines if not isinstance(line, EventLine)]
+    others = [line.text for line in lines if not isinstance(line, ParsedLogLine)]
     assert not [text for text in others if "QUERY_LABEL" in text or "sent size" in text]
     assert others[-2:] == ["something that no parser knows", "HOOK_X tid=0xabcdef: another transaction"]
 
@@ -84,12 +84,12 @@ def test_a_log_that_feeds_two_tails_shows_each_line_once(
     both = shown("dhcp", "tftp")
     assert len({line.seq for line in both}) == len(both)
     assert len(both) == len(texts) or not raw
-    words = {(line.kind, line.texts[0].split()[0]) for line in both if isinstance(line, EventLine)}
+    words = {(line.kind, line.texts[0].split()[0]) for line in both if isinstance(line, ParsedLogLine)}
     assert {kind for kind, word in words if word == "ACK"} == {"dhcp"}
     assert {kind for kind, word in words if word in ("get", "sent")} == {"tftp"}
     alone = shown("tftp")
     assert alone[-1].text == "not understood"
-    assert not [line for line in alone if isinstance(line, EventLine) and line.texts[0].startswith("ACK")]
+    assert not [line for line in alone if isinstance(line, ParsedLogLine) and line.texts[0].startswith("ACK")]
 
 
 async def test_the_raw_line_is_on_a_key_and_search_finds_both(cockpit) -> None:

@@ -10,7 +10,14 @@ from textual.color import Color
 from plasmatui.inventory.text.plain import read_plain
 from plasmatui.paths import config_dir
 from plasmatui.ui import themes
-from plasmatui.ui.themes import ROLES, ThemeError, load_themes, packaged_dir, read_theme, simple
+from plasmatui.ui.themes import (
+    COLOUR_ROLES,
+    ThemeError,
+    load_themes,
+    packaged_themes_dir,
+    parse_simple_yaml,
+    read_theme,
+)
 from tests.ui.fake import FakeWorld
 
 SHIPPED = {"dark", "light", "high-contrast", "deuteranopia", "ansi-16"}
@@ -29,13 +36,13 @@ def test_shipped_themes_are_complete() -> None:
     assert problems == []
     assert set(found) == SHIPPED
     for file in found.values():
-        assert set(file.roles) == set(ROLES)
+        assert set(file.roles) == set(COLOUR_ROLES)
 
 
 def test_the_simple_reader_agrees_with_the_yaml_parser() -> None:
-    for path in packaged_dir().glob("*.yaml"):
+    for path in packaged_themes_dir().glob("*.yaml"):
         text = path.read_text()
-        assert simple(text) == read_plain(text), path
+        assert parse_simple_yaml(text) == read_plain(text), path
 
 
 @pytest.mark.parametrize(
@@ -57,7 +64,7 @@ def test_the_simple_reader_agrees_with_the_yaml_parser() -> None:
     ],
 )
 def test_the_simple_reader_leaves_the_rest_to_the_yaml_parser(text: str) -> None:
-    assert simple(text) is None
+    assert parse_simple_yaml(text) is None
 
 
 def contrast(one: Color, other: Color) -> float:
@@ -78,7 +85,7 @@ def contrast(one: Color, other: Color) -> float:
 def test_roles_can_be_read(name: str, least: float) -> None:
     file = load_themes()[0][name]
     background = Color.parse(file.theme.background or "")
-    for role in ROLES:
+    for role in COLOUR_ROLES:
         if role != "cursor":
             assert contrast(Color.parse(file.roles[role]), background) >= least, role
     cursor = Color.parse(file.roles["cursor"])
@@ -155,4 +162,4 @@ def test_a_wheel_carries_the_themes(tmp_path: Path, monkeypatch: pytest.MonkeyPa
     package = tmp_path / "plasmatui"
     (package / "themes").mkdir(parents=True)
     monkeypatch.setattr(themes.plasmatui, "__file__", str(package / "__init__.py"))
-    assert packaged_dir() == package / "themes"
+    assert packaged_themes_dir() == package / "themes"

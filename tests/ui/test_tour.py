@@ -102,5 +102,5 @@ async def test_the_tour_leaves_the_cursor_to_a_user_who_has_moved_it(cockpit) ->
             world.change(name, bmc=BmcState(BmcStatus.UP))
         await ui.settle(lambda: len(world.of(wire.StartOrder)) == 2)
         assert ui.context.current == "node02"
-        assert ui.main.tour._choose_worker() not in ("", "node02")
+        assert ui.main.tour._choose_lesson_node() not in ("", "node02")
         assert ui.context.current == "node02"

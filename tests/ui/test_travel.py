@@ -126,7 +126,7 @@ async def test_nothing_acts_in_the_past(cockpit, world) -> None:
         await at(ui, "22:00:00")
         asked = len(ui.world.asked)
         for action in ACTIONS:
-            if action.acts:
+            if action.changes_machine:
                 assert "viewing the past" in ui.context.disabled(action)
         await ui.press("P", "B", "D")
         assert ui.app.screen is ui.main

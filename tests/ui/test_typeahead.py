@@ -27,7 +27,7 @@ class Slow(Screen[None]):
 
 async def test_a_key_that_waited_in_vain_is_dropped(monkeypatch: pytest.MonkeyPatch) -> None:
     """The dialog that `P` opens would get the `o`; without the dialog, `o` sorts the nodes."""
-    monkeypatch.setattr(typeahead, "LIMIT", 0.1)
+    monkeypatch.setattr(typeahead, "PREVIOUS_KEY_TIMEOUT", 0.1)
     app, screen = typeahead.TypeAheadApp(), Slow()
     async with app.run_test() as pilot:
         await app.push_screen(screen)
@@ -67,7 +67,7 @@ async def test_no_key_acts_behind_terminal_too_small(cockpit) -> None:
         await at_once(ui, "q")
         await ui.pilot.resize_terminal(40, 10)
         await at_once(ui, "y")
-        assert not ui.app.is_leaving
+        assert not ui.app.is_exiting
         await at_once(ui, "escape")
         assert ui.dialog is ui.main
 

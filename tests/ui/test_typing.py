@@ -324,10 +324,10 @@ async def test_a_pause_begins_anew_with_each_key(cockpit) -> None:
         ended: list[str] = []
         pause = key_pause.KeyPause(ui.app, lambda: ended.append("with a key"))
         key_pause.KeyPause(ui.app, lambda: ended.append("cancelled")).cancel()
-        await asyncio.sleep(key_pause.PAUSE / 4)
+        await asyncio.sleep(key_pause.TYPING_PAUSE_SECONDS / 4)
         key_pause.KeyPause(ui.app, lambda: ended.append("begun later"))
-        await asyncio.sleep(key_pause.PAUSE / 2)
-        pause.key()
+        await asyncio.sleep(key_pause.TYPING_PAUSE_SECONDS / 2)
+        pause.record_key_press()
         await ui.settle(lambda: "with a key" in ended)
         assert ended == ["begun later", "with a key"]
 
@@ -345,7 +345,7 @@ async def write_all(ui: Cockpit, hands: Hands) -> None:
 
 
 async def test_typing_on_all_consoles_in_sight(cockpit, hands: Hands, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(base, "GUARD", 0.0)
+    monkeypatch.setattr(base, "CONFIRM_KEY_DELAY", 0.0)
     async with cockpit() as ui:
         await write_all(ui, hands)
         await ui.type("ls")
@@ -359,7 +359,7 @@ async def test_typing_on_all_consoles_in_sight(cockpit, hands: Hands, monkeypatc
 
 
 async def test_one_lost_console_ends_it_for_all(cockpit, hands: Hands, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(base, "GUARD", 0.0)
+    monkeypatch.setattr(base, "CONFIRM_KEY_DELAY", 0.0)
     async with cockpit() as ui:
         await write_all(ui, hands)
         taken(ui.world, "node03")

@@ -86,7 +86,7 @@ async def test_crashed_task_is_shown_and_started_again(cockpit, name) -> None:
 async def test_crashing_clock_is_shown_once_and_the_screen_stays(cockpit) -> None:
     async with cockpit() as ui:
         with pytest.MonkeyPatch.context() as patch:
-            patch.setattr(MainScreen, "_tick", broken)
+            patch.setattr(MainScreen, "_refresh_clock_and_durations", broken)
             await asyncio.sleep(5)
         (notice,) = ui.context.notices
         assert "`clock` has crashed with IndexError" in notice.text

@@ -8,20 +8,22 @@ from pathlib import Path
 import pytest
 from textual.pilot import Pilot
 
-from plasmatui.base.manual_pages import INDEX
+from plasmatui.base.manual_pages import INDEX_FILE
 from plasmatui.inventory.loader import load
 from plasmatui.inventory.starter import STARTER, write_starter
 from plasmatui.paths import config_dir
 from plasmatui.ui.screens.docs import DocsScreen
 from plasmatui.ui.screens.markdown import page_lines
-from plasmatui.ui.welcome import Trouble, WelcomeApp, WelcomeScreen, Wish
+from plasmatui.ui.welcome import StartupProblem, WelcomeApp, WelcomeChoice, WelcomeScreen
 
 
-def trouble() -> Trouble:
-    return Trouble("There is no rack to show yet", ("no inventory found", "  /here"), config_dir() / "inventory.yaml")
+def trouble() -> StartupProblem:
+    return StartupProblem(
+        "There is no rack to show yet", ("no inventory found", "  /here"), config_dir() / "inventory.yaml"
+    )
 
 
-def text(pilot: Pilot[Wish]) -> str:
+def text(pilot: Pilot[WelcomeChoice]) -> str:
     strips = pilot.app.screen._compositor.render_strips()
     return "\n".join("".join(segment.text for segment in strip).rstrip() for strip in strips)
 
@@ -37,9 +39,16 @@ async def test_it_says_what_is_missing_where_and_what_to_do(size: tuple[int, int
 
 
 @pytest.mark.parametrize(
-    ("key", "wish"), [("m", Wish.SETUP), ("s", Wish.SIM), ("r", Wish.AGAIN), ("q", Wish.LEAVE), ("escape", Wish.LEAVE)]
+    ("key", "wish"),
+    [
+        ("m", WelcomeChoice.SETUP),
+        ("s", WelcomeChoice.SIM),
+        ("r", WelcomeChoice.AGAIN),
+        ("q", WelcomeChoice.LEAVE),
+        ("escape", WelcomeChoice.LEAVE),
+    ],
 )
-async def test_keys_choose(key: str, wish: Wish) -> None:
+async def test_keys_choose(key: str, wish: WelcomeChoice) -> None:
     app = WelcomeApp(trouble())
     async with app.run_test() as pilot:
         await pilot.press(key)
@@ -54,7 +63,7 @@ async def test_the_starter_is_written_once_and_can_be_used() -> None:
         await pilot.press("w")
         await pilot.pause()
         assert f"A starter inventory was written to {path}" in text(pilot)
-        assert [action.id for action in screen(app)._actions()] == [
+        assert [action.id for action in screen(app)._available_actions()] == [
             "start.sim",
             "start.again",
             "start.docs",
@@ -79,7 +88,7 @@ def screen(app: WelcomeApp) -> WelcomeScreen:
 
 
 async def test_where_a_file_is_wrong_nothing_is_written_over_it() -> None:
-    app = WelcomeApp(Trouble("the inventory has an error", ("inventory.yaml:3:1: error: nodes",)))
+    app = WelcomeApp(StartupProblem("the inventory has an error", ("inventory.yaml:3:1: error: nodes",)))
     async with app.run_test() as pilot:
         await pilot.press("w")
         await pilot.pause()
@@ -93,13 +102,13 @@ async def test_the_documents_are_read_by_links() -> None:
         await pilot.press("d")
         await pilot.pause()
         assert isinstance(app.screen, DocsScreen)
-        assert INDEX in text(pilot)
+        assert INDEX_FILE in text(pilot)
         await pilot.press("down", "enter")
         await pilot.pause()
         assert "first-steps.md" in text(pilot).splitlines()[0]
         await pilot.press("escape")
         await pilot.pause()
-        assert INDEX in text(pilot).splitlines()[0]
+        assert INDEX_FILE in text(pilot).splitlines()[0]
         await pilot.press("escape")
         await pilot.pause()
         assert isinstance(app.screen, WelcomeScreen)

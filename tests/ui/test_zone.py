@@ -17,9 +17,9 @@ def tokyo(monkeypatch: pytest.MonkeyPatch):
     monkeypatch.setenv("TZ", "JST-9")
     time.tzset()
     before = units.zone()
-    units.show_in(Zone.UTC)
+    units.set_display_zone(Zone.UTC)
     yield
-    units.show_in(before)
+    units.set_display_zone(before)
     monkeypatch.undo()
     time.tzset()
 

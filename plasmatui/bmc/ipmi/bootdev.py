@@ -9,7 +9,7 @@ import msgspec
 
 from plasmatui.bmc.controller import BmcError, BmcTarget
 from plasmatui.bmc.ipmi.session import GET_DEVICE_ID
-from plasmatui.bmc.ipmi.status_codes import INVALID_COMMAND_CODES, INVALID_FIELD, NETFN_APP, NETFN_CHASSIS, Reply
+from plasmatui.bmc.ipmi.status_codes import INVALID_COMMAND_CODES, INVALID_FIELD, NETFN_APP, NETFN_CHASSIS, IpmiReply
 from plasmatui.model.bmc import BootDevice, Device
 from plasmatui.model.quirks import NO_BOOT_MODE, TEMPORARY_CODES, UEFI_DISK, Quirk
 from plasmatui.trace import unexpected_answers
@@ -35,14 +35,14 @@ _QUIRK_UEFI_DISK_SELECTOR: Final = 0x24
 _DEVICE_BY_CODE: Final = {code: device for device, code in _CODE_BY_DEVICE.items()}
 
 
-class CommandSender(Protocol):
+class BootCommandSender(Protocol):
     """The part of the controller that this module needs."""
 
     target: BmcTarget
 
-    async def command(self, netfn: int, command: int, data: bytes = b"") -> Reply: ...
+    async def command(self, netfn: int, command: int, data: bytes = b"") -> IpmiReply: ...
 
-    def check_reply(self, reply: Reply, netfn: int, command: int, what: str) -> bytes: ...
+    def check_reply(self, reply: IpmiReply, netfn: int, command: int, what: str) -> bytes: ...
 
     def error(self, id: str, what: str) -> BmcError: ...  # noqa: A002
 
@@ -50,7 +50,7 @@ class CommandSender(Protocol):
 class BootOptions:
     """Reads and writes one BMC's boot override, and remembers whether the BMC can report it."""
 
-    def __init__(self, bmc: CommandSender) -> None:
+    def __init__(self, bmc: BootCommandSender) -> None:
         self._bmc = bmc
         self._can_report_override: bool | None = None  # unknown until an override was set
         self._manufacturer_id: int | None = None  # unknown until it is needed; -1 if the BMC does not say
@@ -126,9 +126,11 @@ class BootOptions:
             known = reply.code == 0 and len(reply.data) >= 9  # IPMI 2.0, table 20-2
             self._manufacturer_id = int.from_bytes(reply.data[6:9], "little") & 0xFFFFF if known else -1
 
-    def _raise_if_busy(self, reply: Reply, netfn: int, command: int) -> None:
-        """Raise a temporary `BmcError` if the reply says that the BMC is busy, so that this is not mistaken for "not
-        supported"."""
+    def _raise_if_busy(self, reply: IpmiReply, netfn: int, command: int) -> None:
+        """Raise a temporary `BmcError` if the reply says that the BMC is busy.
+
+        This keeps the reply from being mistaken for "not supported".
+        """
         if reply.code in TEMPORARY_CODES:
             self._bmc.check_reply(reply, netfn, command, "the boot device")
 
@@ -139,13 +141,13 @@ class BootOptions:
             return None
         data = self._bmc.check_reply(reply, NETFN_CHASSIS, _GET_BOOT_OPTIONS, "boot options")
         if len(data) < 4:
-            origin = unexpected_answers.not_understood(data, "too short")
+            origin = unexpected_answers.report_not_understood(data, "too short")
             raise self._bmc.error("rejected", f"gives boot flags that are too short ({data.hex(' ')}){origin}")
         if data[1] & 0x80:  # the parameter itself is marked invalid or locked
             return bytes(5)
         return data[2:7]
 
-    async def _set_parameter(self, parameter: int, value: bytes) -> Reply:
+    async def _set_parameter(self, parameter: int, value: bytes) -> IpmiReply:
         return await self._bmc.command(NETFN_CHASSIS, _SET_BOOT_OPTIONS, bytes([parameter]) + value)
 
     async def _set_optional_parameter(self, parameter: int, value: bytes) -> bool:
@@ -158,8 +160,9 @@ class BootOptions:
 
 
 def decode_boot_flags(flags: bytes) -> BootDevice:
-    """Decode the boot flags (boot option parameter 5) into a `BootDevice`. Flags that are not marked valid mean no
-    override.
+    """Decode the boot flags (boot option parameter 5) into a `BootDevice`.
+
+    Flags that are not marked valid mean no override.
 
     Without an override, a clear EFI bit does not show the firmware mode, because it is also clear if a mode was never
     set.

@@ -15,19 +15,19 @@ from plasmatui.bmc.controller import BmcError, BmcTarget, Console
 from plasmatui.bmc.ipmi.controller_base import IPMI_PORT, IpmiControllerBase
 from plasmatui.bmc.ipmi.handshake import LoginHandshake
 from plasmatui.bmc.ipmi.keepalive import KeepAlive
-from plasmatui.bmc.ipmi.session import GET_DEVICE_ID, Session, open_session
+from plasmatui.bmc.ipmi.session import GET_DEVICE_ID, IpmiSession, open_session
 from plasmatui.bmc.ipmi.sockets import Sockaddr
 from plasmatui.bmc.ipmi.sol import SolConsole
 from plasmatui.bmc.ipmi.stale_session import StaleSession
 from plasmatui.bmc.ipmi.status_codes import (
     NETFN_APP,
+    IpmiReply,
     LogonError,
-    Reply,
     SessionLostError,
 )
 from plasmatui.model.quirks import OPEN_SESSION_LEVEL
 from plasmatui.trace import traced
-from plasmatui.trace.recording import Record
+from plasmatui.trace.recording import TraceRecord
 
 COMMAND_TIMEOUT: Final = 6.0
 """Seconds for one command with its retransmissions, unless the inventory sets `timeout`. A timeout is not final: the
@@ -49,7 +49,7 @@ class IpmiController(IpmiControllerBase):
     def __init__(self, target: BmcTarget) -> None:
         super().__init__(target)
         self._lock = asyncio.Lock()
-        self._session: Session | None = None
+        self._session: IpmiSession | None = None
         self._timed_out_at = 0.0  # when a command of this session last timed out
         self._keep_alive: KeepAlive | None = None
         self._console: SolConsole | None = None
@@ -62,7 +62,7 @@ class IpmiController(IpmiControllerBase):
     # --- session -------------------------------------------------------------------------------------------------
 
     @property
-    def session(self) -> Session | None:
+    def session(self) -> IpmiSession | None:
         """The open session, if any."""
         return self._session if self._session is not None and self._session.is_open else None
 
@@ -84,9 +84,11 @@ class IpmiController(IpmiControllerBase):
         lun: int = 0,
         bridge: dict[str, int] | None = None,
         retransmit_for: float = math.inf,
-    ) -> Reply:
-        """Send one IPMI command and return its answer, whatever the completion code. Open a session if there is
-        none. Without an answer, the command is sent again for at most `retransmit_for` seconds.
+    ) -> IpmiReply:
+        """Send one IPMI command and return its answer, whatever the completion code.
+
+        Open a session if there is none. Without an answer, the command is sent again for at most `retransmit_for`
+        seconds.
 
         Raises:
             BmcError: the BMC cannot be reached, refuses the login, or lost the session ("bmc-reset": the BMC answers
@@ -95,7 +97,7 @@ class IpmiController(IpmiControllerBase):
         timeout = timeout or self.target.timeout or COMMAND_TIMEOUT
         async with self._exclusive_access():
             session = await self._ensure_session()
-            with traced.ipmi(self.target.node, netfn, command, data) as record:
+            with traced.ipmi_record(self.target.node, netfn, command, data) as record:
                 try:
                     reply = await session.exchange(
                         netfn, command, data, timeout=timeout, lun=lun, bridge=bridge, retransmit_for=retransmit_for
@@ -104,13 +106,15 @@ class IpmiController(IpmiControllerBase):
                     raise self.error("bmc-reset", f"session lost: {error}") from error
                 except TimeoutError:
                     raise await self._diagnose_timeout(session, timeout) from None
-                record.answered(reply.code, reply.data)
+                record.set_answer(reply.code, reply.data)
             return reply
 
     @contextlib.asynccontextmanager
     async def _exclusive_access(self) -> AsyncIterator[None]:
-        """Hold the lock that serializes calls to this BMC. Raise `BmcError` if a login failed or the controller was
-        closed while waiting for the lock."""
+        """Hold the lock that serializes calls to this BMC.
+
+        Raise `BmcError` if a login failed or the controller was closed while waiting for the lock.
+        """
         asked, closings = time.monotonic(), self._close_count
         async with self._lock:
             if self._close_count != closings:
@@ -137,9 +141,12 @@ class IpmiController(IpmiControllerBase):
                 if session is not None and not await session.close():
                     self._stale_session.remember(session)
 
-    async def _ensure_session(self) -> Session:
-        """Return a working session, logging in if necessary. An unresponsive session and its console are kept until a
-        new login reaches the BMC and the old session still does not answer, or until `SESSION_TIMEOUT` has passed."""
+    async def _ensure_session(self) -> IpmiSession:
+        """Return a working session, logging in if necessary.
+
+        An unresponsive session and its console are kept until a new login reaches the BMC and the old session still
+        does not answer, or until `SESSION_TIMEOUT` has passed.
+        """
         old = self.session
         if old is not None and old.last_packet_at > self._timed_out_at:
             return old
@@ -147,7 +154,7 @@ class IpmiController(IpmiControllerBase):
             self._drop_session("the session was lost")
             old = None
         try:
-            with traced.login("ipmi", self.target.node) as record:
+            with traced.login_record("ipmi", self.target.node) as record:
                 session = await self._log_in(record)
         except BmcError as error:
             if old is not None and error.id != "bmc-unreachable":  # the BMC is there, perhaps without a free session
@@ -170,7 +177,7 @@ class IpmiController(IpmiControllerBase):
         await self._stale_session.close_using_session(session)
         return session
 
-    async def _log_in(self, record: Record) -> Session:
+    async def _log_in(self, record: TraceRecord) -> IpmiSession:
         user, password, kg = await self._read_credentials()
         suites = (17, 3) if self.target.cipher_suite is None else (self.target.cipher_suite,)
         failed: LogonError | None = None
@@ -196,9 +203,11 @@ class IpmiController(IpmiControllerBase):
         assert failed is not None
         raise self.error(failed.id, f"{failed}{_TRY_PYGHMI_HINT if failed.is_cause_unclear else ''}") from failed
 
-    async def _diagnose_timeout(self, unresponsive: Session, timeout: float) -> BmcError:
-        """Log in again after a command timed out, to tell a lost session from a dead BMC. Return the error to raise for
-        the command."""
+    async def _diagnose_timeout(self, unresponsive: IpmiSession, timeout: float) -> BmcError:
+        """Log in again after a command timed out, to tell a lost session from a dead BMC.
+
+        Return the error to raise for the command.
+        """
         self._timed_out_at = asyncio.get_running_loop().time()
         try:
             session = await self._ensure_session()
@@ -276,7 +285,7 @@ class IpmiController(IpmiControllerBase):
                 self._stale_session.remember(session)
 
 
-async def _is_session_alive(session: Session) -> bool:
+async def _is_session_alive(session: IpmiSession) -> bool:
     try:
         await session.exchange(NETFN_APP, GET_DEVICE_ID, timeout=SESSION_PROBE_TIMEOUT)
     except (TimeoutError, SessionLostError):

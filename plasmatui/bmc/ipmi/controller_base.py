@@ -1,5 +1,7 @@
-"""The base class of both IPMI drivers: implements power, boot device and the other `Controller` methods as IPMI
-commands."""
+"""The base class of both IPMI drivers.
+
+It implements power, boot device and the other `Controller` methods as IPMI commands.
+"""
 
 from __future__ import annotations
 
@@ -26,7 +28,7 @@ from plasmatui.bmc.ipmi.status_codes import (
     NETFN_APP,
     NETFN_CHASSIS,
     PRIVILEGE_NAMES,
-    Reply,
+    IpmiReply,
     describe_completion_code,
 )
 from plasmatui.model.bios import Bios
@@ -67,8 +69,10 @@ _UNSUPPORTED_CONTROL_CODES: Final = (INVALID_FIELD, 0xC9)
 
 
 class IpmiControllerBase(ABC):
-    """Implements the `Controller` methods that are plain IPMI commands. Subclasses provide the session through
-    `command`."""
+    """Implements the `Controller` methods that are plain IPMI commands.
+
+    Subclasses provide the session through `command`.
+    """
 
     def __init__(self, target: BmcTarget) -> None:
         self.target = target
@@ -91,16 +95,18 @@ class IpmiControllerBase(ABC):
         lun: int = 0,
         bridge: dict[str, int] | None = None,
         retransmit_for: float = math.inf,
-    ) -> Reply:
-        """Send one command and return its answer, whatever the completion code. Without an answer, the command is
-        sent again for at most `retransmit_for` seconds."""
+    ) -> IpmiReply:
+        """Send one command and return its answer, whatever the completion code.
+
+        Without an answer, the command is sent again for at most `retransmit_for` seconds.
+        """
 
     @property
     def _privilege(self) -> int:
         """The session's privilege level, or the requested level if the actual one is unknown."""
         return self._requested_privilege
 
-    def check_reply(self, reply: Reply, netfn: int, command: int, what: str) -> bytes:
+    def check_reply(self, reply: IpmiReply, netfn: int, command: int, what: str) -> bytes:
         """Return the data of `reply` if its completion code means success. `what` names the request in error messages.
 
         Raises:
@@ -128,8 +134,10 @@ class IpmiControllerBase(ABC):
         return BmcError(id, f"{self.target.node}: BMC {self._host_and_port} {what}")
 
     async def _read_credentials(self) -> tuple[bytes, bytes, bytes | None]:
-        """Return the user name, the password and the optional BMC key (Kg). Raise `BmcError` if one is unavailable or
-        too long for IPMI."""
+        """Return the user name, the password and the optional BMC key (Kg).
+
+        Raise `BmcError` if one is unavailable or too long for IPMI.
+        """
         where = f"{self.target.node}: BMC {self._host_and_port}"
         text = await read_password(self.target, where)
         user, password = self.target.username.encode(), text.encode()
@@ -162,7 +170,7 @@ class IpmiControllerBase(ABC):
         data = self.check_reply(reply, NETFN_CHASSIS, _GET_CHASSIS_STATUS, "chassis status")
         if not data:
             raise self.error(
-                "rejected", f"gives an empty chassis status{unexpected_answers.not_understood(data, 'empty')}"
+                "rejected", f"gives an empty chassis status{unexpected_answers.report_not_understood(data, 'empty')}"
             )
         return data
 
@@ -239,8 +247,10 @@ class IpmiControllerBase(ABC):
                 raise
 
     async def _load_decoders(self) -> Helpers:
-        """Return the reader for sensors, event log and FRU data, importing it on first use. pyghmi's modules take 0.1 s
-        and 6 MB to load, and monitoring power and consoles needs none of them."""
+        """Return the reader for sensors, event log and FRU data, importing it on first use.
+
+        pyghmi's modules take 0.1 s and 6 MB to load, and monitoring power and consoles needs none of them.
+        """
         if self._loaded_decoders is None:
             module = await asyncio.to_thread(importlib.import_module, "plasmatui.bmc.ipmi.decoders")
             self._loaded_decoders = self._loaded_decoders or module.Helpers(self)
@@ -263,8 +273,10 @@ class IpmiControllerBase(ABC):
         return parse_restore_policy(await self._read_chassis_status())
 
     async def identity(self, *, full: bool = False) -> Identity:
-        """Return the machine's identity from Get System GUID (IPMI 2.0, section 22.14). The GUID in the login handshake
-        is not used, because virtual BMCs invent a new one at each start."""
+        """Return the machine's identity from Get System GUID (IPMI 2.0, section 22.14).
+
+        The GUID in the login handshake is not used, because virtual BMCs invent a new one at each start.
+        """
         reply = await self.command(NETFN_APP, _GET_SYSTEM_GUID)
         guid = str(uuid.UUID(bytes_le=bytes(reply.data))) if reply.code == 0 and len(reply.data) == 16 else ""
         model = serial = ""
@@ -287,8 +299,10 @@ class IpmiControllerBase(ABC):
 
 
 def _parse_bmc_key(text: str) -> bytes:
-    """Parse the BMC key (Kg), given as plain text or as `0x` and hexadecimal digits, as in ipmitool's options -k and
-    -y."""
+    """Parse the BMC key (Kg), given as plain text or as `0x` and hexadecimal digits.
+
+    These are the forms of ipmitool's options -k and -y.
+    """
     try:
         return bytes.fromhex(text[2:]) if text.startswith("0x") else text.encode()
     except ValueError:

@@ -1,5 +1,7 @@
-"""Reads sensors, the event log (SEL) and the hardware inventory (FRU) with pyghmi's decoders. They block, so they run
-in a thread pool, while the IPMI commands that they send run on the event loop."""
+"""Reads sensors, the event log (SEL) and the hardware inventory (FRU) with pyghmi's decoders.
+
+They block, so they run in a thread pool, while the IPMI commands that they send run on the event loop.
+"""
 
 from __future__ import annotations
 
@@ -27,7 +29,7 @@ from plasmatui.bmc.ipmi import pyghmi_fixes
 from plasmatui.bmc.ipmi.status_codes import (
     INSUFFICIENT_PRIVILEGE,
     INVALID_COMMAND_CODES,
-    Reply,
+    IpmiReply,
     describe_completion_code,
 )
 from plasmatui.bmc.sensor_lists import empty_bay_reading, number_duplicate_names, unreadable_sensor
@@ -104,14 +106,16 @@ class CommandSender(Protocol):
         *,
         lun: int = 0,
         bridge: dict[str, int] | None = None,
-    ) -> Reply: ...
+    ) -> IpmiReply: ...
 
     def error(self, id: str, what: str) -> BmcError: ...  # noqa: A002
 
 
 class _PyghmiSessionAdapter:
-    """Stands in for pyghmi's session in a decoder thread, and forwards each IPMI command to the controller on the event
-    loop."""
+    """Stands in for pyghmi's session in a decoder thread.
+
+    It forwards each IPMI command to the controller on the event loop.
+    """
 
     ipmiversion = 2.0
     privlevel = 4
@@ -157,7 +161,7 @@ class _PyghmiSessionAdapter:
                 f"record {data[2] | data[3] << 8} and later ones: "
                 f"{describe_completion_code(netfn, command, reply.code)}"
             )
-            reply = Reply(0, _EMPTY_LAST_SDR_RECORD)
+            reply = IpmiReply(0, _EMPTY_LAST_SDR_RECORD)
         code, data = _code_for_pyghmi(netfn, command, reply.code), reply.data
         if (netfn, command) == _GET_DEVICE_ID and (code == 0 or code in INVALID_COMMAND_CODES):
             # Only vendor extensions need it. Some BMCs refuse it, or return less than the standard requires.
@@ -169,7 +173,7 @@ class _PyghmiSessionAdapter:
 
     def _run_on_event_loop(
         self, netfn: int, command: int, data: bytes, lun: int, bridge: dict[str, int] | None
-    ) -> Reply:
+    ) -> IpmiReply:
         call = self._bmc.command(netfn, command, data, lun=lun, bridge=bridge)
         try:
             future = asyncio.run_coroutine_threadsafe(call, self._loop)
@@ -187,8 +191,10 @@ class _PyghmiSessionAdapter:
 
 
 class _PyghmiCommandAdapter(pyghmi_command.Command):  # type: ignore[misc]
-    """pyghmi's `Command`, set up to use a `_PyghmiSessionAdapter`. The base constructor is skipped, because it would
-    log in."""
+    """pyghmi's `Command`, set up to use a `_PyghmiSessionAdapter`.
+
+    The base constructor is skipped, because it would log in.
+    """
 
     _sdr: Any
 
@@ -227,8 +233,10 @@ class _EmptySdr:
 
 
 class Helpers:
-    """Reads one BMC's sensors, event log and FRU data with pyghmi, one reading at a time. The sensor descriptions (SDR)
-    are read once and cached."""
+    """Reads one BMC's sensors, event log and FRU data with pyghmi, one reading at a time.
+
+    The sensor descriptions (SDR) are read once and cached.
+    """
 
     def __init__(self, bmc: CommandSender) -> None:
         self._bmc = bmc
@@ -310,8 +318,10 @@ def _get_thread_pool() -> ThreadPoolExecutor:
 
 
 def _code_for_pyghmi(netfn: int, command: int, code: int) -> int:
-    """Return the completion code to pass to pyghmi, so that one bad sensor or part does not make the whole reading
-    fail."""
+    """Return the completion code to pass to pyghmi.
+
+    It is chosen so that one bad sensor or part does not make the whole reading fail.
+    """
     if (netfn, command) == _READ_FRU and code == _CANNOT_RETURN_LENGTH:
         return _LENGTH_EXCEEDED  # the only code after which it requests less data
     if code in (0, INSUFFICIENT_PRIVILEGE, _LENGTH_EXCEEDED, _LENGTH_EXCEEDED + 1):
@@ -337,9 +347,12 @@ def _read_sensors(command: Any) -> tuple[SensorReading, ...]:
 
 
 def _read_sensor(command: Any, record: Any) -> SensorReading | None:
-    """Read the sensor that the SDR `record` describes. If its part is absent, return None, or a placeholder for a power
-    supply. A sensor that belongs to another controller is reported as unreadable: sensor numbers are unique only per
-    controller (IPMI 2.0, section 43.1), so the BMC would answer with its own sensor of that number."""
+    """Read the sensor that the SDR `record` describes.
+
+    If its part is absent, return None, or a placeholder for a power supply. A sensor that belongs to another controller
+    is reported as unreadable: sensor numbers are unique only per controller (IPMI 2.0, section 43.1), so the BMC would
+    answer with its own sensor of that number.
+    """
     name = _clean_text(record.name)
     if record.sensor_owner != _BMC_SLAVE_ADDRESS:
         return unreadable_sensor(name, f"belongs to controller 0x{record.sensor_owner:02x}", single=True)
@@ -425,8 +438,10 @@ class _BoundedList(list[Any]):
 
 
 class _SelRecordList(_BoundedList):
-    """A list of event log records that raises `_EndlessRecordsError` when a record repeats, to stop reading a log that
-    loops."""
+    """A list of event log records that raises `_EndlessRecordsError` when a record repeats.
+
+    This stops the reading of a log that loops.
+    """
 
     def __init__(self, limit: int) -> None:
         super().__init__(limit)

@@ -104,8 +104,10 @@ class LoginHandshake:
         return self._expected_payload_type == packets.OPEN_SESSION_RESPONSE
 
     def start(self) -> bytes:
-        """Return the Open Session request that starts a new handshake. A retry also starts here, because BMCs do not
-        accept RAKP 1 or 3 twice."""
+        """Return the Open Session request that starts a new handshake.
+
+        A retry also starts here, because BMCs do not accept RAKP 1 or 3 twice.
+        """
         self._unanswered_open_requests = 0
         self._client_session_id = random.getrandbits(31) + 1  # tells sessions apart, protects nothing
         self._message_tag = (self._message_tag + 1) & 0xFF
@@ -123,8 +125,10 @@ class LoginHandshake:
         )
 
     def packet_after_timeout(self, has_answered: bool) -> bytes:
-        """Return the packet to send after the previous one got no answer. `has_answered` says whether the BMC has
-        answered any packet of this login."""
+        """Return the packet to send after the previous one got no answer.
+
+        `has_answered` says whether the BMC has answered any packet of this login.
+        """
         if not self.awaits_open_response:
             return self.start()
         self._unanswered_open_requests += 1
@@ -147,8 +151,9 @@ class LoginHandshake:
         return packet
 
     def process_answer(self, kind: int, payload: bytes) -> bytes | None:
-        """Process an answer and return the next packet to send. Return None if the session is now open, or if the
-        answer is ignored.
+        """Process an answer and return the next packet to send.
+
+        Return None if the session is now open, or if the answer is ignored.
 
         Raises:
             LogonError: the BMC refuses.
@@ -218,9 +223,11 @@ class LoginHandshake:
         )
 
     def _on_open_refused(self, status: int) -> bytes:
-        """Return an Open Session request for the next cipher suite, or raise `LogonError` if all were refused. BMCs
-        refuse a disabled suite with all kinds of status codes. No user has been named yet, so retrying cannot lock an
-        account."""
+        """Return an Open Session request for the next cipher suite, or raise `LogonError` if all were refused.
+
+        BMCs refuse a disabled suite with all kinds of status codes. No user has been named yet, so retrying cannot lock
+        an account.
+        """
         if self.suite == self._suites[-1]:
             if self._no_resources_status:
                 raise login_error_for_status(self._no_resources_status)

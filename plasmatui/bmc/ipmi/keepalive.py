@@ -10,7 +10,7 @@ from typing import Final
 
 from plasmatui.base.background import BackgroundJob, CatchCrashes
 from plasmatui.bmc.controller import BmcError
-from plasmatui.bmc.ipmi.session import Session
+from plasmatui.bmc.ipmi.session import IpmiSession
 
 KEEP_ALIVE_INTERVAL: Final = 15.0
 """Seconds after the last answered command until a keep-alive command is sent, as in ipmitool. A BMC ends a session
@@ -24,7 +24,7 @@ _TIMER_GRANULARITY: Final = 0.5
 class KeepAlive:
     """Calls `send_ping` whenever `session` has been idle for too long, until the session ends or `stop` is called."""
 
-    def __init__(self, session: Session, send_ping: Callable[[], Awaitable[object]], name: str) -> None:
+    def __init__(self, session: IpmiSession, send_ping: Callable[[], Awaitable[object]], name: str) -> None:
         self._session = session
         self._send_ping = send_ping
         self._name = name

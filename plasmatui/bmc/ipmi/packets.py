@@ -34,8 +34,11 @@ _AES_BLOCK_BYTES: Final = 16
 
 @dataclass(frozen=True)
 class CipherSuite:
-    """A cipher suite (table 22-20): numbers of its algorithms for authentication and integrity, name of its hash, and
-    length of its integrity codes. Both suites encrypt with AES-CBC-128."""
+    """A cipher suite (table 22-20).
+
+    It has the numbers of its algorithms for authentication and integrity, the name of its hash, and the length of its
+    integrity codes. Both suites encrypt with AES-CBC-128.
+    """
 
     authentication: int
     integrity: int
@@ -96,8 +99,11 @@ class SessionCipher:
         return RMCP_HEADER + body + self._suite.mac(self._integrity_key, body)[: self._suite.auth_code_length]
 
     def unpack(self, data: bytes) -> tuple[int, int, bytes] | None:
-        """Verify and decrypt a packet. Return its payload type, sequence number and payload, or None if it is not
-        authentic or belongs to another session."""
+        """Verify and decrypt a packet.
+
+        Return its payload type, sequence number and payload, or None if it is not authentic or belongs to another
+        session.
+        """
         length = self._suite.auth_code_length
         if len(data) < MIN_PACKET_BYTES + length or data[4] != _RMCP_PLUS or not data[5] & _AUTHENTICATED_BIT:
             return None
@@ -118,8 +124,10 @@ class SessionCipher:
 def build_request(
     netfn: int, command: int, number: int, data: bytes, *, lun: int = 0, bridge: dict[str, int] | None = None
 ) -> bytes:
-    """Build an IPMI request with the sequence number `number` (section 13.8). With `bridge`, wrap it so that the BMC
-    forwards it to the given channel and address."""
+    """Build an IPMI request with the sequence number `number` (section 13.8).
+
+    With `bridge`, wrap it so that the BMC forwards it to the given channel and address.
+    """
     if not bridge:
         return _build_message(_BMC_ADDRESS, netfn, lun, _CLIENT_ADDRESS, number, command, data)
     inner = _build_message(bridge.get("addr", 0), netfn, lun, _BMC_ADDRESS, number, command, data)
@@ -148,8 +156,10 @@ class ResponseMessage:
 
     @property
     def was_forwarded(self) -> bool | None:
-        """Whether the BMC forwarded a bridged request to its receiver. None if this is not a response to Send
-        Message."""
+        """Whether the BMC forwarded a bridged request to its receiver.
+
+        None if this is not a response to Send Message.
+        """
         return self.completion_code == 0 if (self.netfn, self.command) == (NETFN_APP | 1, _SEND_MESSAGE) else None
 
 

@@ -76,8 +76,10 @@ def _parse_power_record(record: bytes) -> PowerRecord | None:
 
 
 def _describe_event(sensor_type: int, event_type: int, offset: int) -> str:
-    """Describe an event as "sensor type: description". The sensor's name is not available, because the SDR is not
-    read."""
+    """Describe an event as "sensor type: description".
+
+    The sensor's name is not available, because the SDR is not read.
+    """
     from pyghmi.ipmi.private import constants
 
     if event_type == SENSOR_SPECIFIC_EVENT_TYPE:
@@ -90,8 +92,10 @@ def _describe_event(sensor_type: int, event_type: int, offset: int) -> str:
 
 
 class EventLog:
-    """Reads and caches one BMC's raw event log (SEL) records. The log is read again only when its last record has
-    changed."""
+    """Reads and caches one BMC's raw event log (SEL) records.
+
+    The log is read again only when its last record has changed.
+    """
 
     def __init__(self, send: SendStorageCommand) -> None:
         self._send = send

@@ -1,5 +1,7 @@
-"""The `pyghmi` driver: an alternative IPMI driver that leaves the login, packets and console to the pyghmi library,
-which has been used on real hardware for years."""
+"""The `pyghmi` driver, an alternative IPMI driver.
+
+It leaves the login, packets and console to the pyghmi library, which has been used on real hardware for years.
+"""
 
 from __future__ import annotations
 
@@ -10,11 +12,11 @@ import math
 from collections.abc import Callable
 from typing import Any, Final
 
-from plasmatui.base.launch import own_command
+from plasmatui.base.launch import python_module_argv
 from plasmatui.bmc.controller import BmcError, BmcTarget, Console
 from plasmatui.bmc.ipmi.controller_base import IPMI_PORT, IpmiControllerBase
 from plasmatui.bmc.ipmi.sol import MAX_QUEUED_BYTES
-from plasmatui.bmc.ipmi.status_codes import ADMINISTRATOR, Reply
+from plasmatui.bmc.ipmi.status_codes import ADMINISTRATOR, IpmiReply
 from plasmatui.text import clean_line
 from plasmatui.trace import traced
 
@@ -30,8 +32,10 @@ _ERROR_IDS_WITH_KEYWORDS: Final = (
 
 
 class PyghmiController(IpmiControllerBase):
-    """A `Controller` that talks to `pyghmi_worker`. After any failure the process is ended; the next call starts a new
-    one."""
+    """A `Controller` that talks to `pyghmi_worker`.
+
+    After any failure the process is ended; the next call starts a new one.
+    """
 
     def __init__(self, target: BmcTarget) -> None:
         super().__init__(target)
@@ -55,14 +59,16 @@ class PyghmiController(IpmiControllerBase):
         lun: int = 0,
         bridge: dict[str, int] | None = None,
         retransmit_for: float = math.inf,
-    ) -> Reply:
-        """Send one command, as `IpmiControllerBase.command` does. If `retransmit_for` is set, the command is never
-        retransmitted, because pyghmi would repeat it for many seconds."""
+    ) -> IpmiReply:
+        """Send one command, as `IpmiControllerBase.command` does.
+
+        If `retransmit_for` is set, the command is never retransmitted, because pyghmi would repeat it for many seconds.
+        """
         request = {"netfn": netfn, "command": command, "data": data.hex(), "lun": lun, "bridge": bridge}
-        with traced.ipmi(self.target.node, netfn, command, data) as record:
+        with traced.ipmi_record(self.target.node, netfn, command, data) as record:
             answer = await self._run_request({"do": "command", **request, "retry": retransmit_for == math.inf})
-            reply = Reply(answer["code"], bytes.fromhex(answer["data"]))
-            record.answered(reply.code, reply.data)
+            reply = IpmiReply(answer["code"], bytes.fromhex(answer["data"]))
+            record.set_answer(reply.code, reply.data)
         return reply
 
     async def open_console(
@@ -103,8 +109,10 @@ class PyghmiController(IpmiControllerBase):
                 await self._run_request({"do": "close"})
 
     async def _run_request(self, request: dict[str, object] | None) -> dict[str, Any]:
-        """Send `request` to the worker process and return its answer, logging in first if needed. The exchange
-        continues if the caller is cancelled, so that the next request does not receive this one's answer."""
+        """Send `request` to the worker process and return its answer, logging in first if needed.
+
+        The exchange continues if the caller is cancelled, so that the next request does not receive this one's answer.
+        """
         async with self._lock:
             if self._request_task is not None:
                 await asyncio.wait({self._request_task})
@@ -119,7 +127,7 @@ class PyghmiController(IpmiControllerBase):
 
     async def _exchange(self, request: dict[str, object] | None) -> dict[str, Any]:
         if self._reader_task is None or self._reader_task.done():
-            with traced.login("ipmi", self.target.node):
+            with traced.login_record("ipmi", self.target.node):
                 await self._start_worker_and_log_in()
         if request is None:
             return {}
@@ -134,7 +142,7 @@ class PyghmiController(IpmiControllerBase):
         await self._stop_worker("lost its session")
         user, password, kg = await self._read_credentials()
         process = self._process = await asyncio.create_subprocess_exec(
-            *own_command("plasmatui.bmc.ipmi.pyghmi_worker"),
+            *python_module_argv("plasmatui.bmc.ipmi.pyghmi_worker"),
             stdin=asyncio.subprocess.PIPE,
             stdout=asyncio.subprocess.PIPE,
             stderr=asyncio.subprocess.DEVNULL,
@@ -189,8 +197,10 @@ class PyghmiController(IpmiControllerBase):
             console.on_down("bmc-reset", self.error("", why).message)
 
     async def _stop_worker(self, why: str) -> None:
-        """Stop the worker process, giving it time to log out before it is killed. An open console is reported as ended,
-        with the reason `why`."""
+        """Stop the worker process, giving it time to log out before it is killed.
+
+        An open console is reported as ended, with the reason `why`.
+        """
         process, self._process, reader, self._reader_task = self._process, None, self._reader_task, None
         if process is None or reader is None:
             return

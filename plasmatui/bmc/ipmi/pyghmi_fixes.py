@@ -63,8 +63,9 @@ def install() -> None:
 
 
 def decode_sdr_name(kind: int, data: bytes | bytearray) -> str:
-    """Return a name in a sensor data record as text; `kind` is its type/length byte (IPMI 2.0, section 43.15). Bytes
-    that are invalid in its encoding become U+FFFD.
+    """Return a name in a sensor data record as text; `kind` is its type/length byte (IPMI 2.0, section 43.15).
+
+    Bytes that are invalid in its encoding become U+FFFD.
 
     Replaces pyghmi's `SDREntry.tlv_decode`, which never returns on 6-bit ASCII, and drops a whole repository because of
     one name that is not UTF-8.
@@ -83,8 +84,10 @@ def _tlv_decode(self: object, tlv: int, data: bytearray) -> str:
 
 
 def _make_sdr_entry(self: Any, sdrbytes: bytearray) -> object:
-    """Return a parsed SDR entry from a cache that all BMCs share, because a rack has hundreds of identical ones. A
-    sensor without a fixed formula gets a copy, because pyghmi writes each reading's factors into its entry."""
+    """Return a parsed SDR entry from a cache that all BMCs share, because a rack has hundreds of identical ones.
+
+    A sensor without a fixed formula gets a copy, because pyghmi writes each reading's factors into its entry.
+    """
     entry = _cached_sdr_entry(bytes(sdrbytes), self.ipmicmd.get_event_constants(), self.mfg_id, self.prod_id)
     return copy.copy(entry) if (entry.linearization or 0) > _LAST_LINEARIZATION_FORMULA else entry
 
@@ -95,8 +98,11 @@ def _cached_sdr_entry(record: bytes, constants: object, maker: int, product: int
 
 
 class _DisabledCache(dict[object, object]):
-    """A dict that stores nothing. It replaces pyghmi's SDR cache, which BMCs with the same product and firmware would
-    share. One BMC must not be able to describe another's sensors, or to fill the memory with invented products."""
+    """A dict that stores nothing.
+
+    It replaces pyghmi's SDR cache, which BMCs with the same product and firmware would share. One BMC must not be able
+    to describe another's sensors, or to fill the memory with invented products.
+    """
 
     def __setitem__(self, key: object, value: object) -> None:
         """Store nothing."""

@@ -42,8 +42,10 @@ class Worker:
         self._console: Any = None
 
     def idle(self) -> float:
-        """Let pyghmi read the console and keep its session alive. Return the seconds to wait for a request before
-        calling this again."""
+        """Let pyghmi read the console and keep its session alive.
+
+        Return the seconds to wait for a request before calling this again.
+        """
         Command.wait_for_rsp(0 if self._console is None else CONSOLE_POLL_INTERVAL)
         return IDLE_POLL_INTERVAL if self._console is None else 0.0
 
@@ -97,8 +99,10 @@ class Worker:
 
 
 def _read_requests(idle: Callable[[], float]) -> Iterator[dict[str, Any]]:
-    """Yield the JSON requests from standard input. Call `idle` while there is none, because all of pyghmi runs in this
-    one thread."""
+    """Yield the JSON requests from standard input.
+
+    Call `idle` while there is none, because all of pyghmi runs in this one thread.
+    """
     lines: queue.Queue[str] = queue.Queue(maxsize=16)
 
     def read() -> None:
@@ -118,8 +122,11 @@ def _read_requests(idle: Callable[[], float]) -> Iterator[dict[str, Any]]:
 
 
 def _cap_pyghmi_wait() -> None:
-    """Patch pyghmi's private `_io_wait` to sleep for at most `IDLE_POLL_INTERVAL`. Otherwise pyghmi misses an answer
-    that arrives just before it sleeps, until its next retransmission, which a power command never has."""
+    """Patch pyghmi's private `_io_wait` to sleep for at most `IDLE_POLL_INTERVAL`.
+
+    Otherwise pyghmi misses an answer that arrives just before it sleeps, until its next retransmission, which a power
+    command never has.
+    """
     wait = session._io_wait
     session._io_wait = lambda timeout, *more, **named: wait(min(timeout, IDLE_POLL_INTERVAL), *more, **named)
 

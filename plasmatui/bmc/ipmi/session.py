@@ -1,5 +1,7 @@
-"""One RMCP+ session with a BMC: login, commands and their retransmission, SOL payloads, and logout (IPMI 2.0, section
-6.12)."""
+"""One RMCP+ session with a BMC (IPMI 2.0, section 6.12).
+
+It covers the login, commands and their retransmission, SOL payloads, and the logout.
+"""
 
 from __future__ import annotations
 
@@ -22,8 +24,8 @@ from plasmatui.bmc.ipmi.status_codes import (
     NETFN_CHASSIS,
     NODE_BUSY,
     USER,
+    IpmiReply,
     LogonError,
-    Reply,
     SessionLostError,
 )
 from plasmatui.model.quirks import TEMPORARY_CODES, TIMED_OUT_CODE
@@ -64,7 +66,7 @@ class _PendingRequest:
     command: int
     sequence_number: int
     message: bytes
-    reply: asyncio.Future[Reply]
+    reply: asyncio.Future[IpmiReply]
     deadline: float
     retransmit_until: float
     bridged: bool
@@ -72,9 +74,10 @@ class _PendingRequest:
     probe_sequence_number: int | None = None  # number of the harmless command that tests whether this one was lost
 
 
-class Session:
-    """A session, created by `open_session`. It supports one `exchange` at a time; the owner must ensure this with a
-    lock.
+class IpmiSession:
+    """A session, created by `open_session`.
+
+    It supports one `exchange` at a time; the owner must ensure this with a lock.
 
     Attributes:
         id: the BMC's number for this session.
@@ -142,27 +145,30 @@ class Session:
         lun: int = 0,
         bridge: dict[str, int] | None = None,
         retransmit_for: float = math.inf,
-    ) -> Reply:
-        """Send a command and wait for its answer, raising the session's privilege level first if needed. With
-        `retransmit_for`, retransmit only within that many seconds, and only after the BMC has answered a probe sent
-        later. The probe shows that the command was lost; a BMC that is merely slow would execute every copy.
+    ) -> IpmiReply:
+        """Send a command and wait for its answer, raising the session's privilege level first if needed.
+
+        With `retransmit_for`, retransmit only within that many seconds, and only after the BMC has answered a probe
+        sent later. The probe shows that the command was lost; a BMC that is merely slow would execute every copy.
 
         Raises:
             TimeoutError: no answer within `timeout` seconds.
             SessionLostError: the session has ended.
         """
         if (netfn, command) not in _USER_LEVEL_COMMANDS and not await self.raise_privilege(timeout):
-            return Reply(NODE_BUSY, b"")
+            return IpmiReply(NODE_BUSY, b"")
         reply = await self._send_and_wait(netfn, command, data, timeout, lun, bridge, retransmit_for)
         if reply.code and self.privilege < self._handshake.privilege:  # this BMC may want more
             if not await self.raise_privilege(timeout):
-                return Reply(NODE_BUSY, b"")
+                return IpmiReply(NODE_BUSY, b"")
             reply = await self._send_and_wait(netfn, command, data, timeout, lun, bridge, retransmit_for)
         return reply
 
     async def raise_privilege(self, timeout: float) -> bool:
         """Raise the session to the privilege level requested at login, or to the highest lower one that the BMC grants.
-        Return False if the BMC is too busy to decide."""
+
+        Return False if the BMC is too busy to decide.
+        """
         wanted = self._handshake.privilege
         while self.privilege < wanted:
             reply = await self._send_and_wait(NETFN_APP, _SET_PRIVILEGE, bytes([wanted]), timeout)
@@ -290,22 +296,26 @@ class Session:
             self.last_answer_at = self.last_packet_at
             self._on_response(answer)
 
-    def _on_response(self, answer: ResponseMessage) -> None:
+    def _on_response(self, response: ResponseMessage) -> None:
         request = self._pending_request
         if request is None or request.reply.done():
             return
-        if request.probe_sequence_number is not None and answer.matches_request(
+        if request.probe_sequence_number is not None and response.matches_request(
             NETFN_APP, GET_DEVICE_ID, request.probe_sequence_number
         ):
             request.probe_sequence_number = None
             self._resend(request)
             return
-        if request.bridged and answer.sequence_number == request.sequence_number and answer.was_forwarded is not None:
-            if answer.was_forwarded:
+        if (
+            request.bridged
+            and response.sequence_number == request.sequence_number
+            and response.was_forwarded is not None
+        ):
+            if response.was_forwarded:
                 return  # the receiver's own answer follows
-        elif not answer.matches_request(request.netfn, request.command, request.sequence_number):
+        elif not response.matches_request(request.netfn, request.command, request.sequence_number):
             return
-        request.reply.set_result(Reply(answer.completion_code, answer.data, request.was_retransmitted))
+        request.reply.set_result(IpmiReply(response.completion_code, response.data, request.was_retransmitted))
 
     async def _send_and_wait(
         self,
@@ -316,7 +326,7 @@ class Session:
         lun: int = 0,
         bridge: dict[str, int] | None = None,
         retransmit_for: float = math.inf,
-    ) -> Reply:
+    ) -> IpmiReply:
         if not self._is_open:
             raise SessionLostError("the session has ended")
         # A late answer to an earlier command must not be mistaken for the answer to this one.
@@ -385,8 +395,10 @@ class Session:
     # --- the timer -----------------------------------------------------------------------------------------------
 
     def _set_timer(self, seconds: float, latest: float) -> None:
-        """Schedule `_on_timer` in `seconds`, but no later than the loop time `latest`. A pending timer that is due
-        earlier is reused, and reschedules itself when it fires."""
+        """Schedule `_on_timer` in `seconds`, but no later than the loop time `latest`.
+
+        A pending timer that is due earlier is reused, and reschedules itself when it fires.
+        """
         self._timer_due_at = min(self._loop.time() + seconds, latest)
         if self._timer is not None and self._timer.when() > self._timer_due_at:
             self._timer.cancel()
@@ -406,14 +418,15 @@ class Session:
             self._retransmit_login()
 
 
-async def open_session(family: int, peer: Sockaddr, handshake: LoginHandshake, timeout: float = 0.0) -> Session:
-    """Log in to the BMC at `peer` and return the session. A non-zero `timeout` overrides the default seconds to wait
-    for one answer.
+async def open_session(family: int, peer: Sockaddr, handshake: LoginHandshake, timeout: float = 0.0) -> IpmiSession:
+    """Log in to the BMC at `peer` and return the session.
+
+    A non-zero `timeout` overrides the default seconds to wait for one answer.
 
     Raises:
         LogonError: "bmc-auth", "bmc-session-limit", "bmc-unreachable" or "unsupported".
     """
-    session = Session(family, peer, handshake, timeout)
+    session = IpmiSession(family, peer, handshake, timeout)
     await session.wait_for_login()
     return session
 

@@ -46,8 +46,10 @@ class SharedSocket:
         return peer not in self.receivers and len(self.receivers) < SESSIONS_PER_SOCKET
 
     def send(self, packet: bytes, peer: Sockaddr) -> OSError | None:
-        """Send a packet, and return the `OSError` if that fails, else None. The error is not raised, because a full
-        buffer or a lost route may be gone by the next retransmission."""
+        """Send a packet, and return the `OSError` if that fails, else None.
+
+        The error is not raised, because a full buffer or a lost route may be gone by the next retransmission.
+        """
         try:
             self._socket.sendto(packet, peer)
         except OSError as error:
@@ -84,8 +86,10 @@ class SocketPool:
         self._sockets: list[SharedSocket] = []
 
     def attach(self, receiver: Receiver, family: int, peer: Sockaddr) -> SharedSocket:
-        """Register `receiver` for packets from `peer`, and return its socket. Two sessions with the same BMC get
-        different sockets, so that their packets never mix."""
+        """Register `receiver` for packets from `peer`, and return its socket.
+
+        Two sessions with the same BMC get different sockets, so that their packets never mix.
+        """
         channel = next((c for c in self._sockets if c.family == family and c.can_add_peer(peer)), None)
         if channel is None:
             channel = SharedSocket(self._loop, family)

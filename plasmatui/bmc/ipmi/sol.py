@@ -16,8 +16,8 @@ from typing import Final, Protocol
 
 from plasmatui.base.background import BackgroundJob, CatchCrashes
 from plasmatui.bmc.controller import BmcError, BmcTarget
-from plasmatui.bmc.ipmi.session import Session
-from plasmatui.bmc.ipmi.status_codes import INVALID_COMMAND_CODES, NETFN_APP, Reply, describe_completion_code
+from plasmatui.bmc.ipmi.session import IpmiSession
+from plasmatui.bmc.ipmi.status_codes import INVALID_COMMAND_CODES, NETFN_APP, IpmiReply, describe_completion_code
 
 log = logging.getLogger(__name__)
 
@@ -216,15 +216,17 @@ class SolLink:
         self._on_end(why)
 
 
-class CommandSender(Protocol):
+class SolCommandSender(Protocol):
     """The part of the controller that this module needs."""
 
     target: BmcTarget
 
     @property
-    def session(self) -> Session | None: ...
+    def session(self) -> IpmiSession | None: ...
 
-    async def command(self, netfn: int, command: int, data: bytes = b"", *, timeout: float | None = ...) -> Reply: ...
+    async def command(
+        self, netfn: int, command: int, data: bytes = b"", *, timeout: float | None = ...
+    ) -> IpmiReply: ...
 
     def error(self, id: str, what: str) -> BmcError: ...  # noqa: A002
 
@@ -233,13 +235,13 @@ class SolConsole:
     """A `Console` over IPMI. `IpmiController.open_console` creates and opens it."""
 
     def __init__(
-        self, bmc: CommandSender, on_data: Callable[[bytes], None], on_down: Callable[[str, str], None]
+        self, bmc: SolCommandSender, on_data: Callable[[bytes], None], on_down: Callable[[str, str], None]
     ) -> None:
         self.notice = ""
         self.may_be_left_active = False  # the link has ended, but the BMC may still count it as ours
         self._bmc = bmc
         self._on_data, self._on_down = on_data, on_down
-        self._session: Session | None = None
+        self._session: IpmiSession | None = None
         self._link: SolLink | None = None
         self._owner_check_timer: asyncio.TimerHandle | None = None
         self._owner_check_task: asyncio.Task[None] | None = None
@@ -290,8 +292,10 @@ class SolConsole:
                 await self._bmc.command(NETFN_APP, _DEACTIVATE_PAYLOAD, _SOL_INSTANCE + bytes(4), timeout=CLOSE_TIMEOUT)
 
     async def close_and_report(self, id: str, message: str) -> None:  # noqa: A002
-        """Deactivate the console and call `on_down` with `id` and `message`. Used when the IPMI session is about to be
-        closed."""
+        """Deactivate the console and call `on_down` with `id` and `message`.
+
+        Used when the IPMI session is about to be closed.
+        """
         if not self._has_ended:
             await self.close()
             self._on_down(id, message)
@@ -355,8 +359,10 @@ class SolConsole:
         )
 
     async def _read_owning_session(self) -> int | None:
-        """Return the id of the session that owns the console, 0 if no session does, or None if the BMC cannot report
-        it."""
+        """Return the id of the session that owns the console.
+
+        Return 0 if no session does, or None if the BMC cannot report it.
+        """
         reply = await self._bmc.command(NETFN_APP, _GET_PAYLOAD_INSTANCE_INFO, _SOL_INSTANCE)
         if reply.code or len(reply.data) < 4:
             return None
@@ -367,8 +373,10 @@ class SolConsole:
         return session is not None and owner == session.id
 
     def _schedule_owner_check(self) -> None:
-        """Schedule `_check_owner` for when the console has been silent for `OWNER_CHECK_INTERVAL` seconds. The BMC
-        sends no notice when another client takes the console over."""
+        """Schedule `_check_owner` for when the console has been silent for `OWNER_CHECK_INTERVAL` seconds.
+
+        The BMC sends no notice when another client takes the console over.
+        """
         loop = asyncio.get_running_loop()
         left = self._last_packet_at + OWNER_CHECK_INTERVAL - loop.time()
         if left > 0:
@@ -398,8 +406,10 @@ class SolConsole:
 
 
 def _chunk_size(data: bytes) -> int:
-    """Return the maximum data bytes per SOL packet. This is the inbound payload size in `data`, the reply to Activate
-    Payload, minus the header and clamped to a valid value.
+    """Return the maximum data bytes per SOL packet.
+
+    This is the inbound payload size in `data`, the reply to Activate Payload, minus the header and clamped to a valid
+    value.
 
     Some BMCs return nonsense (0, or swapped bytes). The upper limit is needed because an acknowledgement counts the
     accepted bytes in eight bits.

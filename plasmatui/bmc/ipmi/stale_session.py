@@ -1,5 +1,6 @@
-"""Closes an IPMI session that plasmatui has lost. The BMC counts that session and its console as open until its idle
-timeout.
+"""Closes an IPMI session that plasmatui has lost.
+
+The BMC counts that session and its console as open until its idle timeout.
 
 That takes a minute (IPMI 2.0, section 6.12.15), during which our own lost session would look like another client. So
 the next session closes it, if the BMC confirms that it is the lost one.
@@ -11,7 +12,7 @@ import struct
 import time
 from typing import Final
 
-from plasmatui.bmc.ipmi.session import CLOSE_SESSION, GET_SESSION_INFO, Session
+from plasmatui.bmc.ipmi.session import CLOSE_SESSION, GET_SESSION_INFO, IpmiSession
 from plasmatui.bmc.ipmi.status_codes import NETFN_APP, SessionLostError
 
 MIN_SESSION_LIFETIME: Final = 57.0
@@ -30,14 +31,16 @@ class StaleSession:
         self._local_port = 0
         self._expires_at = 0.0
 
-    def remember(self, session: Session) -> None:
+    def remember(self, session: IpmiSession) -> None:
         """Remember `session`, which ended without being closed on the BMC."""
         self._session_id, self._local_port = session.id, session.local_port
         self._expires_at = session.last_packet_at + MIN_SESSION_LIFETIME
 
-    async def close_using_session(self, session: Session) -> None:
-        """Close the remembered lost session by a command on the new `session`, to free its slot and console. Failures
-        are ignored, because the BMC's idle timeout ends it later anyway."""
+    async def close_using_session(self, session: IpmiSession) -> None:
+        """Close the remembered lost session by a command on the new `session`, to free its slot and console.
+
+        Failures are ignored, because the BMC's idle timeout ends it later anyway.
+        """
         id_, self._session_id = self._session_id, 0
         if not id_ or id_ == session.id or time.monotonic() >= self._expires_at:
             return
@@ -47,9 +50,11 @@ class StaleSession:
         except (TimeoutError, SessionLostError):
             return
 
-    async def _is_our_lost_session(self, session: Session, id_: int) -> bool:
-        """Whether the BMC's session `id_` comes from our old local port (Get Session Info, IPMI 2.0, section 22.20). A
-        restarted BMC may have given that id to another client."""
+    async def _is_our_lost_session(self, session: IpmiSession, id_: int) -> bool:
+        """Whether the BMC's session `id_` comes from our old local port (Get Session Info, IPMI 2.0, section 22.20).
+
+        A restarted BMC may have given that id to another client.
+        """
         reply = await session.exchange(
             NETFN_APP,
             GET_SESSION_INFO,

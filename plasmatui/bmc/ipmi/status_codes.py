@@ -44,7 +44,7 @@ class SessionLostError(Exception):
 
 
 @dataclass(frozen=True)
-class Reply:
+class IpmiReply:
     """A BMC's answer: the completion code (IPMI 2.0, table 5-2; 0 is success) and the bytes after it.
 
     `was_retransmitted`: the command was sent more than once, so it may have been carried out before this answer.

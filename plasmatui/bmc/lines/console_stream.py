@@ -1,5 +1,7 @@
-"""Code that the TCP, SSH and program consoles share: decides when a byte stream counts as open, and reports why it
-ended."""
+"""Code that the TCP, SSH and program consoles share.
+
+It decides when a byte stream counts as open, and reports why it ended.
+"""
 
 from __future__ import annotations
 
@@ -21,8 +23,10 @@ _IN_USE_RE: Final = re.compile(rb"\bin use\b", re.IGNORECASE)
 
 
 class ConsoleStream:
-    """Passes on the received bytes, and reports once why the stream ended. `message_prefix` begins every message: "n01:
-    console ts01:7001"."""
+    """Passes on the received bytes, and reports once why the stream ended.
+
+    `message_prefix` begins every message: "n01: console ts01:7001".
+    """
 
     def __init__(
         self, message_prefix: str, on_data: Callable[[bytes], None], on_down: Callable[[str, str], None]
@@ -45,15 +49,18 @@ class ConsoleStream:
                 self._early_output += data
 
     def report_end(self, why: str, *, is_private: bool = False) -> None:
-        """Report that the other side closed the stream. The message has `why` and the last line of output, which often
-        gives the reason. With `is_private`, that line comes from a user's program and is marked as private."""
+        """Report that the other side closed the stream.
+
+        The message has `why` and the last line of output, which often gives the reason. With `is_private`, that line
+        comes from a user's program and is marked as private.
+        """
         if self.has_ended:
             return
         self.has_ended = True
         lines = [line for line in self._output_tail.decode(errors="replace").splitlines() if line.strip()]
         last_line = clean_line(lines[-1], 200) if lines else ""
         if last_line:
-            why = private.quote(f"{why}: ", last_line) if is_private else f"{why}: {last_line}"
+            why = private.quote_private_text(f"{why}: ", last_line) if is_private else f"{why}: {last_line}"
         message = f"{self.message_prefix} {why}"
         held = _IN_USE_RE.search(self._output_tail) is not None
         if self._early_failure is not None:

@@ -16,8 +16,8 @@ from collections.abc import Callable
 from io import FileIO
 from typing import Final
 
-from plasmatui.base.masking import mask
-from plasmatui.base.proxies import direct_environment
+from plasmatui.base.masking import mask_secrets
+from plasmatui.base.proxies import environment_without_proxy
 from plasmatui.bmc.controller import BmcError, Console
 from plasmatui.bmc.lines.console_stream import ConsoleStream
 from plasmatui.trace import private
@@ -64,8 +64,10 @@ class ProgramConsoleSource:
 
 
 class _ProgramConsole:
-    """A console program that runs in a pseudo-terminal, because many refuse to work or behave differently without
-    one."""
+    """A console program that runs in a pseudo-terminal.
+
+    Many such programs refuse to work or behave differently without one.
+    """
 
     def __init__(self, stream: ConsoleStream) -> None:
         self.stream = stream
@@ -88,7 +90,7 @@ class _ProgramConsole:
                 stdout=theirs,
                 stderr=theirs,
                 start_new_session=True,
-                env={"TERM": "vt100", **direct_environment()},
+                env={"TERM": "vt100", **environment_without_proxy()},
             )
         except (OSError, ValueError) as error:
             os.close(ours)
@@ -149,7 +151,7 @@ class _OutputProtocol(asyncio.Protocol):
         self._stream = stream
 
     def data_received(self, data: bytes) -> None:
-        self._stream.on_output(mask(data.decode(errors="surrogateescape")).encode(errors="surrogateescape"))
+        self._stream.on_output(mask_secrets(data.decode(errors="surrogateescape")).encode(errors="surrogateescape"))
 
     def connection_lost(self, exc: Exception | None) -> None:
         self.closed.set()

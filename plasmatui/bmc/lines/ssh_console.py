@@ -35,7 +35,7 @@ _MAX_RECENT_KEYSTROKES: Final = 4
 """Number of typed keys to remember, to recognise the escape sequences that leave a console."""
 
 
-class Shell(Protocol):
+class InteractiveShell(Protocol):
     """An interactive SSH session."""
 
     def write(self, data: bytes) -> None: ...
@@ -45,15 +45,16 @@ class Shell(Protocol):
     async def close(self) -> None: ...
 
 
-OpenShell = Callable[[str, Callable[[bytes], None], Callable[[str], None]], Awaitable[Shell]]
-"""A function that opens a `Shell` with a password ("" for none). The first callback receives the output, and the second
-the reason why the shell ended. Raises `CommandError`."""
+OpenShell = Callable[[str, Callable[[bytes], None], Callable[[str], None]], Awaitable[InteractiveShell]]
+"""A function that opens a `InteractiveShell` with a password ("" for none). The first callback receives the output, and
+the second the reason why the shell ended. Raises `CommandError`."""
 
 
 @dataclass(frozen=True)
 class _VendorCli:
-    """A vendor's BMC command line, recognised by its prompt. No operating system uses such a prompt, so these commands
-    are never typed into a machine's shell.
+    """A vendor's BMC command line, recognised by its prompt.
+
+    No operating system uses such a prompt, so these commands are never typed into a machine's shell.
 
     Attributes:
         start_commands: sequences of commands that open the console; if one fails, the next is tried.
@@ -119,7 +120,7 @@ class _ShellConsole:
     def __init__(self, stream: ConsoleStream, unverified: bool, node: str) -> None:
         self._node_prompt_pattern = re.compile(rb"@" + re.escape(node.encode()) + rb"[: \]]")  # of the machine's shell
         self.stream = stream
-        self.shell: Shell | None = None
+        self.shell: InteractiveShell | None = None
         self.notice = "the host key is not verified" if unverified else ""
         self._recent_output = b""  # output of the command line, until the console is open
         self._output_arrived = asyncio.Event()
@@ -181,7 +182,9 @@ class _ShellConsole:
         if starts and len(refusals) == len(starts):
             held = next((each for each in refusals if re.search(r"\bin use\b", each)), "")
             where, why = f"{self.stream.message_prefix}: ", held or refusals[0]
-            message = private.quote(where, why) if enter else where + why  # it quotes the user's shell line
+            message = (
+                private.quote_private_text(where, why) if enter else where + why
+            )  # it quotes the user's shell line
             raise BmcError("sol-in-use" if held else "console-silent", message)
 
     async def _type_command(
@@ -198,8 +201,10 @@ class _ShellConsole:
         return f"{command}: {clean_line(' '.join(lines), 200).strip() or 'it did not open'}"
 
     async def _wait_for_prompt(self, timeout: float, prompts: tuple[re.Pattern[bytes], ...]) -> bool:
-        """Wait up to `timeout` seconds for one of `prompts`, and return whether it appeared. The prompt is added to
-        `_seen_prompts`."""
+        """Wait up to `timeout` seconds for one of `prompts`, and return whether it appeared.
+
+        The prompt is added to `_seen_prompts`.
+        """
         try:
             async with asyncio.timeout(timeout):
                 while not any(prompt.search(self._recent_output) for prompt in prompts):

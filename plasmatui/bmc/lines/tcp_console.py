@@ -25,8 +25,10 @@ after a larger one a pause would stall the sender."""
 
 
 class NetworkConsoleSource:
-    """A serial console on a TCP port. With `telnet`, speak the telnet protocol; otherwise pass the bytes on
-    unchanged."""
+    """A serial console on a TCP port.
+
+    With `telnet`, speak the telnet protocol; otherwise pass the bytes on unchanged.
+    """
 
     def __init__(self, node: str, host: str, port: int, *, telnet: bool) -> None:
         self._host, self._port = host, port

@@ -15,8 +15,10 @@ _MAX_SUBNEGOTIATION_BYTES: Final = 4096
 
 
 class TelnetDecoder:
-    """Strips telnet commands from received data. `pending_reply` holds the bytes to send back; the caller clears it
-    after sending."""
+    """Strips telnet commands from received data.
+
+    `pending_reply` holds the bytes to send back; the caller clears it after sending.
+    """
 
     def __init__(self) -> None:
         self.pending_reply = bytearray()
@@ -44,8 +46,10 @@ class TelnetDecoder:
         return bytes(out) if self._is_binary_mode else self._strip_nul_after_cr(bytes(out))
 
     def _process_command(self, data: bytes) -> int:
-        """Handle the telnet command at the start of `data`, queueing a reply if it needs one. Return its length, or 0
-        if it is incomplete."""
+        """Handle the telnet command at the start of `data`, queueing a reply if it needs one.
+
+        Return its length, or 0 if it is incomplete.
+        """
         if len(data) < 2:
             return 0
         verb = data[1]
@@ -65,8 +69,10 @@ class TelnetDecoder:
         return 3
 
     def _answer_option(self, verb: int, option: int) -> None:
-        """Queue the reply to an option request, unless the same reply was sent before. This prevents an endless
-        negotiation loop."""
+        """Queue the reply to an option request, unless the same reply was sent before.
+
+        This prevents an endless negotiation loop.
+        """
         answer = bytes((IAC, verb, option))
         if answer not in self._sent_answers:
             self._sent_answers.add(answer)
@@ -83,6 +89,8 @@ class TelnetDecoder:
 
 
 def escape_iac(data: bytes) -> bytes:
-    """Escape `data` for telnet by doubling each IAC byte (0xFF). No NUL is added after a carriage return, because it
-    would reach the machine."""
+    """Escape `data` for telnet by doubling each IAC byte (0xFF).
+
+    No NUL is added after a carriage return, because it would reach the machine.
+    """
     return data.replace(b"\xff", b"\xff\xff")

@@ -32,8 +32,10 @@ async def change_password(http: RedfishHttp, user: str, password: str) -> None:
 
 
 async def find_account_path(http: RedfishHttp, user: str) -> str:
-    """Return the path of the account `user`. If the BMC demands a password change first, take the path from its error
-    message (DSP0266, "Password change required handling").
+    """Return the path of the account `user`.
+
+    If the BMC demands a password change first, take the path from its error message (DSP0266, "Password change required
+    handling").
 
     Raises:
         BmcError: "unsupported": it lists no such account.

@@ -26,8 +26,10 @@ _SECURE_BOOT_STATES: Final = {True: "Enabled", False: "Disabled"}
 
 
 async def read_bios(http: RedfishHttp, system: parse.ComputerSystem, *, versions: bool) -> Bios:
-    """Return the BIOS settings and the BIOS and BMC versions. With `versions`, also read the whole firmware inventory,
-    which may take a hundred requests."""
+    """Return the BIOS settings and the BIOS and BMC versions.
+
+    With `versions`, also read the whole firmware inventory, which may take a hundred requests.
+    """
     body = (await http.get(system.path)).body
     path = parse.link_at(body, "Bios")
     bios = await resources.read_optional(http, path)
@@ -132,8 +134,10 @@ async def change_settings(http: RedfishHttp, system: parse.ComputerSystem, wante
 async def _patch_first_supported(
     http: RedfishHttp, paths: tuple[str, ...], request: Mapping[str, object]
 ) -> RedfishResponse:
-    """Send `request` as a PATCH to the first of `paths` that supports it. The wait for its task is limited, because
-    that may be a job that ends only at the next boot."""
+    """Send `request` as a PATCH to the first of `paths` that supports it.
+
+    The wait for its task is limited, because that may be a job that ends only at the next boot.
+    """
     first: BmcError | None = None
     for path in paths:
         try:
@@ -149,8 +153,10 @@ async def _patch_first_supported(
 async def _change_settings_via_idrac_job(
     http: RedfishHttp, system: parse.ComputerSystem, settings: str, request: Mapping[str, object], *, needs_job: bool
 ) -> None:
-    """Change the BIOS settings of an iDRAC, which applies pending values only through a configuration job. New iDRACs
-    create the job when an apply time is given; for old ones it is created here."""
+    """Change the BIOS settings of an iDRAC, which applies pending values only through a configuration job.
+
+    New iDRACs create the job when an apply time is given; for old ones it is created here.
+    """
     try:
         answer = await _patch_first_supported(http, (settings,), request)
         if needs_job and not (answer.status == 202 and answer.header("location")):
@@ -188,8 +194,10 @@ async def _create_job(http: RedfishHttp, system: parse.ComputerSystem, settings:
 
 
 def _convert_to_setting_type(http: RedfishHttp, name: str, text: str, current: object) -> object:
-    """Convert `text` to the JSON type of the setting's `current` value. Raise `BmcError` if it does not fit, or if the
-    setting does not exist."""
+    """Convert `text` to the JSON type of the setting's `current` value.
+
+    Raise `BmcError` if it does not fit, or if the setting does not exist.
+    """
     if isinstance(current, str):
         return text
     word, expected = text.lower(), "true or false" if isinstance(current, bool) else "a whole number"

@@ -1,5 +1,6 @@
-"""Boot override over Redfish (DMTF DSP0268, `ComputerSystem.Boot`): parses what a BMC supports, and builds the PATCH
-bodies that set the override.
+"""Boot override over Redfish (DMTF DSP0268, `ComputerSystem.Boot`).
+
+This module parses what a BMC supports, and builds the PATCH bodies that set the override.
 
 BMCs accept different changes. Some reset the firmware mode to BIOS if a change does not contain it, others refuse a
 change that does. So a change is first sent with the mode, and then without it if the mode does not need to change.
@@ -60,8 +61,10 @@ class BootOverride:
 
 
 def parse_override(system: Json, pending: Json) -> BootOverride:
-    """Parse the boot override from the system's `Boot` object. Values in `pending`, the `Boot` object of its settings
-    resource, take precedence."""
+    """Parse the boot override from the system's `Boot` object.
+
+    Values in `pending`, the `Boot` object of its settings resource, take precedence.
+    """
     boot = {**system, **{name: value for name, value in pending.items() if value is not None}}
     target, enabled = text_at(boot, TARGET_PROPERTY), text_at(boot, ENABLED_PROPERTY)
     uefi = {"UEFI": True, "Legacy": False}.get(text_at(boot, MODE_PROPERTY))
@@ -115,8 +118,10 @@ def check_supported(wanted: BootDevice, current: BootOverride, where: str) -> No
 
 
 def _target_name(wanted: BootDevice, current: BootOverride) -> str:
-    """Return the BMC's `BootSourceOverrideTarget` value for the wanted device, or "" if the BMC does not support the
-    device."""
+    """Return the BMC's `BootSourceOverrideTarget` value for the wanted device.
+
+    Return "" if the BMC does not support the device.
+    """
     names = _TARGETS_BY_DEVICE.get(wanted.device, ())
     if current.prefers_usb_cd and wanted.device is Device.CD and "UsbCd" in current.allowed_targets:
         return "UsbCd"
@@ -124,8 +129,10 @@ def _target_name(wanted: BootDevice, current: BootOverride) -> str:
 
 
 def candidate_patches(wanted: BootDevice, current: BootOverride) -> list[BootPatch]:
-    """Return alternative PATCH bodies that set the `wanted` override, best first. If the BMC refuses one, the caller
-    tries the next."""
+    """Return alternative PATCH bodies that set the `wanted` override, best first.
+
+    If the BMC refuses one, the caller tries the next.
+    """
     uefi = current.uefi if wanted.uefi is None else wanted.uefi
     mode = {MODE_PROPERTY: _REDFISH_BOOT_MODES[uefi]} if uefi is not None and current.can_set_boot_mode else {}
     if wanted.device is not Device.NONE:
@@ -154,8 +161,11 @@ def candidate_patches(wanted: BootDevice, current: BootOverride) -> list[BootPat
 def _patches_omitting_enabled_field(
     wanted: BootDevice, current: BootOverride, body: dict[str, str]
 ) -> list[dict[str, str]]:
-    """Return `body` without `BootSourceOverrideEnabled` as a fallback, or [] if that property or the firmware mode must
-    change. Some BMCs refuse to set it to its current value (ironic, redfish/management.py, story 2007355)."""
+    """Return `body` without `BootSourceOverrideEnabled` as a fallback.
+
+    Return [] if that property or the firmware mode must change. Some BMCs refuse to set the property to its current
+    value (ironic, redfish/management.py, story 2007355).
+    """
     now = current.device
     same = now is not None and now.device is not Device.NONE and now.persistent == wanted.persistent
     if not same or wanted.uefi not in (None, current.uefi):
@@ -168,8 +178,10 @@ def _unique_patches(bodies: list[dict[str, str]]) -> list[BootPatch]:
 
 
 def explain_refusal(wanted: BootDevice, current: BootOverride, error: RefusedError, where: str) -> BmcError:
-    """Return the error to raise after the BMC refused every candidate PATCH. This is `error`, the first refusal, or a
-    clearer message if the firmware mode cannot be changed."""
+    """Return the error to raise after the BMC refused every candidate PATCH.
+
+    This is `error`, the first refusal, or a clearer message if the firmware mode cannot be changed.
+    """
     if wanted.uefi is None or wanted.uefi == current.uefi or MODE_PROPERTY not in error.reason:
         return error
     now = f" is {_BOOT_MODE_LABELS[current.uefi]} and" if current.uefi is not None else ""

@@ -9,7 +9,7 @@ from typing import Final
 
 from cryptography import x509
 
-from plasmatui.base.tls import fingerprint, verified
+from plasmatui.base.tls import fingerprint, verifying_context
 from plasmatui.bmc.redfish.tls import presented_certificate
 from plasmatui.text import clean_line
 
@@ -18,8 +18,11 @@ HANDSHAKE_TIMEOUT: Final = 10.0
 
 @dataclass(frozen=True)
 class PresentedCertificate:
-    """The TLS certificate that a BMC presents. `trusted` is true if this host's CAs accept it, so that it needs no pin.
-    `subject` and `expires` are "" if it is malformed."""
+    """The TLS certificate that a BMC presents.
+
+    `trusted` is true if this host's CAs accept it, so that it needs no pin. `subject` and `expires` are "" if it is
+    malformed.
+    """
 
     fingerprint: str
     subject: str
@@ -29,7 +32,7 @@ class PresentedCertificate:
 
 @cache
 def _system_context() -> ssl.SSLContext:
-    return verified()
+    return verifying_context()
 
 
 async def fetch_certificate(host: str, port: int, tunnel: str = "") -> PresentedCertificate | None:

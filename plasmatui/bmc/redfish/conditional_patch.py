@@ -13,8 +13,10 @@ _PRECONDITION_STATUSES: Final = (_PRECONDITION_FAILED, _PRECONDITION_REQUIRED)
 
 
 async def read_etag(http: RedfishHttp, path: str) -> str:
-    """Return the ETag of a resource, or "" if it cannot be read. A PATCH may work even then: AMI's settings resource
-    exists only while a change is pending."""
+    """Return the ETag of a resource, or "" if it cannot be read.
+
+    A PATCH may work even then: AMI's settings resource exists only while a change is pending.
+    """
     try:
         return (await http.get(path)).if_match_etag
     except RefusedError as error:
@@ -30,8 +32,9 @@ async def patch(
     match: str | None = None,
     task_timeout: float | None = None,
 ) -> RedfishResponse:
-    """Send a conditional PATCH and wait for its task. If the BMC rejects the ETag, retry with a fresh one and with its
-    variants.
+    """Send a conditional PATCH and wait for its task.
+
+    If the BMC rejects the ETag, retry with a fresh one and with its variants.
 
     If-Match never matches a weak ETag (RFC 9110, section 13.1.1), so some BMCs accept theirs only without the `W/`
     prefix.

@@ -32,7 +32,7 @@ from plasmatui.model.power_report import PowerReport, RestorePolicy
 from plasmatui.model.quirks import NO_BOOT_OVERRIDE, USB_CD
 from plasmatui.model.words import Power, PowerAction
 from plasmatui.text import clean_line
-from plasmatui.trace.unexpected_answers import excerpt
+from plasmatui.trace.unexpected_answers import excerpt_of
 
 T = TypeVar("T")
 
@@ -49,9 +49,11 @@ IDENTITY_CACHE_SECONDS = 0.5
 
 
 class RedfishController:
-    """The `Controller` for Redfish. `ipmi` creates the controller for the serial console, which Redfish does not
-    provide. `on_progress` is called with the node and each new boot progress (POST) state. `tunnel` reaches a BMC
-    behind a jump host."""
+    """The `Controller` for Redfish.
+
+    `ipmi` creates the controller for the serial console, which Redfish does not provide. `on_progress` is called with
+    the node and each new boot progress (POST) state. `tunnel` reaches a BMC behind a jump host.
+    """
 
     def __init__(
         self,
@@ -96,8 +98,10 @@ class RedfishController:
         return (await self._run_exclusive("power status", self._read_system)).power
 
     async def request_power_action(self, action: PowerAction) -> str:
-        """Send a power command. If the BMC supports no cycle or reset, send ForceOff, wait until the machine is off,
-        and send On."""
+        """Send a power command.
+
+        If the BMC supports no cycle or reset, send ForceOff, wait until the machine is off, and send On.
+        """
         try:
             return await self._run_exclusive(f"power {action}", lambda: self._post_reset_action(action))
         except BmcError as error:
@@ -176,8 +180,10 @@ class RedfishController:
         return replace(found, prefers_usb_cd=USB_CD.applies(self.target.quirks, system.manufacturer, system.model))
 
     async def _read_pending_settings(self, system: parse.ComputerSystem) -> RedfishResponse | None:
-        """Return the system's settings resource if this BMC keeps its boot override there, else None (DSP0266,
-        "Settings resource")."""
+        """Return the system's settings resource if this BMC keeps its boot override there, else None.
+
+        See DSP0266, "Settings resource".
+        """
         if not system.settings_path:
             return None
         try:
@@ -189,8 +195,9 @@ class RedfishController:
         return answer if "BootSourceOverrideTarget" in parse.object_at(answer.body, "Boot") else None
 
     async def set_boot_device(self, boot: BootDevice) -> None:
-        """Set the boot override, and insert or eject a virtual CD according to `boot.image`. If `boot` names no
-        firmware mode, the current mode is kept.
+        """Set the boot override, and insert or eject a virtual CD according to `boot.image`.
+
+        If `boot` names no firmware mode, the current mode is kept.
 
         Raises:
             BmcError: "unsupported": the BMC does not support that device or mode; "rejected": it refuses.
@@ -247,8 +254,11 @@ class RedfishController:
     # --- identify ----------------------------------------------------------------------------------------------
 
     async def identify(self, seconds: int) -> None:
-        """Switch the identify light on for `seconds`. Redfish has no timer for this, so a background task switches the
-        light off afterwards, or `close` does if it comes first."""
+        """Switch the identify light on for `seconds`.
+
+        Redfish has no timer for this, so a background task switches the light off afterwards, or `close` does if it
+        comes first.
+        """
         await self._cancel_light_timer()
         await self._run_exclusive("identify", lambda: self._switch_light(seconds != 0))
         self._must_switch_light_off = seconds > 0
@@ -430,8 +440,11 @@ class RedfishController:
     # --- the rest ----------------------------------------------------------------------------------------------
 
     async def close(self) -> None:
-        """Close the Redfish session and the console's IPMI session. A running call gets `CLOSE_TIMEOUT` seconds to
-        finish; after that, it and all waiting calls fail with "bmc-unreachable"."""
+        """Close the Redfish session and the console's IPMI session.
+
+        A running call gets `CLOSE_TIMEOUT` seconds to finish; after that, it and all waiting calls fail with
+        "bmc-unreachable".
+        """
         self._close_count += 1
         await self._cancel_light_timer()
         try:
@@ -456,8 +469,10 @@ class RedfishController:
             self._lock.release()
 
     def describe(self, action: PowerAction | BootDevice | str) -> str:
-        """Describe the exact Redfish request that `action` sends. Until the BMC has been queried, the standard's
-        default path is shown."""
+        """Describe the exact Redfish request that `action` sends.
+
+        Until the BMC has been queried, the standard's default path is shown.
+        """
         system = self._cached_system
         path = system.path if system else f"{SYSTEMS_PATH}/{self.target.system or '1'}"
         to = f"to {self._http.host}:{self._http.port}"
@@ -490,8 +505,9 @@ class RedfishController:
         return f"GET {path} ({action}) {to}"
 
     async def _run_exclusive(self, what: str, work: Callable[[], Awaitable[T]], *, slow: bool = False) -> T:
-        """Run `work` with a timeout, after all earlier calls have finished. It fails if `close` is called meanwhile.
-        `what` names the call in error messages.
+        """Run `work` with a timeout, after all earlier calls have finished.
+
+        It fails if `close` is called meanwhile. `what` names the call in error messages.
 
         Args:
             slow: doubles the timeout, for calls that read many resources or make the BMC read from an image.
@@ -533,7 +549,7 @@ class RedfishController:
             raise
         found = parse.parse_computer_system(self._system_path, answer.if_match_etag, answer.body)
         if found.power is Power.UNKNOWN:
-            state = excerpt(json.dumps(answer.body.get("PowerState")))
+            state = excerpt_of(json.dumps(answer.body.get("PowerState")))
             self._http.trace_unparsable_resource(self._system_path, f"the PowerState {state} is not understood")
         if known is not None and known.reset_types and not found.reset_types:
             found = replace(found, reset_types=known.reset_types, reset_action_info_path="")
@@ -544,8 +560,10 @@ class RedfishController:
         return found
 
     async def _read_system_with_managers(self) -> parse.ComputerSystem:
-        """Return the system as `_read_system` does. If it links to no managers, look them up in the `Managers`
-        collection."""
+        """Return the system as `_read_system` does.
+
+        If it links to no managers, look them up in the `Managers` collection.
+        """
         system = await self._read_system()
         return (
             system

@@ -31,8 +31,10 @@ _BOOT_ONCE_ATTRIBUTES: Final = {"ServerBoot.1#BootOnce": "Enabled", "ServerBoot.
 
 @dataclass(frozen=True)
 class Idrac:
-    """An iDRAC that boots the virtual CD only through Dell's ImportSystemConfiguration action, which is at
-    `import_action_path`."""
+    """An iDRAC that boots the virtual CD only through Dell's ImportSystemConfiguration action.
+
+    The action is at `import_action_path`.
+    """
 
     name: str
     import_action_path: str
@@ -49,8 +51,10 @@ def is_dell(system: parse.ComputerSystem) -> bool:
 
 
 async def find_idrac(http: RedfishHttp, system: parse.ComputerSystem) -> Idrac | None:
-    """Return the server's iDRAC if it needs and offers Dell's ImportSystemConfiguration action to boot the virtual CD,
-    else None."""
+    """Return the server's iDRAC if it needs and offers Dell's action to boot the virtual CD, else None.
+
+    That action is ImportSystemConfiguration.
+    """
     if not is_dell(system):
         return None
     for path in system.manager_paths[: resources.MAX_CHASSIS_OR_MANAGERS]:

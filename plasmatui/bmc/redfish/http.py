@@ -24,18 +24,18 @@ import httpx
 
 from plasmatui.base import masking
 from plasmatui.base.hostnames import is_same_host
-from plasmatui.base.tls import causes
+from plasmatui.base.tls import exception_chain
 from plasmatui.bmc.controller import BmcError, BmcTarget, InPostError, PasswordChangeRequiredError
 from plasmatui.bmc.credentials import read_password
 from plasmatui.bmc.redfish import parse
-from plasmatui.bmc.redfish.shared_sessions import Session, SharedSessions
+from plasmatui.bmc.redfish.shared_sessions import RedfishSession, SharedSessions
 from plasmatui.bmc.redfish.tls import TlsContexts, presented_fingerprint, why_untrusted
 from plasmatui.bmc.retries import HTTP_TIMEOUT
 from plasmatui.model.command import CommandError
 from plasmatui.model.quirks import IN_POST_MESSAGE, PASSWORD_CHANGE_MESSAGES, TEMPORARY_MESSAGES, TEMPORARY_STATUS
 from plasmatui.text import clean_line
 from plasmatui.trace import traced, unexpected_answers
-from plasmatui.trace.recording import Record, withheld
+from plasmatui.trace.recording import TraceRecord, withheld_from_trace
 
 HTTPS_PORT: Final = 443
 HTTP_PORT: Final = 80
@@ -73,8 +73,10 @@ logging.getLogger("httpcore").setLevel(logging.INFO)
 
 @dataclass(frozen=True)
 class RedfishResponse:
-    """An HTTP response of a Redfish service. `body` is {} if there was none. `etag_header` is "" if the ETag is missing
-    or is not safe to send back."""
+    """An HTTP response of a Redfish service.
+
+    `body` is {} if there was none. `etag_header` is "" if the ETag is missing or is not safe to send back.
+    """
 
     status: int
     body: parse.Json
@@ -101,8 +103,10 @@ def _safe_header_value(value: str) -> str:
 
 
 class RefusedError(BmcError):
-    """The BMC answered with an error: the HTTP `status`, the `message_ids` of its messages, and their text as
-    `reason`."""
+    """The BMC answered with an error.
+
+    This holds the HTTP `status`, the `message_ids` of the BMC's messages, and their text as `reason`.
+    """
 
     def __init__(
         self,
@@ -132,8 +136,9 @@ class _LoginBody(dict[str, object]):
 
 
 class RedfishHttp:
-    """A session with one Redfish service. Not safe for concurrent calls: the controller runs them one after the
-    other.
+    """A session with one Redfish service.
+
+    Not safe for concurrent calls: the controller runs them one after the other.
 
     Attributes:
         read_errors: why resources that the BMC links to could not be read. `resources.py` adds to it, the controller
@@ -162,7 +167,7 @@ class RedfishHttp:
         self._client: httpx.AsyncClient | None = None
         self._auth_headers: dict[str, str] = {}
         self._shared_sessions = sessions or SharedSessions()
-        self._session: Session | None = None
+        self._session: RedfishSession | None = None
         self._has_answered = False
 
     @property
@@ -200,8 +205,10 @@ class RedfishHttp:
         return answer
 
     async def log_in(self) -> bool:
-        """Open a session, or join the session of another machine that shares this BMC. If the service has no working
-        sessions, use HTTP Basic authentication instead. Return False if an existing session was joined.
+        """Open a session, or join the session of another machine that shares this BMC.
+
+        If the service has no working sessions, use HTTP Basic authentication instead. Return False if an existing
+        session was joined.
 
         Raises:
             BmcError: as `call`.
@@ -276,7 +283,7 @@ class RedfishHttp:
         try:
             async with asyncio.timeout(CONNECT_TIMEOUT):
                 if session and session.path and last:
-                    with withheld("logout"):  # the path may contain the token
+                    with withheld_from_trace("logout"):  # the path may contain the token
                         await self._send_traced(client, "DELETE", session.path, None, auth)
         except (BmcError, _ConnectionDroppedError, TimeoutError):
             pass  # the BMC is down or slow: it ends the idle session itself later
@@ -288,8 +295,10 @@ class RedfishHttp:
     async def _request(
         self, method: str, path: str, body: Mapping[str, object] | None, headers: Mapping[str, str]
     ) -> RedfishResponse:
-        """Send one request, and follow redirects on the same host. A read is repeated once if its connection
-        closes."""
+        """Send one request, and follow redirects on the same host.
+
+        A read is repeated once if its connection closes.
+        """
         client = await self._ensure_client()
         for _ in range(_MAX_REQUESTS_WITH_REDIRECTS):
             try:
@@ -353,10 +362,10 @@ class RedfishHttp:
         headers: Mapping[str, str],
     ) -> RedfishResponse:
         if isinstance(body, _LoginBody):
-            record = traced.redfish_login(self._target.node, path, self._target.username)
+            record = traced.redfish_login_record(self._target.node, path, self._target.username)
         else:
-            record = traced.redfish(self._target.node, method, path, body)
-        record.request_headers = traced.headers(headers)
+            record = traced.redfish_record(self._target.node, method, path, body)
+        record.request_headers = traced.redact_headers(headers)
         with record:
             return await self._send(client, method, path, body, headers, record)
 
@@ -367,7 +376,7 @@ class RedfishHttp:
         path: str,
         body: Mapping[str, object] | None,
         headers: Mapping[str, str],
-        record: Record,
+        record: TraceRecord,
     ) -> RedfishResponse:
         what = f"{self.message_prefix}: {method} {clean_line(path, 120)}"
         url = self._url_of(path)
@@ -380,7 +389,7 @@ class RedfishHttp:
             raise BmcError("bmc-unreachable", slow) from None
         except (httpx.HTTPError, httpx.InvalidURL, OSError, UnicodeError) as error:
             found = self._network_error(error, what)
-            if any(isinstance(cause, ssl.SSLCertVerificationError) for cause in causes(error)):
+            if any(isinstance(cause, ssl.SSLCertVerificationError) for cause in exception_chain(error)):
                 presented = await self._presented_fingerprint()
                 found = BmcError("certificate-untrusted", f"{found}{f' (it shows {presented})' if presented else ''}")
             elif self._may_need_legacy_tls(error) and await self._presented_fingerprint():
@@ -400,7 +409,7 @@ class RedfishHttp:
             if response.status_code >= 300 or method != "GET":  # the status is enough
                 return answer
             raise self._not_understood_error(
-                f"{what}: the answer is not valid JSON ({error}): {unexpected_answers.excerpt(data)}"
+                f"{what}: the answer is not valid JSON ({error}): {unexpected_answers.excerpt_of(data)}"
             ) from error
         return RedfishResponse(response.status_code, parse.object_at(decoded), response.headers)
 
@@ -413,17 +422,19 @@ class RedfishHttp:
     async def _presented_fingerprint(self) -> str:
         return await presented_fingerprint(self._target.address, self.port, CONNECT_TIMEOUT, self._tunnel_socket_path)
 
-    async def _read_body(self, response: httpx.Response, what: str, record: Record) -> bytes:
-        """Read and return the response body. The bytes received are also saved in the trace `record`, even if the body
-        is incomplete."""
+    async def _read_body(self, response: httpx.Response, what: str, record: TraceRecord) -> bytes:
+        """Read and return the response body.
+
+        The bytes received are also saved in the trace `record`, even if the body is incomplete.
+        """
         data = bytearray()
         record.is_cut = True
         try:
             record.is_cut = not await self._read_body_into(data, response, what)
         finally:
-            record.answered(response.status_code, bytes(data))
+            record.set_answer(response.status_code, bytes(data))
             if record.keeps_output:
-                record.headers = traced.headers(response.headers)
+                record.headers = traced.redact_headers(response.headers)
         return bytes(data)
 
     async def _read_body_into(self, data: bytearray, response: httpx.Response, what: str) -> bool:
@@ -451,7 +462,7 @@ class RedfishHttp:
     def trace_unparsable_resource(self, path: str, problem: str) -> None:
         """Record in the trace that part of the resource at `path` could not be interpreted. Does not raise."""
         message = self._not_understood_error(f"{self.message_prefix}: GET {clean_line(path, 120)}: {problem}").message
-        unexpected_answers.tolerated(self._target.node, f"GET {path}", message)
+        unexpected_answers.report_tolerated_answer(self._target.node, f"GET {path}", message)
 
     def _not_understood_error(self, message: str) -> BmcError:
         return BmcError(
@@ -459,9 +470,11 @@ class RedfishHttp:
         )
 
     def _network_error(self, error: BaseException, what: str) -> BmcError | _ConnectionDroppedError:
-        """Convert a network or TLS exception to a `BmcError`, or to `_ConnectionDroppedError` if the connection closed
-        during the request."""
-        for cause in causes(error):
+        """Convert a network or TLS exception to a `BmcError`.
+
+        Convert it to `_ConnectionDroppedError` instead if the connection closed during the request.
+        """
+        for cause in exception_chain(error):
             if reason := why_untrusted(cause):
                 return BmcError("certificate-untrusted", f"{self.message_prefix}: {reason}")
             if isinstance(cause, ssl.SSLError) and isinstance(error, httpx.ConnectError | ssl.SSLError):
@@ -481,11 +494,13 @@ class RedfishHttp:
         return self._not_understood_error(f"{what}: the answer is not valid HTTP: {clean_line(str(error), 120)}")
 
     def _may_need_legacy_tls(self, error: BaseException) -> bool:
-        """Whether `error` is a failed TLS handshake that might succeed with `tls: legacy`. Some old servers just close
-        the connection."""
+        """Whether `error` is a failed TLS handshake that might succeed with `tls: legacy`.
+
+        Some old servers just close the connection.
+        """
         if self._target.tls == "legacy" or self.scheme != "https" or not isinstance(error, httpx.ConnectError):
             return False
-        failed = causes(error)
+        failed = exception_chain(error)
         return not any(map(why_untrusted, failed)) and any(
             isinstance(cause, ssl.SSLError | ConnectionResetError) for cause in failed
         )
@@ -499,10 +514,13 @@ class RedfishHttp:
             f"{self.message_prefix}: the connection dropped during {method} {clean_line(path, 120)}{unknown}",
         )
 
-    def _redirect_path(self, answer: RedfishResponse, method: str, path: str) -> str:
-        """Return the path that a redirect points to. Raise `BmcError` if it leads to another host, or redirects a write
-        by more than a trailing slash (iLOs redirect for that slash)."""
-        place = answer.header("location")
+    def _redirect_path(self, response: RedfishResponse, method: str, path: str) -> str:
+        """Return the path that a redirect points to.
+
+        Raise `BmcError` if it leads to another host, or redirects a write by more than a trailing slash (iLOs redirect
+        for that slash).
+        """
+        place = response.header("location")
         url = asked = httpx.URL(self._url_of(path))
         try:
             url = asked.join(place)
@@ -510,43 +528,45 @@ class RedfishHttp:
             place = ""
         port = url.port or (HTTPS_PORT if url.scheme == "https" else HTTP_PORT)
         is_here = (url.scheme, port) == (self.scheme, self.port) and is_same_host(url.host, self.host)
-        only_adds_slash = answer.status in (307, 308) and url.path.rstrip("/") == asked.path.rstrip("/")
+        only_adds_slash = response.status in (307, 308) and url.path.rstrip("/") == asked.path.rstrip("/")
         if not (method == "GET" or only_adds_slash) or not place or not is_here:
             raise BmcError("rejected", f"{self.message_prefix}: it redirects to {clean_line(place, 120) or 'nowhere'}")
         return url.raw_path.decode()
 
-    def _error_from_response(self, answer: RedfishResponse, what: str) -> BmcError:
-        ids, reason = parse.extended_info(answer.body)
-        message = f"{self.message_prefix}: {what}: HTTP {answer.status}{f': {reason}' if reason else ''}"
-        if answer.status == 401:
+    def _error_from_response(self, response: RedfishResponse, what: str) -> BmcError:
+        ids, reason = parse.extended_info(response.body)
+        message = f"{self.message_prefix}: {what}: HTTP {response.status}{f': {reason}' if reason else ''}"
+        if response.status == 401:
             return BmcError("bmc-auth", message)
         words = {one.rpartition(".")[2] for one in ids}
         if IN_POST_MESSAGE in words:
             advice = "the machine is in its power-on self-test; wait for it to finish, or switch the machine off"
             return InPostError("rejected", f"{message} ({advice})")
-        id_ = "unsupported" if answer.status in _UNSUPPORTED_STATUSES else "rejected"
-        if answer.status == 503:
+        id_ = "unsupported" if response.status in _UNSUPPORTED_STATUSES else "rejected"
+        if response.status == 503:
             id_, message = "bmc-unreachable", f"{message} (starting or overloaded)"
-        error = RefusedError(id_, message, answer.status, ids, reason)
+        error = RefusedError(id_, message, response.status, ids, reason)
         # sushy repeats a read after any error of the server (note get-retry).
-        failed_read = answer.status in (500, 502, 504) and what.startswith("GET ")
-        error.temporary = failed_read or answer.status in TEMPORARY_STATUS or not words.isdisjoint(TEMPORARY_MESSAGES)
-        error.retry_after = _retry_after(answer)
+        failed_read = response.status in (500, 502, 504) and what.startswith("GET ")
+        error.temporary = failed_read or response.status in TEMPORARY_STATUS or not words.isdisjoint(TEMPORARY_MESSAGES)
+        error.retry_after = _retry_after(response)
         return error
 
     # --- session -----------------------------------------------------------------------------------------------
 
-    def _store_session_if_granted(self, answer: RedfishResponse) -> bool:
-        token = answer.header("x-auth-token")
-        if answer.status not in (200, 201, 202) or not token:
+    def _store_session_if_granted(self, response: RedfishResponse) -> bool:
+        token = response.header("x-auth-token")
+        if response.status not in (200, 201, 202) or not token:
             return False
         self._auth_headers = {"X-Auth-Token": token}
-        self._session = Session(token, parse.local_path(answer.header("location")) or parse.link_at(answer.body))
+        self._session = RedfishSession(
+            token, parse.local_path(response.header("location")) or parse.link_at(response.body)
+        )
         self._shared_sessions.add(self._target, self._session)
         return True
 
-    def _login_error(self, answer: RedfishResponse) -> BmcError:
-        ids, explanation = parse.extended_info(answer.body)
+    def _login_error(self, response: RedfishResponse) -> BmcError:
+        ids, explanation = parse.extended_info(response.body)
         text = f": {explanation}" if explanation else ""
         if any(one.endswith(_SESSION_LIMIT_MESSAGE_IDS) for one in ids) or any(
             words in explanation.lower() for words in _SESSION_LIMIT_PHRASES
@@ -559,45 +579,52 @@ class RedfishHttp:
             cure = f"it demands a new password. Run `plasmatui set-bmc-password {self._target.node}`"
             return PasswordChangeRequiredError("bmc-auth", f"{self.message_prefix}: {cure}{text}")
         # Supermicro's X10 boards refuse all of Redfish without a licence, whatever the password.
-        unlicensed = answer.status == 403 and "licen" in f"{ids} {explanation}".lower()
-        if (answer.status in (401, 403) and not unlicensed) or any(
+        unlicensed = response.status == 403 and "licen" in f"{ids} {explanation}".lower()
+        if (response.status in (401, 403) and not unlicensed) or any(
             one.endswith(_UNAUTHORIZED_MESSAGE_IDS) for one in ids
         ):
             user = clean_line(self._target.username, 40)
             # After a colon, the trace would mask it as a password.
             reason = f' ("{explanation}")' if explanation else ""
             return BmcError("bmc-auth", f"{self.message_prefix}: it refuses user {user} or the password{reason}")
-        return self._error_from_response(answer, "login")
+        return self._error_from_response(response, "login")
 
     def _forget_session(self, *, expired: bool = True) -> bool:
-        """Stop using the session, without logging out. Return True if it has not expired and no other machine uses it,
-        so that the caller should delete it on the BMC."""
+        """Stop using the session, without logging out.
+
+        Return True if it has not expired and no other machine uses it, so that the caller should delete it on the BMC.
+        """
         session, self._session, self._auth_headers = self._session, None, {}
         return session is not None and self._shared_sessions.leave(self._target, session, expired=expired)
 
 
-def _should_try_basic_auth(answer: RedfishResponse, error: BmcError) -> bool:
-    """Whether a session login failed for a reason other than the password or a busy BMC, so that Basic authentication
-    is worth trying. After 401 or 403, that would only double the attempts with a wrong password."""
-    return answer.status not in (401, 403) and isinstance(error, RefusedError) and not error.temporary
+def _should_try_basic_auth(response: RedfishResponse, error: BmcError) -> bool:
+    """Whether Basic authentication is worth trying after a session login has failed.
+
+    It is if the login failed for a reason other than the password or a busy BMC. After 401 or 403, it would only double
+    the attempts with a wrong password.
+    """
+    return response.status not in (401, 403) and isinstance(error, RefusedError) and not error.temporary
 
 
 def _basic_auth_header(username: str, password: str) -> dict[str, str]:
     encoded = base64.b64encode(f"{username}:{password}".encode()).decode()
-    masking.add(encoded)  # a refusal may quote the header
+    masking.add_secret(encoded)  # a refusal may quote the header
     return {"Authorization": f"Basic {encoded}"}
 
 
-def _retry_after(answer: RedfishResponse) -> float:
+def _retry_after(response: RedfishResponse) -> float:
     """Return the seconds in the response's Retry-After header, or 0.0 if it has no usable one."""
-    text = answer.header("retry-after")
+    text = response.header("retry-after")
     return float(text) if text.isdecimal() and len(text) < 6 else 0.0
 
 
 def _os_error_text(error: BaseException) -> str:
-    """Return the system's error text ("Connection refused") instead of the library's ("All connection attempts
-    failed")."""
-    for cause in reversed(causes(error)):
+    """Return the system's error text instead of the library's.
+
+    For example, return "Connection refused" instead of "All connection attempts failed".
+    """
+    for cause in reversed(exception_chain(error)):
         if isinstance(cause, ssl.SSLError) and cause.reason:
             return clean_line(cause.reason, 80)
         if isinstance(cause, OSError) and cause.errno and cause.errno > 0:

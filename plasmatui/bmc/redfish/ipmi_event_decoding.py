@@ -1,5 +1,7 @@
-"""Decodes raw IPMI event data in Redfish event logs. Gigabyte's BMCs write nothing else into the message
-(`0x07FFFF`)."""
+"""Decodes raw IPMI event data in Redfish event logs.
+
+Gigabyte's BMCs write nothing else into the message (`0x07FFFF`).
+"""
 
 from __future__ import annotations
 
@@ -63,8 +65,10 @@ def sensor_type_code(sensor_type: str) -> int | None:
 
 
 def describe_event_data(sensor_type: str, message: str, *, deasserted: bool) -> tuple[str, str]:
-    """Decode a `message` of raw IPMI event data into (description, severity). Return ("", "") if it is not event data,
-    or if the event is unknown."""
+    """Decode a `message` of raw IPMI event data into (description, severity).
+
+    Return ("", "") if it is not event data, or if the event is unknown.
+    """
     if not re.fullmatch("0x[0-9A-Fa-f]{6}", message) or sensor_type not in _SENSOR_TYPES:
         return "", ""
     from pyghmi.ipmi.private import constants

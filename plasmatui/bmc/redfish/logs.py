@@ -1,5 +1,7 @@
-"""Reads the hardware event log over Redfish (DMTF DSP0268, `LogService`): finds the right logs, and their newest
-entries."""
+"""Reads the hardware event log over Redfish (DMTF DSP0268, `LogService`).
+
+It finds the right logs, and their newest entries.
+"""
 
 from __future__ import annotations
 
@@ -76,7 +78,9 @@ async def read_newest_entries(http: RedfishHttp, system: parse.ComputerSystem) -
 
 
 async def _find_ranked_logs(http: RedfishHttp, system: parse.ComputerSystem) -> dict[str, int]:
-    """Find the logs of the system, its managers and its chassis. Return each log's `Entries` path with a rank, where 0
+    """Find the logs of the system, its managers and its chassis.
+
+    Return each log's `Entries` path with a rank, where 0
     is the most likely hardware event log."""
     services = [system.log_services_path]
     for path in (*system.manager_paths[:MAX_CHASSIS_OR_MANAGERS], *system.chassis_paths[:MAX_CHASSIS_OR_MANAGERS]):
@@ -101,8 +105,10 @@ def _rank_log(path: str, body: Json) -> int:
 
 
 def _with_sort_times(items: list[Json]) -> list[LogRecord]:
-    """Return the entries of one log, oldest first, each with a time to sort by. An entry without a timestamp gets the
-    previous entry's time, so that it keeps its position."""
+    """Return the entries of one log, oldest first, each with a time to sort by.
+
+    An entry without a timestamp gets the previous entry's time, so that it keeps its position.
+    """
     entries = [(parse.sel_entry(item, place), item) for place, item in enumerate(items, 1) if item]
     times = [entry.time for entry, _ in entries if entry.time is not None]
     if all(parse.text_at(item, "Id").isdecimal() for item in items):

@@ -1,5 +1,4 @@
-"""Virtual media over Redfish (DMTF DSP0268, `VirtualMedia`): presents an image from the network to the machine as a
-CD.
+"""Virtual media over Redfish (DMTF DSP0268, `VirtualMedia`): presents an image from the network to the machine as a CD.
 
 BMCs differ in which parameters they require or refuse. So the image is sent alone first, then with the parameters that
 the BMC asks for.
@@ -33,8 +32,10 @@ _URL_UNSUPPORTED_RE: Final = re.compile(r"(?i)licen[cs]e|not ?supported|unsuppor
 async def insert(
     http: RedfishHttp, system: parse.ComputerSystem, url: str, node: str, foreign: set[str], only: str = ""
 ) -> None:
-    """Insert the image at `url` into the first virtual CD drive that accepts it. A medium that is already inserted is
-    replaced only if the BMC accepts URLs. Otherwise it stays, and is used instead if it has the same file name.
+    """Insert the image at `url` into the first virtual CD drive that accepts it.
+
+    A medium that is already inserted is replaced only if the BMC accepts URLs. Otherwise it stays, and is used instead
+    if it has the same file name.
 
     Args:
         foreign: is filled with the paths of the drives that keep another medium, so that `eject` can skip them.
@@ -89,8 +90,11 @@ async def insert(
 
 
 async def _require_url_support(http: RedfishHttp, path: str, drive: Json, url: str) -> None:
-    """Test whether an occupied drive accepts URLs, by trying to insert `url` before its medium is ejected. A refusal is
-    raised, unless it may only mean that the drive is occupied, because the present medium also came from a URL."""
+    """Test whether an occupied drive accepts URLs, by trying to insert `url` before its medium is ejected.
+
+    A refusal is raised, unless it may only mean that the drive is occupied, because the present medium also came from a
+    URL.
+    """
     try:
         await _insert_into_drive(http, path, drive, url)
     except RefusedError as error:
@@ -105,8 +109,11 @@ async def _require_url_support(http: RedfishHttp, path: str, drive: Json, url: s
 
 
 async def eject(http: RedfishHttp, system: parse.ComputerSystem, url: str = "", foreign: Collection[str] = ()) -> None:
-    """Eject the images from all virtual CD drives. If `url` is given, eject only the image with its file name, and skip
-    the `foreign` drives and those attached in the BMC's web console."""
+    """Eject the images from all virtual CD drives.
+
+    If `url` is given, eject only the image with its file name, and skip the `foreign` drives and those attached in the
+    BMC's web console.
+    """
     for path, drive in await _read_cd_drives(http, system):
         ours = (
             path not in foreign
@@ -127,8 +134,10 @@ def _image_of(drive: Json) -> str:
 
 
 def _file_name_of(image: str) -> str:
-    """Return the file name in an image's URL or path. Images are compared by name, because some BMCs report only the
-    name, or the path of their own copy."""
+    """Return the file name in an image's URL or path.
+
+    Images are compared by name, because some BMCs report only the name, or the path of their own copy.
+    """
     return image.replace("\\", "/").rpartition("/")[2]
 
 
@@ -216,8 +225,11 @@ async def _call_drive_action(
 
 
 def _action_path(drive: Json, action: str) -> str:
-    """Return the path of a drive's action, or "" if it has none. HP's OEM actions count too, because an iLO 4 has only
-    those and refuses a PATCH of `Inserted` (community.general, issue 4595)."""
+    """Return the path of a drive's action, or "" if it has none.
+
+    HP's OEM actions count too, because an iLO 4 has only those and refuses a PATCH of `Inserted` (community.general,
+    issue 4595).
+    """
     own = action.replace("#", "#HpiLO").removesuffix("Media") + "VirtualMedia"
     places = (("Actions", action), ("Oem", "Hp", "Actions", own))
     return next(filter(None, (parse.local_path(parse.object_at(drive, *place).get("target")) for place in places)), "")

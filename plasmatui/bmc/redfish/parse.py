@@ -1,5 +1,6 @@
-"""Converts Redfish resources to model values, without I/O. Missing or malformed fields become "unknown" and never raise
-an error.
+"""Converts Redfish resources to model values, without I/O.
+
+Missing or malformed fields become "unknown" and never raise an error.
 
 Property names: DMTF DSP0268 (Redfish data model), schemas ComputerSystem, Chassis, Thermal, Power, Sensor, LogEntry.
 """
@@ -110,8 +111,10 @@ def number_at(data: object, *names: str) -> float | None:
 
 
 def local_path(path: object) -> str:
-    """Return a link's path and query, or "" if it is not a link. A host in the link is ignored, so it always leads
-    to the same BMC."""
+    """Return a link's path and query, or "" if it is not a link.
+
+    A host in the link is ignored, so it always leads to the same BMC.
+    """
     if not isinstance(path, str) or len(path) > MAX_PATH_CHARS:
         return ""
     try:
@@ -149,8 +152,10 @@ def extended_info(body: object) -> tuple[tuple[str, ...], str]:
 
 
 def _message_text(info: Json) -> str:
-    """Return the text of an ExtendedInfo message. If it has none, as on iLOs, build one from its `MessageId`, arguments
-    and related properties."""
+    """Return the text of an ExtendedInfo message.
+
+    If it has none, as on iLOs, build one from its `MessageId`, arguments and related properties.
+    """
     message = text_at(info, "Message", max_chars=MAX_TEXT_CHARS)
     if message:
         return message
@@ -267,8 +272,10 @@ def worst_health(body: Json) -> str:
 
 
 def _boot_progress(body: Json) -> str:
-    """Return the system's boot progress state as readable text, or "" if it is off or reports none. iLOs use an OEM
-    property for it."""
+    """Return the system's boot progress state as readable text, or "" if it is off or reports none.
+
+    iLOs use an OEM property for it.
+    """
     state = text_at(body, "BootProgress", "LastState")
     state = text_at(body, "BootProgress", "OemLastState") if state == "OEM" else state
     state = state or text_at(body, "Oem", "Hpe", "PostState") or text_at(body, "Oem", "Hp", "PostState")
@@ -296,8 +303,10 @@ _RESET_TYPE_PATTERN: Final = (
 
 
 def _split_reset_types(listed: tuple[str, ...]) -> tuple[str, ...]:
-    """Return the reset types that a BMC lists. Some Supermicro BMCs list two without a comma
-    ("GracefulShutdownGracefulRestart")."""
+    """Return the reset types that a BMC lists.
+
+    Some Supermicro BMCs list two without a comma ("GracefulShutdownGracefulRestart").
+    """
     return tuple(
         kind
         for one in listed
@@ -432,8 +441,10 @@ def power_supply_reading(item: Json, metrics: Json) -> SensorReading | None:
 
 
 def timestamp(value: str) -> float | None:
-    """Parse an ISO 8601 time into Unix seconds. Return None if it is invalid, or before 2000, which means that the
-    BMC's clock was not set."""
+    """Parse an ISO 8601 time into Unix seconds.
+
+    Return None if it is invalid, or before 2000, which means that the BMC's clock was not set.
+    """
     try:
         parsed = datetime.fromisoformat(value)
         seconds = (parsed if parsed.tzinfo else parsed.replace(tzinfo=UTC)).timestamp()
@@ -443,8 +454,10 @@ def timestamp(value: str) -> float | None:
 
 
 def sel_entry(item: Json, position: int) -> SelEntry:
-    """Convert a Redfish LogEntry to a `SelEntry`. Its `position` in the log is used as the record number if it has no
-    numeric id."""
+    """Convert a Redfish LogEntry to a `SelEntry`.
+
+    Its `position` in the log is used as the record number if it has no numeric id.
+    """
     own = text_at(item, "Id")
     what, which = text_at(item, "SensorType"), text_at(item, "SensorNumber", max_chars=12)
     event, severity = ipmi_event_decoding.describe_event_data(
@@ -461,8 +474,11 @@ def sel_entry(item: Json, position: int) -> SelEntry:
 
 
 def _event_message(item: Json) -> str:
-    """Return a log entry's message. AMI's firmware writes every field of the IPMI record there (`Event_Type : Drive
-    Presence, ...`); in that case return only the event type."""
+    """Return a log entry's message.
+
+    AMI's firmware writes every field of the IPMI record there (`Event_Type : Drive Presence, ...`); in that case return
+    only the event type.
+    """
     message = text_at(item, "Message", max_chars=4 * MAX_TEXT_CHARS)
     record = dict(re.findall(r"(\w+) : ([^,]*)", message)) if "Record_Type : " in message else {}
     if what := record.get("Event_Type", "").strip():
@@ -520,8 +536,10 @@ FRU_FIELDS_BY_KIND: Final = {
 
 
 def fru_fields(kind: str, area: str, body: Json) -> Iterable[FruField]:
-    """Yield the hardware inventory fields of the resource `body` that have a value. Yield nothing if the part is
-    absent."""
+    """Yield the hardware inventory fields of the resource `body` that have a value.
+
+    Yield nothing if the part is absent.
+    """
     if is_absent(body):
         return
     for name, place in FRU_FIELDS_BY_KIND[kind]:

@@ -72,8 +72,10 @@ def _describe_entry(entry: SelEntry) -> str:
 
 
 async def read_restore_policy(http: RedfishHttp, system: parse.ComputerSystem) -> RestorePolicy | None:
-    """Return the power restore policy, or None if it is not reported. If the system resource lacks it, look in the BIOS
-    settings (Dell, Supermicro) and in the chassis (Lenovo)."""
+    """Return the power restore policy, or None if it is not reported.
+
+    If the system resource lacks it, look in the BIOS settings (Dell, Supermicro) and in the chassis (Lenovo).
+    """
     if system.restore_policy is not None:
         return system.restore_policy
     settings = parse.object_at(await read_optional(http, system.bios_path), "Attributes")
@@ -84,8 +86,10 @@ async def read_restore_policy(http: RedfishHttp, system: parse.ComputerSystem) -
 
 
 def power_event_of(entry: Json) -> PowerEvent | None:
-    """Return the power event that a LogEntry records, or None. IPMI event data takes precedence over the vendor's
-    message text."""
+    """Return the power event that a LogEntry records, or None.
+
+    IPMI event data takes precedence over the vendor's message text.
+    """
     message, code = parse.text_at(entry, "Message"), parse.text_at(entry, "EntryCode")
     is_deasserted = code.startswith("Deassert")
     sensor_type = ipmi_event_decoding.sensor_type_code(parse.text_at(entry, "SensorType"))

@@ -32,8 +32,10 @@ async def read_optional(http: RedfishHttp, path: str) -> Json:
 
 
 def is_internal_error(error: BmcError) -> bool:
-    """Whether the BMC answered with HTTP 500. For an optional resource, that is often permanent and not worth a
-    retry."""
+    """Whether the BMC answered with HTTP 500.
+
+    For an optional resource, that is often permanent and not worth a retry.
+    """
     return isinstance(error, RefusedError) and error.status == 500
 
 
@@ -72,8 +74,10 @@ async def read_members(http: RedfishHttp, path: str, max_members: int = MAX_MEMB
 
 
 def _with_expand_query(http: RedfishHttp, path: str) -> str:
-    """Append `$expand` to a collection's path if the service supports it, so that one request returns all members
-    (DSP0266, $expand)."""
+    """Append `$expand` to a collection's path if the service supports it.
+
+    One request then returns all members (DSP0266, $expand).
+    """
     expand = parse.object_at(http.service_root, "ProtocolFeaturesSupported", "ExpandQuery")
     if not path or "?" in path:
         return path

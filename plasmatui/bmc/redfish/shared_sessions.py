@@ -20,7 +20,7 @@ _SessionKey = tuple[object, ...]
 
 
 @dataclass(eq=False)
-class Session:
+class RedfishSession:
     """A session: its token, its path ("" if the BMC names none), and how many machines use it."""
 
     token: str
@@ -39,7 +39,7 @@ class SharedSessions:
     """The open Redfish sessions. Machines with the same BMC, user and settings share one session."""
 
     def __init__(self) -> None:
-        self._open_sessions: dict[_SessionKey, Session] = {}
+        self._open_sessions: dict[_SessionKey, RedfishSession] = {}
         self._refused_logins: dict[_SessionKey, _RefusedLogin] = {}
         self._login_locks: defaultdict[_SessionKey, asyncio.Lock] = defaultdict(asyncio.Lock)
 
@@ -47,22 +47,25 @@ class SharedSessions:
         """Return the lock that `exclusive_login` holds."""
         return self._login_locks[_session_key(target)]
 
-    def join(self, target: BmcTarget) -> Session | None:
-        """Return the open session of the target's BMC and increase its use count, or return None if there is none. Call
-        `leave` after use."""
+    def join(self, target: BmcTarget) -> RedfishSession | None:
+        """Return the open session of the target's BMC and increase its use count, or return None if there is none.
+
+        Call `leave` after use.
+        """
         session = self._open_sessions.get(_session_key(target))
         if session is not None:
             session.use_count += 1
         return session
 
-    def add(self, target: BmcTarget, session: Session) -> None:
+    def add(self, target: BmcTarget, session: RedfishSession) -> None:
         """Register a new session, so that other machines of the same BMC can join it."""
         self._open_sessions[_session_key(target)] = session
 
     @contextlib.asynccontextmanager
     async def exclusive_login(self, target: BmcTarget, password: str, where: str) -> AsyncIterator[None]:
-        """Serialize the logins of machines that share a BMC, so that they open only one session. A wrong password is
-        tried by only one of them, because eight blades would lock the account at once.
+        """Serialize the logins of machines that share a BMC, so that they open only one session.
+
+        A wrong password is tried by only one of them, because eight blades would lock the account at once.
 
         Raises:
             BmcError: "bmc-auth": the BMC has just refused this password to another machine.
@@ -84,9 +87,11 @@ class SharedSessions:
                     )
                 raise
 
-    def leave(self, target: BmcTarget, session: Session, *, expired: bool) -> bool:
-        """Decrease the session's use count. Return True if this was its last user and it has not `expired`, so that the
-        caller should delete it on the BMC."""
+    def leave(self, target: BmcTarget, session: RedfishSession, *, expired: bool) -> bool:
+        """Decrease the session's use count.
+
+        Return True if this was its last user and it has not `expired`, so that the caller should delete it on the BMC.
+        """
         session.use_count -= 1
         last = session.use_count == 0 and not expired
         if (expired or last) and self._open_sessions.get(_session_key(target)) is session:

@@ -25,8 +25,10 @@ _UNHEALTHY_STATES: Final = ("warning", "critical")
 
 
 async def read_storage_health(http: RedfishHttp, system: parse.ComputerSystem, deadline: float) -> list[SensorReading]:
-    """Return the health readings of drives and volumes. Stop at `deadline`, an event loop time, so that many slow
-    drives cannot make the whole sensor query time out."""
+    """Return the health readings of drives and volumes.
+
+    Stop at `deadline`, an event loop time, so that many slow drives cannot make the whole sensor query time out.
+    """
     found: list[SensorReading] = []
     try:
         async with asyncio.timeout_at(deadline):
@@ -69,8 +71,10 @@ async def _read_standard_storage(http: RedfishHttp, system: parse.ComputerSystem
 
 
 async def _read_legacy_storage(http: RedfishHttp, system: parse.ComputerSystem) -> AsyncIterator[SensorReading]:
-    """Yield drive readings from SmartStorage or SimpleStorage, for BMCs that do not list their drives under Storage:
-    iLO 4, and early versions of iLO 5 and iDRAC."""
+    """Yield drive readings from SmartStorage or SimpleStorage.
+
+    This is for BMCs that do not list their drives under Storage: iLO 4, and early versions of iLO 5 and iDRAC.
+    """
     smart = await read_optional(http, system.smart_storage_path)
     for _, body in await read_members(http, parse.link_at(smart, "Links", "ArrayControllers"), MAX_CONTROLLERS):
         for _, drive in await read_members(http, parse.link_at(body, "Links", "PhysicalDrives")):
@@ -85,7 +89,9 @@ async def _read_legacy_storage(http: RedfishHttp, system: parse.ComputerSystem) 
 
 
 def _drive_reading(body: Json, controller: str) -> SensorReading:
-    """Return a drive's health reading, named after its bay. The drive's `Name` is usually its model, which all drives
+    """Return a drive's health reading, named after its bay.
+
+    The drive's `Name` is usually its model, which all drives
     share."""
     label = parse.text_at(body, "PhysicalLocation", "PartLocation", "ServiceLabel")
     bay = label or parse.text_at(body, "Location") or parse.text_at(body, "Id") or parse.text_at(body, "Name")

@@ -1,5 +1,7 @@
-"""Queries that span many Redfish resources: finding the system and its managers, the sensors, and the hardware
-inventory."""
+"""Queries that span many Redfish resources.
+
+They find the system and its managers, the sensors, and the hardware inventory.
+"""
 
 from __future__ import annotations
 
@@ -34,8 +36,10 @@ class SeveralSystemsError(BmcError):
 
 
 async def find_system(http: RedfishHttp, wanted: str) -> str:
-    """Return the path of the system whose id, name, UUID or serial number is `wanted`. If `wanted` is empty, pick the
-    only system with a reset action; GPU boards appear as separate systems, but have none.
+    """Return the path of the system whose id, name, UUID or serial number is `wanted`.
+
+    If `wanted` is empty, pick the only system with a reset action; GPU boards appear as separate systems, but have
+    none.
 
     Raises:
         BmcError: "rejected": there is no such system, or there are several and none is named.
@@ -69,9 +73,11 @@ async def find_system(http: RedfishHttp, wanted: str) -> str:
 
 
 async def _read_answering_systems(http: RedfishHttp, paths: list[str]) -> dict[str, Json]:
-    """Read the systems at `paths`, and return them by path. A system that the BMC refuses to return is skipped if
-    another system is off, because a GPU board cannot be read while its host is off. Otherwise the error is raised,
-    because the unreadable system may be the wanted machine."""
+    """Read the systems at `paths`, and return them by path.
+
+    A system that the BMC refuses to return is skipped if another system is off, because a GPU board cannot be read
+    while its host is off. Otherwise the error is raised, because the unreadable system may be the wanted machine.
+    """
     bodies: dict[str, Json] = {}
     refusal = None
     for path in paths:
@@ -85,8 +91,11 @@ async def _read_answering_systems(http: RedfishHttp, paths: list[str]) -> dict[s
 
 
 async def find_managers(http: RedfishHttp, system: parse.ComputerSystem) -> tuple[str, ...]:
-    """Return the manager paths for a system that links to none. These are the managers that link back to it, or else
-    the only BMC that links to no system. Other managers may belong to a GPU board or the enclosure."""
+    """Return the manager paths for a system that links to none.
+
+    These are the managers that link back to it, or else the only BMC that links to no system. Other managers may belong
+    to a GPU board or the enclosure.
+    """
     managers = await read_members(http, parse.link_at(http.service_root, "Managers"), MAX_SYSTEMS)
     named, free = [], []
     for path, body in managers:
@@ -147,9 +156,11 @@ async def read_sensors(
     drives_timeout: float,
     on_chassis: Callable[[Json], None] = lambda _: None,
 ) -> tuple[SensorReading, ...]:
-    """Return the sensor readings of the system's chassis, from Thermal and Power or from the newer subsystems and
-    Sensors, followed by drive health. Reading drives stops `drives_timeout` seconds after the call. `on_chassis` is
-    called with the first chassis resource."""
+    """Return the sensor readings of the system's chassis, followed by drive health.
+
+    The readings come from Thermal and Power, or from the newer subsystems and Sensors. Reading drives stops
+    `drives_timeout` seconds after the call. `on_chassis` is called with the first chassis resource.
+    """
     deadline = asyncio.get_running_loop().time() + drives_timeout
     found: list[SensorReading] = []
     paths = list(await _find_chassis_paths(http, system))
@@ -216,9 +227,11 @@ async def _read_member_sensors(
 
 
 async def _read_extra_chassis(http: RedfishHttp, system: parse.ComputerSystem) -> dict[str, Json]:
-    """Return the chassis that link to this system, by path. If the service has only one system, also include the
-    chassis that link to no system. OpenBMC keeps the sensors of boards and power supplies in such chassis, but its
-    system links only to one chassis."""
+    """Return the chassis that link to this system, by path.
+
+    If the service has only one system, also include the chassis that link to no system. OpenBMC keeps the sensors of
+    boards and power supplies in such chassis, but its system links only to one chassis.
+    """
     if not system.chassis_paths:
         return {}
     systems = await list_members(http, parse.link_at(http.service_root, "Systems") or SYSTEMS_PATH, 2)

@@ -22,16 +22,17 @@ _QUEUED_STATES: Final = frozenset({"New", "Pending", "Suspended", "Scheduled"})
 _TASK_GONE_STATUSES: Final = (404, 405, 410)
 
 
-async def wait_for_task(http: RedfishHttp, answer: RedfishResponse, what: str, timeout: float | None = None) -> None:
-    """If `answer` is a 202 with a task, poll the task until it is done or stays queued. With `timeout`, return after
-    that many seconds and leave the task running; otherwise wait without a limit.
+async def wait_for_task(http: RedfishHttp, response: RedfishResponse, what: str, timeout: float | None = None) -> None:
+    """If `response` is a 202 with a task, poll the task until it is done or stays queued.
+
+    With `timeout`, return after that many seconds and leave the task running; otherwise wait without a limit.
 
     Raises:
         BmcError: "rejected": the task failed, with the BMC's message. It is never temporary, as the request was
             accepted.
     """
-    place = parse.local_path(answer.header("location")) or parse.link_at(answer.body)
-    if answer.status != 202 or not place:
+    place = parse.local_path(response.header("location")) or parse.link_at(response.body)
+    if response.status != 202 or not place:
         return
     loop = asyncio.get_running_loop()
     began, existed = loop.time(), False

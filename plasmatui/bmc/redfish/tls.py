@@ -11,7 +11,16 @@ import ssl
 from pathlib import Path
 from typing import Final
 
-from plasmatui.base.tls import REASONS, FingerprintError, allow_old, fingerprint, is_pin, pinned, unverified, verified
+from plasmatui.base.tls import (
+    REASON_BY_VERIFY_CODE,
+    FingerprintError,
+    allow_legacy_protocols,
+    fingerprint,
+    is_pinned_fingerprint,
+    pinned_context,
+    unverified_context,
+    verifying_context,
+)
 from plasmatui.bmc.controller import BmcError
 
 _INVALID_CERTIFICATE_CODES: Final = frozenset({9, 10, 62, 64})
@@ -26,8 +35,9 @@ class TlsContexts:
         self._contexts: dict[tuple[bool | str, bool], tuple[int, ssl.SSLContext]] = {}
 
     async def get(self, verify: bool | str, where: str, *, old: bool = False) -> ssl.SSLContext:
-        """Return the cached TLS context for `verify`, a `BmcTarget.verify_tls` value. With `old`, also allow old TLS
-        versions. A CA file is read again when it has changed.
+        """Return the cached TLS context for `verify`, a `BmcTarget.verify_tls` value.
+
+        With `old`, also allow old TLS versions. A CA file is read again when it has changed.
 
         Raises:
             BmcError: "certificate-untrusted": the CA file cannot be used, or the pin is invalid; the message begins
@@ -42,13 +52,13 @@ class TlsContexts:
                 ) from error
 
     def _get(self, verify: bool | str, old: bool) -> ssl.SSLContext:
-        pin = is_pin(verify)
+        pin = is_pinned_fingerprint(verify)
         changed = Path(os.path.expanduser(verify)).stat().st_mtime_ns if isinstance(verify, str) and not pin else 0
         held = self._contexts.get((verify, old))
         if held is None or held[0] != changed:
-            context = pinned(str(verify)) if pin else _make_context(verify)
+            context = pinned_context(str(verify)) if pin else _make_context(verify)
             if old:
-                allow_old(context)
+                allow_legacy_protocols(context)
             held = self._contexts[verify, old] = changed, context
         return held[1]
 
@@ -56,16 +66,17 @@ class TlsContexts:
 async def presented_certificate(
     host: str, port: int, timeout: float, tunnel: str = "", context: ssl.SSLContext | None = None
 ) -> bytes:
-    """Return the DER certificate that the server presents, or b"" if the handshake fails or takes over `timeout`
-    seconds. No application data is sent.
+    """Return the DER certificate that the server presents.
+
+    Return b"" if the handshake fails or takes over `timeout` seconds. No application data is sent.
 
     Args:
         tunnel: the Unix socket of an SSH tunnel to the server.
         context: verifies the certificate. Without it, any certificate and old TLS versions are accepted.
     """
     if context is None:
-        context = unverified()
-        allow_old(context)
+        context = unverified_context()
+        allow_legacy_protocols(context)
     try:
         async with asyncio.timeout(timeout):
             if tunnel:
@@ -86,15 +97,18 @@ async def presented_fingerprint(host: str, port: int, timeout: float, tunnel: st
 
 
 def why_untrusted(error: BaseException) -> str:
-    """If `error` means that the certificate is not trusted, return the reason and how to fix it. Otherwise return
-    ""."""
+    """If `error` means that the certificate is not trusted, return the reason and how to fix it.
+
+    Otherwise return "".
+    """
     if isinstance(error, FingerprintError):
         return (
-            f"its certificate is not the pinned one: it shows {error.found}. If the BMC has a new certificate, "
+            f"its certificate is not the pinned one: it shows {error.presented_fingerprint}. "
+            "If the BMC has a new certificate, "
             "compare this fingerprint with the BMC's web page, and correct verify_tls"
         )
     if isinstance(error, ssl.SSLCertVerificationError):
-        reason = REASONS.get(error.verify_code, error.verify_message)
+        reason = REASON_BY_VERIFY_CODE.get(error.verify_code, error.verify_message)
         remedy = (
             "install one that is right"
             if error.verify_code in _INVALID_CERTIFICATE_CODES
@@ -108,8 +122,8 @@ def why_untrusted(error: BaseException) -> str:
 
 def _make_context(verify: bool | str) -> ssl.SSLContext:
     if verify is False:
-        return unverified()
-    return verified(os.path.expanduser(verify) if isinstance(verify, str) else None)
+        return unverified_context()
+    return verifying_context(os.path.expanduser(verify) if isinstance(verify, str) else None)
 
 
 def _describe_context_error(verify: bool | str, error: OSError | ValueError) -> str:

@@ -7,9 +7,9 @@ import sys
 import click
 
 from plasmatui.cli.completion import complete_node
-from plasmatui.cli.engine_link import engine, run_async
-from plasmatui.cli.failure import USAGE, Failure
-from plasmatui.cli.sets import pick_one
+from plasmatui.cli.engine_link import engine_connection, run_async
+from plasmatui.cli.failure import EXIT_USAGE, Failure
+from plasmatui.cli.sets import select_one_node
 from plasmatui.cli.settings import Settings
 
 
@@ -27,19 +27,19 @@ def console(settings: Settings, node: str, look_only: bool, steal: bool) -> int:
     """
     look_only = look_only or settings.read_only
     if look_only and steal:
-        raise Failure(USAGE, "--steal is for typing and --read-only is for reading. Give only one of them")
-    return run_async(_console(settings, node, look_only, steal))
+        raise Failure(EXIT_USAGE, "--steal is for typing and --read-only is for reading. Give only one of them")
+    return run_async(_open_console(settings, node, look_only, steal))
 
 
-async def _console(settings: Settings, name: str, look_only: bool, steal: bool) -> int:
-    from plasmatui.cli.console.session import Session
+async def _open_console(settings: Settings, node_name: str, read_only: bool, steal: bool) -> int:
+    from plasmatui.cli.console.session import TerminalConsoleSession
     from plasmatui.cli.console.terminal import raw_terminal
 
     interactive = sys.stdin.isatty()
-    async with engine(settings, read_only=look_only or not interactive) as client:
-        session = Session(client, pick_one(name, client.welcome.nodes), interactive)
+    async with engine_connection(settings, read_only=read_only or not interactive) as client:
+        session = TerminalConsoleSession(client, select_one_node(node_name, client.welcome.nodes), interactive)
         with raw_terminal(sys.stdin.fileno()):
             try:
-                return await session.run(writing=interactive and not look_only, steal=steal)
+                return await session.run(writing=interactive and not read_only, steal=steal)
             finally:
                 session.output.finish()

@@ -10,107 +10,107 @@ from collections import deque
 
 from plasmatui import units
 from plasmatui.cli.console.passthrough import ConsoleFilter
-from plasmatui.cli.console.terminal import Input, Output
-from plasmatui.cli.engine_link import Watcher, expect
-from plasmatui.cli.failure import DONE, INTERRUPTED
-from plasmatui.cli.output import clean, note
+from plasmatui.cli.console.terminal import NonBlockingStdout, StdinReader
+from plasmatui.cli.engine_link import EngineStateWatcher, expect_reply
+from plasmatui.cli.failure import EXIT_INTERRUPTED, EXIT_OK
+from plasmatui.cli.output import print_note, sanitise
 from plasmatui.client import EngineClient, EngineError
 from plasmatui.client.console_keys import HELP, Command, PrefixParser
 from plasmatui.model import wire
 from plasmatui.model.node import ConsoleState, PenHolder
 from plasmatui.model.words import ConsoleStatus
 
-TAIL = 8192
+INITIAL_HISTORY_BYTES = 8192
 """Bytes of past output shown first."""
 
-BACKLOG = 1024 * 1024
+MAX_BACKLOG_BYTES = 1024 * 1024
 """Most bytes that wait for a slow terminal. Dropped ones are fetched from the recording later."""
 
-LONGEST_GAP = 256 * 1024
+MAX_GAP_BYTES = 256 * 1024
 """Most bytes fetched after a stall. Of a longer gap only the end is shown, with a message."""
 
-PIECE = 64 * 1024
+HISTORY_CHUNK_BYTES = 64 * 1024
 
-LEAVE_LIMIT = 1.0
+EXIT_FLUSH_TIMEOUT = 1.0
 """Seconds that keys typed before leaving may take to reach the engine."""
 
 _CTRL_C = b"\x03"
 
 
-class Session:
+class TerminalConsoleSession:
     """One console in one terminal. Three tasks: output to the terminal, typed bytes to the engine, state changes."""
 
     def __init__(self, client: EngineClient, node: str, interactive: bool) -> None:
         self.client = client
         self.node = node
-        self.output = Output()
-        self._interactive = interactive
-        self._filter = ConsoleFilter(sys.stdout.encoding, modes=self.output.terminal)
-        self._keys = PrefixParser()
-        self._writing = False
-        self._displaced = False  # it wants to type, and somebody else does
+        self.output = NonBlockingStdout()
+        self._is_interactive = interactive
+        self._filter = ConsoleFilter(sys.stdout.encoding, allow_modes=self.output.is_terminal)
+        self._prefix_parser = PrefixParser()
+        self._can_type = False
+        self._is_displaced = False  # it wants to type, and somebody else does
         self._typing_since = 0.0
-        self._told_read_only = False
-        self._at = 0
-        self._waiting: deque[wire.ConsoleData] = deque()
-        self._waiting_bytes = 0
-        self._arrived = asyncio.Event()
-        self._drained = asyncio.Event()
-        self._drained.set()
-        self._typed: asyncio.Queue[bytes | Command] = asyncio.Queue()
-        self._left: asyncio.Future[int] = asyncio.get_running_loop().create_future()
+        self._has_shown_read_only_hint = False
+        self._shown_offset = 0
+        self._backlog: deque[wire.ConsoleData] = deque()
+        self._backlog_bytes = 0
+        self._data_arrived = asyncio.Event()
+        self._backlog_drained = asyncio.Event()
+        self._backlog_drained.set()
+        self._input_queue: asyncio.Queue[bytes | Command] = asyncio.Queue()
+        self._exit_code: asyncio.Future[int] = asyncio.get_running_loop().create_future()
 
     async def run(self, *, writing: bool, steal: bool) -> int:
         """Show the console until the user leaves, stdin or the engine ends, or a signal arrives."""
         loop = asyncio.get_running_loop()
-        for number in (signal.SIGTERM, signal.SIGHUP, signal.SIGINT):
-            loop.add_signal_handler(number, self._leave, INTERRUPTED)
+        for signal_number in (signal.SIGTERM, signal.SIGHUP, signal.SIGINT):
+            loop.add_signal_handler(signal_number, self._request_exit, EXIT_INTERRUPTED)
         tasks: list[asyncio.Task[None]] = []
-        keyboard = Input(self._on_typed, lambda: self._leave_when_shown(tasks))
+        keyboard = StdinReader(self._on_typed, lambda: self._exit_after_backlog(tasks))
         try:
-            session = asyncio.create_task(self._open(writing, steal), name=f"console-open-{self.node}")
-            tasks.append(session)
-            await self._until_left_or(session)
-            if not self._left.done():
+            opening = asyncio.create_task(self._open(writing, steal), name=f"console-open-{self.node}")
+            tasks.append(opening)
+            await self._wait_for_exit_or_task(opening)
+            if not self._exit_code.done():
                 tasks += [
-                    asyncio.create_task(self._show(), name=f"console-show-{self.node}"),
-                    asyncio.create_task(self._send(), name=f"console-send-{self.node}"),
-                    asyncio.create_task(self._tell_changes(), name=f"console-changes-{self.node}"),
+                    asyncio.create_task(self._show_output(), name=f"console-show-{self.node}"),
+                    asyncio.create_task(self._send_input(), name=f"console-send-{self.node}"),
+                    asyncio.create_task(self._report_state_changes(), name=f"console-changes-{self.node}"),
                 ]
                 keyboard.start()
-                await self._until_left_or(*tasks[1:])
-            return self._left.result()
+                await self._wait_for_exit_or_task(*tasks[1:])
+            return self._exit_code.result()
         finally:
             keyboard.stop()
             for task in tasks:
                 task.cancel()
             await asyncio.gather(*tasks, return_exceptions=True)
-            for number in (signal.SIGTERM, signal.SIGHUP, signal.SIGINT):
-                loop.remove_signal_handler(number)
+            for signal_number in (signal.SIGTERM, signal.SIGHUP, signal.SIGINT):
+                loop.remove_signal_handler(signal_number)
 
-    async def _until_left_or(self, *tasks: asyncio.Task[None]) -> None:
+    async def _wait_for_exit_or_task(self, *tasks: asyncio.Task[None]) -> None:
         """Wait until the user leaves or the first task ends. Raise the error of a failed task."""
-        waits: list[asyncio.Future[int] | asyncio.Task[None]] = [self._left, *tasks]
+        waits: list[asyncio.Future[int] | asyncio.Task[None]] = [self._exit_code, *tasks]
         await asyncio.wait(waits, return_when=asyncio.FIRST_COMPLETED)
         for task in tasks:
-            if task.done() and not self._left.done():
+            if task.done() and not self._exit_code.done():
                 try:
                     task.result()
                 except OSError as error:
                     if error.errno != errno.EIO:
                         raise
-                    self._leave(INTERRUPTED)  # the terminal is gone; SIGHUP follows
+                    self._request_exit(EXIT_INTERRUPTED)  # the terminal is gone; SIGHUP follows
 
-    def _leave(self, code: int) -> None:
-        if not self._left.done():
-            self._left.set_result(code)
+    def _request_exit(self, code: int) -> None:
+        if not self._exit_code.done():
+            self._exit_code.set_result(code)
 
-    def _leave_when_shown(self, tasks: list[asyncio.Task[None]]) -> None:
+    def _exit_after_backlog(self, tasks: list[asyncio.Task[None]]) -> None:
         """At the end of stdin, show what has arrived before leaving."""
 
         async def drain() -> None:
-            await self._drained.wait()
-            self._leave(DONE)
+            await self._backlog_drained.wait()
+            self._request_exit(EXIT_OK)
 
         tasks.append(asyncio.create_task(drain(), name=f"console-drain-{self.node}"))
 
@@ -118,20 +118,22 @@ class Session:
 
     async def _open(self, writing: bool, steal: bool) -> None:
         self.client.on_console = self._on_data
-        watcher = Watcher(self.client)
+        watcher = EngineStateWatcher(self.client)
         self._watcher = watcher
-        await watcher.begin()
+        await watcher.start()
         if writing:
             await self._start_typing(steal)
         await self.client.ask(wire.Here(f"console {self.node}"))
-        opened = expect(await self.client.ask(wire.ConsoleOpen(self.node, TAIL)), wire.ConsoleOpened)
+        opened = expect_reply(
+            await self.client.ask(wire.ConsoleOpen(self.node, INITIAL_HISTORY_BYTES)), wire.ConsoleOpened
+        )
         if steal and opened.state.status is ConsoleStatus.HELD:
             await self._reopen(takeover=True)
-        self._at = opened.offset + len(opened.data)
+        self._shown_offset = opened.offset + len(opened.data)
         await self.output.write(self._filter.feed(opened.data))
-        mode = "writing" if self._writing else "read-only"
-        keys = "; ctrl-e c . exits, ctrl-e c ? lists keys" if self._interactive else ""
-        await self._say(f"console of {self.node}: {_standing(opened.state)}, {mode}{keys}")
+        mode = "writing" if self._can_type else "read-only"
+        keys = "; ctrl-e c . exits, ctrl-e c ? lists keys" if self._is_interactive else ""
+        await self._print_notice(f"console of {self.node}: {_describe_console_state(opened.state)}, {mode}{keys}")
 
     async def _start_typing(self, steal: bool) -> None:
         try:
@@ -139,170 +141,179 @@ class Session:
         except EngineError as error:
             if error.problem.id not in ("pen-held", "read-only", "role", "locked"):
                 raise
-            self._displaced = error.problem.id == "pen-held"
-            await self._say(f"{error.problem.message}; continuing read-only")
+            self._is_displaced = error.problem.id == "pen-held"
+            await self._print_notice(f"{error.problem.message}; continuing read-only")
         else:
-            self._writing = True
-            self._displaced = False
-            self._told_read_only = False
-            pen = expect(reply, wire.ConsoleReply).state.pen
+            self._can_type = True
+            self._is_displaced = False
+            self._has_shown_read_only_hint = False
+            pen = expect_reply(reply, wire.ConsoleReply).state.pen
             self._typing_since = pen.since if pen is not None else 0.0
 
     async def _reopen(self, *, takeover: bool) -> None:
         try:
             reply = await self.client.ask(wire.ConsoleReopen(self.node, takeover))
         except EngineError as error:
-            await self._say(error.problem.message)
+            await self._print_notice(error.problem.message)
         else:
-            await self._say(f"console {_standing(expect(reply, wire.ConsoleReply).state)}")
+            await self._print_notice(f"console {_describe_console_state(expect_reply(reply, wire.ConsoleReply).state)}")
 
     # --- from the machine to the terminal ----------------------------------------------------------------------------
 
     def _on_data(self, data: wire.ConsoleData) -> None:
         if data.node != self.node:
             return
-        self._waiting.append(data)
-        self._waiting_bytes += len(data.data)
-        while self._waiting_bytes > BACKLOG and len(self._waiting) > 1:
-            self._waiting_bytes -= len(self._waiting.popleft().data)
-        self._arrived.set()
-        self._drained.clear()
+        self._backlog.append(data)
+        self._backlog_bytes += len(data.data)
+        while self._backlog_bytes > MAX_BACKLOG_BYTES and len(self._backlog) > 1:
+            self._backlog_bytes -= len(self._backlog.popleft().data)
+        self._data_arrived.set()
+        self._backlog_drained.clear()
 
-    async def _show(self) -> None:
+    async def _show_output(self) -> None:
         while True:
-            await self._arrived.wait()
-            self._arrived.clear()
-            while self._waiting:
-                data = self._waiting[0]
-                if data.offset > self._at:
+            await self._data_arrived.wait()
+            self._data_arrived.clear()
+            while self._backlog:
+                data = self._backlog[0]
+                if data.offset > self._shown_offset:
                     await self._fetch_gap(data.offset)
-                fresh = data.data[max(0, self._at - data.offset) :]
+                fresh = data.data[max(0, self._shown_offset - data.offset) :]
                 await self.output.write(self._filter.feed(fresh))
-                self._at = max(self._at, data.offset + len(data.data))
-                if self._waiting and self._waiting[0] is data:
-                    self._waiting.popleft()
-                    self._waiting_bytes -= len(data.data)
-            self._drained.set()
+                self._shown_offset = max(self._shown_offset, data.offset + len(data.data))
+                if self._backlog and self._backlog[0] is data:
+                    self._backlog.popleft()
+                    self._backlog_bytes -= len(data.data)
+            self._backlog_drained.set()
 
     async def _fetch_gap(self, end: int) -> None:
         """Fetch output from the recording that was dropped because this terminal is slow."""
-        if end - self._at > LONGEST_GAP:
-            await self._say(f"{end - self._at - LONGEST_GAP} bytes are not shown here; the recording has them")
-            self._at = end - LONGEST_GAP
-        while self._at < end:
+        if end - self._shown_offset > MAX_GAP_BYTES:
+            await self._print_notice(
+                f"{end - self._shown_offset - MAX_GAP_BYTES} bytes are not shown here; the recording has them"
+            )
+            self._shown_offset = end - MAX_GAP_BYTES
+        while self._shown_offset < end:
             try:
-                reply = await self.client.ask(wire.ConsoleHistory(self.node, self._at, min(PIECE, end - self._at)))
+                reply = await self.client.ask(
+                    wire.ConsoleHistory(
+                        self.node, self._shown_offset, min(HISTORY_CHUNK_BYTES, end - self._shown_offset)
+                    )
+                )
             except EngineError as error:
-                await self._say(f"{end - self._at} bytes cannot be shown: {error.problem.message}")
-                self._at = end
+                await self._print_notice(f"{end - self._shown_offset} bytes cannot be shown: {error.problem.message}")
+                self._shown_offset = end
                 return
-            chunk = expect(reply, wire.ConsoleChunk)
+            chunk = expect_reply(reply, wire.ConsoleChunk)
             if not chunk.data or chunk.offset >= end:
-                self._at = end
+                self._shown_offset = end
                 return
             await self.output.write(self._filter.feed(chunk.data))
-            self._at = chunk.offset + len(chunk.data)
+            self._shown_offset = chunk.offset + len(chunk.data)
 
-    async def _tell_changes(self) -> None:
+    async def _report_state_changes(self) -> None:
         """Show a message when the state of the console or the write permission changes."""
-        shown = self._standing()
+        shown = self._status_text()
         was_free = False
         while True:
-            await self._tell_new_typist()  # before the first wait, too: another user may have taken over already
+            await self._report_new_typist()  # before the first wait, too: another user may have taken over already
             is_free = self._may_type_again()
             if is_free and not was_free:
-                await self._say("nobody else is typing now; press enter to type again")
+                await self._print_notice("nobody else is typing now; press enter to type again")
             was_free = is_free
-            now = self._standing()
-            if now != shown:
-                await self._say(f"console {now}")
-                shown = now
-            await self._watcher.wait()
+            status = self._status_text()
+            if status != shown:
+                await self._print_notice(f"console {status}")
+                shown = status
+            await self._watcher.wait_for_change()
 
-    async def _tell_new_typist(self) -> None:
-        pen = self._state().pen
+    async def _report_new_typist(self) -> None:
+        pen = self._console_state().pen
         # Changes arrive in batches. An entry older than our own write permission is the previous writer.
         newer = pen is not None and pen.since > self._typing_since
-        if self._writing and pen is not None and newer and pen.client != self.client.welcome.client:
-            self._writing = False
-            self._displaced = True
-            await self._say(f"{_holder(pen)} is typing now; continuing read-only")
+        if self._can_type and pen is not None and newer and pen.client != self.client.welcome.client:
+            self._can_type = False
+            self._is_displaced = True
+            await self._print_notice(f"{_describe_typist(pen)} is typing now; continuing read-only")
 
     def _may_type_again(self) -> bool:
-        return self._displaced and self._state().pen is None
+        return self._is_displaced and self._console_state().pen is None
 
-    async def _type_again(self) -> None:
-        """Enter asks for this, and is not sent. Otherwise a forgotten terminal would hold the console, and the end of
-        a line whose beginning was dropped would reach the machine."""
+    async def _resume_typing(self) -> None:
+        """Ask for the write permission again, after Enter was pressed.
+
+        Enter is not sent. Otherwise a forgotten terminal would hold the console, and the end of a line whose beginning
+        was dropped would reach the machine.
+        """
         await self._start_typing(steal=False)
-        if self._writing:
-            await self._say("you can type again")
+        if self._can_type:
+            await self._print_notice("you can type again")
 
-    def _standing(self) -> str:
-        return _standing(self._state())
+    def _status_text(self) -> str:
+        return _describe_console_state(self._console_state())
 
-    def _state(self) -> ConsoleState:
+    def _console_state(self) -> ConsoleState:
         state = self._watcher.states.get(self.node)
         return state.console if state is not None else ConsoleState()
 
     # --- from the keyboard to the machine ----------------------------------------------------------------------------
 
     def _on_typed(self, data: bytes) -> None:
-        if not self._interactive:
+        if not self._is_interactive:
             return  # a pipe is read to its end only
-        for item in self._keys.feed(data):
+        for item in self._prefix_parser.feed(data):
             if item is Command.LEAVE:
                 # What was typed before it is sent first, unless the engine takes too long.
-                asyncio.get_running_loop().call_later(LEAVE_LIMIT, self._leave, DONE)
-                self._typed.put_nowait(item)
-            elif not self._writing and item == _CTRL_C:
-                self._leave(INTERRUPTED)
+                asyncio.get_running_loop().call_later(EXIT_FLUSH_TIMEOUT, self._request_exit, EXIT_OK)
+                self._input_queue.put_nowait(item)
+            elif not self._can_type and item == _CTRL_C:
+                self._request_exit(EXIT_INTERRUPTED)
             else:
-                self._typed.put_nowait(item)
+                self._input_queue.put_nowait(item)
 
-    async def _send(self) -> None:
+    async def _send_input(self) -> None:
         while True:
-            item = await self._typed.get()
+            item = await self._input_queue.get()
             try:
                 if isinstance(item, Command):
-                    await self._obey(item)
-                elif self._writing:
+                    await self._run_escape_command(item)
+                elif self._can_type:
                     await self.client.ask(wire.ConsoleWrite(self.node, item))
                 elif self._may_type_again() and item.endswith((b"\r", b"\n")):
-                    await self._type_again()
-                elif not self._told_read_only:
-                    self._told_read_only = True
-                    await self._say("read-only: keys are not sent; ctrl-e c . or ctrl-c exits")
+                    await self._resume_typing()
+                elif not self._has_shown_read_only_hint:
+                    self._has_shown_read_only_hint = True
+                    await self._print_notice("read-only: keys are not sent; ctrl-e c . or ctrl-c exits")
             except EngineError as error:
                 if error.problem.id in ("pen-held", "read-only"):
-                    self._displaced |= self._writing
-                    self._writing = False
-                await self._say(error.problem.message)
+                    self._is_displaced |= self._can_type
+                    self._can_type = False
+                await self._print_notice(error.problem.message)
 
-    async def _obey(self, command: Command) -> None:
+    async def _run_escape_command(self, command: Command) -> None:
         if command is Command.LEAVE:
-            self._leave(DONE)
+            self._request_exit(EXIT_OK)
         elif command is Command.HELP:
             for line in HELP:
-                await self._say(line)
+                await self._print_notice(line)
         elif command is Command.BREAK:
             await self.client.ask(wire.ConsoleBreak(self.node))
-            await self._say("break sent")
+            await self._print_notice("break sent")
         elif command is Command.REOPEN:
             await self._reopen(takeover=False)
 
-    async def _say(self, text: str) -> None:
+    async def _print_notice(self, text: str) -> None:
         """Print a marked line of our own: in the terminal's output if there is a terminal, else on stderr."""
-        line = f"[plasmatui: {clean(text)}]"
-        if self.output.terminal and self._interactive:
+        line = f"[plasmatui: {sanitise(text)}]"
+        if self.output.is_terminal and self._is_interactive:
             await self.output.write(b"\x1b[0m\r\n" + line.encode(errors="replace") + b"\r\n")
         else:
-            note(line)
+            print_note(line)
 
 
-def _standing(state: ConsoleState) -> str:
+def _describe_console_state(state: ConsoleState) -> str:
     return f"{state.status}: {state.message}" if state.message else str(state.status)
 
 
-def _holder(pen: PenHolder) -> str:
-    return f"{pen.user} on {pen.terminal} (since {units.moment(pen.since)})"
+def _describe_typist(pen: PenHolder) -> str:
+    return f"{pen.user} on {pen.terminal} (since {units.time_or_date(pen.since)})"

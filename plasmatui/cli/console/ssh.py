@@ -9,32 +9,34 @@ import shlex
 import click
 
 from plasmatui.cli.completion import complete_node
-from plasmatui.cli.console.parallel_ssh import run_on_set
-from plasmatui.cli.console.ssh_child import end_like, run_child
-from plasmatui.cli.engine_link import engine, expect, run_async, running_engine
-from plasmatui.cli.failure import DONE, FAILED, Failure
-from plasmatui.cli.output import clean, note, verbatim
-from plasmatui.cli.sets import pick, pick_one
+from plasmatui.cli.console.parallel_ssh import run_on_node_set
+from plasmatui.cli.console.ssh_child import exit_like_child, run_child
+from plasmatui.cli.engine_link import connect_to_running_engine, engine_connection, expect_reply, run_async
+from plasmatui.cli.failure import EXIT_FAILED, EXIT_OK, Failure
+from plasmatui.cli.output import print_note, print_verbatim, sanitise
+from plasmatui.cli.sets import select_nodes, select_one_node
 from plasmatui.cli.settings import Settings
 from plasmatui.client.errors import EngineError, EngineUnreachableError
 from plasmatui.model import wire
 from plasmatui.text import decode
 
-TIMEOUT = 60
+DEFAULT_COMMAND_TIMEOUT = 60
 """Seconds that a command on a set may take by default."""
 
 
-class _OptionsAfterSet(click.Command):
+class _CommandWithOptionsAfterSet(click.Command):
     """Takes our options also between a set and its command. After a node's name they belong to ssh."""
 
     def parse_args(self, ctx: click.Context, args: list[str]) -> list[str]:
-        words = {name: 1 if getattr(each, "is_flag", False) else 2 for each in self.params for name in each.opts}
+        word_count_by_option = {
+            name: 1 if getattr(each, "is_flag", False) else 2 for each in self.params for name in each.opts
+        }
         options: list[str] = []
         rest, node_set = list(args), list[str]()
         while rest:
             name, equals, _ = rest[0].partition("=")
-            if name.startswith("-") and name in words:
-                count = 1 if equals else words[name]
+            if name.startswith("-") and name in word_count_by_option:
+                count = 1 if equals else word_count_by_option[name]
                 options, rest = options + rest[:count], rest[count:]
             elif not node_set and re.search(r"[@,*?\[]", rest[0]):
                 node_set = [rest.pop(0)]
@@ -43,7 +45,7 @@ class _OptionsAfterSet(click.Command):
         return super().parse_args(ctx, [*options, *node_set, *rest])
 
 
-@click.command(cls=_OptionsAfterSet, context_settings={"allow_interspersed_args": False})
+@click.command(cls=_CommandWithOptionsAfterSet, context_settings={"allow_interspersed_args": False})
 @click.argument("node", metavar="SET", shell_complete=complete_node)
 @click.argument("command", metavar="[COMMAND]...", nargs=-1)
 @click.option("--show", is_flag=True, help="Print the ssh command for one node instead of running it.")
@@ -53,7 +55,7 @@ class _OptionsAfterSet(click.Command):
     "--timeout",
     type=click.IntRange(1, 86400),
     metavar="SECONDS",
-    help=f"Stop COMMAND after this time (default: {TIMEOUT} after its last input).",
+    help=f"Stop COMMAND after this time (default: {DEFAULT_COMMAND_TIMEOUT} after its last input).",
 )
 @click.option("--break-lock", is_flag=True, help="Run COMMAND even if someone else has locked a node.")
 @click.pass_obj
@@ -75,51 +77,56 @@ def ssh(
 
     COMMAND and its arguments go into the audit log, which every viewer can read. Pass secrets on standard input.
     """
-    line = " ".join(command[1:] if command[:1] == ("--",) else command)
-    as_set = yes or as_json or timeout or break_lock
-    if line and not show:
-        names = run_async(_pick(settings, node))
-        if as_set or len(names) > 1:
-            request = wire.RunCommand(names, line, timeout or TIMEOUT, break_lock, input_restarts_timeout=not timeout)
-            return run_on_set(settings, request, yes=yes, as_json=as_json)
-    elif as_set:
+    command_line = " ".join(command[1:] if command[:1] == ("--",) else command)
+    has_set_options = yes or as_json or timeout or break_lock
+    if command_line and not show:
+        names = run_async(_resolve_node_set(settings, node))
+        if has_set_options or len(names) > 1:
+            request = wire.RunCommand(
+                names, command_line, timeout or DEFAULT_COMMAND_TIMEOUT, break_lock, input_restarts_timeout=not timeout
+            )
+            return run_on_node_set(settings, request, yes=yes, as_json=as_json)
+    elif has_set_options:
         raise click.UsageError("--yes, --json, --timeout and --break-lock need a COMMAND, and no --show")
-    audited = "" if show else decode(os.fsencode(line))
-    name, shell = run_async(_ask(settings, node, audited))
+    audited_command = "" if show else decode(os.fsencode(command_line))
+    name, shell = run_async(_request_shell(settings, node, audited_command))
     if shell.locked:
-        note(f"warning: {clean(shell.locked)}")
+        print_note(f"warning: {sanitise(shell.locked)}")
     argv = (*shell.argv, *command)
     if (remote := settings.remote) is not None:  # the node's address only has its meaning on the engine's host
         argv = remote.command(argv, *(("-t",) if not command and os.isatty(0) else ()))
     if show:
-        verbatim(shlex.join(argv))
-        return DONE
+        print_verbatim(shlex.join(argv))
+        return EXIT_OK
     try:
-        if not line:
+        if not command_line:
             os.execvp(argv[0], argv)  # noqa: S606 - runs without a local shell
         status = run_child(argv)
     except OSError as error:
-        raise Failure(FAILED, f"ssh cannot be started: {error.strerror}", "install OpenSSH's client") from error
-    run_async(_report_end(settings, wire.ShellEnded(name, audited, status if status >= 0 else None)))
-    return end_like(status)
+        raise Failure(EXIT_FAILED, f"ssh cannot be started: {error.strerror}", "install OpenSSH's client") from error
+    run_async(_report_shell_ended(settings, wire.ShellEnded(name, audited_command, status if status >= 0 else None)))
+    return exit_like_child(status)
 
 
-async def _pick(settings: Settings, node_set: str) -> tuple[str, ...]:
-    async with engine(settings, notices=False) as client:
-        return pick(node_set, client.welcome.nodes)
+async def _resolve_node_set(settings: Settings, node_set: str) -> tuple[str, ...]:
+    async with engine_connection(settings, notices=False) as client:
+        return select_nodes(node_set, client.welcome.nodes)
 
 
-async def _ask(settings: Settings, name: str, command: str) -> tuple[str, wire.Shell]:
-    async with engine(settings) as client:
-        node = pick_one(name, client.welcome.nodes)
-        return node, expect(await client.ask(wire.AskShell(node, command)), wire.Shell)
+async def _request_shell(settings: Settings, name: str, command: str) -> tuple[str, wire.Shell]:
+    async with engine_connection(settings) as client:
+        node = select_one_node(name, client.welcome.nodes)
+        return node, expect_reply(await client.ask(wire.AskShell(node, command)), wire.Shell)
 
 
-async def _report_end(settings: Settings, end: wire.ShellEnded) -> None:
-    """The command has run, so a failure here must not change the exit code. An engine that was stopped
-    meanwhile stays stopped."""
+async def _report_shell_ended(settings: Settings, end: wire.ShellEnded) -> None:
+    """Send the command's result to the audit log, or warn if that fails.
+
+    The command has run, so a failure here must not change the exit code. An engine that was stopped meanwhile stays
+    stopped.
+    """
     try:
-        async with await running_engine(settings) as client:
+        async with await connect_to_running_engine(settings) as client:
             await client.ask(end)
     except (EngineError, EngineUnreachableError, Failure) as error:
-        note(f"warning: the result of this command is missing from the audit log: {error}")
+        print_note(f"warning: the result of this command is missing from the audit log: {error}")

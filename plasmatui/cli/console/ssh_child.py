@@ -1,4 +1,4 @@
-"""Runs ssh as a child that behaves as if it had replaced this process. Only so can its end reach the audit."""
+"""Run ssh as a child that behaves as if it had replaced this process, so that its result can be audited."""
 
 from __future__ import annotations
 
@@ -8,9 +8,9 @@ import subprocess
 from collections.abc import Sequence
 from typing import Final
 
-from plasmatui.base.orphans import ending_with_parent
+from plasmatui.base.orphans import terminate_with_parent_hook
 
-_PASSED_ON: Final = (signal.SIGHUP, signal.SIGINT, signal.SIGQUIT, signal.SIGTERM)
+_FORWARDED_SIGNALS: Final = (signal.SIGHUP, signal.SIGINT, signal.SIGQUIT, signal.SIGTERM)
 
 
 def run_child(argv: Sequence[str]) -> int:
@@ -19,8 +19,10 @@ def run_child(argv: Sequence[str]) -> int:
     Raises:
         OSError: it cannot be started.
     """
-    with subprocess.Popen(argv, close_fds=False, preexec_fn=ending_with_parent()) as child:
-        handlers = {number: signal.signal(number, lambda got, _: child.send_signal(got)) for number in _PASSED_ON}
+    with subprocess.Popen(argv, close_fds=False, preexec_fn=terminate_with_parent_hook()) as child:
+        handlers = {
+            number: signal.signal(number, lambda got, _: child.send_signal(got)) for number in _FORWARDED_SIGNALS
+        }
         try:
             return child.wait()
         finally:
@@ -28,11 +30,11 @@ def run_child(argv: Sequence[str]) -> int:
                 signal.signal(number, handler)
 
 
-def end_like(status: int) -> int:
+def exit_like_child(status: int) -> int:
     """Return the child's exit code, or die of its signal: a shell leaves its loop only then."""
     if status >= 0:
         return status
-    if -status in _PASSED_ON:
+    if -status in _FORWARDED_SIGNALS:
         signal.signal(-status, signal.SIG_DFL)
         os.kill(os.getpid(), -status)
     return 128 - status

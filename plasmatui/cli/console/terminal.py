@@ -12,12 +12,12 @@ import termios
 import tty
 from collections.abc import Callable, Iterator
 
-from plasmatui.cli.console.passthrough import RESET
+from plasmatui.cli.console.passthrough import RESET_SEQUENCE
 
-PIPE_PIECE = 4096
+PIPE_CHUNK_BYTES = 4096
 """Bytes that a writable pipe accepts without blocking (PIPE_BUF of Linux)."""
 
-CLEAN_UP = f"{RESET}\r\n".encode()
+CLEANUP_SEQUENCE = f"{RESET_SEQUENCE}\r\n".encode()
 """Reset modes and colours, which the filter lets through, and put the shell's prompt on its own line."""
 
 
@@ -36,29 +36,33 @@ def raw_terminal(descriptor: int) -> Iterator[None]:
             termios.tcsetattr(descriptor, termios.TCSANOW, before)
 
 
-class Output:
+class NonBlockingStdout:
     """Writes to stdout without ever blocking the event loop, even when the terminal is stopped or the pipe is full.
 
     A terminal is opened a second time, because O_NONBLOCK on the inherited descriptor would affect all processes that
     share it, such as the user's shell.
 
     Attributes:
-        terminal: stdout is a terminal.
+        is_terminal: stdout is a terminal.
     """
 
     def __init__(self) -> None:
         self._descriptor = sys.stdout.fileno()
-        self.terminal = os.isatty(self._descriptor)
-        self._own = -1
-        self._piece = PIPE_PIECE
-        self._regular = stat.S_ISREG(os.fstat(self._descriptor).st_mode)
-        if self.terminal:
+        self.is_terminal = os.isatty(self._descriptor)
+        self._reopened_descriptor = -1
+        self._chunk_bytes = PIPE_CHUNK_BYTES
+        self._is_regular_file = stat.S_ISREG(os.fstat(self._descriptor).st_mode)
+        if self.is_terminal:
             with contextlib.suppress(OSError):
-                self._own = os.open(os.ttyname(self._descriptor), os.O_WRONLY | os.O_NOCTTY | os.O_NONBLOCK)
-                self._descriptor = self._own
-                self._piece = 65536
-        if self._own < 0 and self.terminal:
-            self._piece = 64  # a terminal that cannot be opened again: small pieces, so that a write hardly blocks
+                self._reopened_descriptor = os.open(
+                    os.ttyname(self._descriptor), os.O_WRONLY | os.O_NOCTTY | os.O_NONBLOCK
+                )
+                self._descriptor = self._reopened_descriptor
+                self._chunk_bytes = 65536
+        if self._reopened_descriptor < 0 and self.is_terminal:
+            self._chunk_bytes = (
+                64  # a terminal that cannot be opened again: small pieces, so that a write hardly blocks
+            )
 
     async def write(self, data: bytes) -> None:
         """Write all of `data`. Waits as long as the reader needs.
@@ -69,12 +73,12 @@ class Output:
         """
         view = memoryview(data)
         while view:
-            if not self._regular:
-                await self._writable()
+            if not self._is_regular_file:
+                await self._wait_until_writable()
             with contextlib.suppress(BlockingIOError):
-                view = view[os.write(self._descriptor, view[: self._piece]) :]
+                view = view[os.write(self._descriptor, view[: self._chunk_bytes]) :]
 
-    async def _writable(self) -> None:
+    async def _wait_until_writable(self) -> None:
         loop = asyncio.get_running_loop()
         ready: asyncio.Future[None] = loop.create_future()
 
@@ -93,23 +97,23 @@ class Output:
 
     def finish(self) -> None:
         """Reset the terminal if it accepts the bytes within half a second, and close what we opened."""
-        if self.terminal:
+        if self.is_terminal:
             with contextlib.suppress(OSError):
                 select.select([], [self._descriptor], [], 0.5)
-                os.write(self._descriptor, CLEAN_UP)
-        if self._own >= 0:
-            os.close(self._own)
-            self._own = -1
+                os.write(self._descriptor, CLEANUP_SEQUENCE)
+        if self._reopened_descriptor >= 0:
+            os.close(self._reopened_descriptor)
+            self._reopened_descriptor = -1
 
 
-class Input:
+class StdinReader:
     """Reads stdin on the event loop. `on_data` gets typed bytes, `on_end` is called once at the end."""
 
     def __init__(self, on_data: Callable[[bytes], None], on_end: Callable[[], None]) -> None:
         self._descriptor = sys.stdin.fileno()
         self._on_data = on_data
         self._on_end = on_end
-        self._reading = False
+        self._is_reading = False
 
     def start(self) -> None:
         """Start reading. Input that cannot be polled (a file, /dev/null) ends at once."""
@@ -118,12 +122,12 @@ class Input:
         except PermissionError:
             self._on_end()
         else:
-            self._reading = True
+            self._is_reading = True
 
     def stop(self) -> None:
         """Stop reading."""
-        if self._reading:
-            self._reading = False
+        if self._is_reading:
+            self._is_reading = False
             asyncio.get_running_loop().remove_reader(self._descriptor)
 
     def _read(self) -> None:

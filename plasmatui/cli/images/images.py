@@ -10,50 +10,50 @@ from typing import TYPE_CHECKING, Any
 import click
 
 from plasmatui.cli.completion import complete_node
-from plasmatui.cli.failure import DONE, FAILED, REFUSED, SOME_FAILED, USAGE, Failure
-from plasmatui.cli.group import Group
-from plasmatui.cli.images.listing import check_data, check_lines
-from plasmatui.cli.images.reporting import shown_bytes, told
+from plasmatui.cli.failure import EXIT_FAILED, EXIT_OK, EXIT_REFUSED, EXIT_SOME_FAILED, EXIT_USAGE, Failure
+from plasmatui.cli.group import SuggestingGroup
+from plasmatui.cli.images.listing import image_check_json, image_check_lines
+from plasmatui.cli.images.reporting import show_byte_progress, store_errors_as_failures
 from plasmatui.cli.images.signing import prepare_signing
-from plasmatui.cli.output import clean, note, print_json, result
+from plasmatui.cli.output import print_json, print_note, print_result, sanitise
 from plasmatui.cli.settings import Settings
 
 if TYPE_CHECKING:
     from plasmatui.inventory.inventory import Inventory, Pxe
-    from plasmatui.pxe.images.check import Check, Image
-    from plasmatui.pxe.images.publishing import Deployed
-    from plasmatui.pxe.images.store import Store
+    from plasmatui.pxe.images.check import CheckedImage, ImageCheckResult
+    from plasmatui.pxe.images.publishing import DeployResult
+    from plasmatui.pxe.images.store import ImageStore
 
-SOURCE_VARIABLE = "PLASMATUI_INSTALLER_SOURCE"
+INSTALLER_SOURCE_VARIABLE = "PLASMATUI_INSTALLER_SOURCE"
 
-_directory = click.Path(path_type=Path, file_okay=False)
-_root = click.option(
-    "--root", type=_directory, metavar="DIR", help="Use this HTTP root instead of the inventory's pxe.assets."
+_DIRECTORY_TYPE = click.Path(path_type=Path, file_okay=False)
+_root_option = click.option(
+    "--root", type=_DIRECTORY_TYPE, metavar="DIR", help="Use this HTTP root instead of the inventory's pxe.assets."
 )
-_json = click.option("--json", "as_json", is_flag=True, help="Machine-readable output.")
+_json_option = click.option("--json", "as_json", is_flag=True, help="Machine-readable output.")
 
 
-@click.group(cls=Group)
+@click.group(cls=SuggestingGroup)
 def images() -> None:
     """Fetch, build, check and publish the netboot images."""
 
 
-def inventory_of(settings: Settings) -> Inventory:
+def load_selected_inventory(settings: Settings) -> Inventory:
     """Return the inventory. Raises Failure if it is invalid."""
     from plasmatui.cli.inventories import load_inventory
 
     return load_inventory(settings)
 
 
-def store_of(settings: Settings, root: Path | None) -> Store:
+def image_store_of(settings: Settings, root: Path | None) -> ImageStore:
     """Return the images below the HTTP root. Raises Failure if the inventory is needed and invalid."""
-    from plasmatui.pxe.images.store import Store
+    from plasmatui.pxe.images.store import ImageStore
 
-    return Store(root.absolute() if root is not None else assets_of(inventory_of(settings)))
+    return ImageStore(root.absolute() if root is not None else http_root_of(load_selected_inventory(settings)))
 
 
-def assets_of(inventory: Inventory) -> Path:
-    """Return the HTTP root. Raises Failure if it lies in the home of another user, who shares the engine."""
+def http_root_of(inventory: Inventory) -> Path:
+    """Return the HTTP root. Raises Failure if it is in the home of another user, who shares the engine."""
     from plasmatui.paths import engine_paths, state_root
 
     assets = Path(inventory.pxe.assets)
@@ -61,21 +61,23 @@ def assets_of(inventory: Inventory) -> Path:
         owner = engine_paths(inventory.path).shared.stat().st_uid
         if owner != os.getuid() and assets.is_relative_to(state_root()):
             message = f"the boot files are in the home of user {owner}, who runs the engine"
-            raise Failure(REFUSED, message, "run this command as that user, or set pxe.assets to a shared directory")
+            raise Failure(
+                EXIT_REFUSED, message, "run this command as that user, or set pxe.assets to a shared directory"
+            )
     return assets
 
 
-def _pxe_of(settings: Settings, root: Path | None) -> Pxe | None:
+def _pxe_settings_of(settings: Settings, root: Path | None) -> Pxe | None:
     """Return the inventory's PXE server. With `--root`, images can be published without a valid inventory."""
     try:
-        return inventory_of(settings).pxe
+        return load_selected_inventory(settings).pxe
     except Failure:
         if root is None:
             raise
         return None
 
 
-def builds_of(settings: Settings) -> Path:
+def builds_directory_of(settings: Settings) -> Path:
     """Return the directory with the inventory's image builds."""
     from plasmatui.paths import engine_paths
 
@@ -84,8 +86,8 @@ def builds_of(settings: Settings) -> Path:
 
 @images.command()
 @click.argument("profiles", nargs=-1, metavar="[PROFILE]...")
-@click.option("-o", "--output", type=_directory, metavar="DIR", help="Where to keep builds, by profile.")
-@_json
+@click.option("-o", "--output", type=_DIRECTORY_TYPE, metavar="DIR", help="Where to keep builds, by profile.")
+@_json_option
 @click.pass_obj
 def build(settings: Settings, profiles: tuple[str, ...], output: Path | None, as_json: bool) -> int:
     """Build the profiles' netboot images from the inventory's flake. Without PROFILE, build all.
@@ -95,24 +97,26 @@ def build(settings: Settings, profiles: tuple[str, ...], output: Path | None, as
     """
     from plasmatui.cli.images.build import build_images
     from plasmatui.paths import make_directory
-    from plasmatui.pxe.images.store import Store
+    from plasmatui.pxe.images.store import ImageStore
 
-    inventory = inventory_of(settings)
-    place = output.absolute() if output is not None else builds_of(settings)
+    inventory = load_selected_inventory(settings)
+    builds_directory = output.absolute() if output is not None else builds_directory_of(settings)
     if output is None:
-        with told():
-            make_directory(place)  # below the engine's directory, which must be private even if no engine made it
-    return build_images(inventory, Store(Path(inventory.pxe.assets)), profiles, place, as_json=as_json)
+        with store_errors_as_failures():
+            make_directory(
+                builds_directory
+            )  # below the engine's directory, which must be private even if no engine made it
+    return build_images(inventory, ImageStore(Path(inventory.pxe.assets)), profiles, builds_directory, as_json=as_json)
 
 
 @images.command()
 @click.argument("profiles", nargs=-1, metavar="[PROFILE]...")
 @click.option(
-    "--from", "source", default="", metavar="SOURCE", envvar=SOURCE_VARIABLE,
-    help=f"URL or directory with the files of a release; also ${SOURCE_VARIABLE}.",
+    "--from", "source", default="", metavar="SOURCE", envvar=INSTALLER_SOURCE_VARIABLE,
+    help=f"URL or directory with the files of a release; also ${INSTALLER_SOURCE_VARIABLE}.",
 )  # fmt: skip
-@_root
-@_json
+@_root_option
+@_json_option
 @click.pass_obj
 def fetch(settings: Settings, profiles: tuple[str, ...], source: str, root: Path | None, as_json: bool) -> int:
     """Download a prebuilt NixOS installer and publish it. Needs no flake.
@@ -120,15 +124,15 @@ def fetch(settings: Settings, profiles: tuple[str, ...], source: str, root: Path
     Takes the netboot image of nix-community/nixos-images and adds the public half of the provisioning key. Without
     PROFILE, every node without its own image boots this installer.
     """
-    _writable(settings)
+    _require_writable(settings)
     from plasmatui.cli.images.fetch import fetch_images
 
-    done = fetch_images(inventory_of(settings), store_of(settings, root), profiles, source)
+    deployments = fetch_images(load_selected_inventory(settings), image_store_of(settings, root), profiles, source)
     if as_json:
-        print_json(_deployed_json(done))
+        print_json(_deployed_json(deployments))
     else:
-        result("\n".join(clean(f"{each.profile}: {_deployed_words(each)}") for each in done))
-    return DONE
+        print_result("\n".join(sanitise(f"{each.profile}: {_describe_deployment(each)}") for each in deployments))
+    return EXIT_OK
 
 
 @images.command()
@@ -146,8 +150,8 @@ def iso(settings: Settings, node: str, output: Path) -> int:
     """
     from plasmatui.cli.images.iso import write_iso
 
-    write_iso(inventory_of(settings), node, output)
-    return DONE
+    write_iso(load_selected_inventory(settings), node, output)
+    return EXIT_OK
 
 
 @images.command("list")
@@ -159,51 +163,53 @@ def iso(settings: Settings, node: str, output: Path) -> int:
     metavar="N",
     help="Show how long N nodes need to fetch the images.",
 )
-@_root
-@_json
+@_root_option
+@_json_option
 @click.pass_obj
 def list_(settings: Settings, profiles: tuple[str, ...], nodes: int | None, root: Path | None, as_json: bool) -> int:
     """List published versions, and the nodes that booted them.
 
     Listing the nodes needs an inventory and an already running engine.
     """
-    from plasmatui.cli.images.listing import booted_versions, print_versions, version_data
+    from plasmatui.cli.images.listing import booted_versions, image_version_json, print_versions
 
-    named = settings.inventory is not None or settings.sim is not None
-    inventory = inventory_of(settings) if named or root is None or nodes is not None else None
-    store = store_of(settings, root)
-    with told():
+    has_named_inventory = settings.inventory is not None or settings.sim is not None
+    inventory = load_selected_inventory(settings) if has_named_inventory or root is None or nodes is not None else None
+    store = image_store_of(settings, root)
+    with store_errors_as_failures():
         versions = [each for each in store.versions() if not profiles or each.profile in profiles]
-        own = sorted(profile for profile, name in store.active().items() if not name)
+        unmanaged = sorted(profile for profile, name in store.active_by_profile().items() if not name)
     booted = booted_versions(settings, store) if inventory is not None else None
     rate = inventory.policy.bandwidth if inventory is not None else 0
     if nodes is not None and not rate:
-        note("plasmatui: --plan needs `policy.bandwidth` in the inventory to show the time")
+        print_note("plasmatui: --plan needs `policy.bandwidth` in the inventory to show the time")
     if as_json:
         print_json(
             {
                 "root": str(store.root),
-                "versions": [version_data(each, booted, nodes, rate) for each in versions],
-                "unmanaged": own,
+                "versions": [image_version_json(each, booted, nodes, rate) for each in versions],
+                "unmanaged": unmanaged,
                 "nodes": None if booted is None else dict(booted),
             }
         )
-        return DONE
-    for profile in own:
-        note(
-            clean(f"plasmatui: {store.images_directory / profile} was not published by plasmatui, so it is left alone")
+        return EXIT_OK
+    for profile in unmanaged:
+        print_note(
+            sanitise(
+                f"plasmatui: {store.images_directory / profile} was not published by plasmatui, so it is left alone"
+            )
         )
     if not versions:
-        result(clean(f"no versions in {store.versions_directory}"))
-        return DONE
+        print_result(sanitise(f"no versions in {store.versions_directory}"))
+        return EXIT_OK
     print_versions(versions, booted, nodes, rate)
-    return DONE
+    return EXIT_OK
 
 
 @images.command()
 @click.argument("targets", nargs=-1, metavar="[DIR|VERSION]...")
-@_root
-@_json
+@_root_option
+@_json_option
 @click.pass_obj
 def verify(settings: Settings, targets: tuple[str, ...], root: Path | None, as_json: bool) -> int:
     """Verify images byte by byte.
@@ -217,37 +223,43 @@ def verify(settings: Settings, targets: tuple[str, ...], root: Path | None, as_j
 
     directories = [Path(each) for each in targets if "/" in each or Path(each).is_dir()]
     names = [each for each in targets if Path(each) not in directories]
-    found: dict[str, Image] = {}
-    script: list[Check] = []
-    with told(), shown_bytes("images", 0) as tick:
+    image_by_name: dict[str, CheckedImage] = {}
+    script_checks: list[ImageCheckResult] = []
+    with store_errors_as_failures(), show_byte_progress("images", 0) as tick:
         for directory in directories:
             if not directory.is_dir():
-                raise Failure(USAGE, f"{directory} is not a directory", "name a build's directory, or a version")
-            found[str(directory)] = check_image(directory, tick)
+                raise Failure(EXIT_USAGE, f"{directory} is not a directory", "name a build's directory, or a version")
+            image_by_name[str(directory)] = check_image(directory, tick)
         if names or not targets:
-            store = store_of(settings, root)
-            versions = [store.find(each) for each in names] or [each for each in store.versions() if each.active]
-            found |= {version.name: check_version(store, version, tick) for version in versions}
-            script = check_boot_script(store) if not targets else []
+            store = image_store_of(settings, root)
+            versions = [store.find(each) for each in names] or [each for each in store.versions() if each.is_active]
+            image_by_name |= {version.name: check_version(store, version, tick) for version in versions}
+            script_checks = check_boot_script(store) if not targets else []
     if as_json:
         print_json(
             {
-                "images": {name: check_data(image) for name, image in found.items()},
-                "boot_script": [{"ok": check.ok, "message": check.message} for check in script],
+                "images": {name: image_check_json(image) for name, image in image_by_name.items()},
+                "boot_script": [{"ok": check.ok, "message": check.message} for check in script_checks],
             }
         )
     else:
-        for name, image in found.items():
-            result(clean(f"{name}: {'can be booted' if image.bootable else 'cannot be booted'}"))
-            result("\n".join(check_lines(image.checks)))
-        if script:
-            result("boot script:\n" + "\n".join(check_lines(tuple(script))))
-        if not found:
-            note("plasmatui: no version is active")
-    wrong = sum(not image.bootable for image in found.values())
-    if any(check.ok is False for check in script):
-        return FAILED
-    return FAILED if wrong and wrong == len(found) else SOME_FAILED if wrong else DONE
+        for name, image in image_by_name.items():
+            print_result(sanitise(f"{name}: {'can be booted' if image.is_bootable else 'cannot be booted'}"))
+            print_result("\n".join(image_check_lines(image.checks)))
+        if script_checks:
+            print_result("boot script:\n" + "\n".join(image_check_lines(tuple(script_checks))))
+        if not image_by_name:
+            print_note("plasmatui: no version is active")
+    unbootable_count = sum(not image.is_bootable for image in image_by_name.values())
+    if any(check.ok is False for check in script_checks):
+        return EXIT_FAILED
+    return (
+        EXIT_FAILED
+        if unbootable_count and unbootable_count == len(image_by_name)
+        else EXIT_SOME_FAILED
+        if unbootable_count
+        else EXIT_OK
+    )
 
 
 @images.command()
@@ -259,8 +271,8 @@ def verify(settings: Settings, targets: tuple[str, ...], root: Path | None, as_j
     "--keep", type=click.IntRange(1, 1000), metavar="N", default=5, show_default=True, help="Versions to keep."
 )
 @click.option("--no-activate", is_flag=True, help="Only publish. Machines still boot the active version.")
-@_root
-@_json
+@_root_option
+@_json_option
 @click.pass_obj
 def deploy(
     settings: Settings,
@@ -276,61 +288,62 @@ def deploy(
     PROFILE names a result of `images build`. DIR is a directory with bzImage, initrd and netboot.ipxe. Default: all
     builds. Images that cannot boot are refused. Each image is published completely or not at all.
     """
-    _writable(settings)
+    _require_writable(settings)
     from plasmatui.pxe.images.publishing import deploy as publish
 
-    directories = _sources(settings, sources)
+    directories = _source_directories(settings, sources)
     if profile and len(directories) != 1:
-        raise Failure(USAGE, "--profile can be used with only one image", "deploy one DIR at a time")
-    store = store_of(settings, root)
-    with told():
-        signer = prepare_signing(pxe, store) if (pxe := _pxe_of(settings, root)) is not None else None
-    done: list[Deployed] = []
+        raise Failure(EXIT_USAGE, "--profile can be used with only one image", "deploy one DIR at a time")
+    store = image_store_of(settings, root)
+    with store_errors_as_failures():
+        signer = prepare_signing(pxe, store) if (pxe := _pxe_settings_of(settings, root)) is not None else None
+    deployments: list[DeployResult] = []
     for directory in directories:
-        with told(), shown_bytes(f"{directory.name}", _work(directory)) as tick:
-            done.append(
-                publish(store, directory, profile, activate=not no_activate, keep=keep, tick=tick, signer=signer)
+        with store_errors_as_failures(), show_byte_progress(f"{directory.name}", _deployment_bytes(directory)) as tick:
+            deployments.append(
+                publish(store, directory, profile, activate=not no_activate, keep=keep, on_progress=tick, signer=signer)
             )
         if not as_json:
-            each = done[-1]
-            result(clean(f"{each.profile}: {_deployed_words(each)}"))
+            each = deployments[-1]
+            print_result(sanitise(f"{each.profile}: {_describe_deployment(each)}"))
     if as_json:
-        print_json(_deployed_json(done))
+        print_json(_deployed_json(deployments))
     if not no_activate:
-        _warn_of_script(store)
-    return DONE
+        _warn_about_boot_script(store)
+    return EXIT_OK
 
 
-def _deployed_json(done: list[Deployed]) -> dict[str, Any]:
+def _deployed_json(deployments: list[DeployResult]) -> dict[str, Any]:
     return {
         "deployed": [
             {
                 "profile": each.profile,
                 "version": each.version,
-                "existed": each.existed,
-                "active": each.active,
-                "before": each.before or None,
-                "removed": list(each.removed),
+                "existed": each.already_existed,
+                "active": each.is_active,
+                "before": each.previous_version or None,
+                "removed": list(each.removed_versions),
             }
-            for each in done
+            for each in deployments
         ]
     }
 
 
-def _deployed_words(each: Any) -> str:
-    words = f"{each.version} {'already published' if each.existed else 'published'}"
-    if each.active:
-        words += f", active{f' (before: {each.before})' if each.before and each.before != each.version else ''}"
-    return words + (f", removed {', '.join(each.removed)}" if each.removed else "")
+def _describe_deployment(deployed: DeployResult) -> str:
+    text = f"{deployed.version} {'already published' if deployed.already_existed else 'published'}"
+    if deployed.is_active:
+        has_replaced_another = deployed.previous_version and deployed.previous_version != deployed.version
+        text += f", active{f' (before: {deployed.previous_version})' if has_replaced_another else ''}"
+    return text + (f", removed {', '.join(deployed.removed_versions)}" if deployed.removed_versions else "")
 
 
-def _writable(settings: Settings) -> None:
+def _require_writable(settings: Settings) -> None:
     from plasmatui.cli.engine_link import require_writable
 
     require_writable(settings)
 
 
-def _work(directory: Path) -> int:
+def _deployment_bytes(directory: Path) -> int:
     """Return the bytes that a deployment reads: twice for verification, once for the copy."""
     with contextlib.suppress(OSError):
         return 3 * sum(
@@ -339,70 +352,72 @@ def _work(directory: Path) -> int:
     return 0
 
 
-def _sources(settings: Settings, sources: tuple[str, ...]) -> list[Path]:
+def _source_directories(settings: Settings, sources: tuple[str, ...]) -> list[Path]:
     """Return the source directories. Raises Failure if one does not exist."""
-    found = []
+    directories = []
     for source in sources:
-        builds = builds_of(settings) if "/" not in source else None
-        places = [Path(source)] if builds is None else [builds / source, Path(source)]
-        directory = next((place for place in places if (place / "netboot.ipxe").exists()), None)
+        builds = builds_directory_of(settings) if "/" not in source else None
+        candidates = [Path(source)] if builds is None else [builds / source, Path(source)]
+        directory = next((place for place in candidates if (place / "netboot.ipxe").exists()), None)
         if directory is None:
-            where = " or ".join(str(place) for place in places)
-            raise Failure(USAGE, f"no image in {where}", f"plasmatui images build {source if builds else ''}".rstrip())
-        found.append(directory)
+            where = " or ".join(str(place) for place in candidates)
+            raise Failure(
+                EXIT_USAGE, f"no image in {where}", f"plasmatui images build {source if builds else ''}".rstrip()
+            )
+        directories.append(directory)
     if not sources:
-        builds = builds_of(settings)
-        found = sorted(path.parent for path in builds.glob("*/netboot.ipxe"))
-        if not found:
-            raise Failure(USAGE, f"nothing is built in {builds}", "plasmatui images build")
-    return found
+        builds = builds_directory_of(settings)
+        directories = sorted(path.parent for path in builds.glob("*/netboot.ipxe"))
+        if not directories:
+            raise Failure(EXIT_USAGE, f"nothing is built in {builds}", "plasmatui images build")
+    return directories
 
 
 @images.command()
 @click.argument("version", metavar="VERSION")
-@_root
-@_json
+@_root_option
+@_json_option
 @click.pass_obj
 def activate(settings: Settings, version: str, root: Path | None, as_json: bool) -> int:
     """Make VERSION the image that machines of its profile boot."""
-    _writable(settings)
+    _require_writable(settings)
     from plasmatui.pxe.images.publishing import activate as switch
 
-    store = store_of(settings, root)
-    with told():
+    store = image_store_of(settings, root)
+    with store_errors_as_failures():
         found = store.find(version)
         before = switch(store, found)
-    return _switched(store, found.profile, before, found.name, as_json)
+    return _report_version_switch(store, found.profile, before, found.name, as_json)
 
 
 @images.command()
 @click.argument("profile", metavar="PROFILE")
-@_root
-@_json
+@_root_option
+@_json_option
 @click.pass_obj
 def rollback(settings: Settings, profile: str, root: Path | None, as_json: bool) -> int:
     """Roll the image of PROFILE back to the previous version."""
-    _writable(settings)
+    _require_writable(settings)
     from plasmatui.pxe.images.publishing import rollback as switch_back
 
-    store = store_of(settings, root)
-    with told():
+    store = image_store_of(settings, root)
+    with store_errors_as_failures():
         before, after = switch_back(store, profile)
-    return _switched(store, profile, before, after, as_json)
+    return _report_version_switch(store, profile, before, after, as_json)
 
 
-def _switched(store: Store, profile: str, before: str, after: str, as_json: bool) -> int:
+def _report_version_switch(store: ImageStore, profile: str, before: str, after: str, as_json: bool) -> int:
     if as_json:
         print_json({"profile": profile, "before": before or None, "active": after})
     else:
-        result(clean(f"{profile}: {before or 'nothing'} -> {after}"))
-    _warn_of_script(store)
-    return DONE
+        print_result(sanitise(f"{profile}: {before or 'nothing'} -> {after}"))
+    _warn_about_boot_script(store)
+    return EXIT_OK
 
 
-def _warn_of_script(store: Store) -> None:
+def _warn_about_boot_script(store: ImageStore) -> None:
     """Warn if the rendered boot script does not match the active version."""
-    from plasmatui.pxe.images.check import script_warnings
+    from plasmatui.pxe.images.check import boot_script_warnings
 
-    for warning in script_warnings(store):
-        note(clean(f"plasmatui: warning: {warning}"))
+    for warning in boot_script_warnings(store):
+        print_note(sanitise(f"plasmatui: warning: {warning}"))

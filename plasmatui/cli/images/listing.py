@@ -7,101 +7,119 @@ from collections.abc import Mapping, Sequence
 from typing import TYPE_CHECKING, Any
 
 from plasmatui import units
-from plasmatui.cli.engine_link import expect, run_async
-from plasmatui.cli.output import clean, note, result, table
+from plasmatui.cli.engine_link import expect_reply, run_async
+from plasmatui.cli.output import format_table, print_note, print_result, sanitise
 from plasmatui.cli.settings import Settings
 from plasmatui.inventory.ranges import fold
 from plasmatui.model import wire
 from plasmatui.report.images import image_version_cells
 
 if TYPE_CHECKING:
-    from plasmatui.pxe.images.check import Check, Image
-    from plasmatui.pxe.images.store import Store, Version
+    from plasmatui.pxe.images.check import CheckedImage, ImageCheckResult
+    from plasmatui.pxe.images.store import ImageStore, StoredVersion
 
-ASK_LIMIT = 10.0
+ENGINE_QUERY_TIMEOUT = 10.0
 """Time limit in seconds for asking a running engine about all nodes."""
 
-Booted = Mapping[str, str | None]
+BootedVersionByNode = Mapping[str, str | None]
 """Version by node, None if unknown."""
 
 
-def booted_versions(settings: Settings, store: Store) -> Booted | None:
+def booted_versions(settings: Settings, store: ImageStore) -> BootedVersionByNode | None:
     """Return the versions that the nodes booted last according to the engine, None if no engine runs. Starts none."""
-    return run_async(_booted_versions(settings, store))
+    return run_async(_query_booted_versions(settings, store))
 
 
-async def _booted_versions(settings: Settings, store: Store) -> Booted | None:
+async def _query_booted_versions(settings: Settings, store: ImageStore) -> BootedVersionByNode | None:
     import asyncio
 
     from plasmatui.client import EngineClient, EngineError, EngineUnreachableError
     from plasmatui.paths import engine_paths
-    from plasmatui.pxe.images.booted import BOOTS, booted_version
-    from plasmatui.pxe.images.store import StoreError
+    from plasmatui.pxe.images.booted import MAX_SEARCHED_BOOTS, booted_version
+    from plasmatui.pxe.images.store import ImageStoreError
 
     try:
         history = store.history()
-    except StoreError:
+    except ImageStoreError:
         history = ()
     try:
-        async with asyncio.timeout(ASK_LIMIT):
+        async with asyncio.timeout(ENGINE_QUERY_TIMEOUT):
             socket = engine_paths(settings.inventory_path()).socket
             async with await EngineClient.connect(socket, kind="cli", read_only=True) as client:
-                found: dict[str, str | None] = {}
+                version_by_node: dict[str, str | None] = {}
                 for name in (node.name for node in client.welcome.nodes):
-                    reply = expect(await client.ask(wire.AskTimeline(name, BOOTS)), wire.Timelines)
-                    found[name] = booted_version(reply.timelines, history)
-                return found
+                    reply = expect_reply(await client.ask(wire.AskTimeline(name, MAX_SEARCHED_BOOTS)), wire.Timelines)
+                    version_by_node[name] = booted_version(reply.timelines, history)
+                return version_by_node
     except (EngineUnreachableError, EngineError, TimeoutError):
         return None
 
 
-def print_versions(versions: Sequence[Version], booted: Booted | None, nodes: int | None, rate: int) -> None:
-    """Print the table. `nodes`, `rate`: number of nodes and bits per second for the download time."""
-    from plasmatui.pxe.images.stock import describe
+def print_versions(
+    versions: Sequence[StoredVersion], booted: BootedVersionByNode | None, node_count: int | None, bits_per_second: int
+) -> None:
+    """Print the table of versions. `node_count` and `bits_per_second` give the download time."""
+    from plasmatui.pxe.images.stock import describe_version
 
-    plan = [] if nodes is None else [f"{nodes} NODES"]
-    users: dict[str, list[str]] = {}
+    plan = [] if node_count is None else [f"{node_count} NODES"]
+    nodes_by_version: dict[str, list[str]] = {}
     for name, found in (booted or {}).items():
-        users.setdefault(found or "", []).append(name)
+        nodes_by_version.setdefault(found or "", []).append(name)
     header = ["VERSION", "ACTIVE", "KERNEL", "INITRD", *plan, "AGE", "REVISION", "BOOTED BY"]
     rows = []
     for version in versions:
-        words = image_version_cells(describe(version, users, {}, ""), time.time())
+        cells = image_version_cells(describe_version(version, nodes_by_version, {}, ""), time.time())
         manifest = version.manifest
         if manifest is None:
-            rows.append([version.name, words.active, f"! {version.problem}", *("" for _ in header[3:])])
+            rows.append([version.name, cells.active, f"! {version.problem}", *("" for _ in header[3:])])
             continue
-        seconds = [] if nodes is None else [_seconds(nodes * manifest.boot_size, rate)]
-        by = "unknown" if booted is None else words.nodes or "-"
-        rows.append(
-            [version.name, words.active, words.kernel_size, words.initrd_size, *seconds, words.age, words.revision, by]
+        seconds = (
+            [] if node_count is None else [_format_download_time(node_count * manifest.download_bytes, bits_per_second)]
         )
-    result(table(header, rows))
-    if "" in users:
-        note(f"plasmatui: cannot tell which image these nodes booted last: {fold(users[''])}")
+        booted_by = "unknown" if booted is None else cells.nodes or "-"
+        rows.append(
+            [
+                version.name,
+                cells.active,
+                cells.kernel_size,
+                cells.initrd_size,
+                *seconds,
+                cells.age,
+                cells.revision,
+                booted_by,
+            ]
+        )
+    print_result(format_table(header, rows))
+    if "" in nodes_by_version:
+        print_note(f"plasmatui: cannot tell which image these nodes booted last: {fold(nodes_by_version[''])}")
 
 
-def _seconds(size: int, rate: int) -> str:
-    return units.duration(size * 8 / rate) if rate else "?"
+def _format_download_time(size_bytes: int, bits_per_second: int) -> str:
+    return units.duration(size_bytes * 8 / bits_per_second) if bits_per_second else "?"
 
 
-def version_data(version: Version, booted: Booted | None, nodes: int | None, rate: int) -> dict[str, Any]:
+def image_version_json(
+    version: StoredVersion, booted: BootedVersionByNode | None, node_count: int | None, bits_per_second: int
+) -> dict[str, Any]:
     """Return a version for `--json`."""
     manifest = version.manifest
     data: dict[str, Any] = {
         "version": version.name,
         "profile": version.profile,
-        "active": version.active,
+        "active": version.is_active,
         "directory": str(version.directory),
         "problem": version.problem or None,
         "booted_by": None if booted is None else [name for name, found in booted.items() if found == version.name],
     }
     if manifest is None:
         return data
-    if nodes is not None:
-        data["plan"] = {"nodes": nodes, "seconds": nodes * manifest.boot_size * 8 / rate if rate else None}
+    if node_count is not None:
+        data["plan"] = {
+            "nodes": node_count,
+            "seconds": node_count * manifest.download_bytes * 8 / bits_per_second if bits_per_second else None,
+        }
     return data | {
-        "size": manifest.boot_size,
+        "size": manifest.download_bytes,
         "files": {name: {"size": facts.size, "sha256": facts.sha256} for name, facts in manifest.files.items()},
         "init": manifest.init,
         "architecture": manifest.architecture,
@@ -112,16 +130,16 @@ def version_data(version: Version, booted: Booted | None, nodes: int | None, rat
     }
 
 
-def check_lines(checks: tuple[Check, ...]) -> list[str]:
+def image_check_lines(checks: tuple[ImageCheckResult, ...]) -> list[str]:
     """Return checks as lines of text."""
     glyphs = {True: "+ ok     ", False: "x wrong  ", None: "! note   "}
-    return [clean(f"  {glyphs[check.ok]}{check.name}: {check.message}") for check in checks]
+    return [sanitise(f"  {glyphs[check.ok]}{check.name}: {check.message}") for check in checks]
 
 
-def check_data(image: Image) -> dict[str, Any]:
+def image_check_json(image: CheckedImage) -> dict[str, Any]:
     """Return an image's checks for `--json`."""
     return {
-        "bootable": image.bootable,
+        "bootable": image.is_bootable,
         "init": image.netboot.init if image.netboot else None,
         "architecture": image.kernel.architecture if image.kernel else None,
         "files": {name: {"size": facts.size, "sha256": facts.sha256} for name, facts in image.files.items()},

@@ -7,41 +7,43 @@ from collections.abc import Iterator
 from typing import TYPE_CHECKING
 
 from plasmatui import units
-from plasmatui.cli.failure import FAILED, REFUSED, Failure
+from plasmatui.cli.failure import EXIT_FAILED, EXIT_REFUSED, Failure
 from plasmatui.cli.output import LiveLine
 
 if TYPE_CHECKING:
-    from plasmatui.pxe.images.boot_files import Tick
+    from plasmatui.pxe.images.boot_files import ReadProgressCallback
 
 
 @contextlib.contextmanager
-def told() -> Iterator[None]:
+def store_errors_as_failures() -> Iterator[None]:
     """Turn errors of the image store into command failures."""
     from plasmatui.pxe.images.publishing import NotBootableError
-    from plasmatui.pxe.images.store import StoreError
+    from plasmatui.pxe.images.store import ImageStoreError
 
     try:
         yield
     except NotBootableError as error:
-        raise Failure(REFUSED, f"nothing was changed: {error}", error.hint) from None
-    except StoreError as error:
-        raise Failure(FAILED, str(error), error.hint) from None
+        raise Failure(EXIT_REFUSED, f"nothing was changed: {error}", error.hint) from None
+    except ImageStoreError as error:
+        raise Failure(EXIT_FAILED, str(error), error.hint) from None
     except OSError as error:
         raise Failure(
-            FAILED, f"{error.filename}: {error.strerror}", "run the command as a user with the necessary permissions"
+            EXIT_FAILED,
+            f"{error.filename}: {error.strerror}",
+            "run the command as a user with the necessary permissions",
         ) from None
 
 
 @contextlib.contextmanager
-def shown_bytes(what: str, total: int) -> Iterator[Tick]:
-    """Show a live line with the progress of `what` in bytes. `total` 0: unknown."""
+def show_byte_progress(label: str, total_bytes: int) -> Iterator[ReadProgressCallback]:
+    """Show a live line with the progress of `label` in bytes. `total_bytes` 0: unknown."""
     line, done = LiveLine(), 0
 
     def tick(size: int) -> None:
         nonlocal done
         done += size
-        percent = f"{min(100, 100 * done // total)} %, " if total else ""
-        line.show(f"{what}: {percent}{units.size(done)} read")
+        percent = f"{min(100, 100 * done // total_bytes)} %, " if total_bytes else ""
+        line.show(f"{label}: {percent}{units.size(done)} read")
 
     try:
         yield tick

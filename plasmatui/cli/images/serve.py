@@ -12,61 +12,61 @@ import click
 
 from plasmatui import units
 from plasmatui.base.users import user_name
-from plasmatui.cli.completion import complete_set
-from plasmatui.cli.failure import DONE, FAILED, USAGE, Failure
-from plasmatui.cli.group import Group
-from plasmatui.cli.images.serve_rpc import RpcOptions, RpcService, why_unavailable
+from plasmatui.cli.completion import complete_node_set
+from plasmatui.cli.failure import EXIT_FAILED, EXIT_OK, EXIT_USAGE, Failure
+from plasmatui.cli.group import SuggestingGroup
+from plasmatui.cli.images.serve_rpc import RpcOptions, RpcService, why_rpc_unavailable
 from plasmatui.cli.images.serve_tls import https_context
-from plasmatui.cli.output import clean, note, print_json, result, table, verbatim
+from plasmatui.cli.output import format_table, print_json, print_note, print_result, print_verbatim, sanitise
 from plasmatui.cli.settings import Settings
 
 if TYPE_CHECKING:
     import socket
 
     from plasmatui.inventory.inventory import Pxe
-    from plasmatui.pxe.service.boot_source import Problem, Source
-    from plasmatui.pxe.service.files import Images
+    from plasmatui.pxe.service.boot_source import BootConfigSource, StoreProblem
+    from plasmatui.pxe.service.files import ServedDirectory
     from plasmatui.pxe.service.handshake import TlsListener
-    from plasmatui.pxe.service.install_once import BootStates
-    from plasmatui.pxe.service.query import Query
+    from plasmatui.pxe.service.install_once import InstallStateStore
+    from plasmatui.pxe.service.query import BootQuery
 
-ADDRESS = "127.0.0.1:8080"
+DEFAULT_LISTEN_ADDRESS = "127.0.0.1:8080"
 
 F = TypeVar("F", bound=Callable[..., Any])
 
 
 @dataclass(frozen=True)
-class Store:
+class ServeLocations:
     """Locations of rules and images, None for those of the inventory."""
 
     settings: Settings
-    data: Path | None = None
-    images: Path | None = None
-    once: bool = False
+    data_path: Path | None = None
+    images_path: Path | None = None
+    installs_once: bool = False
 
-    def with_own(self, data: Path | None, images: Path | None) -> Store:
+    def with_overrides(self, data: Path | None, images: Path | None) -> ServeLocations:
         """Return the locations with the options of the subcommand applied."""
-        return replace(self, data=data or self.data, images=images or self.images)
+        return replace(self, data_path=data or self.data_path, images_path=images or self.images_path)
 
 
-_DIRECTORY = click.Path(path_type=Path, file_okay=False)
+_DIRECTORY_TYPE = click.Path(path_type=Path, file_okay=False)
 _data_option = click.option(
     "--data-path",
     "data",
-    type=_DIRECTORY,
+    type=_DIRECTORY_TYPE,
     metavar="DIR",
     envvar=["BOOTCFG_DATA_PATH", "MATCHBOX_DATA_PATH"],
     help="Serve this data directory of bootcfg or matchbox instead of the inventory.",
 )
 
 
-def _store_options(function: F) -> F:
+def _location_options(function: F) -> F:
     """Add the options for the locations of rules and images."""
     images = click.option(
         "--images-path",
         "--assets-path",
         "images",
-        type=_DIRECTORY,
+        type=_DIRECTORY_TYPE,
         metavar="DIR",
         envvar=["BOOTCFG_IMAGES_PATH", "MATCHBOX_ASSETS_PATH"],
         help="Files to serve under /images/, /assets/ and /boot/.",
@@ -74,21 +74,23 @@ def _store_options(function: F) -> F:
     return _data_option(images(function))
 
 
-def _file_option(flag: str, default: str, text: str) -> Callable[[F], F]:
+def _file_option(flag: str, default: str, help_text: str) -> Callable[[F], F]:
     """Return an option for a certificate or key, with matchbox's default and variable."""
     variable = "MATCHBOX_" + flag.removeprefix("--").replace("-", "_").upper()
     kind = click.Path(path_type=Path, readable=False)  # the file is read only if its server is switched on
-    return click.option(flag, type=kind, metavar="FILE", default=default, envvar=variable, help=f"{text} ({default}).")
+    return click.option(
+        flag, type=kind, metavar="FILE", default=default, envvar=variable, help=f"{help_text} ({default})."
+    )
 
 
-@click.group(cls=Group, invoke_without_command=True, subcommand_metavar="[COMMAND] [ARGS]...")
+@click.group(cls=SuggestingGroup, invoke_without_command=True, subcommand_metavar="[COMMAND] [ARGS]...")
 @click.option(
     "--address",
     metavar="HOST:PORT",
     envvar=["BOOTCFG_ADDRESS", "MATCHBOX_ADDRESS"],
-    help=f"Where to listen. Default: the inventory's server and port, or {ADDRESS} with a data path.",
+    help=f"Where to listen. Default: the inventory's server and port, or {DEFAULT_LISTEN_ADDRESS} with a data path.",
 )
-@_store_options
+@_location_options
 @click.option("--log-file", type=click.Path(path_type=Path, dir_okay=False), metavar="FILE", help="Access log.")
 @click.option("--once", is_flag=True, help="With a data path: let installed machines boot from their disks.")
 @click.option("--web-ssl", is_flag=True, envvar="MATCHBOX_WEB_SSL", help="Serve HTTPS instead of HTTP.")
@@ -128,75 +130,88 @@ def serve(
     settings = context.obj if isinstance(context.obj, Settings) else Settings()
     if images is None and data is not None and (data / "assets").is_dir():  # matchbox's examples boot from there
         images = data / "assets"
-    context.obj = Store(settings, data, images, once)
+    context.obj = ServeLocations(settings, data, images, once)
     if context.invoked_subcommand is not None:
-        return DONE
+        return EXIT_OK
     rpc = None
-    if rpc_address and (failure := why_unavailable(data)) is not None:
+    if rpc_address and (failure := why_rpc_unavailable(data)) is not None:
         # A unit that was taken over from matchbox sets the variable. It must go on serving machines.
         if context.get_parameter_source("rpc_address") is not click.core.ParameterSource.ENVIRONMENT:
             raise failure
-        note(f"plasmatui serve: warning: MATCHBOX_RPC_ADDRESS is ignored: {failure.message}; {failure.hint}")
+        print_note(f"plasmatui serve: warning: MATCHBOX_RPC_ADDRESS is ignored: {failure.message}; {failure.hint}")
     elif rpc_address and data is not None:
-        rpc = RpcService(RpcOptions(*_address(rpc_address, "--rpc-address"), cert_file, key_file, ca_file), data)
-    return _serve(context.obj, address, log_file, (web_cert_file, web_key_file) if web_ssl else None, rpc)
+        rpc = RpcService(
+            RpcOptions(*_parse_host_and_port(rpc_address, "--rpc-address"), cert_file, key_file, ca_file), data
+        )
+    return _run_boot_servers(context.obj, address, log_file, (web_cert_file, web_key_file) if web_ssl else None, rpc)
 
 
-def _serve(
-    store: Store, address: str | None, log_file: Path | None, web_ssl: tuple[Path, Path] | None, rpc: RpcService | None
+def _run_boot_servers(
+    locations: ServeLocations,
+    address: str | None,
+    log_file: Path | None,
+    web_ssl: tuple[Path, Path] | None,
+    rpc: RpcService | None,
 ) -> int:
     import asyncio
 
     from plasmatui.inventory import builtin
-    from plasmatui.pxe.builtin.supervisor import Supervisor
+    from plasmatui.pxe.builtin.supervisor import DnsmasqSupervisor
     from plasmatui.pxe.images.repair import repair_installers
-    from plasmatui.pxe.images.store import Store as ImageStore
-    from plasmatui.pxe.installers.offers import Offers
+    from plasmatui.pxe.images.store import ImageStore as ImageStore
+    from plasmatui.pxe.installers.offers import OfferStore
     from plasmatui.pxe.service.inventory_source import InventorySource
-    from plasmatui.pxe.service.server import BootService, prepare_process
+    from plasmatui.pxe.service.server import BootService, adjust_process_limits
 
     def log(text: str) -> None:
-        note(clean(f"plasmatui serve: {text}"))
+        print_note(sanitise(f"plasmatui serve: {text}"))
 
-    source, files, listening = _open(store)
+    source, files, default_address = _open_source_and_images(locations)
     if isinstance(source, InventorySource):
-        for message in repair_installers(ImageStore(store.images or Path(source.inventory.pxe.assets))):
+        for message in repair_installers(ImageStore(locations.images_path or Path(source.inventory.pxe.assets))):
             log(message)
     interface, supervisor = "", None
     pxe = source.inventory.pxe if isinstance(source, InventorySource) else None
     if web_ssl is not None and pxe is not None and (pxe.builtin or pxe.boot_service or pxe.https):
         hint = "set pxe.https in the inventory instead, so that DHCP, nginx and the boot scripts agree"
-        raise Failure(USAGE, "--web-ssl cannot be used with the built-in servers, pxe.boot_service or pxe.https", hint)
+        raise Failure(
+            EXIT_USAGE, "--web-ssl cannot be used with the built-in servers, pxe.boot_service or pxe.https", hint
+        )
     if isinstance(source, InventorySource) and pxe is not None and pxe.builtin:
         if address or log_file:
             hint = f"set pxe.interface and pxe.http_port in the inventory; the logs are in {pxe.directory}"
-            raise Failure(USAGE, f"--address and --log-file cannot be used with `pxe.dhcp: {pxe.dhcp}`", hint)
+            raise Failure(EXIT_USAGE, f"--address and --log-file cannot be used with `pxe.dhcp: {pxe.dhcp}`", hint)
         interface, log_file = pxe.interface, builtin.log_file(pxe, "http")
-        supervisor = Supervisor(source, Offers(_state_path(store)), log).run
-    host, port = _address(address or listening)
-    states = _states(store) if store.once or store.data is None else None
+        supervisor = DnsmasqSupervisor(source, OfferStore(_boot_states_path(locations)), log).run
+    host, port = _parse_host_and_port(address or default_address)
+    states = _open_boot_states(locations) if locations.installs_once or locations.data_path is None else None
     tls = _listen_for_https(pxe, web_ssl, (host, port, interface), log)
     listener = tls.socket if tls is not None and web_ssl is not None else _listen(host, port, interface)
     if supervisor is not None:
         log("a node boots from its disk unless an operation boots it, or it is pending")
     elif states is not None:
-        left = sum(machine.state == "installed" for machine in states.all().values())
-        note(
-            f"plasmatui serve: {left} machines are installed, and boot from their disks. Any other machine that "
+        installed_count = sum(machine.state == "installed" for machine in states.read_all().values())
+        print_note(
+            f"plasmatui serve: {installed_count} machines are installed, "
+            "and boot from their disks. Any other machine that "
             "matches a rule gets its installer at a network boot"
         )
     bound = listener.getsockname()
-    shown = f"[{bound[0]}]:{bound[1]}" if ":" in bound[0] else f"{bound[0]}:{bound[1]}"
-    ready = f"HTTP on {interface}, port {port}" if interface else f"http{'s' if web_ssl else ''}://{shown}/boot.ipxe"
+    shown_address = f"[{bound[0]}]:{bound[1]}" if ":" in bound[0] else f"{bound[0]}:{bound[1]}"
+    ready_message = (
+        f"HTTP on {interface}, port {port}"
+        if interface
+        else f"http{'s' if web_ssl else ''}://{shown_address}/boot.ipxe"
+    )
     if tls is not None and web_ssl is None:
-        ready += f", and HTTPS on port {tls.socket.getsockname()[1]}"
-    plain = listener if web_ssl is None else None
-    service = BootService(source, files, states, plain, log, log_file, beside=supervisor, tls=tls)
-    prepare_process()
+        ready_message += f", and HTTPS on port {tls.socket.getsockname()[1]}"
+    plain_listener = listener if web_ssl is None else None
+    service = BootService(source, files, states, plain_listener, log, log_file, run_builtin_servers=supervisor, tls=tls)
+    adjust_process_limits()
 
     async def run() -> None:
         async with rpc.running(source, log) if rpc is not None else contextlib.nullcontext():
-            await service.run(lambda: log(ready))
+            await service.run(lambda: log(ready_message))
 
     try:
         asyncio.run(run())
@@ -204,8 +219,10 @@ def _serve(
         error = errors.exceptions[0]
         while isinstance(error, ExceptionGroup):
             error = error.exceptions[0]
-        raise Failure(FAILED, f"{error.filename or log_file or 'standard output'}: {error.strerror or error}") from None
-    return DONE
+        raise Failure(
+            EXIT_FAILED, f"{error.filename or log_file or 'standard output'}: {error.strerror or error}"
+        ) from None
+    return EXIT_OK
 
 
 def _listen_for_https(
@@ -228,22 +245,24 @@ def _listen_for_https(
 
 def _listen(host: str, port: int, interface: str, key: str = "") -> socket.socket:
     """Return a listening socket. `key`: the inventory's key for the port, if that is the only way to change it."""
-    from plasmatui.pxe.service.server import listen
+    from plasmatui.pxe.service.server import open_listening_socket
 
     try:
-        return listen(host, port, interface)
+        return open_listening_socket(host, port, interface)
     except OSError as error:
-        raise _cannot_listen(error, host, port, interface, key) from error
+        raise _listen_failure(error, host, port, interface, key) from error
 
 
-def _cannot_listen(error: OSError, host: str, port: int, interface: str, key: str) -> Failure:
+def _listen_failure(error: OSError, host: str, port: int, interface: str, key: str) -> Failure:
     import errno
 
-    from plasmatui.base.host_nics import cards
+    from plasmatui.base.host_nics import list_nics
 
     if error.errno == errno.ENODEV:
-        known = ", ".join(f"{card.name} ({card.address})" for card in cards()) or "none has an address"
-        return Failure(FAILED, f"this host has no network interface {interface}", f"correct pxe.interface: {known}")
+        known = ", ".join(f"{nic.name} ({nic.address})" for nic in list_nics()) or "none has an address"
+        return Failure(
+            EXIT_FAILED, f"this host has no network interface {interface}", f"correct pxe.interface: {known}"
+        )
     hint = "name another address with --address HOST:PORT, or stop the program that uses this one"
     if isinstance(error, PermissionError):
         hint = "ports below 1024 need root, or AmbientCapabilities=CAP_NET_BIND_SERVICE in a systemd unit"
@@ -251,46 +270,50 @@ def _cannot_listen(error: OSError, host: str, port: int, interface: str, key: st
         hint = f"plasmatui serve may already be running. If it is not, set {key or 'pxe.http_port'} to a free port"
     elif error.errno == errno.EADDRINUSE:
         hint += ". If nginx uses the port, set `pxe.boot_service: 127.0.0.1:8082` and render nginx's file again"
-    return Failure(FAILED, f"cannot listen on {interface or host}:{port}: {error.strerror or error}", hint)
+    return Failure(EXIT_FAILED, f"cannot listen on {interface or host}:{port}: {error.strerror or error}", hint)
 
 
-def _open(store: Store) -> tuple[Source, Images | None, str]:
+def _open_source_and_images(locations: ServeLocations) -> tuple[BootConfigSource, ServedDirectory | None, str]:
     """Return the source, the images, and the default listen address."""
-    from plasmatui.pxe.service.files import Images
+    from plasmatui.pxe.service.files import ServedDirectory
 
-    listening = ADDRESS
-    images = store.images
-    if store.data is not None:
-        from plasmatui.pxe.service.sources import open_directory
+    default_address = DEFAULT_LISTEN_ADDRESS
+    images = locations.images_path
+    if locations.data_path is not None:
+        from plasmatui.pxe.service.sources import open_data_directory
 
         try:
-            source = open_directory(store.data)
+            source = open_data_directory(locations.data_path)
         except OSError as error:
-            raise Failure(USAGE, f"--data-path {store.data}: {error.strerror or error}", "name a directory") from error
+            raise Failure(
+                EXIT_USAGE, f"--data-path {locations.data_path}: {error.strerror or error}", "name a directory"
+            ) from error
     else:
-        source, assets, listening = _inventory(store)
+        source, assets, default_address = _open_inventory_source(locations)
         images = images or (assets if assets.is_dir() else None)
     try:
-        files = Images(images) if images is not None else None
+        files = ServedDirectory(images) if images is not None else None
     except OSError as error:
-        raise Failure(USAGE, f"--images-path {images}: {error.strerror or error}", "name a directory") from error
-    return source, files, listening
+        raise Failure(EXIT_USAGE, f"--images-path {images}: {error.strerror or error}", "name a directory") from error
+    return source, files, default_address
 
 
-def _inventory(store: Store) -> tuple[Source, Path, str]:
-    from plasmatui.cli.images.images import assets_of
-    from plasmatui.cli.inventories import refuse_wrong_inventory
+def _open_inventory_source(locations: ServeLocations) -> tuple[BootConfigSource, Path, str]:
+    from plasmatui.cli.images.images import http_root_of
+    from plasmatui.cli.inventories import load_valid_inventory
     from plasmatui.paths import engine_paths
     from plasmatui.pxe.service.inventory_source import InventorySource
 
-    path = store.settings.inventory_path()
-    inventory = refuse_wrong_inventory(path)
-    pxe, assets = inventory.pxe, store.images or assets_of(inventory)
-    listening = pxe.boot_service or (f"{pxe.server}:{pxe.http_port}" if pxe.server is not None else ADDRESS)
+    path = locations.settings.inventory_path()
+    inventory = load_valid_inventory(path)
+    pxe, assets = inventory.pxe, locations.images_path or http_root_of(inventory)
+    default_address = pxe.boot_service or (
+        f"{pxe.server}:{pxe.http_port}" if pxe.server is not None else DEFAULT_LISTEN_ADDRESS
+    )
     if pxe.builtin:
-        listening = f":{pxe.http_port}"  # on the card, whose address may come late or change
+        default_address = f":{pxe.http_port}"  # on the card, whose address may come late or change
         _make_directories(Path(pxe.directory), assets)
-    return InventorySource(path, assets, engine_paths(path).current), assets, listening
+    return InventorySource(path, assets, engine_paths(path).current), assets, default_address
 
 
 def _make_directories(private: Path, assets: Path) -> None:
@@ -302,117 +325,129 @@ def _make_directories(private: Path, assets: Path) -> None:
         if assets.is_relative_to(private):  # which hides it already, and `images verify` expects an HTTP root's mode
             assets.chmod(0o755)
     except (OSError, UnsafeDirectoryError) as error:
-        raise Failure(FAILED, f"the built-in servers have no directory: {error}") from error
+        raise Failure(EXIT_FAILED, f"the built-in servers have no directory: {error}") from error
 
 
-def _address(text: str, flag: str = "--address") -> tuple[str, int]:
+def _parse_host_and_port(text: str, flag: str = "--address") -> tuple[str, int]:
     host, colon, port = text.rpartition(":")
     host = host.removeprefix("[").removesuffix("]")
     if not colon or not port.isascii() or not port.isdecimal() or int(port) > 65_535:
-        raise Failure(USAGE, f"{flag} {text!r}: expected HOST:PORT", f"for example {flag} {ADDRESS}")
+        raise Failure(
+            EXIT_USAGE, f"{flag} {text!r}: expected HOST:PORT", f"for example {flag} {DEFAULT_LISTEN_ADDRESS}"
+        )
     return host or "0.0.0.0", int(port)  # noqa: S104 - an empty host means every address, as in Go's servers
 
 
-def _state_path(store: Store) -> Path:
+def _boot_states_path(locations: ServeLocations) -> Path:
     from plasmatui.paths import boot_states
 
-    return boot_states(store.data or store.settings.inventory_path())
+    return boot_states(locations.data_path or locations.settings.inventory_path())
 
 
-def _states(store: Store) -> BootStates:
+def _open_boot_states(locations: ServeLocations) -> InstallStateStore:
     from plasmatui.paths import UnsafeDirectoryError, make_private
-    from plasmatui.pxe.service.install_once import BootStates, StateFileError
+    from plasmatui.pxe.service.install_once import InstallStateStore, StateFileError
 
-    path = _state_path(store)
-    states = BootStates(path)
+    path = _boot_states_path(locations)
+    states = InstallStateStore(path)
     try:
         make_private(path.parent)
-        states.prepare()
+        states.ensure_file()
     except (OSError, UnsafeDirectoryError, StateFileError) as error:
-        raise Failure(FAILED, f"the states of machines cannot be kept: {error}") from error
+        raise Failure(EXIT_FAILED, f"the states of machines cannot be kept: {error}") from error
     return states
 
 
 @serve.command()
 @click.option("--mac", default="", help="The machine's MAC.")
 @click.option("--uuid", default="", help="The machine's SMBIOS UUID.")
-@_store_options
+@_location_options
 @click.option("--json", "as_json", is_flag=True, help="Machine-readable output.")
 @click.argument("labels", nargs=-1, metavar="[LABEL=VALUE]...")
 @click.pass_obj
 def explain(
-    store: Store, mac: str, uuid: str, data: Path | None, images: Path | None, as_json: bool, labels: tuple[str, ...]
+    store: ServeLocations,
+    mac: str,
+    uuid: str,
+    data: Path | None,
+    images: Path | None,
+    as_json: bool,
+    labels: tuple[str, ...],
 ) -> int:
     """Show what a machine gets, and why.
 
     Reads the inventory or data directory, and lists its problems. Contacts no service.
     """
-    query = _query(mac, uuid, labels)
-    store = store.with_own(data, images)
-    source, files, _ = _open(store)
-    explanation = _explain(store, source, files, query)
+    query = _build_query(mac, uuid, labels)
+    store = store.with_overrides(data, images)
+    source, files, _ = _open_source_and_images(store)
+    explanation = _explain_boot_choice(store, source, files, query)
     source.close()
     if as_json:
-        print_json(explanation.json())
+        print_json(explanation.to_json())
     else:
         explanation.print()
-    return DONE if explanation.script is not None else FAILED
+    return EXIT_OK if explanation.script is not None else EXIT_FAILED
 
 
 @dataclass(frozen=True)
-class _Explanation:
+class _BootExplanation:
     """The service's answer to a machine, with the reasons. `script` is None if there is no answer."""
 
     kind: str
     rule: str
     steps: tuple[str, ...]
     script: str | None
-    problems: tuple[Problem, ...]
+    problems: tuple[StoreProblem, ...]
 
-    def json(self) -> dict[str, Any]:
+    def to_json(self) -> dict[str, Any]:
         return {
             "source": self.kind,
             "rule": self.rule or None,
             "steps": list(self.steps),
             "script": self.script,
-            "problems": [_problem(problem) for problem in self.problems],
+            "problems": [_problem_json(problem) for problem in self.problems],
         }
 
     def print(self) -> None:
         from plasmatui.text import clean_text
 
         for problem in self.problems:
-            note(clean(str(problem)))
-        result(f"source: {self.kind}")
+            print_note(sanitise(str(problem)))
+        print_result(f"source: {self.kind}")
         for number, step in enumerate(self.steps, 1):
-            result(clean(f"{number:3}. {step}"))
+            print_result(sanitise(f"{number:3}. {step}"))
         if self.script is None:
-            result("\n/ipxe answers 404: the machine continues with its next boot device")
+            print_result("\n/ipxe answers 404: the machine continues with its next boot device")
         else:
-            result(f"\n/ipxe answers by {clean(self.rule)}:\n")
-            verbatim(clean_text(self.script).rstrip("\n"))
+            print_result(f"\n/ipxe answers by {sanitise(self.rule)}:\n")
+            print_verbatim(clean_text(self.script).rstrip("\n"))
 
 
-def _explain(store: Store, source: Source, files: Images | None, query: Query) -> _Explanation:
-    from plasmatui.pxe.service.boot_source import Terms
+def _explain_boot_choice(
+    locations: ServeLocations, source: BootConfigSource, files: ServedDirectory | None, query: BootQuery
+) -> _BootExplanation:
+    from plasmatui.pxe.service.boot_source import ScriptOptions
 
-    choice = source.choice(query)
+    choice = source.explain_choice(query)
     steps = list(choice.steps)
     if choice.boot is not None:
-        steps += [_about_file(files, path) for path in (choice.boot.kernel, *choice.boot.initrd)]
-    since = _left_to_disk(store, source, query.mac)
+        steps += [_describe_boot_file(files, path) for path in (choice.boot.kernel, *choice.boot.initrd)]
+    since = _boots_from_disk_since(locations, source, query.mac)
     if since is not None:
         why = (
-            f"has been installed since {units.moment(since)}"
+            f"has been installed since {units.time_or_date(since)}"
             if since
             else "is not pending, and no operation is booting it"
         )
         steps.append(f"{query.mac} {why}, so it boots from its disk")
-    script = source.script(query, Terms(installed="" if since is None else units.moment(since)))
-    return _Explanation(source.kind, choice.rule, tuple(steps), script, tuple(source.problems))
+    script = source.script_for(
+        query, ScriptOptions(installed_time_text="" if since is None else units.time_or_date(since))
+    )
+    return _BootExplanation(source.kind, choice.rule, tuple(steps), script, tuple(source.problems))
 
 
-def _about_file(files: Images | None, path: str) -> str:
+def _describe_boot_file(files: ServedDirectory | None, path: str) -> str:
     """Describe whether a file named in a script is one of ours and exists."""
     root, _, below = path.removeprefix("/").partition("/")
     if not path.startswith("/") or root not in ("images", "assets", "boot"):
@@ -427,112 +462,116 @@ def _about_file(files: Images | None, path: str) -> str:
     return f"{path}: {file.size} bytes"
 
 
-def _left_to_disk(store: Store, source: Source, mac: str | None) -> float | None:
+def _boots_from_disk_since(locations: ServeLocations, source: BootConfigSource, mac: str | None) -> float | None:
     from plasmatui.pxe.service.install_once import StateFileError
-    from plasmatui.pxe.service.pending import left_to_disk
+    from plasmatui.pxe.service.pending import boots_from_disk_since
 
-    if mac is None or (store.data is not None and not (store.once and _state_path(store).exists())):
+    if mac is None or (
+        locations.data_path is not None and not (locations.installs_once and _boot_states_path(locations).exists())
+    ):
         return None
     try:
-        return left_to_disk(source, _states(store), mac)
+        return boots_from_disk_since(source, _open_boot_states(locations), mac)
     except StateFileError as error:
-        raise Failure(FAILED, str(error)) from error
+        raise Failure(EXIT_FAILED, str(error)) from error
 
 
 @serve.command()
 @click.option("--json", "as_json", is_flag=True, help="Machine-readable output.")
 @_data_option
 @click.pass_obj
-def states(store: Store, data: Path | None, as_json: bool) -> int:
+def states(store: ServeLocations, data: Path | None, as_json: bool) -> int:
     """List the machines whose installation state is known."""
     from plasmatui.pxe.service.install_once import StateFileError
 
     try:
-        known = _states(store.with_own(data, None)).all()
+        known = _open_boot_states(store.with_overrides(data, None)).read_all()
     except StateFileError as error:
-        raise Failure(FAILED, str(error)) from error
+        raise Failure(EXIT_FAILED, str(error)) from error
     if as_json:
         machines = {mac: {"state": m.state, "since": m.since, "by": m.by} for mac, m in sorted(known.items())}
         print_json({"machines": machines})
     else:
-        names = {} if store.data or data else _names(store.settings)
-        rows = [(mac, m.state, units.moment(m.since), m.by, names.get(mac, "-")) for mac, m in sorted(known.items())]
-        result(table(("MAC", "STATE", "SINCE", "BY", "NODE"), sorted(rows, key=lambda row: row[4])))
-    return DONE
+        names = {} if store.data_path or data else _node_names_by_mac(store.settings)
+        rows = [
+            (mac, m.state, units.time_or_date(m.since), m.by, names.get(mac, "-")) for mac, m in sorted(known.items())
+        ]
+        print_result(format_table(("MAC", "STATE", "SINCE", "BY", "NODE"), sorted(rows, key=lambda row: row[4])))
+    return EXIT_OK
 
 
 @serve.command()
 @_data_option
-@click.argument("machines", nargs=-1, required=True, metavar="MAC|SET...", shell_complete=complete_set)
+@click.argument("machines", nargs=-1, required=True, metavar="MAC|SET...", shell_complete=complete_node_set)
 @click.pass_obj
-def pending(store: Store, data: Path | None, machines: tuple[str, ...]) -> int:
+def pending(store: ServeLocations, data: Path | None, machines: tuple[str, ...]) -> int:
     """Make machines boot from the network for a (re)install."""
-    return _say(store.with_own(data, None), machines, "pending")
+    return _set_install_state(store.with_overrides(data, None), machines, "pending")
 
 
 @serve.command()
 @_data_option
-@click.argument("machines", nargs=-1, required=True, metavar="MAC|SET...", shell_complete=complete_set)
+@click.argument("machines", nargs=-1, required=True, metavar="MAC|SET...", shell_complete=complete_node_set)
 @click.pass_obj
-def installed(store: Store, data: Path | None, machines: tuple[str, ...]) -> int:
+def installed(store: ServeLocations, data: Path | None, machines: tuple[str, ...]) -> int:
     """Make machines boot from their disks."""
-    return _say(store.with_own(data, None), machines, "installed")
+    return _set_install_state(store.with_overrides(data, None), machines, "installed")
 
 
-def _say(store: Store, machines: tuple[str, ...], state: str) -> int:
+def _set_install_state(locations: ServeLocations, machines: tuple[str, ...], state: str) -> int:
     from plasmatui.pxe.service.install_once import StateFileError
 
-    macs = list(dict.fromkeys(mac for machine in machines for mac in _macs(store, machine)))
+    macs = list(dict.fromkeys(mac for machine in machines for mac in _macs_of_argument(locations, machine)))
     try:
-        fresh = set(_states(store).set(macs, state, user_name()))
+        changed = set(_open_boot_states(locations).set_state(macs, state, user_name()))
     except StateFileError as error:
-        raise Failure(FAILED, str(error)) from error
+        raise Failure(EXIT_FAILED, str(error)) from error
     for mac in macs:
-        result(f"{mac}: {state}{'' if mac in fresh else ' already'}")
-    return DONE
+        print_result(f"{mac}: {state}{'' if mac in changed else ' already'}")
+    return EXIT_OK
 
 
-def _names(settings: Settings) -> dict[str, str]:
+def _node_names_by_mac(settings: Settings) -> dict[str, str]:
     """Return the inventory's nodes by MAC address."""
     from plasmatui.cli.inventories import load_inventory
 
     return {mac: node.name for node in load_inventory(settings).nodes.values() for mac in node.macs}
 
 
-def _macs(store: Store, machine: str) -> tuple[str, ...]:
+def _macs_of_argument(locations: ServeLocations, machine: str) -> tuple[str, ...]:
     """Return the MAC addresses of an argument: an address itself, or those of nodes in the inventory."""
     from plasmatui.base.macs import parse_mac
 
     mac = parse_mac(machine)
     if mac is not None:
         return (mac,)
-    if store.data is not None:
+    if locations.data_path is not None:
         raise Failure(
-            USAGE, f"{machine!r} is not a MAC address", "a data directory has no node names, so give a MAC address"
+            EXIT_USAGE, f"{machine!r} is not a MAC address", "a data directory has no node names, so give a MAC address"
         )
     from plasmatui.cli.inventories import load_inventory
-    from plasmatui.cli.sets import pick
+    from plasmatui.cli.sets import select_nodes
 
-    nodes = load_inventory(store.settings).nodes
-    macs = tuple(mac for name in pick(machine, tuple(nodes.values())) for mac in nodes[name].macs)
+    nodes = load_inventory(locations.settings).nodes
+    macs = tuple(mac for name in select_nodes(machine, tuple(nodes.values())) for mac in nodes[name].macs)
     if not macs:
-        raise Failure(USAGE, f"{machine}: the inventory has no MAC for this node", "add mac: to the node")
+        raise Failure(EXIT_USAGE, f"{machine}: the inventory has no MAC for this node", "add mac: to the node")
     return macs
 
 
-def _query(mac: str, uuid: str, labels: tuple[str, ...]) -> Query:
+def _build_query(mac: str, uuid: str, labels: tuple[str, ...]) -> BootQuery:
     from plasmatui.pxe.service.query import make_query
 
     values = {name: value for name, value in (("mac", mac), ("uuid", uuid)) if value}
     for label in labels:
         name, equals, value = label.partition("=")
         if not equals or not name:
-            raise Failure(USAGE, f"{label!r}: expected LABEL=VALUE", "for example os=installed")
+            raise Failure(EXIT_USAGE, f"{label!r}: expected LABEL=VALUE", "for example os=installed")
         values[name] = value
     return make_query(values)
 
 
-def _problem(problem: Problem) -> dict[str, Any]:
-    severity = "warning" if problem.warning else "error"
+def _problem_json(problem: StoreProblem) -> dict[str, Any]:
+    severity = "warning" if problem.is_warning else "error"
     return {"file": problem.file, "line": problem.line, "message": problem.message, "severity": severity,
-            "kept": problem.kept}  # fmt: skip
+            "kept": problem.serves_last_valid}  # fmt: skip

@@ -10,11 +10,11 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import TYPE_CHECKING
 
-from plasmatui.cli.failure import FAILED, USAGE, Failure
+from plasmatui.cli.failure import EXIT_FAILED, EXIT_USAGE, Failure
 
 if TYPE_CHECKING:
-    from plasmatui.pxe.rpc.server import Credentials
-    from plasmatui.pxe.service.boot_source import Source
+    from plasmatui.pxe.rpc.server import RpcTlsCredentials
+    from plasmatui.pxe.service.boot_source import BootConfigSource
 
 
 @dataclass(frozen=True)
@@ -28,19 +28,21 @@ class RpcOptions:
     ca: Path
 
 
-def why_unavailable(data: Path | None) -> Failure | None:
+def why_rpc_unavailable(data: Path | None) -> Failure | None:
     """Return why this installation cannot offer the API, or None if it can."""
     if not all(importlib.util.find_spec(name) for name in ("grpc", "google", "google.protobuf")):
         hint = "in plasmatui's source directory, run: pipx install --force '.[matchbox]' (or pip install '.[matchbox]')"
-        return Failure(USAGE, "--rpc-address needs the extra plasmatui[matchbox], which is not installed", hint)
+        return Failure(EXIT_USAGE, "--rpc-address needs the extra plasmatui[matchbox], which is not installed", hint)
     if data is None:
         hint = "name one, such as --data-path /var/lib/matchbox; the API does not change the inventory"
-        return Failure(USAGE, "--rpc-address needs a data directory for the groups and profiles", hint)
+        return Failure(EXIT_USAGE, "--rpc-address needs a data directory for the groups and profiles", hint)
     return None
 
 
 class RpcService:
-    """The API on a data directory. Create it before the directory is opened, since it makes an empty one matchbox's.
+    """Serves matchbox's gRPC API on a data directory.
+
+    Create it before the directory is opened, since it turns an empty one into matchbox's.
 
     Raises:
         Failure: a file, the directory or the address cannot be used.
@@ -50,53 +52,55 @@ class RpcService:
         # gRPC reads this when it is loaded. Otherwise it prints a warning whenever butane is started.
         os.environ.setdefault("GRPC_ENABLE_FORK_SUPPORT", "0")
         self._options = options
-        self._data = data
+        self._data_path = data
         self._credentials = _read_credentials(options)
         _check_address(options)
         _prepare_directory(data)
 
     @contextlib.asynccontextmanager
-    async def running(self, source: Source, log: Callable[[str], None]) -> AsyncIterator[None]:
+    async def running(self, source: BootConfigSource, log: Callable[[str], None]) -> AsyncIterator[None]:
         """Serve the API within the block."""
-        from plasmatui.pxe.rpc.server import Api, ListenError, serving
-        from plasmatui.pxe.rpc.store import Store
+        from plasmatui.pxe.rpc.server import ListenError, MatchboxApi, serve_rpc_api
+        from plasmatui.pxe.rpc.store import MatchboxStore
         from plasmatui.pxe.service.matchbox import MatchboxSource
 
         assert isinstance(source, MatchboxSource)
-        options, api = self._options, Api(Store(self._data), source, log)
+        options, api = self._options, MatchboxApi(MatchboxStore(self._data_path), source, log)
         host = f"[{options.host}]" if ":" in options.host else options.host
         try:
-            async with serving(api, f"{host}:{options.port}", self._credentials) as port:
+            async with serve_rpc_api(api, f"{host}:{options.port}", self._credentials) as port:
                 log(f"gRPC on {host}:{port}, for clients with a certificate of {options.ca}")
                 yield
         except ListenError as error:
-            raise Failure(FAILED, str(error), "use a certificate with an RSA or ECDSA key, and a free port") from error
+            raise Failure(
+                EXIT_FAILED, str(error), "use a certificate with an RSA or ECDSA key, and a free port"
+            ) from error
 
 
-def _read_credentials(options: RpcOptions) -> Credentials:
-    from plasmatui.pxe.rpc.server import Credentials
+def _read_credentials(options: RpcOptions) -> RpcTlsCredentials:
+    from plasmatui.pxe.rpc.server import RpcTlsCredentials
     from plasmatui.pxe.service.tls import TlsFileError, check_certificates, read_pem, server_context
 
     try:
         server_context(options.certificate, options.key)  # gRPC would only say that it cannot listen
         check_certificates(options.ca)
-        return Credentials(read_pem(options.certificate), read_pem(options.key), read_pem(options.ca))
+        return RpcTlsCredentials(read_pem(options.certificate), read_pem(options.key), read_pem(options.ca))
     except TlsFileError as error:
         hint = (
             "name the server's certificate and key with --cert-file and --key-file, and the clients' CA with --ca-file"
         )
-        raise Failure(USAGE, f"gRPC cannot start: {error}", hint) from error
+        raise Failure(EXIT_USAGE, f"gRPC cannot start: {error}", hint) from error
 
 
 def _check_address(options: RpcOptions) -> None:
     """Listen once, because gRPC does not say why it cannot."""
-    from plasmatui.pxe.service.server import listen
+    from plasmatui.pxe.service.server import open_listening_socket
 
     try:
-        listen(options.host, options.port).close()
+        open_listening_socket(options.host, options.port).close()
     except OSError as error:
         message = f"gRPC cannot listen on {options.host}:{options.port}: {error.strerror or error}"
-        raise Failure(FAILED, message, "name another --rpc-address, or stop the program that uses it") from error
+        raise Failure(EXIT_FAILED, message, "name another --rpc-address, or stop the program that uses it") from error
 
 
 def _prepare_directory(data: Path) -> None:
@@ -107,9 +111,9 @@ def _prepare_directory(data: Path) -> None:
                 f"--data-path {data} contains bootcfg's files. They would no longer be served once the API has "
                 "written a group there"
             )
-            raise Failure(USAGE, message, "name matchbox's directory, or an empty one")
+            raise Failure(EXIT_USAGE, message, "name matchbox's directory, or an empty one")
         for name in ("groups", "profiles"):
             (data / name).mkdir(0o755, exist_ok=True)
     except OSError as error:
         message = f"--data-path {data}: {error.strerror or error}"
-        raise Failure(USAGE, message, "name a directory that this user may write") from error
+        raise Failure(EXIT_USAGE, message, "name a directory that this user may write") from error

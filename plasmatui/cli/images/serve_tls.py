@@ -1,4 +1,4 @@
-"""The certificate with which `plasmatui serve` speaks HTTPS."""
+"""Load the certificate with which `plasmatui serve` serves HTTPS."""
 
 from __future__ import annotations
 
@@ -7,7 +7,7 @@ from collections.abc import Callable
 from pathlib import Path
 from typing import TYPE_CHECKING
 
-from plasmatui.cli.failure import USAGE, Failure
+from plasmatui.cli.failure import EXIT_USAGE, Failure
 
 if TYPE_CHECKING:
     import ssl
@@ -19,15 +19,15 @@ def https_context(certificate: Path, key: Path, server: str, hint: str, log: Cal
     Raises:
         Failure: a file cannot be used; `hint` says where it was named.
     """
-    from plasmatui.certs.read import CertificateError, read_file
-    from plasmatui.pxe.service.tls import TlsFileError, ipxe_objections, server_context
+    from plasmatui.certs.read import CertificateError, read_certificates
+    from plasmatui.pxe.service.tls import TlsFileError, server_context, why_ipxe_would_refuse
 
     try:
         context = server_context(certificate, key)
     except TlsFileError as error:
-        raise Failure(USAGE, f"HTTPS cannot start: {error}", hint) from error
+        raise Failure(EXIT_USAGE, f"HTTPS cannot start: {error}", hint) from error
     try:
-        objections = ipxe_objections(read_file(certificate)[0], server, time.time())
+        objections = why_ipxe_would_refuse(read_certificates(certificate)[0], server, time.time())
     except CertificateError as error:  # OpenSSL has read it, and is less strict
         objections = [str(error)]
     for objection in objections:

@@ -1,4 +1,4 @@
-"""What the commands that publish images do for Secure Boot."""
+"""Sign kernels and loaders for Secure Boot when images are published."""
 
 from __future__ import annotations
 
@@ -6,17 +6,18 @@ import shlex
 from pathlib import Path
 from typing import TYPE_CHECKING
 
-from plasmatui.cli.output import clean, note
+from plasmatui.cli.output import print_note, sanitise
 
 if TYPE_CHECKING:
     from plasmatui.inventory.inventory import Pxe
-    from plasmatui.pxe.images.signing import Signer
-    from plasmatui.pxe.images.store import Store
+    from plasmatui.pxe.images.signing import SecureBootSigner
+    from plasmatui.pxe.images.store import ImageStore
 
 
-def prepare_signing(pxe: Pxe, store: Store) -> Signer | None:
-    """Return what signs the kernels, or None if the site has no key. Also sign the loaders of the site's own TFTP
-    server; the built-in servers sign theirs.
+def prepare_signing(pxe: Pxe, store: ImageStore) -> SecureBootSigner | None:
+    """Return what signs the kernels, or None if the site has no key.
+
+    Also sign the loaders of the site's own TFTP server; the built-in servers sign theirs.
 
     Raises:
         StoreError, OSError: the key cannot be used, or a loader cannot be signed.
@@ -26,13 +27,15 @@ def prepare_signing(pxe: Pxe, store: Store) -> Signer | None:
     if pxe.secure_boot is None:
         return None
     signer = open_signer(pxe.secure_boot)
-    note(clean(f"Kernels are signed for Secure Boot with {pxe.secure_boot.cert}. Initrds are not checked."))
+    print_note(sanitise(f"Kernels are signed for Secure Boot with {pxe.secure_boot.cert}. Initrds are not checked."))
     if pxe.builtin:
         return signer
     directory, root = store.root / pxe.signed_loaders.name, Path(pxe.tftp.root)
     for name in sign_loaders(signer, pxe, directory):
         command = shlex.join(("sudo", "install", "-m", "644", str(directory / name), str(root / name)))
-        note(clean(f"The TFTP server's {name} is not signed. Replace it with the signed copy: {command}"))
+        print_note(sanitise(f"The TFTP server's {name} is not signed. Replace it with the signed copy: {command}"))
     if not any((root / name).is_file() for arch, name in pxe.loaders.items() if arch != "bios"):
-        note(clean(f"No loader was signed, because {root} has none for UEFI. Copy iPXE there, and run this again."))
+        print_note(
+            sanitise(f"No loader was signed, because {root} has none for UEFI. Copy iPXE there, and run this again.")
+        )
     return signer

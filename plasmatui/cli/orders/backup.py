@@ -10,32 +10,32 @@ import click
 
 from plasmatui import units
 from plasmatui.backups.manifest import Backup, BackupError, NodeManifest, find_backups, read_backup
-from plasmatui.cli.failure import DONE, FAILED, SOME_FAILED, USAGE, Failure
-from plasmatui.cli.orders.command_builder import order_command
-from plasmatui.cli.output import LiveLine, clean, note, print_json, result, table
+from plasmatui.cli.failure import EXIT_FAILED, EXIT_OK, EXIT_SOME_FAILED, EXIT_USAGE, Failure
+from plasmatui.cli.orders.command_builder import build_order_command
+from plasmatui.cli.output import LiveLine, format_table, print_json, print_note, print_result, sanitise
 from plasmatui.cli.sets import fold
 from plasmatui.cli.settings import RemoteInventoryError, Settings
 from plasmatui.model.operation import BackupOrder
 
-_SET = "make"
+_DEFAULT_SUBCOMMAND = "make"
 
 
-class _Backup(click.Group):
+class _BackupGroup(click.Group):
     """Treats `backup SET` as `backup make SET`."""
 
     def parse_args(self, ctx: click.Context, args: list[str]) -> list[str]:
         first = next((word for word in args if not word.startswith("-")), "")
         if first and first not in self.commands and not {"--help", "-h"} & set(args[:1]):
-            args = [_SET, *args]
+            args = [_DEFAULT_SUBCOMMAND, *args]
         return super().parse_args(ctx, args)
 
 
-@click.group(cls=_Backup)
+@click.group(cls=_BackupGroup)
 def backup() -> None:
     """Back up nodes (backup SET), list and verify backups."""
 
 
-backup.add_command(order_command(BackupOrder, _SET))
+backup.add_command(build_order_command(BackupOrder, _DEFAULT_SUBCOMMAND))
 
 
 @backup.command("list")
@@ -47,30 +47,32 @@ def list_(settings: Settings, directory: Path | None, as_json: bool) -> int:
 
     DIR defaults to the directory `backups` beside the inventory.
     """
-    place = _place(settings, directory)
+    backups_directory = _backups_directory(settings, directory)
     rows: list[tuple[str, ...]] = []
     values: list[dict[str, Any]] = []
-    wrong = 0
-    for path in _find(place):
+    unreadable_count = 0
+    for path in _find_backup_paths(backups_directory):
         try:
-            found = read_backup(path)
+            stored_backup = read_backup(path)
         except BackupError as error:
-            wrong += 1
+            unreadable_count += 1
             rows.append((path.name, "", "", "", f"unreadable: {error}"))
             values.append({"path": str(path), "error": str(error)})
             continue
-        state = "whole" if found.whole else f"partial: {', '.join(found.missing)} missing"
-        modes = "live" if found.head.live else "quiesced"
-        begin = units.moment(found.head.began_at)
-        rows.append((path.name, begin, fold(found.nodes), units.size(found.bytes), f"{state}, {modes}"))
-        values.append(_json(found))
+        state = "whole" if stored_backup.is_complete else f"partial: {', '.join(stored_backup.missing)} missing"
+        modes = "live" if stored_backup.head.live else "quiesced"
+        begin = units.time_or_date(stored_backup.head.began_at)
+        rows.append(
+            (path.name, begin, fold(stored_backup.nodes), units.size(stored_backup.total_bytes), f"{state}, {modes}")
+        )
+        values.append(_backup_json(stored_backup))
     if as_json:
         print_json({"backups": values})
     elif rows:
-        result(table(("BACKUP", "STARTED", "NODES", "SIZE", "STATE"), rows))
+        print_result(format_table(("BACKUP", "STARTED", "NODES", "SIZE", "STATE"), rows))
     else:
-        note(clean(f"there is no backup in {place}"))
-    return DONE if not wrong else FAILED if wrong == len(values) else SOME_FAILED
+        print_note(sanitise(f"there is no backup in {backups_directory}"))
+    return EXIT_OK if not unreadable_count else EXIT_FAILED if unreadable_count == len(values) else EXIT_SOME_FAILED
 
 
 @backup.command()
@@ -85,77 +87,81 @@ def verify(settings: Settings, directory: Path | None, as_json: bool) -> int:
     """
     from plasmatui.backups.verify import verify_backup
 
-    place = _place(settings, directory)
-    paths = _find(place)
+    backups_directory = _backups_directory(settings, directory)
+    paths = _find_backup_paths(backups_directory)
     if not paths:
-        raise Failure(USAGE, f"there is no backup in {place}", "plasmatui backup list DIR")
-    seen: list[dict[str, Any]] = []
+        raise Failure(EXIT_USAGE, f"there is no backup in {backups_directory}", "plasmatui backup list DIR")
+    results: list[dict[str, Any]] = []
     for path in paths:
-        live = _Reading(path.name)
+        progress = _VerifyProgress(path.name)
         try:
-            found = read_backup(path)
-            contents = verify_backup(found, live.passed)
+            stored_backup = read_backup(path)
+            contents = verify_backup(stored_backup, progress.add_bytes)
         except BackupError as error:
-            seen.append({"path": str(path), "ok": False, "error": str(error)})
+            results.append({"path": str(path), "ok": False, "error": str(error)})
             continue
         finally:
-            live.clear()
-        partial = "" if found.whole else f"{path}: partial: {', '.join(found.missing)} missing"
+            progress.clear()
+        partial = "" if stored_backup.is_complete else f"{path}: partial: {', '.join(stored_backup.missing)} missing"
         files = sum(len(each.members) for each in contents.values())
-        seen.append({"path": str(path), "ok": found.whole, "error": partial or None, "members": files})
-    wrong = sum(not each["ok"] for each in seen)
+        results.append({"path": str(path), "ok": stored_backup.is_complete, "error": partial or None, "members": files})
+    failed_count = sum(not each["ok"] for each in results)
     if as_json:
-        print_json({"backups": seen})
+        print_json({"backups": results})
     else:
-        result("\n".join(clean(each["error"] or f"{each['path']}: intact, {each['members']} members") for each in seen))
-    return DONE if not wrong else FAILED if wrong == len(seen) else SOME_FAILED
+        print_result(
+            "\n".join(
+                sanitise(each["error"] or f"{each['path']}: intact, {each['members']} members") for each in results
+            )
+        )
+    return EXIT_OK if not failed_count else EXIT_FAILED if failed_count == len(results) else EXIT_SOME_FAILED
 
 
-class _Reading:
+class _VerifyProgress:
     """Shows progress on the terminal, a few times a second."""
 
     def __init__(self, name: str) -> None:
         self._name = name
         self._line = LiveLine()
-        self._bytes = 0
-        self._next = 0.0
+        self._bytes_read = 0
+        self._next_redraw_at = 0.0
 
-    def passed(self, count: int) -> None:
-        self._bytes += count
-        if time.monotonic() >= self._next:
-            self._next = time.monotonic() + 0.25
-            self._line.show(f"verifying {self._name}: {units.size(self._bytes)}")
+    def add_bytes(self, count: int) -> None:
+        self._bytes_read += count
+        if time.monotonic() >= self._next_redraw_at:
+            self._next_redraw_at = time.monotonic() + 0.25
+            self._line.show(f"verifying {self._name}: {units.size(self._bytes_read)}")
 
     def clear(self) -> None:
         self._line.clear()
 
 
-def _place(settings: Settings, directory: Path | None) -> Path:
-    """Return the default directory for backups."""
+def _backups_directory(settings: Settings, directory: Path | None) -> Path:
+    """Return the given directory, or else the default directory for backups."""
     if settings.remote is not None:
         raise RemoteInventoryError(settings.remote)
     return settings.inventory_path().parent / "backups" if directory is None else directory
 
 
-def _find(directory: Path) -> tuple[Path, ...]:
+def _find_backup_paths(directory: Path) -> tuple[Path, ...]:
     try:
         return find_backups(directory)
     except BackupError as error:
-        raise Failure(USAGE, str(error)) from None
+        raise Failure(EXIT_USAGE, str(error)) from None
 
 
-def _json(found: Backup) -> dict[str, Any]:
+def _backup_json(stored_backup: Backup) -> dict[str, Any]:
     return {
-        "path": found.directory,
-        "cluster": found.head.cluster,
-        "begin": found.head.begin,
-        "age": int(time.time() - found.head.began_at),
-        "live": found.head.live,
-        "secrets": found.head.secrets,
-        "whole": found.whole,
-        "missing": list(found.missing),
-        "bytes": found.bytes,
-        "nodes": {node: _node_json(manifest) for node, manifest in found.nodes.items()},
+        "path": stored_backup.directory,
+        "cluster": stored_backup.head.cluster,
+        "begin": stored_backup.head.begin,
+        "age": int(time.time() - stored_backup.head.began_at),
+        "live": stored_backup.head.live,
+        "secrets": stored_backup.head.secrets,
+        "whole": stored_backup.is_complete,
+        "missing": list(stored_backup.missing),
+        "bytes": stored_backup.total_bytes,
+        "nodes": {node: _node_json(manifest) for node, manifest in stored_backup.nodes.items()},
         "error": None,
     }
 

@@ -4,14 +4,14 @@ from __future__ import annotations
 
 from typing import Any
 
-from plasmatui.cli.orders.command_builder import order_command
-from plasmatui.cli.orders.records import NodeJson
+from plasmatui.cli.orders.command_builder import build_order_command
+from plasmatui.cli.orders.records import NodeJsonBuilder
 from plasmatui.model.node import NodeState
 from plasmatui.model.operation import BootDeviceOrder, IdentifyOrder, NodeRecord, RestartBmcOrder
 from plasmatui.model.words import OperationState
 
 
-def _boot_json(order: BootDeviceOrder) -> NodeJson:
+def _boot_json(order: BootDeviceOrder) -> NodeJsonBuilder:
     def to_json(record: NodeRecord, state: NodeState | None) -> dict[str, Any]:
         # What was read back, when the BMC can tell; else what was set.
         boot = state.boot if state is not None and state.boot is not None else None
@@ -27,10 +27,10 @@ def _boot_json(order: BootDeviceOrder) -> NodeJson:
     return to_json
 
 
-def _no_json(_: object) -> NodeJson:
+def _empty_node_json(_: object) -> NodeJsonBuilder:
     return lambda _record, _state: {}
 
 
-bootdev = order_command(BootDeviceOrder, to_json=_boot_json)
-identify = order_command(IdentifyOrder, to_json=_no_json)
-restart_bmc = order_command(RestartBmcOrder, to_json=_no_json)
+bootdev = build_order_command(BootDeviceOrder, to_json=_boot_json)
+identify = build_order_command(IdentifyOrder, to_json=_empty_node_json)
+restart_bmc = build_order_command(RestartBmcOrder, to_json=_empty_node_json)

@@ -1,4 +1,4 @@
-"""Create the command of an order from its declaration."""
+"""Build the click command of an operation from its declaration."""
 
 from __future__ import annotations
 
@@ -8,107 +8,114 @@ from typing import Any
 
 import click
 
-from plasmatui.cli.completion import complete_set
-from plasmatui.cli.failure import USAGE, Failure
-from plasmatui.cli.help import ABOUT_SETS
-from plasmatui.cli.orders.options import OrderOptions, order_options, wiping_options
-from plasmatui.cli.orders.order import give_order
-from plasmatui.cli.orders.records import NodeJson, outcome_json
-from plasmatui.cli.set_examples import example_line
-from plasmatui.cli.sets import ALL
+from plasmatui.cli.completion import complete_node_set
+from plasmatui.cli.failure import EXIT_USAGE, Failure
+from plasmatui.cli.help import NODE_SET_HELP
+from plasmatui.cli.orders.options import OrderOptions, destructive_order_options, order_options
+from plasmatui.cli.orders.order import run_order
+from plasmatui.cli.orders.records import NodeJsonBuilder, node_outcome_json
+from plasmatui.cli.set_examples import example_command_line
+from plasmatui.cli.sets import ALL_NODES
 from plasmatui.cli.settings import Settings
 from plasmatui.client.orders import SET, made, missing_quotes, name_of, parameters
 from plasmatui.model.order import BaseOrder
 from plasmatui.model.orders import ORDERS
 
-_COMMON = ("plan", "yes", "confirm", "as_json", "help")
-_QUOTES = "plasmatui.missing_quotes"
+_COMMON_OPTION_NAMES = ("plan", "yes", "confirm", "as_json", "help")
+_MISSING_QUOTES_META_KEY = "plasmatui.missing_quotes"
 
 
 class _OrderCommand(click.Command):
-    """Its help has an example, and the options in groups. Its usage errors say where quotes may be missing."""
+    """The command of an operation, with an example and grouped options in its help.
+
+    Its usage errors say where quotes may be missing.
+    """
 
     kind: type[BaseOrder]
 
     def parse_args(self, ctx: click.Context, args: list[str]) -> list[str]:
-        advice = ctx.meta[_QUOTES] = missing_quotes(self.kind, args)
+        advice = ctx.meta[_MISSING_QUOTES_META_KEY] = missing_quotes(self.kind, args)
         try:
             return super().parse_args(ctx, args)
         except click.UsageError as error:
             if not advice:
                 raise
-            raise Failure(USAGE, error.format_message(), advice) from error
+            raise Failure(EXIT_USAGE, error.format_message(), advice) from error
 
     def invoke(self, ctx: click.Context) -> Any:
         try:
             return super().invoke(ctx)
         except Failure as failure:
-            if failure.code == USAGE:
-                failure.hint = ctx.meta[_QUOTES] or failure.hint
+            if failure.code == EXIT_USAGE:
+                failure.hint = ctx.meta[_MISSING_QUOTES_META_KEY] or failure.hint
             raise
 
     def format_options(self, ctx: click.Context, formatter: click.HelpFormatter) -> None:
         nodes = next(each for each in self.params if each.name == SET)
         with formatter.section("Example"):
-            formatter.write_text(f"{example_line(ctx, nodes, 'node04')} --plan")
-            formatter.write_text(ABOUT_SETS)
-        common, own, others = [], [], []
+            formatter.write_text(f"{example_command_line(ctx, nodes, 'node04')} --plan")
+            formatter.write_text(NODE_SET_HELP)
+        common, specific, others = [], [], []
         for option in self.get_params(ctx):
             if (record := option.get_help_record(ctx)) is None:
                 continue
-            if option.name in _COMMON:
+            if option.name in _COMMON_OPTION_NAMES:
                 common.append(record)
             elif option.name in OrderOptions.__dataclass_fields__:
                 others.append(record)
             else:
-                own.append(record)
-        for title, records in (("Options", common), ("Options of this command", own), ("More options", others)):
+                specific.append(record)
+        for title, records in (("Options", common), ("Options of this command", specific), ("More options", others)):
             if records:
                 with formatter.section(title):
                     formatter.write_dl(records)
 
 
-def order_command(
+def build_order_command(
     kind: type[BaseOrder],
     name: str = "",
     *,
-    about: str = "",
-    to_json: Callable[[Any], NodeJson] = lambda _: outcome_json,
-    nodes: Callable[[Any], str] | None = None,
+    help_text: str = "",
+    to_json: Callable[[Any], NodeJsonBuilder] = lambda _: node_outcome_json,
+    default_node_set: Callable[[Any], str] | None = None,
     **fixed: Any,
 ) -> click.Command:
-    """Create the command that starts an order.
+    """Create the command that starts an operation.
 
     Args:
-        about: help text, if it is not the order's docstring.
+        help_text: help text, if it is not the order's docstring.
         to_json: returns what the order adds to a node's part of `--json`.
-        nodes: returns the default node set.
+        default_node_set: returns the default node set.
         fixed: order fields that this command sets.
     """
     declared = ORDERS[kind]
     fixed = {name_of(field): value for field, value in fixed.items()}
 
     @click.pass_obj
-    def give(settings: Settings, /, options: OrderOptions, **given: Any) -> int:
+    def start_order(settings: Settings, /, options: OrderOptions, **given: Any) -> int:
         node_set = given.pop(SET)
         order = made(kind, given | fixed)
-        if nodes is not None and not node_set:
-            node_set = nodes(order)
-        return give_order(settings, order, node_set, options, to_json(order))
+        if default_node_set is not None and not node_set:
+            node_set = default_node_set(order)
+        return run_order(settings, order, node_set, options, to_json(order))
 
-    before, options = parameters(kind)
-    place = click.Argument([SET], metavar="SET", shell_complete=complete_set)
-    if declared.everywhere or nodes is not None:
-        place = click.Argument(
-            [SET], metavar="[SET]", default=ALL if nodes is None else "", required=False, shell_complete=complete_set
+    leading_arguments, options = parameters(kind)
+    node_set_argument = click.Argument([SET], metavar="SET", shell_complete=complete_node_set)
+    if declared.everywhere or default_node_set is not None:
+        node_set_argument = click.Argument(
+            [SET],
+            metavar="[SET]",
+            default=ALL_NODES if default_node_set is None else "",
+            required=False,
+            shell_complete=complete_node_set,
         )
-    words = name or declared.words.rpartition(" ")[2]
+    command_name = name or declared.words.rpartition(" ")[2]
     wipes = declared.level == 3
-    summary, _, details = (about or inspect.getdoc(kind) or "").partition("\n\n")
+    summary, _, details = (help_text or inspect.getdoc(kind) or "").partition("\n\n")
     summary = f"{summary} {declared.loss}".rstrip()
-    command = click.command(words, cls=_OrderCommand, help=f"{summary}\n\n{details}".rstrip())(
-        (wiping_options if wipes else order_options)(give)
+    command = click.command(command_name, cls=_OrderCommand, help=f"{summary}\n\n{details}".rstrip())(
+        (destructive_order_options if wipes else order_options)(start_order)
     )
     command.kind = kind
-    command.params[:0] = [each for each in (*before, place, *options) if each.name not in fixed]
+    command.params[:0] = [each for each in (*leading_arguments, node_set_argument, *options) if each.name not in fixed]
     return command

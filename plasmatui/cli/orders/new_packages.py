@@ -13,14 +13,16 @@ from plasmatui.model.system import flake_of
 
 
 def wants_new_packages(plan: Plan, options: OrderOptions) -> bool:
-    """Ask whether to make the plan again with a renewed lock. Scripts are never asked, and neither are users who have
-    a flake of their own."""
-    flake, taking = flake_of(plan.order), [node for node in plan.nodes if not node.skipped]
+    """Ask whether to make the plan again with a renewed lock.
+
+    Scripts are never asked, and neither are users who have a flake of their own.
+    """
+    flake, included_nodes = flake_of(plan.order), [node for node in plan.nodes if not node.skipped]
     if options.plan or options.yes or not (sys.stdin.isatty() and sys.stderr.isatty()):
         return False
     if flake is None or not flake.generated or flake.renewal is not None:
         return False
-    if not taking or not all(node.consequences.unchanged for node in taking):
+    if not included_nodes or not all(node.consequences.unchanged for node in included_nodes):
         return False
     date = f" from {units.date(flake.packages_date)}" if flake.packages_date else ""
     question = f"There is nothing to change, and the flake is locked to packages{date}. Look for newer ones?"

@@ -1,4 +1,4 @@
-"""Options of all operations: what to show, what to confirm, pace, output format."""
+"""Options of all operations: what to show, what to confirm, concurrency, and output format."""
 
 from __future__ import annotations
 
@@ -17,7 +17,7 @@ F = TypeVar("F", bound=Callable[..., Any])
 
 @dataclass(frozen=True)
 class OrderOptions:
-    """Values of these options.
+    """The values of the options that all operations take.
 
     Attributes:
         confirm: phrase that confirms a destructive plan, empty if not given.
@@ -41,25 +41,25 @@ class OrderOptions:
     steps: bool = False
 
     @property
-    def choice(self) -> PaceChoice:
-        """The parts of the pace that were given."""
+    def pace_choice(self) -> PaceChoice:
+        """The values of `--parallel`, `--stagger` and `--per-rack` that were given."""
         return PaceChoice(self.parallel, self.stagger, self.per_rack)
 
-    def refusal(self, plan: Plan) -> str:
+    def refusal_reason(self, plan: Plan) -> str:
         """Return why the guards refuse a plan in spite of the overrides, or ""."""
-        return "" if self.overrides(plan) else plan.refused
+        return "" if self.overrides_guards(plan) else plan.refused
 
-    def overrides(self, plan: Plan) -> bool:
+    def overrides_guards(self, plan: Plan) -> bool:
         """Whether the overrides let a plan run even if the guards refuse it."""
         return bool(self.override_quorum) or plan.verdict.lets_one_pass(self.override)
 
     @property
-    def unattended(self) -> bool:
-        """Whether the order is confirmed in advance, so that nobody is expected to read or answer."""
+    def is_unattended(self) -> bool:
+        """Whether the operation is confirmed in advance, so that nobody is expected to read or answer."""
         return (self.yes or bool(self.confirm)) and not self.plan
 
 
-def _seconds(ctx: click.Context, param: click.Parameter, text: str | None) -> float | None:
+def _parse_seconds(ctx: click.Context, param: click.Parameter, text: str | None) -> float | None:
     """Convert `2`, `2s`, `500ms` or `1m` to seconds."""
     if text is None:
         return None
@@ -69,22 +69,22 @@ def _seconds(ctx: click.Context, param: click.Parameter, text: str | None) -> fl
     return seconds
 
 
-_PLAN = click.option("--plan", is_flag=True, help="Dry run: print the plan without changing anything.")
-_STEPS = click.option("--steps", is_flag=True, help="Like --plan, with all details, steps and commands.")
-_YES = click.option(
+_PLAN_OPTION = click.option("--plan", is_flag=True, help="Dry run: print the plan without changing anything.")
+_STEPS_OPTION = click.option("--steps", is_flag=True, help="Like --plan, with all details, steps and commands.")
+_YES_OPTION = click.option(
     "--yes", "-y", is_flag=True, help="Do not ask for confirmation. If a question comes up later, that node is stopped."
 )
-_CONFIRM = click.option(
+_CONFIRM_OPTION = click.option(
     "--confirm",
     metavar="PHRASE",
     default="",
     help="The plan's confirmation phrase, such as `wipe 12`. To destroy data, --yes is not enough.",
 )
-_PACE = (
+_CONCURRENCY_OPTIONS = (
     click.option("--parallel", type=click.IntRange(1), metavar="N", help="Maximum number of nodes at a time."),
     click.option(
         "--stagger",
-        callback=_seconds,
+        callback=_parse_seconds,
         metavar="S",
         help="Delay between starting one node and the next. No effect on a rolling reboot, update or rollback.",
     ),
@@ -92,14 +92,14 @@ _PACE = (
         "--per-rack", type=click.IntRange(1), metavar="N", help="Maximum number of nodes at a time in each rack."
     ),
 )
-_DETACH = click.option("--detach", is_flag=True, help="Start the operation, print its number, and exit.")
-_OVERRIDE = click.option(
+_DETACH_OPTION = click.option("--detach", is_flag=True, help="Start the operation, print its number, and exit.")
+_OVERRIDE_QUORUM_OPTION = click.option(
     "--override-quorum",
     metavar="CLUSTER",
     default="",
     help="Override every guard. Give the cluster's name as confirmation.",
 )
-_OVERRIDE_ONE = click.option(
+_OVERRIDE_SERVICE_OPTION = click.option(
     "--override",
     metavar="SERVICE",
     multiple=True,
@@ -108,28 +108,62 @@ _OVERRIDE_ONE = click.option(
         "inhibitor, a running package manager, or processes that `--run` left behind. All other checks still apply."
     ),
 )
-_BREAK = click.option(
+_BREAK_LOCK_OPTION = click.option(
     "--break-lock", is_flag=True, help="Continue on nodes that others have locked. Only admins may do this."
 )
-_JSON = click.option("--json", "as_json", is_flag=True, help="Machine-readable output.")
+_JSON_OPTION = click.option("--json", "as_json", is_flag=True, help="Machine-readable output.")
 
 
 def order_options(function: F) -> F:
     """Add the options of an operation that destroys nothing. The command gets them as `options: OrderOptions`."""
-    return _gather(function, _PLAN, _STEPS, _YES, *_PACE, _DETACH, _OVERRIDE, _OVERRIDE_ONE, _BREAK, _JSON)
+    return _with_order_options(
+        function,
+        _PLAN_OPTION,
+        _STEPS_OPTION,
+        _YES_OPTION,
+        *_CONCURRENCY_OPTIONS,
+        _DETACH_OPTION,
+        _OVERRIDE_QUORUM_OPTION,
+        _OVERRIDE_SERVICE_OPTION,
+        _BREAK_LOCK_OPTION,
+        _JSON_OPTION,
+    )
 
 
-def wiping_options(function: F) -> F:
-    """As `order_options`, with `--confirm`, for operations that destroy data."""
-    return _gather(function, _PLAN, _STEPS, _YES, _CONFIRM, *_PACE, _DETACH, _OVERRIDE, _OVERRIDE_ONE, _BREAK, _JSON)
+def destructive_order_options(function: F) -> F:
+    """Add the options of an operation that destroys data: those of `order_options`, and `--confirm`."""
+    return _with_order_options(
+        function,
+        _PLAN_OPTION,
+        _STEPS_OPTION,
+        _YES_OPTION,
+        _CONFIRM_OPTION,
+        *_CONCURRENCY_OPTIONS,
+        _DETACH_OPTION,
+        _OVERRIDE_QUORUM_OPTION,
+        _OVERRIDE_SERVICE_OPTION,
+        _BREAK_LOCK_OPTION,
+        _JSON_OPTION,
+    )
 
 
 def retry_options(function: F) -> F:
-    """As `wiping_options`, without the pace: a retry uses that of the first try."""
-    return _gather(function, _PLAN, _STEPS, _YES, _CONFIRM, _DETACH, _OVERRIDE, _OVERRIDE_ONE, _BREAK, _JSON)
+    """Add the options of a retry. It has no concurrency options, since it uses those of the first try."""
+    return _with_order_options(
+        function,
+        _PLAN_OPTION,
+        _STEPS_OPTION,
+        _YES_OPTION,
+        _CONFIRM_OPTION,
+        _DETACH_OPTION,
+        _OVERRIDE_QUORUM_OPTION,
+        _OVERRIDE_SERVICE_OPTION,
+        _BREAK_LOCK_OPTION,
+        _JSON_OPTION,
+    )
 
 
-def _gather(function: F, *decorators: Callable[[Any], Any]) -> F:
+def _with_order_options(function: F, *decorators: Callable[[Any], Any]) -> F:
     @functools.wraps(function)
     def command(*args: Any, **kwargs: Any) -> Any:
         given = {name: kwargs.pop(name) for name in OrderOptions.__dataclass_fields__ if name in kwargs}

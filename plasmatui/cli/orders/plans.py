@@ -1,5 +1,7 @@
-"""Print a plan as text or JSON, and ask for confirmation: y for reversible changes, a typed phrase for destructive
-ones."""
+"""Print a plan as text or JSON, and ask for confirmation.
+
+Reversible changes are confirmed with y, and destructive ones with a typed phrase.
+"""
 
 from __future__ import annotations
 
@@ -9,10 +11,10 @@ from typing import Any
 import click
 import msgspec
 
-from plasmatui.cli.failure import FAILED, REFUSED, USAGE, Failure
+from plasmatui.cli.failure import EXIT_FAILED, EXIT_REFUSED, EXIT_USAGE, Failure
 from plasmatui.cli.orders.options import OrderOptions
-from plasmatui.cli.orders.records import REFUSALS, flake_json
-from plasmatui.cli.output import clean, coloured, grouped, json_error, note, print_json, result
+from plasmatui.cli.orders.records import REFUSAL_ERROR_IDS, flake_json
+from plasmatui.cli.output import colour_lines, group_results, json_error, print_json, print_note, print_result, sanitise
 from plasmatui.cli.sets import fold
 from plasmatui.model.operation import (
     InstallOrder,
@@ -29,21 +31,23 @@ from plasmatui.report.lines import TextLine, text_line
 from plasmatui.report.plan_details import detail_lines, downgrade_rows, labelled_lines, lines_beyond_summary
 from plasmatui.report.plan_summary import plan_summary_lines, warning_rows
 
-SCREEN = 40
+MAX_FULL_PLAN_LINES = 40
 """Lines up to which a plan is printed whole."""
-FEW_NODES = 4
+MAX_NODES_WITH_DETAILS = 4
 """Nodes up to which a shortened plan lists all that changes."""
 
 
 def print_plan(plan: Plan, options: OrderOptions) -> None:
     """Print a plan. Its JSON always has every node's steps with the exact commands."""
     if options.as_json:
-        print_json(_json(plan))
+        print_json(_plan_json(plan))
     else:
-        result(coloured(plan_lines(plan, steps=options.steps, is_overridden=options.overrides(plan))))
+        print_result(
+            colour_lines(plan_lines(plan, with_steps=options.steps, is_overridden=options.overrides_guards(plan)))
+        )
 
 
-def _json(plan: Plan) -> dict[str, Any]:
+def _plan_json(plan: Plan) -> dict[str, Any]:
     return {
         "cli": plan.cli,
         "confirm": plan.confirm,
@@ -113,40 +117,43 @@ def _disk_json(disk: Disk) -> dict[str, Any]:
     }
 
 
-def plan_lines(plan: Plan, *, steps: bool = False, is_overridden: bool = False) -> list[TextLine]:
-    """Return the lines of the screen's dialog, what they do not say, and the steps. Unless `steps` asks for all of it,
-    a plan that would fill more than a screen has only these lines and what changes."""
+def plan_lines(plan: Plan, *, with_steps: bool = False, is_overridden: bool = False) -> list[TextLine]:
+    """Return the plan as text: the summary of the TUI's dialog, further details, and the steps.
+
+    Unless `with_steps` asks for all of it, a plan that would fill more than a screen has only the summary and what
+    changes.
+    """
     body = [
         *lines_beyond_summary(plan, whole=True),
-        *_targets(plan),
+        *_target_lines(plan),
         *detail_lines(plan),
         *report.full_step_lines(plan),
     ]
-    summary = plan_summary_lines(PLAIN_GLYPHS, plan, every_disk=True, every_reason=True, whole=steps)
-    summary += _refusals(plan, is_overridden=is_overridden)
-    whole = _lines(plan, summary, body)
-    if steps or len(whole) <= SCREEN or not report.affected_nodes(plan):
+    summary = plan_summary_lines(PLAIN_GLYPHS, plan, every_disk=True, every_reason=True, whole=with_steps)
+    summary += _refusal_lines(plan, is_overridden=is_overridden)
+    whole = _assemble_plan_lines(plan, summary, body)
+    if with_steps or len(whole) <= MAX_FULL_PLAN_LINES or not report.affected_nodes(plan):
         return whole
-    has_many = len(report.affected_nodes(plan)) > FEW_NODES
+    has_many = len(report.affected_nodes(plan)) > MAX_NODES_WITH_DETAILS
     body = [
         *lines_beyond_summary(plan, whole=False),
-        *([] if has_many else _targets(plan)),
+        *([] if has_many else _target_lines(plan)),
         *detail_lines(plan, short=has_many),
     ]
-    more = text_line(("To see all details, and the steps with their commands, add --steps.", "role-muted"))
-    return _lines(plan, summary, [*body, more])
+    steps_hint = text_line(("To see all details, and the steps with their commands, add --steps.", "role-muted"))
+    return _assemble_plan_lines(plan, summary, [*body, steps_hint])
 
 
-def _lines(plan: Plan, summary: list[TextLine], body: list[TextLine]) -> list[TextLine]:
-    lines = [*summary, text_line(), text_line((clean(plan.cli), "")), *body, *report.inventory_diff_lines(plan)]
+def _assemble_plan_lines(plan: Plan, summary: list[TextLine], body: list[TextLine]) -> list[TextLine]:
+    lines = [*summary, text_line(), text_line((sanitise(plan.cli), "")), *body, *report.inventory_diff_lines(plan)]
     if not report.affected_nodes(plan):
-        lines.append(text_line((f"nothing to do: {_left_out(plan)}", "")))
+        lines.append(text_line((f"nothing to do: {_all_skipped_message(plan)}", "")))
     elif plan.confirm >= 3:
-        lines.append(text_line((f"to confirm: --confirm {_quoted(plan.phrase)}, or type it when asked", "")))
+        lines.append(text_line((f"to confirm: --confirm {_shell_quote(plan.phrase)}, or type it when asked", "")))
     return lines
 
 
-def _refusals(plan: Plan, *, is_overridden: bool) -> list[TextLine]:
+def _refusal_lines(plan: Plan, *, is_overridden: bool) -> list[TextLine]:
     why, *advice = plan.verdict.lines or (plan.refused,)
     guard = f"Quorum guard refuses: {why}"
     if is_overridden:
@@ -156,24 +163,24 @@ def _refusals(plan: Plan, *, is_overridden: bool) -> list[TextLine]:
     return [*lines, *(text_line((f"  {text}", "")) for text in advice)]
 
 
-def _targets(plan: Plan) -> list[TextLine]:
-    """Name every node that is disturbed, because a range is easily misread."""
+def _target_lines(plan: Plan) -> list[TextLine]:
+    """Name every affected node, because a range is easily misread."""
     names = report.affected_nodes(plan)
     return labelled_lines({"Targets": [[(" ".join(names), "bold")]]}) if plan.confirm >= 2 and names[1:] else []
 
 
-def _asked(plan: Plan, options: OrderOptions) -> list[TextLine]:
+def _confirmation_lines(plan: Plan, options: OrderOptions) -> list[TextLine]:
     """Return the plan in short. What will happen stands last, next to the question; a wipe names every disk."""
     if isinstance(plan.order, UpdateOrder | RollbackOrder):  # their steps are always the same, and many
-        body = detail_lines(plan, short=len(report.affected_nodes(plan)) > FEW_NODES)
+        body = detail_lines(plan, short=len(report.affected_nodes(plan)) > MAX_NODES_WITH_DETAILS)
     else:
         body = report.short_step_lines(plan)
-    body += [*report.inventory_diff_lines(plan), *_targets(plan)]
+    body += [*report.inventory_diff_lines(plan), *_target_lines(plan)]
     body += plan_summary_lines(PLAIN_GLYPHS, plan, every_disk=True)
-    return [*body, *_refusals(plan, is_overridden=options.overrides(plan))]
+    return [*body, *_refusal_lines(plan, is_overridden=options.overrides_guards(plan))]
 
 
-def _left_out(plan: Plan) -> str:
+def _all_skipped_message(plan: Plan) -> str:
     """Return a message that every node is skipped, and what to do if known."""
     if _needs_installer(plan):
         return "every node of the set is skipped, because an installation needs a running installer"
@@ -184,33 +191,34 @@ def _needs_installer(plan: Plan) -> bool:
     return isinstance(plan.order, InstallOrder) and not plan.order.kexec
 
 
-def _quoted(phrase: str) -> str:
+def _shell_quote(phrase: str) -> str:
     import shlex
 
     return shlex.quote(phrase)
 
 
-def warn_of_skipped(plan: Plan, as_json: bool) -> None:
-    """Report the skipped nodes and the reasons. If all are skipped, print them as JSON too, because no other output
-    follows.
+def warn_about_skipped_nodes(plan: Plan, as_json: bool) -> None:
+    """Report the skipped nodes and the reasons.
+
+    If all are skipped, print them as JSON too, because no other output follows.
 
     Raises:
         Failure: all nodes are skipped.
     """
-    for nodes, why in grouped({node.node: report.skip_reason_text(node) for node in plan.nodes if node.skipped}):
-        note(f"plasmatui: {fold(nodes)} {'is' if len(nodes) == 1 else 'are'} {why}")
+    for nodes, why in group_results({node.node: report.skip_reason_text(node) for node in plan.nodes if node.skipped}):
+        print_note(f"plasmatui: {fold(nodes)} {'is' if len(nodes) == 1 else 'are'} {why}")
     if all(node.skipped for node in plan.nodes):
         if as_json:
             print_json({"nodes": {node.node: {"ok": False, "error": _error_json(node)} for node in plan.nodes}})
         names = fold(node.node for node in plan.nodes)
         hint = f"run `plasmatui boot {names}` first, or `plasmatui provision {names}` to boot and install"
-        code = FAILED if all(node.error for node in plan.nodes) else USAGE
-        if all(node.error in REFUSALS for node in plan.nodes):
-            raise Failure(REFUSED, "refused: every node of the set is skipped, so nothing was done")
-        raise Failure(code, f"nothing to do: {_left_out(plan)}", hint if _needs_installer(plan) else "")
+        code = EXIT_FAILED if all(node.error for node in plan.nodes) else EXIT_USAGE
+        if all(node.error in REFUSAL_ERROR_IDS for node in plan.nodes):
+            raise Failure(EXIT_REFUSED, "refused: every node of the set is skipped, so nothing was done")
+        raise Failure(code, f"nothing to do: {_all_skipped_message(plan)}", hint if _needs_installer(plan) else "")
 
 
-def confirm(plan: Plan, options: OrderOptions) -> None:
+def confirm_plan(plan: Plan, options: OrderOptions) -> None:
     """Ask for confirmation: levels 1 and 2 with y or --yes, level 3 with the phrase, typed or given as --confirm.
 
     Raises:
@@ -218,12 +226,12 @@ def confirm(plan: Plan, options: OrderOptions) -> None:
         click.Abort: ctrl-c or the end of the input instead of an answer.
     """
     if plan.confirm >= 3:
-        _confirm_loss(plan, options)
+        _confirm_destructive_plan(plan, options)
     elif not options.yes:
         _require_terminal(plan, "add --yes to confirm, or --plan to see what it would do")
-        note(f"{clean(plan.cli)}\n{coloured(_asked(plan, options))}")
+        print_note(f"{sanitise(plan.cli)}\n{colour_lines(_confirmation_lines(plan, options))}")
         if not click.confirm("Continue?", default=False, err=True):
-            raise Failure(FAILED, "not confirmed; nothing was done")
+            raise Failure(EXIT_FAILED, "not confirmed; nothing was done")
     else:
         _print_warnings(plan)
 
@@ -231,54 +239,57 @@ def confirm(plan: Plan, options: OrderOptions) -> None:
 def _print_warnings(plan: Plan) -> None:
     """Print the warnings that the question would have shown."""
     for row in (*downgrade_rows([node for node in plan.nodes if not node.skipped]), *warning_rows(plan)):
-        note(f"plasmatui: {clean(''.join(text for text, _ in row))}")
+        print_note(f"plasmatui: {sanitise(''.join(text for text, _ in row))}")
 
 
-def _confirm_loss(plan: Plan, options: OrderOptions) -> None:
+def _confirm_destructive_plan(plan: Plan, options: OrderOptions) -> None:
     if options.confirm:
         if options.confirm != plan.phrase:
             raise Failure(
-                USAGE,
-                f"--confirm {_quoted(options.confirm)} does not confirm this plan, which takes {_quoted(plan.phrase)}; "
+                EXIT_USAGE,
+                f"--confirm {_shell_quote(options.confirm)} does not confirm this plan, "
+                f"which takes {_shell_quote(plan.phrase)}; "
                 "nothing was done",
                 f"see which data would be destroyed: {plan.cli} --plan",
             )
         _print_warnings(plan)
         return
-    if options.yes and not _terminal():
+    if options.yes and not _has_terminal():
         raise Failure(
-            USAGE,
-            f"--yes does not confirm {_loss(plan)}",
-            f"see what it does with --plan, then confirm with --confirm {_quoted(plan.phrase)}",
+            EXIT_USAGE,
+            f"--yes does not confirm {_describe_loss(plan)}",
+            f"see what it does with --plan, then confirm with --confirm {_shell_quote(plan.phrase)}",
         )
-    _require_terminal(plan, f"see what it does with --plan, then confirm with --confirm {_quoted(plan.phrase)}")
-    note(f"{clean(plan.cli)}\n{coloured(_asked(plan, options))}")
-    warning = "Everything on these disks will be lost" if _wipes(plan) else "This cannot be undone"
+    _require_terminal(plan, f"see what it does with --plan, then confirm with --confirm {_shell_quote(plan.phrase)}")
+    print_note(f"{sanitise(plan.cli)}\n{colour_lines(_confirmation_lines(plan, options))}")
+    warning = "Everything on these disks will be lost" if _wipes_disks(plan) else "This cannot be undone"
     typed = click.prompt(f"{warning}. Type {plan.phrase!r} to continue", default="", err=True, show_default=False)
     if str(typed).strip() != plan.phrase:
-        raise Failure(FAILED, "not confirmed; nothing was done")
+        raise Failure(EXIT_FAILED, "not confirmed; nothing was done")
 
 
-def _wipes(plan: Plan) -> bool:
+def _wipes_disks(plan: Plan) -> bool:
     return any(node.disks for node in plan.nodes)
 
 
-def _loss(plan: Plan) -> str:
+def _describe_loss(plan: Plan) -> str:
     """Describe what a destructive plan does, for its confirmation."""
-    if _wipes(plan):
-        return f"that the disks of {_count(plan)} will be wiped"
-    return f"an irreversible change on {_count(plan)}"
+    if _wipes_disks(plan):
+        return f"that the disks of {_node_count_text(plan)} will be wiped"
+    return f"an irreversible change on {_node_count_text(plan)}"
 
 
-def _terminal() -> bool:
+def _has_terminal() -> bool:
     return sys.stdin.isatty() and sys.stderr.isatty()
 
 
 def _require_terminal(plan: Plan, hint: str) -> None:
-    if not _terminal():
-        raise Failure(USAGE, f"this changes {_count(plan)} and there is no terminal to confirm it on", hint)
+    if not _has_terminal():
+        raise Failure(
+            EXIT_USAGE, f"this changes {_node_count_text(plan)} and there is no terminal to confirm it on", hint
+        )
 
 
-def _count(plan: Plan) -> str:
+def _node_count_text(plan: Plan) -> str:
     count = len(report.affected_nodes(plan))
     return f"{count} node" if count == 1 else f"{count} nodes"

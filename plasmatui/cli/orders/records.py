@@ -8,9 +8,17 @@ from collections.abc import Callable, Collection
 from typing import Any
 
 from plasmatui import units
-from plasmatui.cli.failure import REFUSED, code_of_results
-from plasmatui.cli.output import clean, collated, coloured, json_error, note, print_json, result
-from plasmatui.cli.show.next_steps import next_step_lines, with_next_steps
+from plasmatui.cli.failure import EXIT_REFUSED, exit_code_of_results
+from plasmatui.cli.output import (
+    collate_results,
+    colour_lines,
+    json_error,
+    print_json,
+    print_note,
+    print_result,
+    sanitise,
+)
+from plasmatui.cli.show.next_steps import next_step_lines, with_next_steps_json
 from plasmatui.inventory.ranges import fold
 from plasmatui.model.failed import UNEXPECTED_RESET_ERROR
 from plasmatui.model.hazards import is_skip_for_lost_storage
@@ -30,39 +38,42 @@ from plasmatui.report.lines import TextLine, text_line
 from plasmatui.report.next_steps import NextStepAdvisor
 from plasmatui.report.plan_steps import describe_pace
 
-SKIPPED = "skipped"
+SKIPPED_ERROR_ID = "skipped"
 """Error of a node that the plan left out for a reason without an id."""
 
-REFUSALS = ("refused", "identity-mismatch")
+REFUSAL_ERROR_IDS = ("refused", "identity-mismatch")
 """Errors of nodes that a guard kept from being changed."""
 
-PIPELINE_ROWS, PIPELINE_WIDTH = 20, 120
+MAX_PHASE_TABLE_ROWS, PHASE_TABLE_WIDTH = 20, 120
 """Rows from which on equal nodes share one, and the columns that the pipeline may take."""
 
 MAX_EVIDENCE_LINES = 10
 """Lines of evidence below a command's result. `ops show` has all."""
 
-NodeJson = Callable[[NodeRecord, "NodeState | None"], dict[str, Any]]
+NodeJsonBuilder = Callable[[NodeRecord, "NodeState | None"], dict[str, Any]]
 """Returns what a command adds to a node's JSON output, from its record and current state."""
 
 
 def print_outcome(
     record: OperationRecord,
     plan: Plan | None,
-    situation: NextStepAdvisor,
-    node_json: NodeJson,
+    advisor: NextStepAdvisor,
+    node_json: NodeJsonBuilder,
     as_json: bool,
 ) -> int:
     """Print the outcome of every node and return the exit code."""
     records = {node.node: node for node in record.nodes}
-    for skipped in plan.nodes if plan is not None else ():
+    for node_plan in plan.nodes if plan is not None else ():
         # A BMC that the plan found dead may be tried again at the start. The engine then only knows "skipped".
-        known = records.get(skipped.node)
-        if skipped.skipped and (known is None or (skipped.error and known.error == "refused")):
-            records[skipped.node] = NodeRecord(
-                skipped.node, OperationState.FAILED, error=skipped.error or SKIPPED, message=skipped.skipped
+        known = records.get(node_plan.node)
+        if node_plan.skipped and (known is None or (node_plan.error and known.error == "refused")):
+            records[node_plan.node] = NodeRecord(
+                node_plan.node,
+                OperationState.FAILED,
+                error=node_plan.error or SKIPPED_ERROR_ID,
+                message=node_plan.skipped,
             )
-    failed = sum(node.state is not OperationState.DONE for node in records.values())
+    failed_count = sum(node.state is not OperationState.DONE for node in records.values())
     traits = traits_of(record.order)
     without_storage = {
         name
@@ -70,91 +81,98 @@ def print_outcome(
         if is_skip_for_lost_storage(traits, node.error, is_disturbed=node.disturbed)
     }
     for warning in flake.warnings if (flake := flake_of(record.order)) else ():
-        note(f"plasmatui: {clean(warning)}")
+        print_note(f"plasmatui: {sanitise(warning)}")
     if as_json:
         nodes = {
             name: {
                 "ok": node.state is OperationState.DONE,
-                **node_json(node, situation.state_by_node.get(name)),
-                "error": error_json(node),
+                **node_json(node, advisor.state_by_node.get(name)),
+                "error": node_error_json(node),
             }
             for name, node in records.items()
         }
-        print_json(with_next_steps({"operation": record.number, "nodes": nodes}, situation))
+        print_json(with_next_steps_json({"operation": record.number, "nodes": nodes}, advisor))
     else:
         if any(node.phases[1:] for node in record.nodes):
-            note(coloured(phase_lines(record)))
-        result(collated({name: describe(node) for name, node in records.items()}))
-        if failed:
+            print_note(colour_lines(phase_lines(record)))
+        print_result(collate_results({name: describe_node_result(node) for name, node in records.items()}))
+        if failed_count:
             _print_evidence(records.values())
-            many = f"{_missed(records.values(), without_storage)}; details" if len(records) > 1 else "details"
-            details = f"{many}: plasmatui ops show {record.number}"
-            steps = _step_lines(record.number, records.values(), situation)
-            for line in (*_remedy_lines(record, situation), details, *steps):
-                note(line)
-    if failed == len(records) and all(
-        node.error in REFUSALS or name in without_storage for name, node in records.items()
+            details_label = (
+                f"{_describe_unfinished_counts(records.values(), without_storage)}; details"
+                if len(records) > 1
+                else "details"
+            )
+            details = f"{details_label}: plasmatui ops show {record.number}"
+            steps = _next_step_lines(record.number, records.values(), advisor)
+            for line in (*_remedy_lines(record, advisor), details, *steps):
+                print_note(line)
+    if failed_count == len(records) and all(
+        node.error in REFUSAL_ERROR_IDS or name in without_storage for name, node in records.items()
     ):
-        return REFUSED
-    return code_of_results(failed, len(records))
+        return EXIT_REFUSED
+    return exit_code_of_results(failed_count, len(records))
 
 
 def _print_evidence(nodes: Collection[NodeRecord]) -> None:
     failed = (node for node in nodes if node.state is OperationState.FAILED)
     lines = ((node.node, line) for node in failed for line in _evidence_to_print(node))
     for group in group_messages(lines, addresses=True)[:MAX_EVIDENCE_LINES]:
-        note(f"{fold(group.nodes)}: {clean(group.text)}")
+        print_note(f"{fold(group.nodes)}: {sanitise(group.text)}")
 
 
 def _evidence_to_print(node: NodeRecord) -> tuple[str, ...]:
-    """A machine's last words may stand anywhere in what its console has shown."""
+    """Return a node's evidence, shortened unless its machine has failed.
+
+    A machine's last messages may be anywhere in what its console has shown.
+    """
     evidence = report.further_evidence(node)
     return evidence if node.machine_fault or node.error == UNEXPECTED_RESET_ERROR else short_evidence(evidence)
 
 
-def _remedy_lines(record: OperationRecord, situation: NextStepAdvisor) -> list[str]:
+def _remedy_lines(record: OperationRecord, advisor: NextStepAdvisor) -> list[str]:
     """Return the remedies that no next step will have."""
 
     def remedy_of(node: NodeRecord) -> str:
-        state = situation.state_by_node.get(node.node) or NodeState(node.node)
-        return remedy_beside_step(state, node, record.number, record.end, situation.next_step(node.node))
+        state = advisor.state_by_node.get(node.node) or NodeState(node.node)
+        return remedy_beside_step(state, node, record.number, record.end, advisor.next_step(node.node))
 
     remedies = {node.node: remedy_of(node) for node in record.nodes if node.state is OperationState.FAILED}
     groups = group_messages((name, remedy) for name, remedy in remedies.items() if remedy)
-    return [f"to fix {fold(group.nodes)}: {clean(group.text)}" for group in groups]
+    return [f"to fix {fold(group.nodes)}: {sanitise(group.text)}" for group in groups]
 
 
-def _step_lines(number: int, nodes: Collection[NodeRecord], situation: NextStepAdvisor) -> list[str]:
-    """The steps do not repeat why the nodes have failed, or where they stand."""
-    missed = [node.node for node in nodes if node.state is not OperationState.DONE]
+def _next_step_lines(number: int, nodes: Collection[NodeRecord], advisor: NextStepAdvisor) -> list[str]:
+    """Return the next steps, without repeating why the nodes have failed or what state they are in."""
+    not_done = [node.node for node in nodes if node.state is not OperationState.DONE]
     shown = {id_ for node in nodes if node.state is OperationState.FAILED for id_ in (node.error, node.machine_fault)}
-    return next_step_lines(situation, missed, shown, (number,))
+    return next_step_lines(advisor, not_done, shown, (number,))
 
 
-def _who(record: OperationRecord) -> str:
+def _describe_initiator(record: OperationRecord) -> str:
     return f"{record.origin.login} as {record.by}" if record.origin.login else record.by
 
 
-def _missed(nodes: Collection[NodeRecord], without_storage: Collection[str]) -> str:
-    """Return how many nodes are not done, by reason: `1 of 8 nodes failed, 3 cancelled, 1 left out`."""
-    missed = [node for node in nodes if node.state is not OperationState.DONE]
-    left_out = sum(node.error == SKIPPED or node.node in without_storage for node in missed)
-    cancelled = sum(node.state is OperationState.CANCELLED for node in missed)
-    counts = {"failed": len(missed) - cancelled - left_out, "cancelled": cancelled, "skipped": left_out}
+def _describe_unfinished_counts(nodes: Collection[NodeRecord], without_storage: Collection[str]) -> str:
+    """Return how many nodes are not done, by reason: `1 of 8 nodes failed, 3 cancelled, 1 skipped`."""
+    not_done = [node for node in nodes if node.state is not OperationState.DONE]
+    skipped_count = sum(node.error == SKIPPED_ERROR_ID or node.node in without_storage for node in not_done)
+    cancelled = sum(node.state is OperationState.CANCELLED for node in not_done)
+    counts = {"failed": len(not_done) - cancelled - skipped_count, "cancelled": cancelled, "skipped": skipped_count}
     (word, count), *others = [(word, count) for word, count in counts.items() if count]
     return ", ".join((f"{count} of {len(nodes)} nodes {word}", *(f"{count} {word}" for word, count in others)))
 
 
-def outcome_json(record: NodeRecord, state: NodeState | None) -> dict[str, Any]:
-    """Return a node's part of an operation on its system, besides `ok` and `error`."""
+def node_outcome_json(record: NodeRecord, state: NodeState | None) -> dict[str, Any]:
+    """Return a node's JSON for an operation on its system, apart from `ok` and `error`."""
     return {
-        **part_json(record),
+        **node_record_json(record),
         "lifecycle": state.lifecycle if state is not None else None,
         "flags": list(state.flags) if state is not None else [],
     }
 
 
-def part_json(record: NodeRecord) -> dict[str, Any]:
+def node_record_json(record: NodeRecord) -> dict[str, Any]:
     """Return the fields of a node's record besides `ok` and `error`."""
     return {
         "state": record.state,
@@ -169,7 +187,7 @@ def part_json(record: NodeRecord) -> dict[str, Any]:
     }
 
 
-def error_json(node: NodeRecord) -> dict[str, str] | None:
+def node_error_json(node: NodeRecord) -> dict[str, str] | None:
     """Return why a node is not done, None if it is done or nothing has failed yet."""
     if node.state is OperationState.DONE:
         return None
@@ -178,28 +196,28 @@ def error_json(node: NodeRecord) -> dict[str, str] | None:
     return json_error(node.error or str(node.state), node.message or f"{node.node}: {node.state}")
 
 
-def describe(node: NodeRecord) -> str:
+def describe_node_result(node: NodeRecord) -> str:
     """Describe a node's result: `off -> on`, or the error."""
     result = "".join(text for text, _ in report.outcome_parts(PLAIN_GLYPHS, node))
     if node.state is OperationState.DONE:
         return result or "done"
-    if node.error == SKIPPED:
-        return f"skipped: {without_node(clean(node.message), node.node)}"
+    if node.error == SKIPPED_ERROR_ID:
+        return f"skipped: {without_node(sanitise(node.message), node.node)}"
     state = report.displayed_state(node)
     return f"{state}: {result}" if result else str(state)
 
 
-def operation_json(record: OperationRecord, *, steps: bool = False) -> dict[str, Any]:
-    """Return an operation for `--json`. With `steps`, include each node's steps with their exact commands."""
+def operation_json(record: OperationRecord, *, with_steps: bool = False) -> dict[str, Any]:
+    """Return an operation for `--json`. With `with_steps`, include each node's steps with their exact commands."""
     nodes: dict[str, Any] = {}
     for node in record.nodes:
         nodes[node.node] = {
             "ok": node.state is OperationState.DONE,
-            **part_json(node),
+            **node_record_json(node),
             "planned": node.planned or None,
-            "error": error_json(node),
+            "error": node_error_json(node),
         }
-        if steps:
+        if with_steps:
             nodes[node.node]["steps"] = [_step_json(step) for step in node.steps]
     return {
         "number": record.number,
@@ -221,7 +239,7 @@ def operation_json(record: OperationRecord, *, steps: bool = False) -> dict[str,
 
 
 def flake_json(order: object) -> dict[str, Any] | None:
-    """Return the flake that an order builds from, None if it builds nothing."""
+    """Return the flake that an operation builds from, None if it builds nothing."""
     if (flake := flake_of(order)) is None:
         return None
     return {"reference": flake.reference, "revision": flake.revision or None, "dirty": flake.dirty}
@@ -242,51 +260,52 @@ def _step_json(step: StepRecord) -> dict[str, Any]:
     }
 
 
-def print_operation(record: OperationRecord, situation: NextStepAdvisor | None) -> None:
+def print_operation(record: OperationRecord, advisor: NextStepAdvisor | None) -> None:
     """Print an operation in full. While its failure is an open problem, the next steps replace its remedies."""
-    is_open = situation is not None and any(each.number == record.number for each in situation.failed_operations)
-    result(coloured(operation_lines(record, with_remedies=not is_open)))
-    if situation is not None and is_open:
-        for line in (*_remedy_lines(record, situation), *_step_lines(record.number, record.nodes, situation)):
-            result(line)
+    is_open = advisor is not None and any(each.number == record.number for each in advisor.failed_operations)
+    print_result(colour_lines(operation_lines(record, with_remedies=not is_open)))
+    if advisor is not None and is_open:
+        for line in (*_remedy_lines(record, advisor), *_next_step_lines(record.number, record.nodes, advisor)):
+            print_result(line)
 
 
 def operation_lines(record: OperationRecord, *, with_remedies: bool = True) -> list[TextLine]:
     """Return an operation with every step of every node, and its questions to the user."""
     now = time.time()
-    failed = code_of_results(sum(n.state is not OperationState.DONE for n in record.nodes), len(record.nodes))
+    exit_code = exit_code_of_results(sum(n.state is not OperationState.DONE for n in record.nodes), len(record.nodes))
     took = units.duration((record.end or now) - record.begin)
-    left = "" if record.end else phase_table.progress_and_time_left(record, now)[1]
-    shown = [
-        f"operation {record.number}: {record.state}{', not all nodes done' if failed and record.end else ''}",
+    time_left = "" if record.end else phase_table.progress_and_time_left(record, now)[1]
+    header = [
+        f"operation {record.number}: {record.state}{', not all nodes done' if exit_code and record.end else ''}",
         f"command: {record.cli}",
-        f"started {units.moment(record.begin)} by {_who(record)}, {'took' if record.end else 'for'} {took}",
-        *filter(None, (left, describe_pace(record.pace, record.order))),
+        f"started {units.time_or_date(record.begin)} by {_describe_initiator(record)}, "
+        f"{'took' if record.end else 'for'} {took}",
+        *filter(None, (time_left, describe_pace(record.pace, record.order))),
     ]
     if (flake := flake_of(record.order)) is not None:
-        shown += [f"flake: {flake}", *flake.warnings]
+        header += [f"flake: {flake}", *flake.warnings]
     if record.retry_of:
-        shown.append(f"retry of operation {record.retry_of}")
+        header.append(f"retry of operation {record.retry_of}")
     if record.override:
-        shown.append("the quorum guard was overridden")
+        header.append("the quorum guard was overridden")
     if record.overridden:
-        shown.append(f"skipped checks: {', '.join(record.overridden)}")
+        header.append(f"skipped checks: {', '.join(record.overridden)}")
     if record.unknown and record.end:
-        shown.append(f"started by plasmatui {record.program}; this version cannot read all of it: {record.unknown}")
-    lines = [text_line((text, "")) for text in shown]
-    lines += [text_line((line, "")) for text in held_words(record) for line in f"HELD: {text}".splitlines()]
+        header.append(f"started by plasmatui {record.program}; this version cannot read all of it: {record.unknown}")
+    lines = [text_line((text, "")) for text in header]
+    lines += [text_line((line, "")) for text in hold_messages(record) for line in f"HELD: {text}".splitlines()]
     if phases := phase_lines(record):
         lines += [text_line(), *phases, text_line()]
     for node in record.nodes:
-        lines.append(text_line((f"{node.node}: {describe(node)}", "")))
+        lines.append(text_line((f"{node.node}: {describe_node_result(node)}", "")))
         lines += [
             *report.step_record_lines(PLAIN_GLYPHS, now, node, 2),
             *report.further_evidence_lines(PLAIN_GLYPHS, node, 2),
             *(report.node_remedy_lines(PLAIN_GLYPHS, record, node, 2) if with_remedies else ()),
         ]
     # This record may be old, and what helps follows from where the nodes are now.
-    if with_remedies and record.end and (left_over := fold(node.node for node in failed_nodes(record))):
-        lines.append(text_line((f"for the next step, see: plasmatui nodes {shlex.quote(left_over)}", "")))
+    if with_remedies and record.end and (failed_names := fold(node.node for node in failed_nodes(record))):
+        lines.append(text_line((f"for the next step, see: plasmatui nodes {shlex.quote(failed_names)}", "")))
     return lines
 
 
@@ -294,32 +313,34 @@ def phase_lines(record: OperationRecord) -> list[TextLine]:
     """Return the pipeline of the screen's Operations view, empty if the operation's phases are not known."""
     if not any(node.phases for node in record.nodes):
         return []
-    rows = phase_table.group_into_rows(record.nodes, PIPELINE_ROWS)
-    return phase_table.phase_table_lines(PLAIN_GLYPHS, record, rows, time.time(), PIPELINE_WIDTH, notes=False)
+    rows = phase_table.group_into_rows(record.nodes, MAX_PHASE_TABLE_ROWS)
+    return phase_table.phase_table_lines(PLAIN_GLYPHS, record, rows, time.time(), PHASE_TABLE_WIDTH, notes=False)
 
 
-def holds(record: OperationRecord) -> dict[str, str]:
-    """Return why an operation waits for a person, with the commands that let it go on. A node's question stands under
-    the node's name, and the hold of the whole operation under ""."""
+def hold_messages_by_node(record: OperationRecord) -> dict[str, str]:
+    """Return why an operation waits for a person, with the commands that let it continue.
+
+    A node's question is stored under the node's name, and the hold of the whole operation under "".
+    """
     if record.state.ended:
         return {}
     release = f"plasmatui ops release {record.number}"
     texts = {}
     if record.held:
-        way_on = "" if record.unknown or release in record.held else f". To resume it, run `{release}`"
-        texts[""] = f"operation {record.number}: {clean(record.held)}{way_on}"
+        resume_hint = "" if record.unknown or release in record.held else f". To resume it, run `{release}`"
+        texts[""] = f"operation {record.number}: {sanitise(record.held)}{resume_hint}"
     for node in record.nodes:
         if node.state is OperationState.HELD and node.answers:
-            answers = [f"  {release} {node.node} {clean(answer)}" for answer in node.answers]
-            texts[node.node] = "\n".join((_about(node, node.whole_question), *answers))
+            answers = [f"  {release} {node.node} {sanitise(answer)}" for answer in node.answers]
+            texts[node.node] = "\n".join((_with_node_prefix(node, node.whole_question), *answers))
     return texts
 
 
-def held_words(record: OperationRecord) -> list[str]:
-    """Return the texts of `holds`."""
-    return list(holds(record).values())
+def hold_messages(record: OperationRecord) -> list[str]:
+    """Return the messages of `hold_messages_by_node` as a list."""
+    return list(hold_messages_by_node(record).values())
 
 
-def _about(node: NodeRecord, text: str) -> str:
+def _with_node_prefix(node: NodeRecord, text: str) -> str:
     """Return `text` with its node's name in front, but not twice."""
-    return f"{node.node}: {without_node(clean(text), node.node)}"
+    return f"{node.node}: {without_node(sanitise(text), node.node)}"

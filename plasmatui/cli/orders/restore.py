@@ -6,28 +6,30 @@ from pathlib import Path
 
 import click
 
-from plasmatui.backups.choose import UnsuitableBackupsError, choose
+from plasmatui.backups.choose import UnsuitableBackupsError, choose_recovery_backup
 from plasmatui.backups.manifest import BackupError
-from plasmatui.cli.failure import USAGE, Failure
+from plasmatui.cli.failure import EXIT_USAGE, Failure
 from plasmatui.cli.inventories import load_inventory
-from plasmatui.cli.orders.command_builder import order_command
-from plasmatui.cli.sets import ALL, fold
+from plasmatui.cli.orders.command_builder import build_order_command
+from plasmatui.cli.sets import ALL_NODES, fold
 from plasmatui.model.operation import RecoverClusterOrder
 
 
 def _nodes_of_backup(order: RecoverClusterOrder) -> str:
     settings = click.get_current_context().obj
     if (remote := settings.remote) is not None:
-        raise Failure(USAGE, f"the backup is on {remote.host}, so its nodes cannot be read here", "name them (SET)")
+        raise Failure(
+            EXIT_USAGE, f"the backup is on {remote.host}, so its nodes cannot be read here", "name them (SET)"
+        )
     inventory = load_inventory(settings)
     voters = [node.name for node in inventory.nodes.values() if node.voter]
     try:
-        return fold(choose(Path(order.backup), inventory.cluster, inventory.nodes, voters).head.nodes)
+        return fold(choose_recovery_backup(Path(order.backup), inventory.cluster, inventory.nodes, voters).head.nodes)
     except UnsuitableBackupsError:
-        return fold(voters) or ALL  # the plan says why each of them is skipped
+        return fold(voters) or ALL_NODES  # the plan says why each of them is skipped
     except BackupError as error:
         hint = "run `plasmatui backup list DIR`. If only the engine's user may read DIR, name the nodes (SET)."
-        raise Failure(USAGE, str(error), hint) from None
+        raise Failure(EXIT_USAGE, str(error), hint) from None
 
 
-recover_cluster = order_command(RecoverClusterOrder, nodes=_nodes_of_backup)
+recover_cluster = build_order_command(RecoverClusterOrder, default_node_set=_nodes_of_backup)

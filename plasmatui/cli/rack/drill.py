@@ -9,34 +9,34 @@ import time
 from random import Random
 
 from plasmatui import units
-from plasmatui.cli.output import note, result
+from plasmatui.cli.output import print_note, print_result
 from plasmatui.model.findings import FINDINGS
 from plasmatui.sim.drill import Drill, Score, begin, choose, finish
 from plasmatui.sim.rack import Rack
 
 PROMPT = "> "
 
-HELP = "Answer NODE FINDING (`plasmatui explain` lists the findings), or: hint, give up, quit"
+ANSWER_HELP = "Answer NODE FINDING (`plasmatui explain` lists the findings), or: hint, give up, quit"
 
 
-class Lines:
+class StdinLineReader:
     """Reads lines from standard input without a thread, so that ctrl-c stops the rack at once."""
 
     def __init__(self) -> None:
         self._queue: asyncio.Queue[str | None] = asyncio.Queue()
-        self._rest = b""
+        self._partial_line = b""
         asyncio.get_running_loop().add_reader(sys.stdin.fileno(), self._read)
 
     def _read(self) -> None:
         data = os.read(sys.stdin.fileno(), 4096)
-        *lines, self._rest = (self._rest + data).split(b"\n")
+        *lines, self._partial_line = (self._partial_line + data).split(b"\n")
         for line in lines:
             self._queue.put_nowait(line.decode(errors="replace").strip())
         if not data:
             self.close()
             self._queue.put_nowait(None)
 
-    async def next(self) -> str:
+    async def read_line(self) -> str:
         """Return the next line typed.
 
         Raises:
@@ -53,22 +53,22 @@ class Lines:
         asyncio.get_running_loop().remove_reader(sys.stdin.fileno())
 
 
-async def drills(rack: Rack, random: Random) -> None:
+async def run_drills(rack: Rack, random: Random) -> None:
     """Run drills until the user stops."""
-    lines = Lines()
+    lines = StdinLineReader()
     try:
-        note("\nThe fire drill begins when plasmatui is connected to the rack.")
+        print_note("\nThe fire drill begins when plasmatui is connected to the rack.")
         await rack.attached.wait()
         while (drill := choose(rack, random)) is not None:
             await begin(rack, drill)
             _announce(drill)
-            if not await _one(drill, lines):
+            if not await _run_one_drill(drill, lines):
                 return
             await finish(rack, drill)
-            note("\nPress enter for another drill, or type quit.")
-            if (await lines.next()) in ("q", "quit", "exit"):
+            print_note("\nPress enter for another drill, or type quit.")
+            if (await lines.read_line()) in ("q", "quit", "exit"):
                 return
-        note("no machine is free for another drill")
+        print_note("no machine is free for another drill")
     except EOFError:
         return
     finally:
@@ -82,35 +82,35 @@ def _announce(drill: Drill) -> None:
         else "A running machine has a fault. As in a real rack, it can take three minutes to show.\n"
         "Disks are read less often: `plasmatui health --systems` reads them now."
     )
-    note(f"\nFire drill. {happens}\nWhich node is it, and what is the finding?\n{HELP}")
+    print_note(f"\nFire drill. {happens}\nWhich node is it, and what is the finding?\n{ANSWER_HELP}")
 
 
-async def _one(drill: Drill, lines: Lines) -> bool:
+async def _run_one_drill(drill: Drill, lines: StdinLineReader) -> bool:
     """Ask until the fault is found or the user gives up. Return False if the user leaves."""
-    score, begun, hints = Score(), time.monotonic(), drill.hints()
+    score, started_at, hints = Score(), time.monotonic(), drill.hints()
     while True:
-        answer = (await lines.next()).lower()
+        answer = (await lines.read_line()).lower()
         if answer in ("q", "quit", "exit"):
-            _tell(drill, "not found")
+            _print_solution(drill, "not found")
             return False
         if answer == "give up":
-            _tell(drill, "given up")
+            _print_solution(drill, "given up")
             return True
         if answer == "hint":
             score.hints += 1
-            note(next(hints, "there are no more hints"))
+            print_note(next(hints, "there are no more hints"))
         elif len(answer.split()) != 2:
-            note(HELP)
+            print_note(ANSWER_HELP)
         elif problem := score.judge(drill, answer):
-            note(problem)
+            print_note(problem)
         else:
-            took = units.duration(time.monotonic() - begun)
-            _tell(drill, f"found in {took}, wrong answers: {len(score.wrong)}, hints: {score.hints}")
+            took = units.duration(time.monotonic() - started_at)
+            _print_solution(drill, f"found in {took}, wrong answers: {len(score.wrong)}, hints: {score.hints}")
             return True
 
 
-def _tell(drill: Drill, how: str) -> None:
+def _print_solution(drill: Drill, outcome: str) -> None:
     kind = FINDINGS[drill.finding]
-    result(f"{drill.node} {drill.finding}: {how}")
-    note(f"  why     {kind.cause}\n  remedy  {kind.remedy}")
-    note(f"  see     {drill.place}")
+    print_result(f"{drill.node} {drill.finding}: {outcome}")
+    print_note(f"  why     {kind.cause}\n  remedy  {kind.remedy}")
+    print_note(f"  see     {drill.place}")

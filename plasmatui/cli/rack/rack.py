@@ -11,62 +11,62 @@ from collections.abc import Iterator
 from pathlib import Path
 from typing import IO
 
-from plasmatui.base.launch import own_command
-from plasmatui.cli.failure import FAILED, Failure
-from plasmatui.cli.output import note
+from plasmatui.base.launch import python_module_argv
+from plasmatui.cli.failure import EXIT_FAILED, Failure
+from plasmatui.cli.output import print_note
 from plasmatui.paths import EnginePaths, UnsafeDirectoryError, boot_states, engine_paths, make_private, runtime_root
 
-IDLE_EXIT = 900
+RACK_IDLE_SECONDS = 900
 """Seconds without any BMC session after which such a rack stops. A running engine keeps its sessions open."""
 
-ENGINE_IDLE = 900.0
+ENGINE_IDLE_SECONDS = 900.0
 """Seconds without clients and operations after which the engine of such a rack stops, although it records consoles."""
 
-START_LIMIT = 60.0
+START_TIMEOUT = 60.0
 """Time limit in seconds for the start of a rack. A thousand BMCs take a while on a slow machine."""
 
-_SPEED = 2
+_SIMULATION_SPEED = 2
 """At this speed the tour of the screen takes less than five minutes."""
 
-_REDFISH_SHARE = 6
+_NODES_PER_REDFISH_BMC = 6
 """One in this many nodes has a Redfish BMC."""
 
 
-def rack_directory(nodes: int) -> Path:
-    """Return the directory with the inventory of a rack of `nodes` machines."""
-    return runtime_root() / f"sim-{nodes}"
+def rack_directory(node_count: int) -> Path:
+    """Return the directory with the inventory of a rack of `node_count` machines."""
+    return runtime_root() / f"sim-{node_count}"
 
 
-def ensure_rack(nodes: int) -> Path:
-    """Return the inventory of this user's simulated rack of `nodes` machines. Start the rack if it does not run.
+def ensure_rack(node_count: int) -> Path:
+    """Return the inventory of this user's simulated rack of `node_count` machines. Start the rack if it does not run.
 
     Raises:
         Failure: the rack cannot be started or does not answer in time.
     """
     try:
         make_private(runtime_root())
-        directory = make_private(rack_directory(nodes))
+        directory = make_private(rack_directory(node_count))
         with _start_lock(directory):
-            if not is_served(directory):
-                note(f"starting a simulated rack of {nodes} nodes")
-                _forget_earlier_rack(nodes, directory)
-                _start(nodes, directory)
+            if not is_rack_running(directory):
+                print_note(f"starting a simulated rack of {node_count} nodes")
+                _forget_earlier_rack(node_count, directory)
+                _start_rack_process(node_count, directory)
     except (OSError, UnsafeDirectoryError) as error:
-        raise Failure(FAILED, f"the simulated rack cannot be started: {error}") from error
+        raise Failure(EXIT_FAILED, f"the simulated rack cannot be started: {error}") from error
     return directory / "inventory.yaml"
 
 
-def is_served(directory: Path) -> bool:
+def is_rack_running(directory: Path) -> bool:
     """Return whether a rack process runs for this directory."""
     try:
-        with serving(directory):
+        with hold_rack_lock(directory):
             return False
     except BlockingIOError:
         return True
 
 
 @contextlib.contextmanager
-def serving(directory: Path) -> Iterator[None]:
+def hold_rack_lock(directory: Path) -> Iterator[None]:
     """Hold the directory's lock, with our process id in it, while the rack runs.
 
     Raises:
@@ -82,19 +82,21 @@ def serving(directory: Path) -> Iterator[None]:
 
 @contextlib.contextmanager
 def _start_lock(directory: Path) -> Iterator[None]:
-    """Let one process start the rack at a time. It keeps the lock until the rack answers, so that waiting ones find
-    it ready."""
+    """Let one process start the rack at a time.
+
+    It keeps the lock until the rack answers, so that waiting ones find it ready.
+    """
     with open(directory / "start.lock", "wb") as file:
         fcntl.flock(file, fcntl.LOCK_EX)
         yield
 
 
-def _forget_earlier_rack(nodes: int, directory: Path) -> None:
+def _forget_earlier_rack(node_count: int, directory: Path) -> None:
     """Remove all that is known of an earlier rack. Its machines ended with it, and new ones would look like faults."""
     import shutil
 
     paths = engine_paths(directory / "inventory.yaml")
-    _end_engine(nodes, paths)
+    _stop_stale_engine(node_count, paths)
     locks = {"start.lock", "rack.lock"}
     rack_files = [path for path in directory.iterdir() if path.name not in locks]
     for path in (paths.state, paths.screen, boot_states(paths.inventory), *rack_files):
@@ -104,7 +106,7 @@ def _forget_earlier_rack(nodes: int, directory: Path) -> None:
             path.unlink(missing_ok=True)
 
 
-def _end_engine(nodes: int, paths: EnginePaths) -> None:
+def _stop_stale_engine(node_count: int, paths: EnginePaths) -> None:
     """End an engine that has outlived its rack."""
     import subprocess
 
@@ -112,22 +114,22 @@ def _end_engine(nodes: int, paths: EnginePaths) -> None:
 
     if holder(paths) is None:
         return
-    command = own_command("plasmatui", "--sim", str(nodes), "engine", "stop", "--force")
+    command = python_module_argv("plasmatui", "--sim", str(node_count), "engine", "stop", "--force")
     stopped = subprocess.run(command, stdin=subprocess.DEVNULL, capture_output=True, check=False)
-    deadline = time.monotonic() + START_LIMIT
+    deadline = time.monotonic() + START_TIMEOUT
     while holder(paths) is not None:
         if stopped.returncode != 0 or time.monotonic() > deadline:
             reason = stopped.stderr.decode(errors="replace").strip() or "it did not exit"
-            raise Failure(FAILED, f"the engine of the earlier simulated rack cannot be stopped: {reason}")
+            raise Failure(EXIT_FAILED, f"the engine of the earlier simulated rack cannot be stopped: {reason}")
         time.sleep(0.05)
 
 
-def _start(nodes: int, directory: Path) -> None:
+def _start_rack_process(node_count: int, directory: Path) -> None:
     import subprocess
 
-    command = own_command(
-        "plasmatui", "sim", "--nodes", str(nodes), "--redfish", str(nodes // _REDFISH_SHARE),
-        "-o", str(directory), "--idle-exit", str(IDLE_EXIT), "--speed", str(_SPEED), "--detached",
+    command = python_module_argv(
+        "plasmatui", "sim", "--nodes", str(node_count), "--redfish", str(node_count // _NODES_PER_REDFISH_BMC),
+        "-o", str(directory), "--idle-exit", str(RACK_IDLE_SECONDS), "--speed", str(_SIMULATION_SPEED), "--detached",
     )  # fmt: skip
     log = directory / "rack.log"
     with open(log, "wb") as errors:
@@ -136,17 +138,17 @@ def _start(nodes: int, directory: Path) -> None:
         )
     assert process.stdout is not None
     with process.stdout as output:
-        ready = _says_ready(output)
+        ready = _wait_until_ready(output)
     if not ready:
         process.terminate()
         process.wait()
-        printed = log.read_text(errors="replace").strip() or f"it did not answer within {START_LIMIT:g} s; see {log}"
-        raise Failure(FAILED, f"the simulated rack cannot be started: {printed}")
+        printed = log.read_text(errors="replace").strip() or f"it did not answer within {START_TIMEOUT:g} s; see {log}"
+        raise Failure(EXIT_FAILED, f"the simulated rack cannot be started: {printed}")
 
 
-def _says_ready(output: IO[bytes]) -> bool:
+def _wait_until_ready(output: IO[bytes]) -> bool:
     """Return whether the rack reported that it is ready in time. The end of its output means that it has exited."""
-    deadline = time.monotonic() + START_LIMIT
+    deadline = time.monotonic() + START_TIMEOUT
     printed = b""
     while b"\n" not in printed:
         readable, _, _ = select.select([output], [], [], max(0.0, deadline - time.monotonic()))

@@ -11,9 +11,9 @@ from typing import TYPE_CHECKING
 
 import click
 
-from plasmatui.cli.failure import FAILED, USAGE, Failure
-from plasmatui.cli.output import note, result
-from plasmatui.cli.rack.rack import serving
+from plasmatui.cli.failure import EXIT_FAILED, EXIT_USAGE, Failure
+from plasmatui.cli.output import print_note, print_result
+from plasmatui.cli.rack.rack import hold_rack_lock
 
 if TYPE_CHECKING:
     from plasmatui.sim.main import Work
@@ -26,7 +26,7 @@ def _list_faults(context: click.Context, _option: click.Parameter, wanted: bool)
 
     for kind in CATALOGUE.values():
         number = f"={kind.default:g}" if kind.default is not None else ""
-        result(f"{kind.name + number:<26}{kind.help}")
+        print_result(f"{kind.name + number:<26}{kind.help}")
     context.exit()
 
 
@@ -108,7 +108,7 @@ def sim(
     `list`.
     """
     if lines:
-        return _tell(output, lines)
+        return _send_commands(output, lines)
     from plasmatui.sim.addresses import AddressError
     from plasmatui.sim.machine.faults import FaultError
     from plasmatui.sim.main import run
@@ -117,14 +117,14 @@ def sim(
 
     def ready(rack: Rack) -> None:
         if detached:
-            _leave_starter(rack.inventory_path)
+            _report_ready_and_detach(rack.inventory_path)
         else:
-            _how_to(rack.inventory_path, rack.control_path, nodes)
+            _print_usage_hints(rack.inventory_path, rack.control_path, nodes)
 
     try:
         with tempfile.TemporaryDirectory(prefix="plasmatui-sim-") as temporary:
-            directory = _directory(output or Path(temporary))
-            with serving(directory):
+            directory = _prepare_directory(output or Path(temporary))
+            with hold_rack_lock(directory):
                 return run(
                     RackOptions(
                         nodes=nodes,
@@ -136,53 +136,53 @@ def sim(
                         boot=ServiceOptions(dhcp=dhcp, tftp=tftp, boot_url=boot_url),
                         strangers=strangers,
                         directory=directory,
-                        password=_old_password(directory),
+                        password=_previous_bmc_password(directory),
                         exit_when_idle=idle_exit,
                         states_times=detached,
                     ),
                     ready,
-                    _drills() if drill else None,
+                    _make_drill_runner() if drill else None,
                 )
     except BlockingIOError as error:
-        raise Failure(USAGE, f"another simulated rack already serves {output}") from error
+        raise Failure(EXIT_USAGE, f"another simulated rack already serves {output}") from error
     except (FaultError, ValueError) as error:
-        raise Failure(USAGE, str(error)) from error
+        raise Failure(EXIT_USAGE, str(error)) from error
     except AddressError as error:
-        raise Failure(FAILED, str(error), "stop another simulated rack, or ask for fewer nodes") from error
+        raise Failure(EXIT_FAILED, str(error), "stop another simulated rack, or ask for fewer nodes") from error
 
 
-def _tell(directory: Path | None, lines: tuple[str, ...]) -> int:
-    from plasmatui.cli.rack.control import tell
+def _send_commands(directory: Path | None, lines: tuple[str, ...]) -> int:
+    from plasmatui.cli.rack.control import send_rack_commands
 
     if directory is None:
-        raise Failure(USAGE, "--tell needs -o DIR, the directory of the running rack")
-    for answer in tell(directory, lines):
+        raise Failure(EXIT_USAGE, "--tell needs -o DIR, the directory of the running rack")
+    for answer in send_rack_commands(directory, lines):
         if answer:
-            result(answer)
+            print_result(answer)
     return 0
 
 
-def _drills() -> Work:
-    """Return drills. A given seed always gives the same ones."""
-    from plasmatui.cli.rack.drill import drills
+def _make_drill_runner() -> Work:
+    """Return a function that runs drills. A given seed always gives the same ones."""
+    from plasmatui.cli.rack.drill import run_drills
 
     context = click.get_current_context()
-    asked = context.get_parameter_source("seed") is not click.core.ParameterSource.DEFAULT
-    random = Random(context.params["seed"] if asked else None)  # noqa: S311 - which drill
-    return lambda rack: drills(rack, random)
+    has_given_seed = context.get_parameter_source("seed") is not click.core.ParameterSource.DEFAULT
+    random = Random(context.params["seed"] if has_given_seed else None)  # noqa: S311 - which drill
+    return lambda rack: run_drills(rack, random)
 
 
-def _directory(path: Path) -> Path:
+def _prepare_directory(path: Path) -> Path:
     try:
         path.mkdir(mode=0o700, parents=True, exist_ok=True)
     except OSError as error:
-        raise Failure(USAGE, f"{path} cannot be created: {error.strerror or error}") from error
+        raise Failure(EXIT_USAGE, f"{path} cannot be created: {error.strerror or error}") from error
     if not os.access(path, os.W_OK | os.X_OK):
-        raise Failure(USAGE, f"{path} cannot be written")
+        raise Failure(EXIT_USAGE, f"{path} cannot be written")
     return path.resolve()
 
 
-def _old_password(directory: Path) -> str | None:
+def _previous_bmc_password(directory: Path) -> str | None:
     """Return the password of the previous rack, so that an engine that still runs can use the new one."""
     try:
         return (directory / "bmc-password").read_text().strip() or None
@@ -190,18 +190,18 @@ def _old_password(directory: Path) -> str | None:
         return None
 
 
-def _how_to(inventory: Path, control: Path, nodes: int) -> None:
-    result(str(inventory))
-    note(f"\n{nodes} simulated machines answer. In another terminal:\n")  # scripts wait for this line
-    note(f"  plasmatui -i {inventory}                     the TUI")
-    note(f"  plasmatui -i {inventory} power status @all   a command")
-    note(f"\nTo inject a fault: plasmatui sim -o {control.parent} --tell 'fault NODE=FAULT'")
-    note("ctrl-c stops the rack.")
+def _print_usage_hints(inventory: Path, control: Path, node_count: int) -> None:
+    print_result(str(inventory))
+    print_note(f"\n{node_count} simulated machines answer. In another terminal:\n")  # scripts wait for this line
+    print_note(f"  plasmatui -i {inventory}                     the TUI")
+    print_note(f"  plasmatui -i {inventory} power status @all   a command")
+    print_note(f"\nTo inject a fault: plasmatui sim -o {control.parent} --tell 'fault NODE=FAULT'")
+    print_note("ctrl-c stops the rack.")
 
 
-def _leave_starter(inventory: Path) -> None:
+def _report_ready_and_detach(inventory: Path) -> None:
     """Tell the process that started us that the rack is ready. It reads one line; then close its pipe."""
-    result(str(inventory))
+    print_result(str(inventory))
     sys.stdout.flush()
     null = os.open(os.devnull, os.O_WRONLY)
     os.dup2(null, sys.stdout.fileno())

@@ -6,16 +6,18 @@ import os
 from pathlib import Path
 
 from plasmatui.base.proxies import PROXY_VARIABLES
-from plasmatui.cli.output import clean, note
+from plasmatui.cli.output import print_note, sanitise
 from plasmatui.cli.setup.questions import Questions
 from plasmatui.setup.environment_file import EnvironmentFile, download_settings
-from plasmatui.setup.files import Files
+from plasmatui.setup.files import SetupFiles
 
 
-def keep_download_settings(
-    files: Files, questions: Questions | None = None, wanted: bool | None = None, *, has_units: bool = False
+def save_download_settings(
+    files: SetupFiles, questions: Questions | None = None, wanted: bool | None = None, *, has_units: bool = False
 ) -> bool:
-    """Return whether the engine's variables have changed, so that it needs a restart. Values are never printed.
+    """Give the engine this shell's proxy and certificates, and return whether it needs a restart.
+
+    It does if its variables have changed. Values are never printed.
 
     Args:
         wanted: the answer of --http-proxy or --no-http-proxy.
@@ -26,13 +28,15 @@ def keep_download_settings(
     settings = download_settings()
     if not settings:
         if wanted:
-            note("warning: --http-proxy has no effect, because this shell has no variable such as https_proxy.")
+            print_note("warning: --http-proxy has no effect, because this shell has no variable such as https_proxy.")
         return False
-    if _is_managed_elsewhere(files.environment):
+    if _is_managed_elsewhere(files.environment_file):
         names = ", ".join(settings)
-        note(clean(f"{files.environment} is left as it is. For downloads, the engine needs these in it: {names}"))
+        print_note(
+            sanitise(f"{files.environment_file} is left as it is. For downloads, the engine needs these in it: {names}")
+        )
         return False
-    environment = EnvironmentFile(files.environment)
+    environment = EnvironmentFile(files.environment_file)
     changes = environment.changes_for(settings)
     if not changes:
         return False
@@ -40,32 +44,44 @@ def keep_download_settings(
     has_proxy = not changes.keys().isdisjoint(PROXY_VARIABLES)
     if wanted is None:
         wanted = not has_units or environment.has_proxy_from_setup
-        if questions is not None and questions.interactive and (has_proxy or has_units):
-            note(f"This shell has {names}. The engine needs them if downloads work only with them.")
-            note("Hooks and password commands get them too. Internal servers must then be listed in no_proxy.")
+        if questions is not None and questions.is_interactive and (has_proxy or has_units):
+            print_note(f"This shell has {names}. The engine needs them if downloads work only with them.")
+            print_note("Hooks and password commands get them too. Internal servers must then be listed in no_proxy.")
             wanted = questions.confirm("Give these variables to the engine?", default=wanted)
     if not wanted:
-        note(f"The engine does not get {names} of this shell. To change that, run `plasmatui setup --http-proxy`.")
+        print_note(
+            f"The engine does not get {names} of this shell. To change that, run `plasmatui setup --http-proxy`."
+        )
         return False
     files.create_environment(changes)
-    note(clean(f"wrote {files.environment}, with {names} of this shell. The engine reads it when it starts."))
+    print_note(
+        sanitise(f"wrote {files.environment_file}, with {names} of this shell. The engine reads it when it starts.")
+    )
     if has_proxy:
-        note("Downloads, hooks and password commands use that proxy. BMCs, nodes and services are reached directly.")
-        note("To remove it again, run `plasmatui setup --no-http-proxy`.")
-        note("nix's daemon needs the proxy too: give it the same variables with `sudo systemctl edit nix-daemon`.")
+        print_note(
+            "Downloads, hooks and password commands use that proxy. BMCs, nodes and services are reached directly."
+        )
+        print_note("To remove it again, run `plasmatui setup --no-http-proxy`.")
+        print_note(
+            "nix's daemon needs the proxy too: give it the same variables with `sudo systemctl edit nix-daemon`."
+        )
     return True
 
 
-def _remove_download_settings(files: Files) -> bool:
-    if _is_managed_elsewhere(files.environment):
-        note(clean(f"{files.environment} is managed by another tool. Remove the proxy's variables there."))
+def _remove_download_settings(files: SetupFiles) -> bool:
+    if _is_managed_elsewhere(files.environment_file):
+        print_note(
+            sanitise(f"{files.environment_file} is managed by another tool. Remove the proxy's variables there.")
+        )
         return False
-    removed = EnvironmentFile(files.environment).remove_download_settings()
+    removed = EnvironmentFile(files.environment_file).remove_download_settings()
     if removed:
-        note(clean(f"removed {', '.join(removed)} from {files.environment}. The engine reads it when it starts."))
+        print_note(
+            sanitise(f"removed {', '.join(removed)} from {files.environment_file}. The engine reads it when it starts.")
+        )
     return bool(removed)
 
 
 def _is_managed_elsewhere(path: Path) -> bool:
-    """Tools for secrets make the file a link, or give it to root."""
+    """Whether a tool for secrets manages the file: those make it a link, or give it to root."""
     return path.is_symlink() or (path.exists() and not os.access(path, os.R_OK | os.W_OK))

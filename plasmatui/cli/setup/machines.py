@@ -14,196 +14,229 @@ from pathlib import Path
 from typing import Final
 
 from plasmatui.base.hostnames import canonical_host
-from plasmatui.cli.failure import FAILED, USAGE, Failure
-from plasmatui.cli.output import LiveLine, clean, note
+from plasmatui.cli.failure import EXIT_FAILED, EXIT_USAGE, Failure
+from plasmatui.cli.output import LiveLine, print_note, sanitise
 from plasmatui.cli.setup.domains import ask_domains, list_domains
-from plasmatui.cli.setup.questions import NONE, Answers, Questions
-from plasmatui.cli.setup.rack import Rack, free_names, read_names
+from plasmatui.cli.setup.questions import NONE_ANSWER, Answers, Questions
+from plasmatui.cli.setup.rack import SetupMachines, parse_node_names, unused_node_names
 from plasmatui.cli.setup.servers import ask_servers
 from plasmatui.cli.site.discover import (
     find_bmcs,
-    host_name,
+    keep_working_bmcs,
     machine_of,
+    reported_host_name,
     show_bmcs,
     unknown_bmcs,
     without_shared_macs,
-    working,
 )
-from plasmatui.cli.verbose import advise_verbose, run_traced
+from plasmatui.cli.verbose import run_traced, with_verbose_hint
 from plasmatui.importing.files import read_source
-from plasmatui.importing.formats import machines_of_files
-from plasmatui.importing.join import domain_of, join
-from plasmatui.importing.machine import Machine, Notes, UnreadableError
+from plasmatui.importing.formats import read_machines_of_files
+from plasmatui.importing.join import common_domain_of, join_entries
+from plasmatui.importing.machine import ImportNotes, ListedMachine, UnreadableListError
 from plasmatui.importing.title_words import is_title
 from plasmatui.importing.tools.nixfiles import flake_at
-from plasmatui.importing.write import PASSWORD, Login, References
+from plasmatui.importing.write import BMC_PASSWORD_VARIABLE, PasswordReferences, SharedBmcLogin
 from plasmatui.inventory import values
 from plasmatui.inventory.inventory import Inventory
 from plasmatui.inventory.ranges import fold
 from plasmatui.inventory.secrets import Secret, SecretError, reference
-from plasmatui.offline.discovery import PORTS, Found, log_on
-from plasmatui.offline.search_targets import MOST, NetworkError, Place, first_public, read_places
-from plasmatui.setup.files import Files
-from plasmatui.setup.ssh_servers import read_destinations
+from plasmatui.offline.discovery import DEFAULT_PORT_BY_PROTOCOL, DiscoveredBmc, read_bmcs_with_login
+from plasmatui.offline.search_targets import (
+    MAX_SEARCH_ADDRESSES,
+    BmcSearchTarget,
+    SearchTargetError,
+    first_public_host,
+    parse_search_targets,
+)
+from plasmatui.setup.files import SetupFiles
+from plasmatui.setup.ssh_servers import parse_destinations
 from plasmatui.setup.virtual import is_libvirt_uri
 
-_ADDRESS: Final = re.compile(r"[\w+]+://[^\s,;]+|[\w\[:][\w.:/\[\]-]*[\w\]]")
+_ADDRESS_LINE_RE: Final = re.compile(r"[\w+]+://[^\s,;]+|[\w\[:][\w.:/\[\]-]*[\w\]]")
 """A line that is meant to be one address. Lists for `import` have several words in some line, or a key's colon."""
-_DOTTED: Final = re.compile(r"\w\.\w|\w:[\w:/]")
-_AROUND: Final = " \t,;\"'“”‘’"  # quotes, and the empty cells that a spreadsheet saves
+_ADDRESS_PUNCTUATION_RE: Final = re.compile(r"\w\.\w|\w:[\w:/]")
+_CELL_PADDING_CHARS: Final = " \t,;\"'“”‘’"  # quotes, and the empty cells that a spreadsheet saves
 
-_NO_LOGIN: Final = Login()
+_NO_LOGIN: Final = SharedBmcLogin()
 
 
 def ask_machines(
-    answers: Answers, questions: Questions, site: Inventory | None = None, login: Login = _NO_LOGIN
-) -> Rack:
-    """`site`: the inventory that they are added to, and `login` that of its BMCs."""
+    answers: Answers, questions: Questions, site: Inventory | None = None, login: SharedBmcLogin = _NO_LOGIN
+) -> SetupMachines:
+    """Ask where the machines are, and return them.
 
-    def locate(text: str) -> Callable[[], Rack]:
+    `site`: the inventory that they are added to, and `login` that of its BMCs.
+    """
+
+    def locate(text: str) -> Callable[[], SetupMachines]:
         """Look for the machines. What is asked about them afterwards must not repeat this question."""
-        if text == NONE:
-            return lambda: _without_bmcs(answers, questions, site)
-        if names_servers(text):
-            return partial(ask_servers, read_destinations(text), answers, questions, site)
+        if text == NONE_ANSWER:
+            return lambda: _ask_machines_without_bmcs(answers, questions, site)
+        if names_ssh_logins(text):
+            return partial(ask_servers, parse_destinations(text), answers, questions, site)
         if is_libvirt_uri(text):
             return partial(ask_domains, text, list_domains(text), answers, questions, site.nodes if site else None)
         if not (os.path.lexists(path := os.path.expanduser(text)) or flake_at(path)):
-            places = _places(words := text.replace(",", " ").split(), answers, "; and there is no such file")
-            for word in (word for word in words if (host := _without_prefix(word)) != word):
-                note(f"warning: {word} is searched as a whole network. For this BMC alone, write {host}.")
-        elif not (places := _listed_places(path, answers)):
-            return partial(_with_logins, _import(path), answers, questions, login)
-        if site and _all_known(places, site, answers):  # a script that is run again asks no BMC
-            return partial(Rack, [])
-        questions.used |= {"--public", "--ipmi-port", "--redfish-port"}
-        return partial(_with_bmcs, _search(places, text, answers), answers, questions, site, login)
+            targets = _parse_search_targets(
+                words := text.replace(",", " ").split(), answers, "; and there is no such file"
+            )
+            for word in (word for word in words if (host := _without_prefix_length(word)) != word):
+                print_note(f"warning: {word} is searched as a whole network. For this BMC alone, write {host}.")
+        elif not (targets := _read_search_targets_file(path, answers)):
+            return partial(_complete_imported_machines, _import_machines(path), answers, questions, login)
+        if site and _are_all_bmcs_in_inventory(targets, site, answers):  # a script that is run again asks no BMC
+            return partial(SetupMachines, [])
+        questions.used_options |= {"--public", "--ipmi-port", "--redfish-port"}
+        return partial(
+            _ask_machines_with_bmcs, _search_for_bmcs(targets, text, answers), answers, questions, site, login
+        )
 
-    if questions.interactive and answers.machines is None:
-        note("Name your machines by the addresses of their BMCs: 10.0.10.51-54, 10.0.10.0/24, HOST:PORT or a URL.")
-        note(f"Or name a file that lists them, a flake, or libvirt's qemu:///system. Without BMCs, answer {NONE}.")
-        note("For a rented server, or another Linux that has only SSH, give its login: root@203.0.113.7.")
+    if questions.is_interactive and answers.machines is None:
+        print_note(
+            "Name your machines by the addresses of their BMCs: 10.0.10.51-54, 10.0.10.0/24, HOST:PORT or a URL."
+        )
+        print_note(
+            f"Or name a file that lists them, a flake, or libvirt's qemu:///system. Without BMCs, answer {NONE_ANSWER}."
+        )
+        print_note("For a rented server, or another Linux that has only SSH, give its login: root@203.0.113.7.")
     return questions.ask("BMC addresses", "--machines", answers.machines, locate)()
 
 
-def names_servers(text: str | None) -> bool:
+def names_ssh_logins(text: str | None) -> bool:
     """Whether an answer names SSH logins, such as root@HOST."""
     try:
-        return bool(text and not os.path.lexists(os.path.expanduser(text)) and read_destinations(text))
+        return bool(text and not os.path.lexists(os.path.expanduser(text)) and parse_destinations(text))
     except ValueError:  # it is meant so, and is reported when it is read
         return True
 
 
-def ask_firmware(rack: Rack, answers: Answers, questions: Questions, usual: str = "") -> str:
+def ask_firmware(rack: SetupMachines, answers: Answers, questions: Questions, default_firmware: str = "") -> str:
     def parse(text: str) -> str:
         if text.lower() not in ("uefi", "bios"):
             raise ValueError("expected uefi or bios")
         return text.lower()
 
     if any(machine.bmc for machine in rack.machines):
-        questions.used.add("--firmware")
+        questions.used_options.add("--firmware")
     if all(machine.bmc is None or machine.bmc.driver == "redfish" for machine in rack.machines):
         return answers.firmware or ""
     question = "Firmware of the machines, uefi or bios"
-    return questions.ask(question, "--firmware", answers.firmware, parse, usual or "uefi")
+    return questions.ask(question, "--firmware", answers.firmware, parse, default_firmware or "uefi")
 
 
-def save_passwords(references: References, files: Files) -> None:
-    files.claim(*references.files)
+def save_passwords(references: PasswordReferences, files: SetupFiles) -> None:
+    files.record_new_paths(*references.password_by_file)
     try:
-        references.save()
+        references.write_files()
     except FileExistsError as error:
-        raise Failure(USAGE, f"{error.filename} already contains a different password", "move it away") from None
+        raise Failure(EXIT_USAGE, f"{error.filename} already contains a different password", "move it away") from None
 
 
-def _without_bmcs(answers: Answers, questions: Questions, site: Inventory | None) -> Rack:
-    if site and answers.names is None and not questions.interactive:  # a script that is run again adds no machine
-        note("Machines without a BMC are added by their names, with --names.")
-        return Rack([])
-    names = questions.ask("Names", "--names", answers.names, read_names, free_names(1, site.nodes if site else ()))
-    return Rack([Machine(name, "") for name in names], without_console=tuple(names))
+def _ask_machines_without_bmcs(answers: Answers, questions: Questions, site: Inventory | None) -> SetupMachines:
+    if site and answers.names is None and not questions.is_interactive:  # a script that is run again adds no machine
+        print_note("Machines without a BMC are added by their names, with --names.")
+        return SetupMachines([])
+    names = questions.ask(
+        "Names", "--names", answers.names, parse_node_names, unused_node_names(1, site.nodes if site else ())
+    )
+    return SetupMachines([ListedMachine(name, "") for name in names], nodes_without_console=tuple(names))
 
 
-def _with_logins(rack: Rack, answers: Answers, questions: Questions, login: Login) -> Rack:
+def _complete_imported_machines(
+    rack: SetupMachines, answers: Answers, questions: Questions, login: SharedBmcLogin
+) -> SetupMachines:
     without_console = tuple(machine.name for machine in rack.machines if not machine.bmc)
-    machines = _with_login(rack.machines, answers, questions, login)
-    return replace(rack, machines=machines, without_console=without_console)
+    machines = _ask_missing_logins(rack.machines, answers, questions, login)
+    return replace(rack, machines=machines, nodes_without_console=without_console)
 
 
-def _with_bmcs(
-    located: Sequence[Found], answers: Answers, questions: Questions, site: Inventory | None, login: Login
-) -> Rack:
-    def unknown(found: Sequence[Found]) -> list[Found]:
+def _ask_machines_with_bmcs(
+    located: Sequence[DiscoveredBmc],
+    answers: Answers,
+    questions: Questions,
+    site: Inventory | None,
+    login: SharedBmcLogin,
+) -> SetupMachines:
+    def unknown(found: Sequence[DiscoveredBmc]) -> list[DiscoveredBmc]:
         return [each for each in found if not site or unknown_bmcs([machine_of(each, "")], site)]
 
     def parse(text: str) -> list[str]:
-        names = [name for name in read_names(text) if name.lower() not in taken]
+        names = [name for name in parse_node_names(text) if name.lower() not in taken]
         if len(names) == len(tried):  # each name stays with its BMC
-            return [name for name, each in zip(names, tried, strict=True) if not each.failed]
+            return [name for name, each in zip(names, tried, strict=True) if not each.has_failed]
         if len(names) != len(found):
             raise ValueError(f"found {len(names)} new names, expected {len(found)}: one for each machine")
         return names
 
     if not (located := unknown(located)):
-        return Rack([])
-    found, user, password = _log_in(located, answers, questions, login)
+        return SetupMachines([])
+    found, user, password = _log_in_to_bmcs(located, answers, questions, login)
     if not (tried := unknown(found)):  # only a login shows the systems of a BMC that has several
-        return Rack([])
-    show_bmcs(found := working(tried))
+        return SetupMachines([])
+    show_bmcs(found := keep_working_bmcs(tried))
     nodes = site.nodes if site else {}
     taken = {name.lower() for name in nodes}
-    names = questions.ask("Names", "--names", answers.names, parse, _usual_names(found, nodes))
+    names = questions.ask("Names", "--names", answers.names, parse, _default_node_names(found, nodes))
     named = dict(zip(names, found, strict=True))
-    machines = [_logged_in(replace(machine_of(each, user), name=name), user, password) for name, each in named.items()]
-    return Rack(
+    machines = [
+        _machine_with_login(replace(machine_of(each, user), name=name), user, password) for name, each in named.items()
+    ]
+    return SetupMachines(
         [without_shared_macs(machine, site) if site else machine for machine in machines],
-        complete=len(found) == len(tried),
+        is_complete=len(found) == len(tried),
         own={name: {"console": "none"} for name, each in named.items() if each.never_has_console},
         # Redfish has no console of its own.
-        without_console=tuple(name for name, each in named.items() if each.never_has_console or not each.ipmi),
+        nodes_without_console=tuple(
+            name for name, each in named.items() if each.never_has_console or not each.has_ipmi
+        ),
     )
 
 
-def _places(words: Sequence[str], answers: Answers, otherwise: str = "") -> tuple[Place, ...]:
+def _parse_search_targets(
+    words: Sequence[str], answers: Answers, error_suffix: str = ""
+) -> tuple[BmcSearchTarget, ...]:
     try:
-        outside = first_public(places := read_places(words))
-    except NetworkError as error:
-        raise ValueError(f"{error}{otherwise}") from None
-    if not places:
-        raise ValueError(f"expected addresses, a file, or {NONE}")
-    if outside and not answers.public:
-        raise ValueError(f"{outside} is a public address; add --public if the network is yours")
-    return places
+        public_address = first_public_host(targets := parse_search_targets(words))
+    except SearchTargetError as error:
+        raise ValueError(f"{error}{error_suffix}") from None
+    if not targets:
+        raise ValueError(f"expected addresses, a file, or {NONE_ANSWER}")
+    if public_address and not answers.public:
+        raise ValueError(f"{public_address} is a public address; add --public if the network is yours")
+    return targets
 
 
-def _listed_places(path: str, answers: Answers) -> tuple[Place, ...]:
-    """Return the places of a plain file with one address, range or URL a line, and () for any other file."""
+def _read_search_targets_file(path: str, answers: Answers) -> tuple[BmcSearchTarget, ...]:
+    """Return the targets of a plain file with one address, range or URL a line, and () for any other file."""
     try:
         text = read_source(Path(path)).text
-    except UnreadableError:
+    except UnreadableListError:
         return ()
-    cells = enumerate((line.split("#")[0].strip().strip(_AROUND) for line in text.splitlines()), 1)
-    lines = {number: _without_prefix(word) for number, word in cells if word}
-    titles = list(itertools.takewhile(lambda number: _is_title(lines[number]), lines))
+    cells = enumerate((line.split("#")[0].strip().strip(_CELL_PADDING_CHARS) for line in text.splitlines()), 1)
+    lines = {number: _without_prefix_length(word) for number, word in cells if word}
+    titles = list(itertools.takewhile(lambda number: _is_header_line(lines[number]), lines))
     lines = dict(itertools.islice(lines.items(), len(titles), None))
-    only_names = titles and not any(map(_DOTTED.search, lines.values()))  # perhaps a table of machines
-    if not lines or only_names or not all(map(_ADDRESS.fullmatch, lines.values())):
+    only_names = titles and not any(map(_ADDRESS_PUNCTUATION_RE.search, lines.values()))  # perhaps a table of machines
+    if not lines or only_names or not all(map(_ADDRESS_LINE_RE.fullmatch, lines.values())):
         return ()
     for number in titles:  # without its text, which may be a login
-        note(clean(f"{path}:{number}: this line is treated as a header"))
-    for number, word in itertools.islice(lines.items(), MOST):
+        print_note(sanitise(f"{path}:{number}: this line is treated as a header"))
+    for number, word in itertools.islice(lines.items(), MAX_SEARCH_ADDRESSES):
         try:
-            read_places((word,))
-        except NetworkError as error:
+            parse_search_targets((word,))
+        except SearchTargetError as error:
             raise ValueError(f"{path}:{number}: {error}") from None
-    return _places(list(lines.values()), answers)
+    return _parse_search_targets(list(lines.values()), answers)
 
 
-def _is_title(line: str) -> bool:
-    return not _DOTTED.search(line) and (is_title(line.replace("BMCs", "BMC")) or not _ADDRESS.fullmatch(line))
+def _is_header_line(line: str) -> bool:
+    return not _ADDRESS_PUNCTUATION_RE.search(line) and (
+        is_title(line.replace("BMCs", "BMC")) or not _ADDRESS_LINE_RE.fullmatch(line)
+    )
 
 
-def _without_prefix(word: str) -> str:
+def _without_prefix_length(word: str) -> str:
     """Return the host of `10.0.10.51/24`, which is how address registers write one. Other words stay as they are."""
     with contextlib.suppress(ValueError):
         if (host := ip_interface(word)).ip != host.network.network_address:
@@ -211,76 +244,93 @@ def _without_prefix(word: str) -> str:
     return word
 
 
-def _all_known(places: Sequence[Place], site: Inventory, answers: Answers) -> bool:
-    """A BMC with several systems does not count, since it may have got another one."""
+def _are_all_bmcs_in_inventory(targets: Sequence[BmcSearchTarget], site: Inventory, answers: Answers) -> bool:
+    """Whether the inventory has all these BMCs already.
+
+    A BMC with several systems does not count, since it may have got another one.
+    """
     known = {
-        (canonical_host(bmc.address), bmc.port or PORTS.get(bmc.driver)) for bmc in site.bmcs.values() if not bmc.system
+        (canonical_host(bmc.address), bmc.port or DEFAULT_PORT_BY_PROTOCOL.get(bmc.driver))
+        for bmc in site.bmcs.values()
+        if not bmc.system
     }
-    usual = (answers.ipmi_port or PORTS["ipmi"], answers.redfish_port or PORTS["redfish"])
-    return all(any((canonical_host(each.host), each.port or port) in known for port in usual) for each in places)
+    default_ports = (
+        answers.ipmi_port or DEFAULT_PORT_BY_PROTOCOL["ipmi"],
+        answers.redfish_port or DEFAULT_PORT_BY_PROTOCOL["redfish"],
+    )
+    return all(
+        any((canonical_host(each.host), each.port or port) in known for port in default_ports) for each in targets
+    )
 
 
-def _search(places: Sequence[Place], text: str, answers: Answers) -> tuple[Found, ...]:
-    ports = PORTS | {"ipmi": answers.ipmi_port or PORTS["ipmi"], "redfish": answers.redfish_port or PORTS["redfish"]}
-    if not (found := run_traced(find_bmcs(places, ports))):
+def _search_for_bmcs(targets: Sequence[BmcSearchTarget], text: str, answers: Answers) -> tuple[DiscoveredBmc, ...]:
+    ports = DEFAULT_PORT_BY_PROTOCOL | {
+        "ipmi": answers.ipmi_port or DEFAULT_PORT_BY_PROTOCOL["ipmi"],
+        "redfish": answers.redfish_port or DEFAULT_PORT_BY_PROTOCOL["redfish"],
+    }
+    if not (found := run_traced(find_bmcs(targets, ports))):
         where = (
             f"UDP port {ports['ipmi']} (IPMI) or TCP {ports['redfish']} (Redfish). Write any other port as HOST:PORT"
         )
-        if all(place.port for place in places):
+        if all(place.port for place in targets):
             where = "that port, and an https:// address must have TLS"
-        advice = f". To learn why, {hint}" if (hint := advise_verbose()) else ""
+        advice = f". To learn why, {hint}" if (hint := with_verbose_hint()) else ""
         raise ValueError(f"no BMC answers at {text}: this host must reach {where}{advice}")
-    note(f"found {len(found)} {'BMC' if len(found) == 1 else 'BMCs'}")
+    print_note(f"found {len(found)} {'BMC' if len(found) == 1 else 'BMCs'}")
     answered = {(each.address, port) for each in found for port in (None, each.port)}
-    if silent := [str(place) for place in places if place.named and (place.host, place.port) not in answered]:
-        note(clean(f"warning: these did not respond, and are skipped: {', '.join(silent)}"))
+    if unresponsive := [
+        str(place) for place in targets if place.is_named_by_user and (place.host, place.port) not in answered
+    ]:
+        print_note(sanitise(f"warning: these did not respond, and are skipped: {', '.join(unresponsive)}"))
     return found
 
 
-def _import(place: str) -> Rack:
-    notes = Notes()
+def _import_machines(path: str) -> SetupMachines:
+    notes = ImportNotes()
     try:
-        found = machines_of_files((place,), notes, lambda text: note(clean(text)))
-    except UnreadableError as error:
+        found = read_machines_of_files((path,), notes, lambda text: print_note(sanitise(text)))
+    except UnreadableListError as error:
         raise ValueError(str(error)) from None
-    machines = join(found, notes)
-    for text in (*notes.taken, *notes.open):
-        note(clean(text))
+    machines = join_entries(found, notes)
+    for text in (*notes.remarks, *notes.open_questions):
+        print_note(sanitise(text))
     if not machines:
-        raise ValueError(f"found no machine in {place}; plasmatui import has options to choose columns and formats")
-    note(clean(f"found {fold(machine.name for machine in machines)}"))
-    return Rack(machines, domain_of(found), imported=True)
+        raise ValueError(f"found no machine in {path}; plasmatui import has options to choose columns and formats")
+    print_note(sanitise(f"found {fold(machine.name for machine in machines)}"))
+    return SetupMachines(machines, common_domain_of(found), is_imported=True)
 
 
-def _log_in(
-    found: Sequence[Found], answers: Answers, questions: Questions, login: Login
-) -> tuple[Sequence[Found], str, Secret]:
+def _log_in_to_bmcs(
+    found: Sequence[DiscoveredBmc], answers: Answers, questions: Questions, login: SharedBmcLogin
+) -> tuple[Sequence[DiscoveredBmc], str, Secret]:
     """Try the login once on each BMC. Wrong passwords lock accounts, so only a person can ask for another try."""
     while True:
-        user, password = _user(answers, questions, login), _password(answers, questions, login)
+        user, password = _ask_bmc_user(answers, questions, login), _ask_bmc_password(answers, questions, login)
         line = LiveLine()
         reasons: list[str] = []
         try:
             line.show("logging in")
-            described = run_traced(log_on(found, user, password, reasons.append))
+            described = run_traced(read_bmcs_with_login(found, user, password, reasons.append))
         finally:
             line.clear()
         for reason in reasons:
-            note(clean(reason))
-        if not (refused := [each.label for each in described if each.refused]):
+            print_note(sanitise(reason))
+        if not (refused := [each.label for each in described if each.was_login_refused]):
             return described, user, password
-        message = clean(f"login as {user} was refused by {', '.join(refused)}")
-        if not questions.interactive:
-            if not all(each.failed for each in described):
+        message = sanitise(f"login as {user} was refused by {', '.join(refused)}")
+        if not questions.is_interactive:
+            if not all(each.has_failed for each in described):
                 return described, user, password
-            raise Failure(FAILED, f"{message}; nothing was written", advise_verbose("correct --user and --password"))
-        note(f"{message}. If each BMC has its own password, start again with a list that has them.")
+            raise Failure(
+                EXIT_FAILED, f"{message}; nothing was written", with_verbose_hint("correct --user and --password")
+            )
+        print_note(f"{message}. If each BMC has its own password, start again with a list that has them.")
         if not questions.confirm("Try another login?", default=True):
             return described, user, password
         answers = replace(answers, user=None, password="")
 
 
-def _user(answers: Answers, questions: Questions, login: Login) -> str:
+def _ask_bmc_user(answers: Answers, questions: Questions, login: SharedBmcLogin) -> str:
     def parse(text: str) -> str:
         if not text or not text.isprintable():
             raise ValueError("expected a user name")
@@ -289,41 +339,47 @@ def _user(answers: Answers, questions: Questions, login: Login) -> str:
     return questions.ask("BMC user", "--user", answers.user, parse, login.username or "admin")
 
 
-def _password(answers: Answers, questions: Questions, login: Login) -> Secret:
-    questions.used.add("--password")
-    if answers.password == NONE:
+def _ask_bmc_password(answers: Answers, questions: Questions, login: SharedBmcLogin) -> Secret:
+    questions.used_options.add("--password")
+    if answers.password == NONE_ANSWER:
         return Secret(literal="")
     try:
-        source = Secret(env=PASSWORD) if answers.password is None and PASSWORD in os.environ else None
+        source = (
+            Secret(env=BMC_PASSWORD_VARIABLE)
+            if answers.password is None and BMC_PASSWORD_VARIABLE in os.environ
+            else None
+        )
         source = source or reference(answers.password or "")
         if source.given:
             return Secret(literal=source.reveal())
         if answers.password is None and login.password is not None and answers.user in (None, login.username):
             return Secret(literal=login.password)
-        return Secret(literal=questions.secret("BMC password", "--password", may_be_empty=True))
+        return Secret(literal=questions.ask_secret("BMC password", "--password", may_be_empty=True))
     except (ValueError, SecretError) as error:
-        raise Failure(USAGE, f"--password: {error}") from None
+        raise Failure(EXIT_USAGE, f"--password: {error}") from None
 
 
-def _with_login(machines: Sequence[Machine], answers: Answers, questions: Questions, login: Login) -> list[Machine]:
-    """Ask for what a list does not say."""
+def _ask_missing_logins(
+    machines: Sequence[ListedMachine], answers: Answers, questions: Questions, login: SharedBmcLogin
+) -> list[ListedMachine]:
+    """Ask for the BMC user and password where an imported list lacks them."""
     bmcs = [machine.bmc for machine in machines if machine.bmc and machine.bmc.address]
-    user = "" if all(bmc.username for bmc in bmcs) else _user(answers, questions, login)
-    password = Secret() if all(bmc.password.given for bmc in bmcs) else _password(answers, questions, login)
-    return [_logged_in(machine, user, password) for machine in machines]
+    user = "" if all(bmc.username for bmc in bmcs) else _ask_bmc_user(answers, questions, login)
+    password = Secret() if all(bmc.password.given for bmc in bmcs) else _ask_bmc_password(answers, questions, login)
+    return [_machine_with_login(machine, user, password) for machine in machines]
 
 
-def _logged_in(machine: Machine, user: str, password: Secret) -> Machine:
+def _machine_with_login(machine: ListedMachine, user: str, password: Secret) -> ListedMachine:
     if (bmc := machine.bmc) is None:
         return machine
-    own = bmc.password if bmc.password.given else password
-    return replace(machine, bmc=replace(bmc, username=bmc.username or user, password=own))
+    own_password = bmc.password if bmc.password.given else password
+    return replace(machine, bmc=replace(bmc, username=bmc.username or user, password=own_password))
 
 
-def _usual_names(found: Sequence[Found], taken: Collection[str]) -> str:
+def _default_node_names(found: Sequence[DiscoveredBmc], taken: Collection[str]) -> str:
     """Return the host names that the BMCs report, if each has its own."""
-    hosts = [host_name(each) for each in found]
+    hosts = [reported_host_name(each) for each in found]
     new = set(hosts) - {"localhost", *map(str.lower, taken)}
     if len(new) == len(hosts) and all(values.NAME.fullmatch(host) for host in hosts):
         return ",".join(hosts)
-    return free_names(len(found), taken)
+    return unused_node_names(len(found), taken)

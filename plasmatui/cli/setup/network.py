@@ -1,27 +1,29 @@
-"""The question of `plasmatui setup` on a host whose network is not the one that the flake has recorded."""
+"""Ask in `plasmatui setup` what to do if this host's network differs from the one in the flake."""
 
 from __future__ import annotations
 
-from plasmatui.cli.failure import FAILED, Failure
-from plasmatui.cli.output import note
+from plasmatui.cli.failure import EXIT_FAILED, Failure
+from plasmatui.cli.output import print_note
 from plasmatui.cli.setup.questions import Questions
-from plasmatui.flake.boot_network import differences, record_present_network
-from plasmatui.flake.generated import is_generated, place_of
+from plasmatui.flake.boot_network import describe_network_differences, record_current_network
+from plasmatui.flake.generated import generated_flake_directory, uses_generated_flake
 from plasmatui.inventory.inventory import Inventory
 
 
-def offer_network(inventory: Inventory, questions: Questions) -> None:
+def offer_network_update(inventory: Inventory, questions: Questions) -> None:
     """Show the difference, and let a person give the nodes this host's network. `--yes` changes no node."""
-    flake = place_of(inventory)
-    if not is_generated(inventory) or not (lines := differences(inventory, flake)):
+    flake = generated_flake_directory(inventory)
+    if not uses_generated_flake(inventory) or not (lines := describe_network_differences(inventory, flake)):
         return
-    note("\n  ".join(("This host's network differs from the one that the nodes are configured for:", *lines)))
-    if questions.interactive and questions.confirm(
+    print_note("\n  ".join(("This host's network differs from the one that the nodes are configured for:", *lines)))
+    if questions.is_interactive and questions.confirm(
         "Give the nodes this host's values at their next update?", default=False
     ):
         try:
-            record_present_network(inventory, flake)
+            record_current_network(inventory, flake)
         except OSError as error:
-            raise Failure(FAILED, f"the network was not recorded: {error}") from None
+            raise Failure(EXIT_FAILED, f"the network was not recorded: {error}") from None
     else:
-        note("The nodes keep their values. The inventory's networks.provisioning, pxe.server and pxe.proxy set others.")
+        print_note(
+            "The nodes keep their values. The inventory's networks.provisioning, pxe.server and pxe.proxy set others."
+        )

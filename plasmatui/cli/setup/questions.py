@@ -9,16 +9,16 @@ from typing import TypeVar
 
 import click
 
-from plasmatui.cli.failure import USAGE, Failure
-from plasmatui.cli.output import note
+from plasmatui.cli.failure import EXIT_USAGE, Failure
+from plasmatui.cli.output import print_note
 from plasmatui.text import clean_text
 
 T = TypeVar("T")
 
-NONE = "none"
+NONE_ANSWER = "none"
 """The answer for no BMCs, no password, or no installer."""
 
-_PURPOSES = {
+_PURPOSE_BY_OPTIONS = {
     ("--user", "--password"): "new BMCs that have no login yet; the others have theirs in the inventory",
     ("--firmware",): "new machines with a BMC; for the others, set `firmware` in the inventory",
     ("--names",): "new machines that have no name yet",
@@ -57,38 +57,38 @@ class Questions:
     """Asks on a terminal. Without one, or with `yes`, it takes the default or names the option that is missing."""
 
     def __init__(self, *, yes: bool = False) -> None:
-        self._yes = yes
-        self.interactive = not yes and sys.stdin.isatty() and sys.stderr.isatty()
-        self.used: set[str] = set()
+        self._assumes_yes = yes
+        self.is_interactive = not yes and sys.stdin.isatty() and sys.stderr.isatty()
+        self.used_options: set[str] = set()
         """The options whose answers were needed."""
 
     def ask(
         self, question: str, option: str, given: str | None, parse: Callable[[str], T], default: str | None = None
     ) -> T:
         """Return the parsed answer. `parse` raises ValueError for a wrong one, and a person is then asked again."""
-        self.used.add(option)
-        if given is not None or not self.interactive:
+        self.used_options.add(option)
+        if given is not None or not self.is_interactive:
             if (answer := default if given is None else given) is None:
-                raise Failure(USAGE, f"{option} is missing: {question}", "plasmatui help setup")
+                raise Failure(EXIT_USAGE, f"{option} is missing: {question}", "plasmatui help setup")
             try:
                 return parse(answer)
             except ValueError as error:
-                raise Failure(USAGE, f"{option}: {error}") from None
+                raise Failure(EXIT_USAGE, f"{option}: {error}") from None
         while True:
             try:
                 return parse(click.prompt(question, default=default, show_default=bool(default), err=True).strip())
             except ValueError as error:
-                note(clean_text(f"  {error}"))
+                print_note(clean_text(f"  {error}"))
 
-    def report_unused(self, answers: Answers) -> None:
-        for options, purpose in _PURPOSES.items():
+    def warn_about_unused_options(self, answers: Answers) -> None:
+        for options, purpose in _PURPOSE_BY_OPTIONS.items():
             given = [each for each in options if getattr(answers, each[2:].replace("-", "_"))]
-            if unused := [each for each in given if each not in self.used]:
-                note(f"warning: these options have no effect: {', '.join(unused)}. They are only for {purpose}.")
+            if unused := [each for each in given if each not in self.used_options]:
+                print_note(f"warning: these options have no effect: {', '.join(unused)}. They are only for {purpose}.")
 
-    def secret(self, question: str, option: str, *, may_be_empty: bool = False) -> str:
-        if not self.interactive:
-            raise Failure(USAGE, f"{option} is missing: {question}", "plasmatui help setup")
+    def ask_secret(self, question: str, option: str, *, may_be_empty: bool = False) -> str:
+        if not self.is_interactive:
+            raise Failure(EXIT_USAGE, f"{option} is missing: {question}", "plasmatui help setup")
         return str(click.prompt(question, "" if may_be_empty else None, hide_input=True, show_default=False, err=True))
 
     def pause(self) -> None:
@@ -96,8 +96,8 @@ class Questions:
         click.prompt("Press enter to open the TUI", default="", show_default=False, prompt_suffix=". ", err=True)
 
     def confirm(self, question: str, *, default: bool) -> bool:
-        if self._yes:
+        if self._assumes_yes:
             return True
-        if not self.interactive:
-            raise Failure(USAGE, f"{question} There is no terminal to ask on", "add --yes")
+        if not self.is_interactive:
+            raise Failure(EXIT_USAGE, f"{question} There is no terminal to ask on", "add --yes")
         return click.confirm(question, default=default, err=True)

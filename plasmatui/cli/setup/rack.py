@@ -7,41 +7,42 @@ import re
 from collections.abc import Collection, Mapping, Sequence
 from dataclasses import dataclass, field
 
-from plasmatui.importing.machine import Machine
+from plasmatui.importing.machine import ListedMachine
 from plasmatui.inventory import values
 from plasmatui.inventory.ranges import expand, fold
 from plasmatui.inventory.text.splice import Value
-from plasmatui.setup.ssh_servers import Server
+from plasmatui.setup.ssh_servers import SshSession
 
 
 @dataclass(frozen=True)
-class Rack:
+class SetupMachines:
     """The user's machines, each BMC with its login.
 
     Attributes:
-        imported: they come from a list or a flake.
-        own: further fields of the inventory, by node. libvirt: the URI of their hypervisor, or "".
-        without_console: nodes whose console cannot be read. card: this host's card in their network, if it is known.
+        is_imported: they come from a list or a flake.
+        own: further fields of the inventory, by node. libvirt_uri: the URI of their hypervisor, or "".
+        nodes_without_console: nodes whose console cannot be read. host_nic: this host's card in their network, if it is
+            known.
         has_dhcp: whether another server gives out addresses on that card; None if it is not known.
-        complete: no BMC was left out because it has not worked.
-        is_ssh_only: they are reached by SSH alone. to_authorize: the logins that are to accept the site's key.
+        is_complete: no BMC was left out because it has not worked.
+        is_ssh_only: they are reached by SSH alone. servers_to_authorize: the logins that are to accept the site's key.
     """
 
-    machines: Sequence[Machine]
+    machines: Sequence[ListedMachine]
     domain: str = ""
-    imported: bool = False
+    is_imported: bool = False
     own: Mapping[str, Mapping[str, Value]] = field(default_factory=dict)
-    libvirt: str = ""
-    without_console: tuple[str, ...] = ()
-    card: str = ""
+    libvirt_uri: str = ""
+    nodes_without_console: tuple[str, ...] = ()
+    host_nic: str = ""
     has_dhcp: bool | None = None
-    complete: bool = True
+    is_complete: bool = True
     is_ssh_only: bool = False
-    to_authorize: tuple[Server, ...] = ()
+    servers_to_authorize: tuple[SshSession, ...] = ()
 
 
-def free_names(count: int, taken: Collection[str] = ()) -> str:
-    """Return names for new machines that go on counting after the last node of the site, or else from node01."""
+def unused_node_names(count: int, taken: Collection[str] = ()) -> str:
+    """Return names for new machines that continue after the last node of the site, or start at node01."""
     last = re.fullmatch(r"(.*?)([0-9]+)", next(reversed([*taken]), ""))
     stem, digits = last.groups() if last else ("node", "0" * max(2, len(str(count))))
     used = {name.lower() for name in taken}
@@ -49,7 +50,7 @@ def free_names(count: int, taken: Collection[str] = ()) -> str:
     return fold(itertools.islice((name for name in names if name.lower() not in used), count))
 
 
-def read_names(text: str, count: int = 0) -> list[str]:
+def parse_node_names(text: str, count: int = 0) -> list[str]:
     """Return the names of a list of patterns. `count` 0: any number will do."""
     names = [name for pattern in re.findall(r"(?:\[[^]]*\]|[^,\s])+", text) for name in expand(pattern)]
     count = count or len(names) or 1

@@ -7,23 +7,23 @@ from typing import Any
 import click
 from click.core import ParameterSource
 
-from plasmatui.cli.completion import complete_set
+from plasmatui.cli.completion import complete_node_set
 from plasmatui.cli.engine_link import refresh_running_engine, require_writable, run_async
-from plasmatui.cli.failure import DONE, SOME_FAILED
-from plasmatui.cli.group import Group
-from plasmatui.cli.images.images import SOURCE_VARIABLE
-from plasmatui.cli.output import note
-from plasmatui.cli.sets import ALL
+from plasmatui.cli.failure import EXIT_OK, EXIT_SOME_FAILED
+from plasmatui.cli.group import SuggestingGroup
+from plasmatui.cli.images.images import INSTALLER_SOURCE_VARIABLE
+from plasmatui.cli.output import print_note
+from plasmatui.cli.sets import ALL_NODES
 from plasmatui.cli.settings import Settings
 from plasmatui.cli.setup.questions import Answers, Questions
 
-_PORT = click.IntRange(1, 65535)
-_yes = click.option(
+_PORT_TYPE = click.IntRange(1, 65535)
+_yes_option = click.option(
     "-y", "--yes", is_flag=True, help="Use the default answers without asking, and run the steps that need root."
 )
 
 
-@click.group(cls=Group, invoke_without_command=True, subcommand_metavar="[COMMAND] [ARGS]...")
+@click.group(cls=SuggestingGroup, invoke_without_command=True, subcommand_metavar="[COMMAND] [ARGS]...")
 @click.option(
     "--machines",
     metavar="WHERE",
@@ -51,12 +51,12 @@ _yes = click.option(
 @click.option(
     "--installer",
     metavar="SOURCE",
-    envvar=SOURCE_VARIABLE,
+    envvar=INSTALLER_SOURCE_VARIABLE,
     help="URL or directory to fetch the installer from, or none.",
 )
 @click.option("--public", is_flag=True, help="Allow public BMC addresses. Use this only for a network that you own.")
-@click.option("--ipmi-port", type=_PORT, metavar="PORT", help="The IPMI port of the BMCs. Default: 623.")
-@click.option("--redfish-port", type=_PORT, metavar="PORT", help="The Redfish port of the BMCs. Default: 443.")
+@click.option("--ipmi-port", type=_PORT_TYPE, metavar="PORT", help="The IPMI port of the BMCs. Default: 623.")
+@click.option("--redfish-port", type=_PORT_TYPE, metavar="PORT", help="The Redfish port of the BMCs. Default: 443.")
 @click.option(
     "--trust-installers/--no-trust-installers",
     default=None,
@@ -70,7 +70,7 @@ _yes = click.option(
 )
 @click.option("--no-services", is_flag=True, help="Install no systemd units: you run `plasmatui serve` yourself.")
 @click.option("--no-screen", is_flag=True, help="Do not open the TUI at the end.")
-@_yes
+@_yes_option
 @click.pass_context
 def setup(context: click.Context, /, no_screen: bool, yes: bool, **given: Any) -> int:
     """Prepare this host to boot your machines, and open the TUI.
@@ -93,27 +93,27 @@ def setup(context: click.Context, /, no_screen: bool, yes: bool, **given: Any) -
                 option.name in (*given, "yes")
                 and context.get_parameter_source(option.name or "") is ParameterSource.COMMANDLINE
             ):
-                note(f"warning: {option.opts[-1]} has no effect before `{context.invoked_subcommand}`.")
-        return DONE
-    from plasmatui.cli.setup.steps import set_up
+                print_note(f"warning: {option.opts[-1]} has no effect before `{context.invoked_subcommand}`.")
+        return EXIT_OK
+    from plasmatui.cli.setup.steps import set_up_site
 
     questions = Questions(yes=yes)
-    settings, complete = set_up(settings, Answers(**given), questions)
-    if questions.interactive and not no_screen:
+    settings, complete = set_up_site(settings, Answers(**given), questions)
+    if questions.is_interactive and not no_screen:
         from plasmatui.cli.screen import open_screen
 
         questions.pause()
         return open_screen(settings)
-    return DONE if complete else SOME_FAILED
+    return EXIT_OK if complete else EXIT_SOME_FAILED
 
 
 @setup.command()
-@click.argument("node_set", metavar="[SET]", default=ALL, shell_complete=complete_set)
+@click.argument("node_set", metavar="[SET]", default=ALL_NODES, shell_complete=complete_node_set)
 @click.option("--use", metavar="FLAKE", help="Use this flake instead of generating one.")
 @click.option("--disk", "disks", metavar="DISK", multiple=True, help="The disk for the system. Give two for a mirror.")
 @click.option("--emergency-access", is_flag=True, help="Give an older flake a console password, and DHCP for new NICs.")
 @click.option("--new-console-password", is_flag=True, help="Replace root's console password with a new random one.")
-@_yes
+@_yes_option
 @click.pass_obj
 def flake(
     settings: Settings,
@@ -145,7 +145,7 @@ def flake(
 
 
 @setup.command()
-@_yes
+@_yes_option
 @click.pass_obj
 def undo(settings: Settings, yes: bool) -> int:
     """Remove what `setup` installed and wrote.

@@ -4,17 +4,17 @@ from __future__ import annotations
 
 import click
 
-from plasmatui.cli.completion import complete_set
-from plasmatui.cli.failure import code_of_results
-from plasmatui.cli.output import clean, coloured, json_error, note, print_json, result
-from plasmatui.cli.sets import ALL
+from plasmatui.cli.completion import complete_node_set
+from plasmatui.cli.failure import exit_code_of_results
+from plasmatui.cli.output import colour_lines, json_error, print_json, print_note, print_result, sanitise
+from plasmatui.cli.sets import ALL_NODES
 from plasmatui.cli.settings import Settings
-from plasmatui.cli.show.hardware import ask_nodes
+from plasmatui.cli.show.hardware import query_nodes
 from plasmatui.model.words import without_node
 
 
 @click.command()
-@click.argument("node_set", metavar="[SET]", default=ALL, required=False, shell_complete=complete_set)
+@click.argument("node_set", metavar="[SET]", default=ALL_NODES, required=False, shell_complete=complete_node_set)
 @click.option(
     "--all",
     "everything",
@@ -33,22 +33,26 @@ def bios(settings: Settings, node_set: str, everything: bool, as_json: bool) -> 
     from plasmatui.inventory.ranges import fold
     from plasmatui.report.bios import bios_lines
 
-    answers = ask_nodes(settings, "firmware", node_set)
+    answers = query_nodes(settings, "firmware", node_set)
     failed = {node: answer.problem for node, answer in answers.items() if answer.problem is not None}
-    read = {node: answer.bios for node, answer in answers.items() if answer.bios is not None}
+    bios_by_node = {node: answer.bios for node, answer in answers.items() if answer.bios is not None}
     if as_json:
         errors = {node: json_error(problem.id, problem.message) for node, problem in failed.items()}
         nodes = {
-            node: {"ok": node in read, "bios": msgspec.to_builtins(read.get(node)), "error": errors.get(node)}
+            node: {
+                "ok": node in bios_by_node,
+                "bios": msgspec.to_builtins(bios_by_node.get(node)),
+                "error": errors.get(node),
+            }
             for node in answers
         }
         print_json({"nodes": nodes})
-        return code_of_results(len(failed), len(answers))
-    if read:
-        result(coloured(bios_lines(read, everything=everything or len(answers) == 1)))
-    if without := [node for node, problem in failed.items() if problem.id == "unsupported"]:
-        note(f"{fold(without)}: unsupported: BIOS settings need a BMC with driver redfish or auto")
+        return exit_code_of_results(len(failed), len(answers))
+    if bios_by_node:
+        print_result(colour_lines(bios_lines(bios_by_node, everything=everything or len(answers) == 1)))
+    if unsupported := [node for node, problem in failed.items() if problem.id == "unsupported"]:
+        print_note(f"{fold(unsupported)}: unsupported: BIOS settings need a BMC with driver redfish or auto")
     for node, problem in failed.items():
-        if node not in without:
-            note(f"{node}: {clean(problem.id)}: {without_node(clean(problem.message), node)}")
-    return code_of_results(len(failed), len(answers))
+        if node not in unsupported:
+            print_note(f"{node}: {sanitise(problem.id)}: {without_node(sanitise(problem.message), node)}")
+    return exit_code_of_results(len(failed), len(answers))

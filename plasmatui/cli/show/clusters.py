@@ -8,7 +8,7 @@ import click
 import msgspec
 
 from plasmatui.cli.engine_link import run_async
-from plasmatui.cli.output import clean, note, print_json, result, table
+from plasmatui.cli.output import format_table, print_json, print_note, print_result, sanitise
 
 if TYPE_CHECKING:
     from plasmatui.client.engines import ClusterLine
@@ -25,18 +25,27 @@ def clusters(as_json: bool) -> int:
     """
     from plasmatui.client.engines import all_clusters
 
-    found = run_async(all_clusters())
+    cluster_lines = run_async(all_clusters())
     if as_json:
-        print_json({"clusters": [msgspec.to_builtins(each) for each in found]})
-    elif found:
-        rows = [(clean(each.name), clean(each.environment) or "-", str(each.nodes), str(each.running), _told(each),
-                 clean(each.inventory)) for each in found]  # fmt: skip
-        result(table(("CLUSTER", "ENVIRONMENT", "NODES", "RUNNING", "WRONG", "INVENTORY"), rows))
+        print_json({"clusters": [msgspec.to_builtins(each) for each in cluster_lines]})
+    elif cluster_lines:
+        rows = [
+            (
+                sanitise(each.name),
+                sanitise(each.environment) or "-",
+                str(each.nodes),
+                str(each.running),
+                _problems_cell(each),
+                sanitise(each.inventory),
+            )
+            for each in cluster_lines
+        ]
+        print_result(format_table(("CLUSTER", "ENVIRONMENT", "NODES", "RUNNING", "WRONG", "INVENTORY"), rows))
     else:
-        note("no engine is running for this user: plasmatui -i INVENTORY engine start")
-    return 3 if any(each.wrong or each.lost for each in found) else 0
+        print_note("no engine is running for this user: plasmatui -i INVENTORY engine start")
+    return 3 if any(each.wrong or each.lost for each in cluster_lines) else 0
 
 
-def _told(each: ClusterLine) -> str:
-    more = f"; {len(each.wrong) - 2} more" if len(each.wrong) > 2 else ""
-    return clean(each.lost or "; ".join(each.wrong[:2]) + more or "-")
+def _problems_cell(cluster: ClusterLine) -> str:
+    more = f"; {len(cluster.wrong) - 2} more" if len(cluster.wrong) > 2 else ""
+    return sanitise(cluster.lost or "; ".join(cluster.wrong[:2]) + more or "-")

@@ -11,14 +11,20 @@ from typing import TYPE_CHECKING, Any
 import click
 
 from plasmatui import units
-from plasmatui.cli.completion import complete_set
-from plasmatui.cli.engine_link import Watcher, engine, expect, run_async
-from plasmatui.cli.failure import DONE, FAILED, SOME_FAILED
-from plasmatui.cli.output import LiveLine, coloured, json_error, note, print_json, result, table
-from plasmatui.cli.sets import ALL, fold, pick, plain_names
+from plasmatui.cli.completion import complete_node_set
+from plasmatui.cli.engine_link import EngineStateWatcher, engine_connection, expect_reply, run_async
+from plasmatui.cli.failure import EXIT_FAILED, EXIT_OK, EXIT_SOME_FAILED
+from plasmatui.cli.output import LiveLine, colour_lines, format_table, json_error, print_json, print_note, print_result
+from plasmatui.cli.sets import ALL_NODES, expand_plain_names, fold, select_nodes
 from plasmatui.cli.settings import Settings
-from plasmatui.cli.show.next_steps import print_problems, with_next_steps
-from plasmatui.cli.show.systems import judgement_json, listed_findings, node_json, node_troubles, replication_json
+from plasmatui.cli.show.next_steps import print_problems, with_next_steps_json
+from plasmatui.cli.show.systems import (
+    judgement_json,
+    listed_findings,
+    node_problem_lines,
+    node_system_json,
+    replication_json,
+)
 from plasmatui.cli.show.workloads import cluster_lines, cordon_lines, workloads_json
 from plasmatui.model import wire
 from plasmatui.model.evidence import OF_SERVICES
@@ -48,24 +54,24 @@ from plasmatui.report.glyphs import PLAIN_GLYPHS
 if TYPE_CHECKING:
     from plasmatui.client import EngineClient
 
-LOOK_LIMIT = 30.0
+SERVICES_CHECK_TIMEOUT = 30.0
 """Time limit in seconds for checking all services. Dead nodes time out earlier."""
 
-SYSTEMS_LIMIT = 300.0
+SYSTEMS_CHECK_TIMEOUT = 300.0
 """Time limit in seconds for checking all systems over SSH, of which only a few run in parallel."""
 
-DECLARED_LIMIT = 600.0
+FLAKE_EVALUATION_TIMEOUT = 600.0
 """Time limit in seconds per node for evaluating what the flake declares."""
 
-NO_SYSTEM = "No system could be checked, because no node of the set is both on and installed."
-LOST = "it is off, and no operation switched it off"
-_VERDICT_WORDS = {Verdict.DOWN: "down", Verdict.NEEDS_PART: "needs-part"}
-_OUT = 4
+NO_SYSTEM_MESSAGE = "No system could be checked, because no node of the set is both on and installed."
+POWER_LOST_MESSAGE = "it is off, and no operation switched it off"
+_WORD_BY_VERDICT = {Verdict.DOWN: "down", Verdict.NEEDS_PART: "needs-part"}
+_OUT_OF_SERVICE_SORT_KEY = 4
 """States of machines that are out of service on purpose. They are no problem of the cluster."""
 
 
 @click.command()
-@click.argument("node_set", metavar="[SET]", default=ALL, shell_complete=complete_set)
+@click.argument("node_set", metavar="[SET]", default=ALL_NODES, shell_complete=complete_node_set)
 @click.option("--json", "as_json", is_flag=True, help="Machine-readable output.")
 @click.option("--watch", is_flag=True, help="Refresh on every change, until you press ctrl-c.")
 @click.option(
@@ -95,22 +101,24 @@ def health(
     """
     if as_json and watch:
         raise click.UsageError("--json and --watch cannot be used together")
-    return run_async(_health(settings, node_set, _Wanted(as_json, watch, systems or declared, declared, replication)))
+    return run_async(
+        _show_health(settings, node_set, _HealthOptions(as_json, watch, systems or declared, declared, replication))
+    )
 
 
 @dataclass(frozen=True)
-class _Wanted:
-    """The options."""
+class _HealthOptions:
+    """The options of `plasmatui health`."""
 
     as_json: bool
     watch: bool
-    systems: bool
-    declared: bool
-    replication: bool
+    checks_systems: bool
+    compares_with_flake: bool
+    tests_replication: bool
 
 
 @dataclass(frozen=True)
-class _Problem:
+class _MachineProblem:
     """Why a machine does not count as ok. `id`: of a finding, or "unknown"."""
 
     health: Health
@@ -118,7 +126,7 @@ class _Problem:
     text: str
 
 
-class _Seen(Watcher):
+class _HealthWatcher(EngineStateWatcher):
     """State of nodes, services and groups from the engine."""
 
     def __init__(self, client: EngineClient) -> None:
@@ -126,16 +134,16 @@ class _Seen(Watcher):
         self.services: dict[str, NodeServices] = {}
         self.systems: dict[str, NodeSystem] = {}
         self.replications: tuple[Replication, ...] = ()
-        self.written = 0.0
-        self.named: frozenset[str] = frozenset()
-        self.whole = False  # whether the machines count, and not only their services
-        self.timed_out = False
-        self.on_events = self._take
+        self.replication_tested_at = 0.0
+        self.explicitly_named_nodes: frozenset[str] = frozenset()
+        self.counts_machines = False  # whether the machines count, and not only their services
+        self.has_timed_out = False
+        self.on_events = self._on_changes
 
-    def findings(self, name: str) -> tuple[Finding, ...]:
+    def counted_findings(self, name: str) -> tuple[Finding, ...]:
         """Return the findings that count for a node's result."""
         state = self.states[name]
-        if not self.whole:
+        if not self.counts_machines:
             return ()
         # The node works, so these are only shown. A wrong clock counts where services depend on it, and report it.
         is_clock_counted = name in self.services and self.services[name].has_clock_skew
@@ -143,172 +151,182 @@ class _Seen(Watcher):
         findings = (each for each in judge(state).findings if each.id not in only_shown)
         return tuple(each for each in findings if each.id != state.console.finding or each.id == state.bmc.finding)
 
-    def problem(self, name: str) -> _Problem | None:
+    def machine_problem(self, name: str) -> _MachineProblem | None:
         """Return a machine's worst finding, or else why it could not be read for this command."""
-        findings = self.findings(name)
+        findings = self.counted_findings(name)
         if findings:
-            return _Problem(health_of(findings), findings[0].id, describe(findings[0], time.time()))
+            return _MachineProblem(health_of(findings), findings[0].id, describe(findings[0], time.time()))
         state = self.states[name]
-        if not self.whole or self.excuses(state):
+        if not self.counts_machines or self.is_node_excused(state):
             return None
         if state.power.value is Power.OFF:
-            return _Problem(Health.UNKNOWN, "unknown", "it is off")
+            return _MachineProblem(Health.UNKNOWN, "unknown", "it is off")
         system = self.systems.get(name)
         if system is None or state.runs_installer or not (system.problem or system.unreadable):
             return None
-        return _Problem(Health.UNKNOWN, "unknown", system.problem or "; ".join(system.unreadable))
+        return _MachineProblem(Health.UNKNOWN, "unknown", system.problem or "; ".join(system.unreadable))
 
-    def excuses(self, state: NodeState) -> bool:
+    def is_node_excused(self, state: NodeState) -> bool:
         """Whether a node counts as ok whatever its health. One that was asked for by name must not be off."""
-        return is_excused(state) and not (state.name in self.named and state.power.value is Power.OFF)
+        return is_excused(state) and not (state.name in self.explicitly_named_nodes and state.power.value is Power.OFF)
 
-    async def look(self, names: tuple[str, ...], wanted: _Wanted) -> None:
-        """Make the engine check these nodes, then return the state."""
+    async def run_checks(self, names: tuple[str, ...], options: _HealthOptions) -> None:
+        """Have the engine check these nodes, and store the results."""
         import asyncio
 
-        await self.begin()
+        await self.start()
         live = LiveLine()
         live.show(f"querying the services of {len(names)} nodes")
         with contextlib.suppress(TimeoutError):
-            async with asyncio.timeout(LOOK_LIMIT):
-                expect(await self.client.ask(wire.LookHealth(names)), wire.Done)
-        snapshot = expect(await self.client.ask(wire.Watch(summaries=True)), wire.Snapshot)
-        self.whole = wanted.systems or not any(each.services for each in snapshot.services)
-        if self.whole:
-            await self._look_at_systems(live, names, declared=wanted.declared)
-        if wanted.replication:
+            async with asyncio.timeout(SERVICES_CHECK_TIMEOUT):
+                expect_reply(await self.client.ask(wire.LookHealth(names)), wire.Done)
+        snapshot = expect_reply(await self.client.ask(wire.Watch(summaries=True)), wire.Snapshot)
+        self.counts_machines = options.checks_systems or not any(each.services for each in snapshot.services)
+        if self.counts_machines:
+            await self._check_systems(live, names, declared=options.compares_with_flake)
+        if options.tests_replication:
             live.show("writing to the raft groups")
-            self.replications = expect(await self.client.ask(wire.CheckReplication()), wire.Replications).groups
-            self.written = time.time()
+            self.replications = expect_reply(await self.client.ask(wire.CheckReplication()), wire.Replications).groups
+            self.replication_tested_at = time.time()
         live.clear()
-        snapshot = expect(await self.client.ask(wire.Watch(summaries=True)), wire.Snapshot)
+        snapshot = expect_reply(await self.client.ask(wire.Watch(summaries=True)), wire.Snapshot)
         self.states.update((state.name, state) for state in snapshot.states)
         self.services = {each.node: each for each in snapshot.services}
         self.groups = snapshot.groups
         self.systems = {each.node: each for each in snapshot.systems}
 
-    async def _look_at_systems(self, live: LiveLine, names: tuple[str, ...], *, declared: bool) -> None:
+    async def _check_systems(self, live: LiveLine, names: tuple[str, ...], *, declared: bool) -> None:
         """Check the systems of these nodes. `declared`: also evaluate what the flake declares for them."""
         import asyncio
 
         live.show("querying the nodes' systems over SSH" + (", and the flake" if declared else ""))
         try:
-            async with asyncio.timeout(SYSTEMS_LIMIT + (DECLARED_LIMIT * len(names) if declared else 0)):
-                expect(
+            async with asyncio.timeout(
+                SYSTEMS_CHECK_TIMEOUT + (FLAKE_EVALUATION_TIMEOUT * len(names) if declared else 0)
+            ):
+                expect_reply(
                     await self.client.ask(wire.LookSystems(names, declared=declared, running=not declared)), wire.Done
                 )
         except TimeoutError:
-            self.timed_out = True
-            note("Some nodes were not checked in time.")
+            self.has_timed_out = True
+            print_note("Some nodes were not checked in time.")
 
-    def _take(self, changes: wire.Changes) -> None:
+    def _on_changes(self, changes: wire.Changes) -> None:
         self.services.update((each.node, each) for each in changes.services)
 
 
-async def _health(settings: Settings, node_set: str, wanted: _Wanted) -> int:
-    async with engine(settings, read_only=not wanted.replication) as client:
-        names = pick(node_set, client.welcome.nodes)
-        seen = _Seen(client)
-        seen.named = frozenset(plain_names(node_set))
-        await seen.look(names, wanted)
-        if wanted.as_json:
-            situation = await seen.checked_situation()
-            print_json(with_next_steps(_json(seen, names, wanted), situation))
-            return _code(seen, names)
-        shown = _text(seen, names)
-        result(shown)
-        if seen.whole:
-            asked = [seen.systems[name] for name in names if name in seen.systems]
-            result(f"\n{coloured(report.system_status_lines(PLAIN_GLYPHS, asked)) or NO_SYSTEM}")
-        if wanted.replication and not seen.replications:
-            result("\nNo profile runs a raft group, so replication cannot be tested.")
-        listed = {each.id for name in names for each in listed_findings(seen.states[name], seen.findings(name))}
-        print_problems(await seen.checked_situation(), names, quoted=listed.union(OF_SERVICES))
-        has_fault = any(health_of(judge(seen.states[name]).findings) is Health.FAILED for name in names)
-        if has_fault and not seen.whole and _code(seen, names) == DONE:
-            note("The exit code covers only services and quorum. Add --systems to include the faults above.")
-        if wanted.watch:
-            await _watch(seen, names, shown)
-        return _code(seen, names)
+async def _show_health(settings: Settings, node_set: str, options: _HealthOptions) -> int:
+    async with engine_connection(settings, read_only=not options.tests_replication) as client:
+        names = select_nodes(node_set, client.welcome.nodes)
+        watcher = _HealthWatcher(client)
+        watcher.explicitly_named_nodes = frozenset(expand_plain_names(node_set))
+        await watcher.run_checks(names, options)
+        if options.as_json:
+            advisor = await watcher.checked_next_step_advisor()
+            print_json(with_next_steps_json(_health_json(watcher, names, options), advisor))
+            return _exit_code(watcher, names)
+        shown = _health_text(watcher, names)
+        print_result(shown)
+        if watcher.counts_machines:
+            systems = [watcher.systems[name] for name in names if name in watcher.systems]
+            print_result(f"\n{colour_lines(report.system_status_lines(PLAIN_GLYPHS, systems)) or NO_SYSTEM_MESSAGE}")
+        if options.tests_replication and not watcher.replications:
+            print_result("\nNo profile runs a raft group, so replication cannot be tested.")
+        listed = {
+            each.id for name in names for each in listed_findings(watcher.states[name], watcher.counted_findings(name))
+        }
+        print_problems(await watcher.checked_next_step_advisor(), names, quoted_findings=listed.union(OF_SERVICES))
+        has_fault = any(health_of(judge(watcher.states[name]).findings) is Health.FAILED for name in names)
+        if has_fault and not watcher.counts_machines and _exit_code(watcher, names) == EXIT_OK:
+            print_note("The exit code covers only services and quorum. Add --systems to include the faults above.")
+        if options.watch:
+            await _watch_health(watcher, names, shown)
+        return _exit_code(watcher, names)
 
 
-async def _watch(seen: _Seen, names: tuple[str, ...], shown: str) -> None:
-    note("watching; press ctrl-c to stop")
+async def _watch_health(watcher: _HealthWatcher, names: tuple[str, ...], shown: str) -> None:
+    print_note("watching; press ctrl-c to stop")
     while True:
-        await seen.wait()
-        text = _text(seen, names)
+        await watcher.wait_for_change()
+        text = _health_text(watcher, names)
         if text != shown:
             shown = text
-            result(f"\n{units.moment(time.time())}\n{text}")
+            print_result(f"\n{units.time_or_date(time.time())}\n{text}")
 
 
-def _of(seen: _Seen, names: Iterable[str]) -> list[NodeServices]:
+def _nodes_with_services(watcher: _HealthWatcher, names: Iterable[str]) -> list[NodeServices]:
     """Return the nodes of the set that run services."""
-    return [seen.services[name] for name in names if name in seen.services and seen.services[name].services]
+    return [watcher.services[name] for name in names if name in watcher.services and watcher.services[name].services]
 
 
-def _code(seen: _Seen, names: Sequence[str]) -> int:
+def _exit_code(watcher: _HealthWatcher, names: Sequence[str]) -> int:
     """Return the exit code. Nodes that were switched off, are drained or are being changed are no failure."""
-    nodes = [seen.states[each.node] for each in _of(seen, names)]
-    states = [Health.OK if seen.excuses(state) else state.health for state in nodes]
-    states += [group.health for group in seen.groups]
-    states += [Health.OK if each.ok else Health.FAILED for each in seen.replications]
-    if seen.whole:
-        states.append(Health.UNKNOWN if seen.timed_out else Health.OK)
-        states += [problem.health for problem in map(seen.problem, names) if problem is not None]
+    nodes = [watcher.states[each.node] for each in _nodes_with_services(watcher, names)]
+    states = [Health.OK if watcher.is_node_excused(state) else state.health for state in nodes]
+    states += [group.health for group in watcher.groups]
+    states += [Health.OK if each.ok else Health.FAILED for each in watcher.replications]
+    if watcher.counts_machines:
+        states.append(Health.UNKNOWN if watcher.has_timed_out else Health.OK)
+        states += [problem.health for problem in map(watcher.machine_problem, names) if problem is not None]
     if Health.FAILED in states:
-        return FAILED
-    return DONE if states and all(each is Health.OK for each in states) else SOME_FAILED
+        return EXIT_FAILED
+    return EXIT_OK if states and all(each is Health.OK for each in states) else EXIT_SOME_FAILED
 
 
 # --- for people ------------------------------------------------------------
 
 
-def _text(seen: _Seen, names: tuple[str, ...]) -> str:
-    nodes = [seen.services.get(name) or NodeServices(name) for name in names]
-    parts = [_matrix(seen, nodes)]
-    odd = [line for each in nodes for line in _troubles(each, seen.states[each.node], seen.findings(each.node))]
-    if odd:
-        parts.append(_folded(odd))
-    if clusters := cluster_lines(seen.states[each.node] for each in nodes):
+def _health_text(watcher: _HealthWatcher, names: tuple[str, ...]) -> str:
+    nodes = [watcher.services.get(name) or NodeServices(name) for name in names]
+    parts = [_service_table(watcher, nodes)]
+    problems = [
+        line
+        for each in nodes
+        for line in _problem_lines(each, watcher.states[each.node], watcher.counted_findings(each.node))
+    ]
+    if problems:
+        parts.append(_merge_equal_lines(problems))
+    if clusters := cluster_lines(watcher.states[each.node] for each in nodes):
         parts.append("\n".join(clusters))
-    if seen.groups:
-        found = {each.group: (seen.written, each) for each in seen.replications}
-        parts.append(coloured(report.raft_group_lines(PLAIN_GLYPHS, seen.groups, found)))
+    if watcher.groups:
+        replication_by_group = {each.group: (watcher.replication_tested_at, each) for each in watcher.replications}
+        parts.append(colour_lines(report.raft_group_lines(PLAIN_GLYPHS, watcher.groups, replication_by_group)))
     return "\n\n".join(parts)
 
 
-def _matrix(seen: _Seen, nodes: Sequence[NodeServices]) -> str:
+def _service_table(watcher: _HealthWatcher, nodes: Sequence[NodeServices]) -> str:
     """Return a table of nodes and services. Nodes with equal results share a row; problems come first."""
     services = list(dict.fromkeys(each.service for node in nodes for each in node.services))
-    alike: dict[tuple[str, ...], list[str]] = {}
-    urgency: dict[tuple[str, ...], int] = {}
+    nodes_by_cells: dict[tuple[str, ...], list[str]] = {}
+    sort_key_by_cells: dict[tuple[str, ...], int] = {}
     for node in nodes:
-        state = seen.states[node.node]
+        state = watcher.states[node.node]
         word, health = state_word(state), state.health
-        if word in (Health.OK, Health.UNKNOWN) and (problem := seen.problem(node.node)) is not None:
+        if word in (Health.OK, Health.UNKNOWN) and (problem := watcher.machine_problem(node.node)) is not None:
             word = health = problem.health
         if word == Health.OK and judge(state).verdict is Verdict.FAILED:
             word = health = Health.FAILED
         if word not in ON_PURPOSE:
-            word = _VERDICT_WORDS.get(judge(state).verdict, word)
-        cells = (word, *(_word(node.service(name), state) for name in services))
-        alike.setdefault(cells, []).append(node.node)
-        urgency[cells] = _OUT if cells[0] in ON_PURPOSE else report.SORT_KEY_BY_HEALTH[health]
-    rows = sorted(alike.items(), key=lambda row: urgency[row[0]])
+            word = _WORD_BY_VERDICT.get(judge(state).verdict, word)
+        cells = (word, *(_service_cell(node.service(name), state) for name in services))
+        nodes_by_cells.setdefault(cells, []).append(node.node)
+        sort_key_by_cells[cells] = (
+            _OUT_OF_SERVICE_SORT_KEY if cells[0] in ON_PURPOSE else report.SORT_KEY_BY_HEALTH[health]
+        )
+    rows = sorted(nodes_by_cells.items(), key=lambda row: sort_key_by_cells[row[0]])
     header = ("NODE", "HEALTH", *(name.upper() for name in services))
-    return table(header, [(fold(names), *cells) for cells, names in rows])
+    return format_table(header, [(fold(names), *cells) for cells, names in rows])
 
 
-def _word(service: ServiceState | None, state: NodeState) -> str:
+def _service_cell(service: ServiceState | None, state: NodeState) -> str:
     unverified = service is not None and service.verified is False
     return service_of(service, state) + (" !tls" if unverified else "")
 
 
-def _troubles(node: NodeServices, state: NodeState, counted: Sequence[Finding]) -> list[tuple[str, str]]:
+def _problem_lines(node: NodeServices, state: NodeState, counted: Sequence[Finding]) -> list[tuple[str, str]]:
     """Return the problems as (node, line)."""
     word, of_services = state_word(state), {"service-unhealthy", *(each.finding for each in node.services)}
-    lines = node_troubles(state, [each for each in counted if each.id not in of_services])
+    lines = node_problem_lines(state, [each for each in counted if each.id not in of_services])
     if word == "drained":
         lines.append((node.node, f"drained. `plasmatui undrain {node.node}` brings it back"))
     if word in ON_PURPOSE or word == "down":
@@ -323,7 +341,7 @@ def _troubles(node: NodeServices, state: NodeState, counted: Sequence[Finding]) 
     return lines
 
 
-def _folded(lines: Sequence[tuple[str, str]]) -> str:
+def _merge_equal_lines(lines: Sequence[tuple[str, str]]) -> str:
     """Merge lines that differ only in the node's name."""
     return "\n".join(f"{fold(group.nodes)}: {group.text}" for group in group_messages(lines))
 
@@ -331,31 +349,33 @@ def _folded(lines: Sequence[tuple[str, str]]) -> str:
 # --- for programs ------------------------------------------------------------
 
 
-def _json(seen: _Seen, names: tuple[str, ...], wanted: _Wanted) -> dict[str, Any]:
-    nodes = {name: _node_json(seen, name) for name in names}
-    found: dict[str, Any] = {"nodes": nodes, "groups": {group.name: _group_json(group) for group in seen.groups}}
-    return found | {"replication": replication_json(seen.replications)} if wanted.replication else found
+def _health_json(watcher: _HealthWatcher, names: tuple[str, ...], options: _HealthOptions) -> dict[str, Any]:
+    nodes = {name: _node_json(watcher, name) for name in names}
+    document: dict[str, Any] = {"nodes": nodes, "groups": {group.name: _group_json(group) for group in watcher.groups}}
+    return document | {"replication": replication_json(watcher.replications)} if options.tests_replication else document
 
 
-def _node_json(seen: _Seen, name: str) -> dict[str, Any]:
-    state, services, system = seen.states[name], seen.services.get(name), seen.systems.get(name)
-    known = services.services if services is not None else ()
-    odd = next((each for each in known if each.askable and each.status is not Health.OK), None)
-    ok = state.health is Health.OK or not known or seen.excuses(state)
+def _node_json(watcher: _HealthWatcher, name: str) -> dict[str, Any]:
+    state, services, system = watcher.states[name], watcher.services.get(name), watcher.systems.get(name)
+    service_states = services.services if services is not None else ()
+    unhealthy = next((each for each in service_states if each.askable and each.status is not Health.OK), None)
+    ok = state.health is Health.OK or not service_states or watcher.is_node_excused(state)
     error = None
     if not ok:
-        id_ = odd.finding if odd is not None and odd.finding else "service-unhealthy"
-        if state.health is Health.UNKNOWN and (odd is None or not odd.finding):
+        id_ = unhealthy.finding if unhealthy is not None and unhealthy.finding else "service-unhealthy"
+        if state.health is Health.UNKNOWN and (unhealthy is None or not unhealthy.finding):
             id_ = "unknown"
-        where = (
-            f"{odd.service}: {odd.message}" if odd is not None else "none of its services can be checked from this host"
+        message = (
+            f"{unhealthy.service}: {unhealthy.message}"
+            if unhealthy is not None
+            else "none of its services can be checked from this host"
         )
         if state_word(state) == "down":
-            id_, where = POWER_LOST, LOST
+            id_, message = POWER_LOST, POWER_LOST_MESSAGE
         elif state.power.value is Power.OFF:
-            where = "it is off"
-        error = json_error(id_, f"{state.name}: {where}")
-    elif (problem := seen.problem(name)) is not None:
+            message = "it is off"
+        error = json_error(id_, f"{state.name}: {message}")
+    elif (problem := watcher.machine_problem(name)) is not None:
         error = json_error(problem.id, f"{name}: {problem.text}")
     return {
         "ok": error is None,
@@ -364,7 +384,7 @@ def _node_json(seen: _Seen, name: str) -> dict[str, Any]:
         "power": state.power.value,
         "lifecycle": state.lifecycle,
         **judgement_json(state),
-        **node_json(services, system),
+        **node_system_json(services, system),
         "workloads": workloads_json(state),
         "services": {
             each.service: {
@@ -377,7 +397,7 @@ def _node_json(seen: _Seen, name: str) -> dict[str, Any]:
                 "askable": each.askable,
                 "certificate_ends": each.ends or None,
             }
-            for each in known
+            for each in service_states
         },
         "error": error,
     }

@@ -8,14 +8,14 @@ from typing import TYPE_CHECKING
 import click
 
 from plasmatui import units
-from plasmatui.cli.completion import complete_set
-from plasmatui.cli.engine_link import engine, expect, run_async
-from plasmatui.cli.failure import DONE
-from plasmatui.cli.output import clean, note, painted, print_json, verbatim
-from plasmatui.cli.sets import pick
+from plasmatui.cli.completion import complete_node_set
+from plasmatui.cli.engine_link import engine_connection, expect_reply, run_async
+from plasmatui.cli.failure import EXIT_OK
+from plasmatui.cli.output import colour_parts, print_json, print_note, print_verbatim, sanitise
+from plasmatui.cli.sets import select_nodes
 from plasmatui.cli.settings import Settings
-from plasmatui.cli.show.duplicate_log_lines import SharedLogs
-from plasmatui.cli.times import moment_of
+from plasmatui.cli.show.duplicate_log_lines import LogDeduplicator
+from plasmatui.cli.times import parse_time_option
 from plasmatui.client.errors import EngineUnreachableError
 from plasmatui.model import wire
 from plasmatui.model.boot import LogFilter, LogLine
@@ -26,21 +26,21 @@ if TYPE_CHECKING:
 
     from plasmatui.client import EngineClient
 
-KINDS = ("dhcp", "tftp", "http", "console")
+LOG_KINDS = ("dhcp", "tftp", "http", "console")
 
-PAGE = 1000
+LINES_PER_REQUEST = 1000
 """Lines per request."""
 
-TAIL = 200
+DEFAULT_LINE_COUNT = 200
 """Lines shown if neither a number nor a time is given."""
 
 
-def _complete(ctx: click.Context, param: click.Parameter, typed: str) -> list[str]:
-    return [*(kind for kind in KINDS if kind.startswith(typed)), *complete_set(ctx, param, typed)]
+def _complete_kind_or_set(ctx: click.Context, param: click.Parameter, typed: str) -> list[str]:
+    return [*(kind for kind in LOG_KINDS if kind.startswith(typed)), *complete_node_set(ctx, param, typed)]
 
 
 @click.command()
-@click.argument("words", metavar="[dhcp|tftp|http|console] [SET]", nargs=-1, shell_complete=_complete)
+@click.argument("words", metavar="[dhcp|tftp|http|console] [SET]", nargs=-1, shell_complete=_complete_kind_or_set)
 @click.option("-f", "--follow", is_flag=True, help="Keep printing new lines, until ctrl-c.")
 @click.option("--since", metavar="T", help="Only lines since T: a duration (90s, 10m, 2h), 14:30 or a date.")
 @click.option("--grep", metavar="PATTERN", default="", help="Only lines that match this regular expression.")
@@ -49,7 +49,7 @@ def _complete(ctx: click.Context, param: click.Parameter, typed: str) -> list[st
     "--lines",
     type=click.IntRange(0, 1_000_000),
     metavar="N",
-    help=f"Start with the last N lines ({TAIL} without --since).",
+    help=f"Start with the last N lines ({DEFAULT_LINE_COUNT} without --since).",
 )
 @click.option("--json", "as_json", is_flag=True, help="Machine-readable output.")
 @click.pass_obj
@@ -69,103 +69,114 @@ def logs(
     """
     if follow and as_json:
         raise click.UsageError("--json and --follow cannot be used together")
-    kinds, rest = (words[:1], words[1:]) if words and words[0] in KINDS else ((), words)
+    kinds, rest = (words[:1], words[1:]) if words and words[0] in LOG_KINDS else ((), words)
     if len(rest) > 1:
-        raise click.UsageError(f"expected at most a kind ({', '.join(KINDS)}) and a node set, found {' '.join(words)}")
-    begin = moment_of("--since", since) if since else 0.0
-    wanted = LogFilter(kinds=kinds, include=grep, since=begin)
-    limit = lines if lines is not None else 1_000_000 if since else TAIL
-    return run_async(_logs(settings, wanted, rest[0] if rest else None, limit, follow, as_json))
+        raise click.UsageError(
+            f"expected at most a kind ({', '.join(LOG_KINDS)}) and a node set, found {' '.join(words)}"
+        )
+    begin = parse_time_option("--since", since) if since else 0.0
+    log_filter = LogFilter(kinds=kinds, include=grep, since=begin)
+    limit = lines if lines is not None else 1_000_000 if since else DEFAULT_LINE_COUNT
+    return run_async(_print_logs(settings, log_filter, rest[0] if rest else None, limit, follow, as_json))
 
 
-async def _logs(
-    settings: Settings, wanted: LogFilter, node_set: str | None, limit: int, follow: bool, as_json: bool
+async def _print_logs(
+    settings: Settings, log_filter: LogFilter, node_set: str | None, limit: int, follow: bool, as_json: bool
 ) -> int:
     import asyncio
 
     import msgspec
 
-    async with engine(settings, read_only=True) as client:
+    async with engine_connection(settings, read_only=True) as client:
         if node_set is not None:
-            wanted = msgspec.structs.replace(wanted, nodes=pick(node_set, client.welcome.nodes))
-        coming: deque[wire.LogLines] = deque()
-        news = asyncio.Event()
+            log_filter = msgspec.structs.replace(log_filter, nodes=select_nodes(node_set, client.welcome.nodes))
+        pushed_batches: deque[wire.LogLines] = deque()
+        has_news = asyncio.Event()
         if follow:
 
-            def take(pushed: wire.LogLines) -> None:
-                coming.append(pushed)
-                news.set()
+            def on_logs(pushed: wire.LogLines) -> None:
+                pushed_batches.append(pushed)
+                has_news.set()
 
-            client.on_logs = take
-            client.on_lost = lambda _: news.set()
-            await client.ask(wire.FollowLogs(wanted))
-        shared, seen = SharedLogs(), set[int]()
-        past = await _past(client, wanted, limit, shared, seen)
-        if wanted.since and len(past) < limit:
-            past = shared.once(await _old(client, wanted, limit - len(past))) + past
-        elif wanted.include and not past:
-            note("Nothing found in the lines that the engine keeps. Search the files further back: --since 3h")
-        elif not past:
-            note("No lines yet. `logs:` in the inventory names the logs of DHCP, TFTP and HTTP servers")
+            client.on_logs = on_logs
+            client.on_lost = lambda _: has_news.set()
+            await client.ask(wire.FollowLogs(log_filter))
+        deduplicator, seen_seqs = LogDeduplicator(), set[int]()
+        lines = await _read_recent_lines(client, log_filter, limit, deduplicator, seen_seqs)
+        if log_filter.since and len(lines) < limit:
+            lines = (
+                deduplicator.drop_duplicates(await _read_older_lines(client, log_filter, limit - len(lines))) + lines
+            )
+        elif log_filter.include and not lines:
+            print_note("Nothing found in the lines that the engine keeps. Search the files further back: --since 3h")
+        elif not lines:
+            print_note("No lines yet. `logs:` in the inventory names the logs of DHCP, TFTP and HTTP servers")
         if as_json:
-            print_json({"lines": [msgspec.to_builtins(line) for line in past]})
-            return DONE
-        for line in past:
-            verbatim(_text(line))
+            print_json({"lines": [msgspec.to_builtins(line) for line in lines]})
+            return EXIT_OK
+        for line in lines:
+            print_verbatim(_format_log_line(line))
         if follow:
-            await _follow(client, coming, news, shared, seen)
-    return DONE
+            await _follow_logs(client, pushed_batches, has_news, deduplicator, seen_seqs)
+    return EXIT_OK
 
 
-async def _past(
-    client: EngineClient, wanted: LogFilter, limit: int, shared: SharedLogs, seen: set[int]
+async def _read_recent_lines(
+    client: EngineClient, log_filter: LogFilter, limit: int, deduplicator: LogDeduplicator, seen_seqs: set[int]
 ) -> list[LogLine]:
-    """Return the last matching lines, in the order of their times. Add the numbers of all that were read to `seen`."""
-    found: deque[LogLine] = deque()
+    """Return the last matching lines, in the order of their times.
+
+    Add the numbers of all that were read to `seen_seqs`.
+    """
+    lines: deque[LogLine] = deque()
     seq = 0
-    while len(found) < limit:
-        ask = wire.ListLogs(wanted, seq=seq, limit=min(PAGE, limit - len(found)))
-        page = expect(await client.ask(ask), wire.LogPage)
-        seen.update(line.seq for line in page.lines)
-        found.extendleft(reversed(shared.once(page.lines)))
+    while len(lines) < limit:
+        request = wire.ListLogs(log_filter, seq=seq, limit=min(LINES_PER_REQUEST, limit - len(lines)))
+        page = expect_reply(await client.ask(request), wire.LogPage)
+        seen_seqs.update(line.seq for line in page.lines)
+        lines.extendleft(reversed(deduplicator.drop_duplicates(page.lines)))
         if not page.more or not page.lines:
             break
         seq = page.lines[0].seq
-    return sorted(found, key=lambda line: line.wall)
+    return sorted(lines, key=lambda line: line.wall)
 
 
-async def _old(client: EngineClient, wanted: LogFilter, limit: int) -> list[LogLine]:
+async def _read_older_lines(client: EngineClient, log_filter: LogFilter, limit: int) -> list[LogLine]:
     """Return lines from the log files that are older than those kept by the engine."""
-    reply = expect(await client.ask(wire.ListOldLogs(wanted, limit=limit)), wire.OldLogs)
+    reply = expect_reply(await client.ask(wire.ListOldLogs(log_filter, limit=limit)), wire.OldLogs)
     for text in reply.notes:
-        note(clean(text))
+        print_note(sanitise(text))
     return list(reply.lines)
 
 
-async def _follow(
-    client: EngineClient, coming: deque[wire.LogLines], news: asyncio.Event, shared: SharedLogs, seen: set[int]
+async def _follow_logs(
+    client: EngineClient,
+    pushed_batches: deque[wire.LogLines],
+    has_news: asyncio.Event,
+    deduplicator: LogDeduplicator,
+    seen_seqs: set[int],
 ) -> None:
-    note("following; press ctrl-c to stop")
+    print_note("following; press ctrl-c to stop")
     while True:
-        await news.wait()
-        news.clear()
-        while coming:
-            pushed = coming.popleft()
+        await has_news.wait()
+        has_news.clear()
+        while pushed_batches:
+            pushed = pushed_batches.popleft()
             if pushed.skipped:
-                note(f"{pushed.skipped} lines were skipped, because this terminal is too slow")
-            for line in shared.once([line for line in pushed.lines if line.seq not in seen]):
-                verbatim(_text(line))
+                print_note(f"{pushed.skipped} lines were skipped, because this terminal is too slow")
+            for line in deduplicator.drop_duplicates([line for line in pushed.lines if line.seq not in seen_seqs]):
+                print_verbatim(_format_log_line(line))
         if client.lost is not None:
             raise EngineUnreachableError(f"the connection to the engine ended: {client.lost}")
 
 
-def _text(line: LogLine) -> str:
+def _format_log_line(line: LogLine) -> str:
     role = {"error": "role-error", "warning": "role-warning"}.get(line.severity)
-    text = clean(line.text)
-    return painted(
+    text = sanitise(line.text)
+    return colour_parts(
         (
-            (f"{units.clock(line.wall, millis=True)}  {line.kind:<7}  ", "role-muted"),
-            (f"{clean(line.node or '-'):<10}  ", ""),
+            (f"{units.time_of_day(line.wall, millis=True)}  {line.kind:<7}  ", "role-muted"),
+            (f"{sanitise(line.node or '-'):<10}  ", ""),
             *([(text, role)] if role else colour_log_fields(text)),
         )
     )

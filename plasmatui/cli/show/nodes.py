@@ -1,4 +1,4 @@
-"""`plasmatui nodes`: show the nodes as the table of the screen's first view does."""
+"""`plasmatui nodes`: print the table of nodes that the TUI shows first."""
 
 from __future__ import annotations
 
@@ -12,16 +12,22 @@ from typing import Any
 import click
 
 from plasmatui import units
-from plasmatui.cli.completion import complete_set
-from plasmatui.cli.engine_link import FIRST_ANSWER_LIMIT, Watcher, engine, expect, run_async
-from plasmatui.cli.failure import DONE
-from plasmatui.cli.output import LiveLine, clean, note, print_json, result, table
-from plasmatui.cli.sets import ALL, pick
+from plasmatui.cli.completion import complete_node_set
+from plasmatui.cli.engine_link import (
+    FIRST_BMC_ANSWER_TIMEOUT,
+    EngineStateWatcher,
+    engine_connection,
+    expect_reply,
+    run_async,
+)
+from plasmatui.cli.failure import EXIT_OK
+from plasmatui.cli.output import LiveLine, format_table, print_json, print_note, print_result, sanitise
+from plasmatui.cli.sets import ALL_NODES, select_nodes
 from plasmatui.cli.settings import Settings
-from plasmatui.cli.show.next_steps import print_problems, remedy_with_step, with_next_steps
+from plasmatui.cli.show.next_steps import print_problems, remedy_with_step, with_next_steps_json
 from plasmatui.cli.show.systems import judgement_json
-from plasmatui.cli.show.workloads import workload_words, workloads_json
-from plasmatui.cli.times import at_option, note_of, past_of
+from plasmatui.cli.show.workloads import workloads_cell, workloads_json
+from plasmatui.cli.times import at_option, parse_at_option, report_shown_time
 from plasmatui.model import wire
 from plasmatui.model.event import EventLine
 from plasmatui.model.health import GroupState
@@ -33,15 +39,15 @@ from plasmatui.report.next_steps import NextStepAdvisor
 from plasmatui.report.node import NODE_TABLE_HEADER, node_table_row
 from plasmatui.report.switch_ports import ports_json
 
-_DISPENSABLE = ("WORKLOADS", "GEN", "ROLE", "WORK", "TIME", "SYSTEM", "FINDINGS", "DETAIL")
+_COLUMNS_DROPPED_FIRST = ("WORKLOADS", "GEN", "ROLE", "WORK", "TIME", "SYSTEM", "FINDINGS", "DETAIL")
 """Columns that a narrow terminal loses, in this order."""
-_LAST_COLUMN = 16
+_MIN_LAST_COLUMN_WIDTH = 16
 """Fewest characters to which the last column is cut."""
-_NOT_ASKED_YET = (BmcStatus.UNKNOWN, BmcStatus.CONNECTING)
+_PENDING_BMC_STATUSES = (BmcStatus.UNKNOWN, BmcStatus.CONNECTING)
 
 
 @click.command()
-@click.argument("node_set", metavar="[SET]", default=ALL, shell_complete=complete_set)
+@click.argument("node_set", metavar="[SET]", default=ALL_NODES, shell_complete=complete_node_set)
 @click.option("--json", "as_json", is_flag=True, help="Machine-readable output.")
 @click.option("--watch", is_flag=True, help="Keep running, and print one line for each event, until ctrl-c.")
 @at_option
@@ -56,47 +62,47 @@ def nodes(settings: Settings, node_set: str, as_json: bool, watch: bool, at: str
     if at is not None:
         if watch:
             raise click.UsageError("--at and --watch cannot be used together")
-        return run_async(_nodes_at(settings, node_set, as_json, past_of(at)))
-    return run_async(_nodes(settings, node_set, as_json, watch))
+        return run_async(_show_past_nodes(settings, node_set, as_json, parse_at_option(at)))
+    return run_async(_show_nodes(settings, node_set, as_json, watch))
 
 
-async def _nodes(settings: Settings, node_set: str, as_json: bool, watch: bool) -> int:
-    async with engine(settings, read_only=True) as client:
-        names = pick(node_set, client.welcome.nodes)
-        watcher = Watcher(client)
-        snapshot = await watcher.begin()
-        expect(await client.ask(wire.LookSystems(names, in_background=True)), wire.Done)
-        await _first_answers(watcher, names)
-        situation = await watcher.checked_situation()
+async def _show_nodes(settings: Settings, node_set: str, as_json: bool, watch: bool) -> int:
+    async with engine_connection(settings, read_only=True) as client:
+        names = select_nodes(node_set, client.welcome.nodes)
+        watcher = EngineStateWatcher(client)
+        snapshot = await watcher.start()
+        expect_reply(await client.ask(wire.LookSystems(names, in_background=True)), wire.Done)
+        await _wait_for_first_bmc_answers(watcher, names)
+        advisor = await watcher.checked_next_step_advisor()
         states = [watcher.states[name] for name in names if name in watcher.states]
         if as_json:
-            nodes = {state.name: node_json(state, situation) for state in states}
-            print_json(with_next_steps({"nodes": nodes}, situation))
-            return DONE
+            nodes = {state.name: node_state_json(state, advisor) for state in states}
+            print_json(with_next_steps_json({"nodes": nodes}, advisor))
+            return EXIT_OK
         operations = {record.number: record for record in snapshot.operations} | watcher.operations
-        result(_table(client.welcome.nodes, states, operations, snapshot.groups, time.time()))
-        print_problems(situation, names)
+        print_result(_nodes_table(client.welcome.nodes, states, operations, snapshot.groups, time.time()))
+        print_problems(advisor, names)
         if watch:
-            await _watch(watcher, frozenset(names))
-    return DONE
+            await _print_events(watcher, frozenset(names))
+    return EXIT_OK
 
 
-async def _nodes_at(settings: Settings, node_set: str, as_json: bool, at: float) -> int:
-    async with engine(settings, read_only=True) as client:
-        names = frozenset(pick(node_set, client.welcome.nodes))
-        past = expect(await client.ask(wire.AskPast(at, summaries=True)), wire.Past)
+async def _show_past_nodes(settings: Settings, node_set: str, as_json: bool, at: float) -> int:
+    async with engine_connection(settings, read_only=True) as client:
+        names = frozenset(select_nodes(node_set, client.welcome.nodes))
+        past = expect_reply(await client.ask(wire.AskPast(at, summaries=True)), wire.Past)
     states = [state for state in past.states if state.name in names]
     if as_json:
-        nodes = {state.name: node_json(state) for state in states}
+        nodes = {state.name: node_state_json(state) for state in states}
         print_json({"at": past.at, "known": past.silent or past.at, "nodes": nodes})
-        return DONE
-    note_of(past)
+        return EXIT_OK
+    report_shown_time(past)
     operations = {record.number: record for record in past.operations}
-    result(_table(client.welcome.nodes, states, operations, past.groups, past.at))
-    return DONE
+    print_result(_nodes_table(client.welcome.nodes, states, operations, past.groups, past.at))
+    return EXIT_OK
 
 
-def _table(
+def _nodes_table(
     nodes: Iterable[Node],
     states: list[NodeState],
     operations: Mapping[int, OperationRecord],
@@ -107,55 +113,57 @@ def _table(
     by_name, work = {node.name: node for node in nodes}, activity_by_node(operations)
     rows = [node_table_row(by_name[state.name], state, now, work.get(state.name), groups) for state in states]
     *first, detail = zip(NODE_TABLE_HEADER, *rows, strict=True)
-    columns = [*first, ("WORKLOADS", *map(workload_words, states)), detail]
+    columns = [*first, ("WORKLOADS", *map(workloads_cell, states)), detail]
     shown = [column for column in columns if any(column[1:]) or column is first[0]]
     if sys.stdout.isatty():
-        shown = _fitted(shown, shutil.get_terminal_size().columns)
+        shown = _fit_columns(shown, shutil.get_terminal_size().columns)
     header, *cells = zip(*shown, strict=True)
-    return table(header, [[cell or "-" for cell in line] for line in cells])
+    return format_table(header, [[cell or "-" for cell in line] for line in cells])
 
 
-def _fitted(columns: list[tuple[str, ...]], width: int) -> list[tuple[str, ...]]:
-    """Return the columns for a terminal: the least important are left out, and the last one is cut."""
+def _fit_columns(columns: list[tuple[str, ...]], width: int) -> list[tuple[str, ...]]:
+    """Fit the columns to a terminal: the least important are dropped, and the last one is cut."""
 
-    def room(kept: list[tuple[str, ...]]) -> int:
+    def remaining_width(kept: list[tuple[str, ...]]) -> int:
         return width - sum(max(map(len, column)) + 2 for column in kept[:-1])
 
-    for title in _DISPENSABLE:
-        if room(columns) < min(_LAST_COLUMN, max(map(len, columns[-1]))):
+    for title in _COLUMNS_DROPPED_FIRST:
+        if remaining_width(columns) < min(_MIN_LAST_COLUMN_WIDTH, max(map(len, columns[-1]))):
             columns = [column for column in columns if column[0] != title]
-    most = max(1, room(columns))
+    max_width = max(1, remaining_width(columns))
     return [
         *columns[:-1],
-        tuple(cell if len(cell) <= most else f"{cell[: max(0, most - 3)]}..." for cell in columns[-1]),
+        tuple(cell if len(cell) <= max_width else f"{cell[: max(0, max_width - 3)]}..." for cell in columns[-1]),
     ]
 
 
-async def _first_answers(watcher: Watcher, names: tuple[str, ...]) -> None:
+async def _wait_for_first_bmc_answers(watcher: EngineStateWatcher, names: tuple[str, ...]) -> None:
     """Give the BMCs of a new engine a moment to answer, and say so."""
-    deadline = time.monotonic() + FIRST_ANSWER_LIMIT
+    deadline = time.monotonic() + FIRST_BMC_ANSWER_TIMEOUT
     live = LiveLine()
     while True:
-        open_ = [n for n in names if n in watcher.states and watcher.states[n].bmc.status in _NOT_ASKED_YET]
+        pending = [n for n in names if n in watcher.states and watcher.states[n].bmc.status in _PENDING_BMC_STATUSES]
         left = deadline - time.monotonic()
-        if not open_ or left <= 0:
+        if not pending or left <= 0:
             live.clear()
             return
-        live.show(f"waiting for {len(open_)} of {len(names)} BMCs")
-        await watcher.wait(left)
+        live.show(f"waiting for {len(pending)} of {len(names)} BMCs")
+        await watcher.wait_for_change(left)
 
 
-async def _watch(watcher: Watcher, names: frozenset[str]) -> None:
+async def _print_events(watcher: EngineStateWatcher, names: frozenset[str]) -> None:
     # Printed here and not on arrival, so that a closed stdout does not look like a connection error.
     events: deque[EventLine] = deque()
     watcher.on_events = lambda changes: events.extend(changes.events)
-    note("watching; press ctrl-c to stop")
+    print_note("watching; press ctrl-c to stop")
     while True:
-        await watcher.wait()
+        await watcher.wait_for_change()
         while events:
             event = events.popleft()
             if event.node in names:
-                result(f"{units.moment(event.wall)}  {event.node}  {clean(event.source)}  {clean(event.text)}")
+                print_result(
+                    f"{units.time_or_date(event.wall)}  {event.node}  {sanitise(event.source)}  {sanitise(event.text)}"
+                )
 
 
 def _stage_json(stage: StageState | None) -> dict[str, Any] | None:
@@ -170,19 +178,19 @@ def _stage_json(stage: StageState | None) -> dict[str, Any] | None:
     }
 
 
-def node_json(state: NodeState, situation: NextStepAdvisor | None = None) -> dict[str, Any]:
+def node_state_json(state: NodeState, advisor: NextStepAdvisor | None = None) -> dict[str, Any]:
     """Return a node's state for `--json`. `ok` is false if its BMC cannot be reached; `error` says why."""
-    reached = state.bmc.status in (BmcStatus.UP, BmcStatus.NONE)
+    is_bmc_reachable = state.bmc.status in (BmcStatus.UP, BmcStatus.NONE)
     error = (
         None
-        if reached
+        if is_bmc_reachable
         else {
             "id": state.bmc.finding or "bmc-unreachable",
             "message": state.bmc.message or f"{state.name}: the BMC has not answered yet ({state.bmc.status})",
         }
     )
     return {
-        "ok": reached,
+        "ok": is_bmc_reachable,
         "power": state.power.value,
         "stage": state.stage.stage if state.stage is not None else None,
         "boot": _stage_json(state.stage),
@@ -209,7 +217,7 @@ def node_json(state: NodeState, situation: NextStepAdvisor | None = None) -> dic
                 "id": finding.id,
                 "severity": finding.severity,
                 "cause": finding.cause,
-                "remedy": finding.remedy if situation is None else remedy_with_step(situation, state.name, finding),
+                "remedy": finding.remedy if advisor is None else remedy_with_step(advisor, state.name, finding),
                 "evidence": list(finding.evidence),
             }
             for finding in state.findings

@@ -10,13 +10,19 @@ import click
 import msgspec
 
 from plasmatui import units
-from plasmatui.cli.engine_link import Watcher, engine, expect, records, run_async
-from plasmatui.cli.failure import DONE
-from plasmatui.cli.group import Group
-from plasmatui.cli.orders.following import interrupted
-from plasmatui.cli.orders.order import follow_on, one_operation
-from plasmatui.cli.orders.records import holds, operation_json, outcome_json, print_operation, print_outcome
-from plasmatui.cli.output import clean, note, print_json, table, verbatim
+from plasmatui.cli.engine_link import EngineStateWatcher, engine_connection, expect_reply, open_record_source, run_async
+from plasmatui.cli.failure import EXIT_OK
+from plasmatui.cli.group import SuggestingGroup
+from plasmatui.cli.orders.following import interruption_failure
+from plasmatui.cli.orders.order import fetch_operation, follow_across_restarts
+from plasmatui.cli.orders.records import (
+    hold_messages_by_node,
+    node_outcome_json,
+    operation_json,
+    print_operation,
+    print_outcome,
+)
+from plasmatui.cli.output import format_table, print_json, print_note, print_verbatim, sanitise
 from plasmatui.cli.settings import Settings
 from plasmatui.cli.show.ops_control import cancel, hold, release, resume, retry
 from plasmatui.cli.show.ops_log import log
@@ -29,12 +35,12 @@ from plasmatui.model.rows import brief
 from plasmatui.report import pending_plan
 from plasmatui.report.next_steps import NextStepAdvisor
 
-PAGE = 500
-WHOLE_PAGE = 5
+SUMMARIES_PER_REQUEST = 500
+FULL_RECORDS_PER_REQUEST = 5
 """Operations per request: as summaries, and with all nodes and steps, of which `--json` needs the nodes."""
 
 
-@click.group(cls=Group, invoke_without_command=True)
+@click.group(cls=SuggestingGroup, invoke_without_command=True)
 @click.pass_context
 def ops(context: click.Context) -> int | None:
     """Show, follow, hold, release, cancel and retry operations. Without a command, list them."""
@@ -57,56 +63,72 @@ def list_(settings: Settings, limit: int, as_json: bool) -> int:
 
     With policy.shared, also lists the newest operations of engines on other hosts.
     """
-    return run_async(_list(settings, limit, as_json))
+    return run_async(_list_operations(settings, limit, as_json))
 
 
-async def _list(settings: Settings, limit: int, as_json: bool) -> int:
-    async with records(settings, resume=True) as past:
-        own: list[OperationRecord] = []
-        while len(own) < limit:
-            before = own[-1].number if own else 0
-            asked = wire.ListOperations(min(WHOLE_PAGE if as_json else PAGE, limit - len(own)), 0, before, not as_json)
-            reply = expect(await past.ask(asked), wire.Operations)
+async def _list_operations(settings: Settings, limit: int, as_json: bool) -> int:
+    async with open_record_source(settings, resume=True) as source:
+        local_records: list[OperationRecord] = []
+        while len(local_records) < limit:
+            before = local_records[-1].number if local_records else 0
+            request = wire.ListOperations(
+                min(FULL_RECORDS_PER_REQUEST if as_json else SUMMARIES_PER_REQUEST, limit - len(local_records)),
+                0,
+                before,
+                not as_json,
+            )
+            reply = expect_reply(await source.ask(request), wire.Operations)
             page = reply.operations
-            own += (msgspec.structs.replace(each, nodes=tuple(map(brief, each.nodes))) for each in page)
-            if len(page) < asked.limit:
+            local_records += (msgspec.structs.replace(each, nodes=tuple(map(brief, each.nodes))) for each in page)
+            if len(page) < request.limit:
                 break
-        others = [(engine.host, each) for engine in await past.engines() for each in engine.operations]
+        remote_summaries = [(engine.host, each) for engine in await source.list_engines() for each in engine.operations]
     if as_json:
-        there = [{"host": host, **msgspec.to_builtins(each)} for host, each in others]
-        print_json({"operations": [operation_json(record) for record in own], **({"others": there} if there else {})})
-        return DONE
+        remote_json = [{"host": host, **msgspec.to_builtins(each)} for host, each in remote_summaries]
+        print_json(
+            {
+                "operations": [operation_json(record) for record in local_records],
+                **({"others": remote_json} if remote_json else {}),
+            }
+        )
+        return EXIT_OK
     for plan in reply.pending:
-        note(
-            clean(
+        print_note(
+            sanitise(
                 f"The plan of {plan.by}, {pending_plan.pending_plan_title(plan)}, "
                 f"{pending_plan.pending_plan_status(plan, time.time())} (see the TUI)"
             )
         )
-    if not own and not others:
-        note("no operations yet")
-        return DONE
-    verbatim(_listed(own, others, limit))
-    for record in own:
-        for node, text in holds(record).items():
-            note(f"HELD: operation {record.number}: {text}" if node else f"HELD: {text}")
-    return DONE
+    if not local_records and not remote_summaries:
+        print_note("no operations yet")
+        return EXIT_OK
+    print_verbatim(_operations_table(local_records, remote_summaries, limit))
+    for record in local_records:
+        for node, text in hold_messages_by_node(record).items():
+            print_note(f"HELD: operation {record.number}: {text}" if node else f"HELD: {text}")
+    return EXIT_OK
 
 
-def _listed(own: list[OperationRecord], others: list[tuple[str, OperationSummary]], limit: int) -> str:
+def _operations_table(
+    local_records: list[OperationRecord], remote_summaries: list[tuple[str, OperationSummary]], limit: int
+) -> str:
     """Return the table of operations, with a column for the host if some are on other hosts."""
     header = ("NUMBER", "STATE", "BEGIN", "TOOK", "BY", "NODES", "COMMAND")
-    if not others:
-        return table(header, [_row(record.summary) for record in own])
+    if not remote_summaries:
+        return format_table(header, [_operation_row(record.summary) for record in local_records])
     here = socket.gethostname()
-    rows = sorted([*((here, record.summary) for record in own), *others], key=lambda row: row[1].begin, reverse=True)
-    return table(("HOST", *header), [(host, *_row(each)) for host, each in rows[:limit]])
+    rows = sorted(
+        [*((here, record.summary) for record in local_records), *remote_summaries],
+        key=lambda row: row[1].begin,
+        reverse=True,
+    )
+    return format_table(("HOST", *header), [(host, *_operation_row(each)) for host, each in rows[:limit]])
 
 
-def _row(operation: OperationSummary) -> tuple[str, ...]:
+def _operation_row(operation: OperationSummary) -> tuple[str, ...]:
     took = units.duration(operation.end - operation.begin) if operation.end else "-"
     done = f"{operation.done}/{operation.nodes}"
-    begin = units.moment(operation.begin)
+    begin = units.time_or_date(operation.begin)
     return (str(operation.number), operation.state, begin, took, operation.by, done, operation.cli)
 
 
@@ -119,27 +141,27 @@ def show(settings: Settings, number: int, as_json: bool) -> int:
 
     With -v, also print the requests and answers of its failed steps.
     """
-    record, exchanges, situation = run_async(_show(settings, number, with_steps=not as_json))
+    record, exchanges, advisor = run_async(_load_operation(settings, number, with_steps=not as_json))
     if as_json:
-        print_json({"operation": operation_json(record, steps=True)})
+        print_json({"operation": operation_json(record, with_steps=True)})
     else:
-        print_operation(record, situation)
+        print_operation(record, advisor)
     print_exchange = exchange_printer()
     for exchange in exchanges:
         print_exchange(exchange)
-    return DONE
+    return EXIT_OK
 
 
-async def _show(
+async def _load_operation(
     settings: Settings, number: int, *, with_steps: bool
 ) -> tuple[OperationRecord, tuple[Exchange, ...], NextStepAdvisor | None]:
-    async with records(dataclasses.replace(settings, verbose=False), resume=True) as past:
-        record, situation = await one_operation(past, number), None
-        if with_steps and past.client is not None and record.end and failed_nodes(record):
-            watcher = Watcher(past.client)
-            await watcher.begin()
-            situation = await watcher.checked_situation()
-        return record, await failed_exchanges(past.ask, number) if settings.verbose else (), situation
+    async with open_record_source(dataclasses.replace(settings, verbose=False), resume=True) as source:
+        record, advisor = await fetch_operation(source, number), None
+        if with_steps and source.client is not None and record.end and failed_nodes(record):
+            watcher = EngineStateWatcher(source.client)
+            await watcher.start()
+            advisor = await watcher.checked_next_step_advisor()
+        return record, await failed_exchanges(source.ask, number) if settings.verbose else (), advisor
 
 
 @ops.command(name="follow")
@@ -152,17 +174,17 @@ def follow_(settings: Settings, number: int, as_json: bool) -> int:
     Has the same exit code as the command that started it. ctrl-c leaves the operation running.
     """
     try:
-        return run_async(_follow(settings, number, as_json))
+        return run_async(_follow_and_print(settings, number, as_json))
     except KeyboardInterrupt:
-        raise interrupted(number) from None
+        raise interruption_failure(number) from None
 
 
-async def _follow(settings: Settings, number: int, as_json: bool) -> int:
-    async with engine(settings, read_only=True) as client:
-        watcher = Watcher(client)
-        await watcher.begin()
-        record, situation = await follow_on(settings, watcher, await one_operation(client, number))
-    return print_outcome(record, None, situation, outcome_json, as_json)
+async def _follow_and_print(settings: Settings, number: int, as_json: bool) -> int:
+    async with engine_connection(settings, read_only=True) as client:
+        watcher = EngineStateWatcher(client)
+        await watcher.start()
+        record, advisor = await follow_across_restarts(settings, watcher, await fetch_operation(client, number))
+    return print_outcome(record, None, advisor, node_outcome_json, as_json)
 
 
 for _command in (log, cancel, hold, release, resume, retry):

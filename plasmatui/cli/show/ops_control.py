@@ -4,15 +4,15 @@ from __future__ import annotations
 
 import click
 
-from plasmatui.cli.completion import complete_node, complete_set
-from plasmatui.cli.engine_link import engine, expect, require_writable, run_async
-from plasmatui.cli.failure import DONE, REFUSED, USAGE, Failure
+from plasmatui.cli.completion import complete_node, complete_node_set
+from plasmatui.cli.engine_link import engine_connection, expect_reply, require_writable, run_async
+from plasmatui.cli.failure import EXIT_OK, EXIT_REFUSED, EXIT_USAGE, Failure
 from plasmatui.cli.orders.options import OrderOptions, retry_options
-from plasmatui.cli.orders.order import ask_plan, check_override, one_operation, start
+from plasmatui.cli.orders.order import check_override_cluster_name, confirm_and_start, fetch_operation, request_plan
 from plasmatui.cli.orders.plans import print_plan
-from plasmatui.cli.orders.records import held_words, holds, operation_json, outcome_json
-from plasmatui.cli.output import clean, note, print_json, result
-from plasmatui.cli.sets import fold, pick
+from plasmatui.cli.orders.records import hold_messages, hold_messages_by_node, node_outcome_json, operation_json
+from plasmatui.cli.output import print_json, print_note, print_result, sanitise
+from plasmatui.cli.sets import fold, select_nodes
 from plasmatui.cli.settings import Settings
 from plasmatui.model import wire
 from plasmatui.model.operation import OperationRecord, Plan
@@ -21,71 +21,72 @@ from plasmatui.model.starting import retry_request
 from plasmatui.model.words import OperationState
 from plasmatui.report.operation import displayed_state
 
-_JSON = click.option("--json", "as_json", is_flag=True, help="Machine-readable output.")
-_NUMBER = click.argument("number", type=click.IntRange(1))
+_JSON_OPTION = click.option("--json", "as_json", is_flag=True, help="Machine-readable output.")
+_NUMBER_ARGUMENT = click.argument("number", type=click.IntRange(1))
 
 
 @click.command()
-@_NUMBER
-@click.argument("node_set", metavar="[SET]", required=False, default="", shell_complete=complete_set)
-@_JSON
+@_NUMBER_ARGUMENT
+@click.argument("node_set", metavar="[SET]", required=False, default="", shell_complete=complete_node_set)
+@_JSON_OPTION
 @click.pass_obj
 def cancel(settings: Settings, number: int, node_set: str, as_json: bool) -> int:
     """Cancel operation NUMBER, as far as that is safe.
 
     Cancels work that has not started or can stop safely. With SET, only these nodes are cancelled.
     """
-    record, nodes = run_async(_cancel(settings, number, node_set))
+    record, nodes = run_async(_cancel_operation(settings, number, node_set))
     if as_json:
         print_json({"operation": operation_json(record)})
-        return DONE
+        return EXIT_OK
     chosen = [node for node in record.nodes if not nodes or node.node in nodes]
-    what = f"{fold(nodes)} in operation {number}" if nodes else f"operation {number}"
-    if left := [node.node for node in chosen if not node.state.ended]:
-        result(f"{what}: being cancelled")
-        note(
-            f"{fold(left)}: a step that is only waiting stops immediately. A step that is changing the node stops as "
+    subject = f"{fold(nodes)} in operation {number}" if nodes else f"operation {number}"
+    if unfinished := [node.node for node in chosen if not node.state.ended]:
+        print_result(f"{subject}: being cancelled")
+        print_note(
+            f"{fold(unfinished)}: a step that is only waiting stops immediately. "
+            "A step that is changing the node stops as "
             f"soon as that is safe. Watch it with `plasmatui ops follow {number}`."
         )
     else:
-        result(f"{what}: {', '.join(sorted({node.state for node in chosen})) if nodes else record.state}")
-    return DONE
+        print_result(f"{subject}: {', '.join(sorted({node.state for node in chosen})) if nodes else record.state}")
+    return EXIT_OK
 
 
-async def _cancel(settings: Settings, number: int, node_set: str) -> tuple[OperationRecord, tuple[str, ...]]:
+async def _cancel_operation(settings: Settings, number: int, node_set: str) -> tuple[OperationRecord, tuple[str, ...]]:
     require_writable(settings)
-    async with engine(settings) as client:
-        await one_operation(client, number)
-        nodes = pick(node_set, client.welcome.nodes) if node_set else ()
-        return expect(await client.ask(wire.CancelOperation(number, nodes)), wire.OperationReply).operation, nodes
+    async with engine_connection(settings) as client:
+        await fetch_operation(client, number)
+        nodes = select_nodes(node_set, client.welcome.nodes) if node_set else ()
+        return expect_reply(await client.ask(wire.CancelOperation(number, nodes)), wire.OperationReply).operation, nodes
 
 
 @click.command()
-@_NUMBER
-@_JSON
+@_NUMBER_ARGUMENT
+@_JSON_OPTION
 @click.pass_obj
 def hold(settings: Settings, number: int, as_json: bool) -> int:
     """Pause operation NUMBER before its next step.
 
     Steps that are already running will finish.
     """
-    record = run_async(_ask(settings, number, wire.HoldOperation(number)))
+    record = run_async(_hold_operation(settings, number, wire.HoldOperation(number)))
     if as_json:
         print_json({"operation": operation_json(record)})
-        return DONE
-    result(f"operation {record.number}: held")
+        return EXIT_OK
+    print_result(f"operation {record.number}: held")
     running = [node.node for node in record.nodes if displayed_state(node) is OperationState.RUNNING]
     if running:
-        note(f"these nodes have started, and will finish first: {fold(running)}")
-    note(f"resume with: plasmatui ops release {number}")
-    return DONE
+        print_note(f"these nodes have started, and will finish first: {fold(running)}")
+    print_note(f"resume with: plasmatui ops release {number}")
+    return EXIT_OK
 
 
 @click.command()
-@_NUMBER
+@_NUMBER_ARGUMENT
 @click.argument("node", required=False, default="", shell_complete=complete_node)
 @click.argument("answer", required=False, default="")
-@_JSON
+@_JSON_OPTION
 @click.pass_obj
 def release(settings: Settings, number: int, node: str, answer: str, as_json: bool) -> int:
     """Continue operation NUMBER, or ANSWER the question of NODE.
@@ -93,44 +94,44 @@ def release(settings: Settings, number: int, node: str, answer: str, as_json: bo
     `plasmatui ops show NUMBER` prints the questions and the possible answers.
     """
     require_writable(settings)
-    record = run_async(_release(settings, number, node, answer))
+    record = run_async(_release_operation(settings, number, node, answer))
     if as_json:
         print_json({"operation": operation_json(record)})
-        return DONE
-    result(f"operation {number}: {f'{node} continues: {clean(answer)}' if node else 'released'}")
-    for held, text in holds(record).items():
+        return EXIT_OK
+    print_result(f"operation {number}: {f'{node} continues: {sanitise(answer)}' if node else 'released'}")
+    for held, text in hold_messages_by_node(record).items():
         if not node or held != node:  # the engine has the answer, its record comes after it
-            note(f"still held: {text}")
-    note(f"follow it with: plasmatui ops follow {number}")
-    return DONE
+            print_note(f"still held: {text}")
+    print_note(f"follow it with: plasmatui ops follow {number}")
+    return EXIT_OK
 
 
-async def _release(settings: Settings, number: int, node: str, answer: str) -> OperationRecord:
-    async with engine(settings) as client:
-        record = await one_operation(client, number)
+async def _release_operation(settings: Settings, number: int, node: str, answer: str) -> OperationRecord:
+    async with engine_connection(settings) as client:
+        record = await fetch_operation(client, number)
         if record.state.ended:
-            raise Failure(REFUSED, f"operation {number} has ended: {record.state}", f"plasmatui ops show {number}")
+            raise Failure(EXIT_REFUSED, f"operation {number} has ended: {record.state}", f"plasmatui ops show {number}")
         if node and not answer:
-            raise Failure(USAGE, f"the answer for {node} is missing", _asked(record, node))
+            raise Failure(EXIT_USAGE, f"the answer for {node} is missing", _question_text(record, node))
         if not node and not record.held:
-            asked = "\n".join(held_words(record))
+            questions = "\n".join(hold_messages(record))
             raise Failure(
-                REFUSED,
+                EXIT_REFUSED,
                 f"operation {number} is not held. To answer the question of one node, name that node",
-                asked or "no node is waiting for an answer",
+                questions or "no node is waiting for an answer",
             )
         reply = await client.ask(wire.ReleaseOperation(number, node, answer))
-        return expect(reply, wire.OperationReply).operation
+        return expect_reply(reply, wire.OperationReply).operation
 
 
-def _asked(record: OperationRecord, node: str) -> str:
+def _question_text(record: OperationRecord, node: str) -> str:
     """Return a node's question, with the commands that answer it."""
-    return holds(record).get(node) or f"{node} has no open question in operation {record.number}"
+    return hold_messages_by_node(record).get(node) or f"{node} has no open question in operation {record.number}"
 
 
 @click.command()
-@_NUMBER
-@_JSON
+@_NUMBER_ARGUMENT
+@_JSON_OPTION
 @click.pass_context
 def resume(ctx: click.Context, number: int, as_json: bool) -> int:
     """Continue the held operation NUMBER.
@@ -143,7 +144,7 @@ def resume(ctx: click.Context, number: int, as_json: bool) -> int:
 
 
 @click.command()
-@_NUMBER
+@_NUMBER_ARGUMENT
 @retry_options
 @click.pass_obj
 def retry(settings: Settings, number: int, options: OrderOptions) -> int:
@@ -157,38 +158,38 @@ def retry(settings: Settings, number: int, options: OrderOptions) -> int:
     record, plan = run_async(_plan_retry(settings, number, options))
     if options.plan:
         print_plan(plan, options)
-        return REFUSED if options.refusal(plan) else DONE
+        return EXIT_REFUSED if options.refusal_reason(plan) else EXIT_OK
 
-    def request(plan: Plan) -> wire.RetryOperation:
+    def make_request(plan: Plan) -> wire.RetryOperation:
         override, break_lock = options.override_quorum, options.break_lock
         return retry_request(
-            record.number, plan, override, break_lock, unattended=options.unattended, guards=options.override
+            record.number, plan, override, break_lock, unattended=options.is_unattended, guards=options.override
         )
 
-    return start(settings, request, plan, options, outcome_json)
+    return confirm_and_start(settings, make_request, plan, options, node_outcome_json)
 
 
 async def _plan_retry(settings: Settings, number: int, options: OrderOptions) -> tuple[OperationRecord, Plan]:
     """Return the operation and the plan for retrying its failed nodes."""
-    async with engine(settings) as client:
-        record = await one_operation(client, number)
-        check_override(client, options)
+    async with engine_connection(settings) as client:
+        record = await fetch_operation(client, number)
+        check_override_cluster_name(client, options)
         failed = failed_nodes(record)
         if not record.state.ended:
-            raise Failure(REFUSED, f"operation {number} has not ended", f"plasmatui ops follow {number}")
+            raise Failure(EXIT_REFUSED, f"operation {number} has not ended", f"plasmatui ops follow {number}")
         if not failed:
-            raise Failure(REFUSED, f"operation {number} has no failed node to retry")
+            raise Failure(EXIT_REFUSED, f"operation {number} has no failed node to retry")
         if isinstance(order := order_again(record), str):
-            raise Failure(REFUSED, order)
+            raise Failure(EXIT_REFUSED, order)
         names = tuple(node.node for node in failed)
         to_start = not (options.plan or options.break_lock)
-        request = wire.PlanOrder(order, names, record.pace, to_start, unattended=options.unattended, retry=True)
-        plan = await ask_plan(client, request)
+        request = wire.PlanOrder(order, names, record.pace, to_start, unattended=options.is_unattended, retry=True)
+        plan = await request_plan(client, request)
     return record, plan_of_retry(plan, {node.node: node for node in failed}, number)
 
 
-async def _ask(settings: Settings, number: int, request: wire.HoldOperation) -> OperationRecord:
+async def _hold_operation(settings: Settings, number: int, request: wire.HoldOperation) -> OperationRecord:
     require_writable(settings)
-    async with engine(settings) as client:
-        await one_operation(client, number)
-        return expect(await client.ask(request), wire.OperationReply).operation
+    async with engine_connection(settings) as client:
+        await fetch_operation(client, number)
+        return expect_reply(await client.ask(request), wire.OperationReply).operation

@@ -9,10 +9,17 @@ import click
 
 from plasmatui import units
 from plasmatui.cli.completion import complete_node
-from plasmatui.cli.engine_link import Records, Watcher, engine, expect, records, run_async
-from plasmatui.cli.failure import DONE, INTERRUPTED, USAGE, Failure
-from plasmatui.cli.orders.order import one_operation
-from plasmatui.cli.output import clean, note, print_json, verbatim
+from plasmatui.cli.engine_link import (
+    EngineStateWatcher,
+    RecordSource,
+    engine_connection,
+    expect_reply,
+    open_record_source,
+    run_async,
+)
+from plasmatui.cli.failure import EXIT_INTERRUPTED, EXIT_OK, EXIT_USAGE, Failure
+from plasmatui.cli.orders.order import fetch_operation
+from plasmatui.cli.output import print_json, print_note, print_verbatim, sanitise
 from plasmatui.cli.settings import Settings
 from plasmatui.model import wire
 from plasmatui.model.operation import NodeRecord, OperationRecord
@@ -20,7 +27,7 @@ from plasmatui.model.operation import NodeRecord, OperationRecord
 if TYPE_CHECKING:
     from plasmatui.client import EngineClient
 
-PACE = 1.0
+POLL_INTERVAL = 1.0
 """Seconds between two checks for new output."""
 
 
@@ -35,69 +42,69 @@ def log(settings: Settings, number: int, node: str, follow: bool, as_json: bool)
     if follow and as_json:
         raise click.UsageError("--follow and --json cannot be used together")
     try:
-        return run_async(_log(settings, number, node, follow, as_json))
+        return run_async(_print_operation_log(settings, number, node, follow, as_json))
     except KeyboardInterrupt:
-        raise Failure(INTERRUPTED, f"Stopped watching. Operation {number} continues in the background") from None
+        raise Failure(EXIT_INTERRUPTED, f"Stopped watching. Operation {number} continues in the background") from None
 
 
-async def _log(settings: Settings, number: int, node: str, follow: bool, as_json: bool) -> int:
-    async with records(settings, resume=True) as past:
-        ended = _node_of(await one_operation(past, number), node).state.ended
+async def _print_operation_log(settings: Settings, number: int, node: str, follow: bool, as_json: bool) -> int:
+    async with open_record_source(settings, resume=True) as source:
+        ended = _node_record_of(await fetch_operation(source, number), node).state.ended
         if as_json:
             lines: list[tuple[float, str]] = []
-            await _read(past, number, node, 0, lambda wall, text: lines.append((wall, text)))
-            kept = [{"time": wall, "text": text} for wall, text in lines]
-            print_json({"operation": number, "node": node, "lines": kept})
-            return DONE
-        offset = await _read(past, number, node, 0, _print)
+            await _read_log(source, number, node, 0, lambda wall, text: lines.append((wall, text)))
+            lines_json = [{"time": wall, "text": text} for wall, text in lines]
+            print_json({"operation": number, "node": node, "lines": lines_json})
+            return EXIT_OK
+        offset = await _read_log(source, number, node, 0, _print_log_line)
     if follow and not ended:
-        async with engine(settings, read_only=True, notices=False) as client:
-            await _follow(client, number, node, offset)
+        async with engine_connection(settings, read_only=True, notices=False) as client:
+            await _follow_log(client, number, node, offset)
     elif not offset:
-        note(f"the steps of {node} have printed nothing{'' if ended else ' yet'}")
-    return DONE
+        print_note(f"the steps of {node} have printed nothing{'' if ended else ' yet'}")
+    return EXIT_OK
 
 
-async def _follow(client: EngineClient, number: int, node: str, offset: int) -> None:
-    watcher = Watcher(client)
-    await watcher.begin()
-    watcher.operations.setdefault(number, await one_operation(client, number))
+async def _follow_log(client: EngineClient, number: int, node: str, offset: int) -> None:
+    watcher = EngineStateWatcher(client)
+    await watcher.start()
+    watcher.operations.setdefault(number, await fetch_operation(client, number))
     while True:
-        ended = _node_of(watcher.operations[number], node).state.ended
-        offset = await _read(client, number, node, offset, _print)
+        ended = _node_record_of(watcher.operations[number], node).state.ended
+        offset = await _read_log(client, number, node, offset, _print_log_line)
         if ended:  # it had before the last look, so that nothing more comes
             return
-        await watcher.wait(PACE)
+        await watcher.wait_for_change(POLL_INTERVAL)
 
 
-async def _read(
-    client: EngineClient | Records, number: int, node: str, offset: int, take: Callable[[float, str], None]
+async def _read_log(
+    client: EngineClient | RecordSource, number: int, node: str, offset: int, on_line: Callable[[float, str], None]
 ) -> int:  # fmt: skip
-    """Print all available lines from `offset` on. Return the offset after them."""
+    """Pass all available lines from `offset` on to `on_line`. Return the offset after them."""
     while True:
-        page = expect(await client.ask(wire.AskOperationLog(number, node, offset)), wire.OperationLog)
-        for wall, text in _lines(page.text):
-            take(wall, text)
+        page = expect_reply(await client.ask(wire.AskOperationLog(number, node, offset)), wire.OperationLog)
+        for wall, text in _parse_log_lines(page.text):
+            on_line(wall, text)
         if page.offset <= offset:
             return offset
         offset = page.offset
 
 
-def _lines(page: str) -> Iterator[tuple[float, str]]:
+def _parse_log_lines(page: str) -> Iterator[tuple[float, str]]:
     for line in page.splitlines():
         stamp, _, text = line.partition(" ")
         try:
-            yield float(stamp), clean(text)
+            yield float(stamp), sanitise(text)
         except ValueError:
-            yield 0.0, clean(line)
+            yield 0.0, sanitise(line)
 
 
-def _print(wall: float, text: str) -> None:
-    verbatim(f"{units.moment(wall)}  {text}")
+def _print_log_line(wall: float, text: str) -> None:
+    print_verbatim(f"{units.time_or_date(wall)}  {text}")
 
 
-def _node_of(record: OperationRecord, node: str) -> NodeRecord:
+def _node_record_of(record: OperationRecord, node: str) -> NodeRecord:
     for each in record.nodes:
         if each.node == node:
             return each
-    raise Failure(USAGE, f"operation {record.number} has no node {node}", f"plasmatui ops show {record.number}")
+    raise Failure(EXIT_USAGE, f"operation {record.number} has no node {node}", f"plasmatui ops show {record.number}")

@@ -8,7 +8,7 @@ from typing import Any
 
 import msgspec
 
-from plasmatui.cli.output import clean
+from plasmatui.cli.output import sanitise
 from plasmatui.model.health import POWER_LOST, NodeServices, NodeSystem, Replication
 from plasmatui.model.judgement import Fault, describe, judge
 from plasmatui.model.node import Finding, NodeState
@@ -16,16 +16,18 @@ from plasmatui.report.fault_text import build_fault_text
 from plasmatui.report.health import short_finding_word
 
 
-def node_troubles(state: NodeState, counted: Sequence[Finding]) -> list[tuple[str, str]]:
+def node_problem_lines(state: NodeState, counted: Sequence[Finding]) -> list[tuple[str, str]]:
     """Return problems of a node besides its services, as (node, line). `counted`: further ones to list."""
-    return [(state.name, f"{each.id}: {clean(_evidence(state, each))}") for each in listed_findings(state, counted)]
+    return [
+        (state.name, f"{each.id}: {sanitise(_evidence_text(state, each))}") for each in listed_findings(state, counted)
+    ]
 
 
 def listed_findings(state: NodeState, counted: Sequence[Finding]) -> list[Finding]:
     return [each for each in state.findings if short_finding_word(each.id) or each in counted]
 
 
-def _evidence(state: NodeState, finding: Finding) -> str:
+def _evidence_text(state: NodeState, finding: Finding) -> str:
     if finding.id != POWER_LOST:
         return describe(finding, time.time())
     text = build_fault_text(state, [each for each in judge(state).faults if each.finding is finding])
@@ -54,7 +56,7 @@ def _fault_json(fault: Fault) -> dict[str, Any]:
     }
 
 
-def node_json(services: NodeServices | None, system: NodeSystem | None) -> dict[str, Any]:
+def node_system_json(services: NodeServices | None, system: NodeSystem | None) -> dict[str, Any]:
     """Return certificates, clock and system of a node, null for unknown values."""
     return {
         "certificates_end": services.ends or None if services is not None else None,

@@ -9,12 +9,12 @@ from typing import Any
 import click
 
 from plasmatui.cli.completion import complete_node
-from plasmatui.cli.engine_link import engine, expect, run_async
-from plasmatui.cli.failure import DONE
-from plasmatui.cli.output import clean, coloured, print_json, result
-from plasmatui.cli.sets import pick_one
+from plasmatui.cli.engine_link import engine_connection, expect_reply, run_async
+from plasmatui.cli.failure import EXIT_OK
+from plasmatui.cli.output import colour_lines, print_json, print_result, sanitise
+from plasmatui.cli.sets import select_one_node
 from plasmatui.cli.settings import Settings
-from plasmatui.cli.times import at_option, past_of
+from plasmatui.cli.times import at_option, parse_at_option
 from plasmatui.model import wire
 from plasmatui.model.boot import BootTimeline
 from plasmatui.report import boot as report
@@ -37,25 +37,25 @@ from plasmatui.report.lines import TextLine, text_line
 @click.pass_obj
 def timeline(settings: Settings, node: str, limit: int, as_json: bool, at: str | None) -> int:
     """Show the boots of NODE by stage, and why one stopped."""
-    return run_async(_timeline(settings, node, limit, as_json, past_of(at) if at is not None else 0.0))
+    return run_async(_show_timeline(settings, node, limit, as_json, parse_at_option(at) if at is not None else 0.0))
 
 
-async def _timeline(settings: Settings, node: str, limit: int, as_json: bool, at: float) -> int:
-    async with engine(settings, read_only=True) as client:
-        name = pick_one(node, client.welcome.nodes)
+async def _show_timeline(settings: Settings, node: str, limit: int, as_json: bool, at: float) -> int:
+    async with engine_connection(settings, read_only=True) as client:
+        name = select_one_node(node, client.welcome.nodes)
         body = wire.AskTimelineAt(name, at, limit) if at else wire.AskTimeline(name, limit)
-        reply = expect(await client.ask(body), wire.Timelines)
+        reply = expect_reply(await client.ask(body), wire.Timelines)
     if as_json:
-        answer = {"ok": True, "boots": [as_data(boot) for boot in reply.timelines], "error": None}
+        answer = {"ok": True, "boots": [timeline_json(boot) for boot in reply.timelines], "error": None}
         print_json({"nodes": {name: answer}})
     elif reply.timelines:
-        result("\n\n".join(as_text(boot, at or time.time()) for boot in reply.timelines))
+        print_result("\n\n".join(timeline_text(boot, at or time.time()) for boot in reply.timelines))
     else:
-        result(f"{name}: no boot seen yet")
-    return DONE
+        print_result(f"{name}: no boot seen yet")
+    return EXIT_OK
 
 
-def as_data(boot: BootTimeline) -> dict[str, Any]:
+def timeline_json(boot: BootTimeline) -> dict[str, Any]:
     """Return a boot for `--json`."""
     import msgspec
 
@@ -64,7 +64,7 @@ def as_data(boot: BootTimeline) -> dict[str, Any]:
     return data
 
 
-def as_text(boot: BootTimeline, now: float, write: Callable[[Iterable[TextLine]], str] = coloured) -> str:
-    """Return a boot as text. `write`: `coloured`, or `plain` to save time where colours are not shown."""
+def timeline_text(boot: BootTimeline, now: float, render: Callable[[Iterable[TextLine]], str] = colour_lines) -> str:
+    """Return a boot as text. `render`: `colour_lines`, or `plain` to save time where colours are not shown."""
     lines = [text_line(*report.boot_headline(boot)), *report.boot_finding_lines(PLAIN_GLYPHS, boot, evidence=False)]
-    return f"{clean(boot.node)}{write([*lines, *report.stage_lines(PLAIN_GLYPHS, now, boot, evidence=False)])}"
+    return f"{sanitise(boot.node)}{render([*lines, *report.stage_lines(PLAIN_GLYPHS, now, boot, evidence=False)])}"

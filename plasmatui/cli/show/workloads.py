@@ -9,7 +9,7 @@ from plasmatui.model.facts import WorkloadFacts, total_load
 from plasmatui.model.node import NodeState
 
 
-def workload_words(state: NodeState) -> str:
+def workloads_cell(state: NodeState) -> str:
     """Return a node's cell in `nodes`. A number of VMs alone is not worth a column."""
     known = (each for each in state.facts.workloads if each.state)
     return "; ".join(f"{each.service}: {'unknown' if each.problem else each.summary}" for each in known)
@@ -26,15 +26,15 @@ def cordon_lines(state: NodeState) -> list[tuple[str, str]]:
 
 def cluster_lines(states: Iterable[NodeState]) -> list[str]:
     """Return a line for each cluster that answers: "kubernetes: 2 of 3 nodes ready, 1 cordoned, 40 pods"."""
-    clusters: dict[str, list[WorkloadFacts]] = {}
+    facts_by_service: dict[str, list[WorkloadFacts]] = {}
     for facts in (each for state in states for each in state.facts.workloads):
-        clusters.setdefault(facts.service, []).append(facts)
+        facts_by_service.setdefault(facts.service, []).append(facts)
     lines = []
-    for service, found in clusters.items():
-        if any(each.ready is not None for each in found):
-            cordoned = sum(each.cordoned for each in found)
-            words = [f"{sum(bool(each.ready) for each in found)} of {len(found)} nodes ready"]
-            words += filter(None, (f"{cordoned} cordoned" * bool(cordoned), total_load(found)))
+    for service, node_facts in facts_by_service.items():
+        if any(each.ready is not None for each in node_facts):
+            cordoned = sum(each.cordoned for each in node_facts)
+            words = [f"{sum(bool(each.ready) for each in node_facts)} of {len(node_facts)} nodes ready"]
+            words += filter(None, (f"{cordoned} cordoned" * bool(cordoned), total_load(node_facts)))
             lines.append(f"{service}: {', '.join(words)}")
     return lines
 

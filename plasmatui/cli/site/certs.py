@@ -1,5 +1,4 @@
-"""`plasmatui certs`: list certificates with their expiry, create a CA for the cluster, issue and rotate
-certificates."""
+"""`plasmatui certs`: list certificates with their expiry, create a CA, issue and rotate certificates."""
 
 from __future__ import annotations
 
@@ -9,32 +8,32 @@ from typing import TYPE_CHECKING, Any
 
 import click
 
-from plasmatui.cli.completion import complete_set
-from plasmatui.cli.engine_link import engine, expect, require_writable, run_async
-from plasmatui.cli.failure import DONE, FAILED, SOME_FAILED, USAGE, Failure
-from plasmatui.cli.group import Group
+from plasmatui.cli.completion import complete_node_set
+from plasmatui.cli.engine_link import engine_connection, expect_reply, require_writable, run_async
+from plasmatui.cli.failure import EXIT_FAILED, EXIT_OK, EXIT_SOME_FAILED, EXIT_USAGE, Failure
+from plasmatui.cli.group import SuggestingGroup
 from plasmatui.cli.inventories import load_inventory
-from plasmatui.cli.orders.command_builder import order_command
-from plasmatui.cli.output import clean, note, print_json, result, table
-from plasmatui.cli.sets import ALL, pick
+from plasmatui.cli.orders.command_builder import build_order_command
+from plasmatui.cli.output import format_table, print_json, print_note, print_result, sanitise
+from plasmatui.cli.sets import ALL_NODES, select_nodes
 from plasmatui.cli.settings import Settings
 from plasmatui.model import wire
 from plasmatui.model.checks import CertificateSeen
 from plasmatui.model.operation import CertsRotateOrder
 
 if TYPE_CHECKING:
-    from plasmatui.certs.issue import Plan
+    from plasmatui.certs.issue import IssuePlan
     from plasmatui.inventory.inventory import Inventory
     from plasmatui.inventory.secrets import Secret
 
 
-@click.group(cls=Group)
+@click.group(cls=SuggestingGroup)
 def certs() -> None:
     """List, issue and rotate certificates."""
 
 
 @certs.command()
-@click.argument("node_set", metavar="[SET]", default=ALL, shell_complete=complete_set)
+@click.argument("node_set", metavar="[SET]", default=ALL_NODES, shell_complete=complete_node_set)
 @click.option("--json", "as_json", is_flag=True, help="Machine-readable output.")
 @click.pass_obj
 def status(settings: Settings, node_set: str, as_json: bool) -> int:
@@ -43,26 +42,31 @@ def status(settings: Settings, node_set: str, as_json: bool) -> int:
     SET defaults to @all. Reads service certificates from nodes that are on.
     """
     inventory = load_inventory(settings)
-    nodes = pick(node_set, tuple(inventory.nodes.values()))
-    seen = (*_files(inventory, nodes), *run_async(_live(settings, nodes)))
+    nodes = select_nodes(node_set, tuple(inventory.nodes.values()))
+    certificates = (
+        *_read_certificate_files(inventory, nodes),
+        *run_async(_query_service_certificates(settings, nodes)),
+    )
     now = time.time()
-    words = {each.place: _state(each, now) for each in seen}
+    state_by_place = {each.place: _certificate_state(each, now) for each in certificates}
     if as_json:
-        print_json({"certificates": [_json(each, words[each.place], now) for each in seen]})
-    elif not seen:
-        note(
+        print_json(
+            {"certificates": [_certificate_json(each, state_by_place[each.place], now) for each in certificates]}
+        )
+    elif not certificates:
+        print_note(
             "No certificates were found in the secrets directory or at the services. To create them, run `plasmatui "
             "certs issue`"
         )
     else:
-        rows = [_row(each, words[each.place], now) for each in seen]
-        result(table(("WHERE", "SUBJECT", "ISSUER", "DAYS", "MODE", "STATE", "NAMES"), rows))
-    wrong = sum(word != "ok" for word in words.values())
-    return DONE if not wrong else FAILED if wrong == len(words) else SOME_FAILED
+        rows = [_certificate_row(each, state_by_place[each.place], now) for each in certificates]
+        print_result(format_table(("WHERE", "SUBJECT", "ISSUER", "DAYS", "MODE", "STATE", "NAMES"), rows))
+    bad_count = sum(word != "ok" for word in state_by_place.values())
+    return EXIT_OK if not bad_count else EXIT_FAILED if bad_count == len(state_by_place) else EXIT_SOME_FAILED
 
 
 @certs.command()
-@click.argument("node_set", metavar="[SET]", default=ALL, shell_complete=complete_set)
+@click.argument("node_set", metavar="[SET]", default=ALL_NODES, shell_complete=complete_node_set)
 @click.option("--renew", is_flag=True, help="Also replace existing certificates. The old ones are kept.")
 @click.option("--passphrase", metavar="REF", help="The passphrase of the CA's key: env:NAME or file:PATH.")
 @click.option("--plan", "only_plan", is_flag=True, help="Print the plan without changing anything.")
@@ -76,105 +80,117 @@ def issue(
 
     Writes them to the secrets directory. Replaces existing ones only with --renew. SET defaults to @all.
     """
-    from plasmatui.certs.issue import IssueError, make_plan
-    from plasmatui.certs.issue import issue as carry_out
+    from plasmatui.certs.issue import CertificateIssueError, plan_certificates
+    from plasmatui.certs.issue import issue_certificates as carry_out
 
     inventory = load_inventory(settings)
-    nodes = pick(node_set, tuple(inventory.nodes.values()))
-    secret = _reference(passphrase)
+    nodes = select_nodes(node_set, tuple(inventory.nodes.values()))
+    secret = _parse_passphrase_option(passphrase)
     try:
-        plan = make_plan(inventory, nodes, renew=renew)
+        plan = plan_certificates(inventory, nodes, renew=renew)
         if not only_plan:
             require_writable(settings)
         if not as_json or not (only_plan or yes):
-            (result if only_plan else note)("\n".join(_plan_lines(plan)))
+            (print_result if only_plan else print_note)("\n".join(_plan_lines(plan)))
         written: tuple[Any, ...] = ()
         if plan.changes and not only_plan:
             _confirm(yes)
             written = carry_out(inventory, plan, secret)
-    except IssueError as error:
-        raise Failure(FAILED, str(error)) from None
+    except CertificateIssueError as error:
+        raise Failure(EXIT_FAILED, str(error)) from None
     if as_json:
-        items = [{"node": i.node or None, "what": i.what, "path": str(i.path), "text": i.text} for i in plan.items]
+        items = [{"node": i.node or None, "what": i.action, "path": str(i.path), "text": i.text} for i in plan.items]
         print_json({"plan": items, "written": [str(path) for path in written]})
     elif written:
-        result("\n".join(clean(f"wrote {path}") for path in written))
+        print_result("\n".join(sanitise(f"wrote {path}") for path in written))
     if written and plan.ca is None:
-        note(
-            clean(f"Next, add the CA to the inventory: `cluster: {{ca: {plan.items[0].path}}}`. Keep the CA's key safe")
+        print_note(
+            sanitise(
+                f"Next, add the CA to the inventory: `cluster: {{ca: {plan.items[0].path}}}`. Keep the CA's key safe"
+            )
         )
-    return DONE
+    return EXIT_OK
 
 
-certs.add_command(order_command(CertsRotateOrder))
+certs.add_command(build_order_command(CertsRotateOrder))
 
 
-def _reference(text: str | None) -> Secret:
+def _parse_passphrase_option(text: str | None) -> Secret:
     from plasmatui.inventory.secrets import reference
 
     try:
         return reference(text or "")
     except ValueError as error:
-        raise Failure(USAGE, f"--passphrase: {error}") from None
+        raise Failure(EXIT_USAGE, f"--passphrase: {error}") from None
 
 
 def _confirm(yes: bool) -> None:
     if yes:
         return
     if not (sys.stdin.isatty() and sys.stderr.isatty()):
-        raise Failure(USAGE, "this writes keys and there is no terminal to confirm it on", "add --yes, or see --plan")
+        raise Failure(
+            EXIT_USAGE, "this writes keys and there is no terminal to confirm it on", "add --yes, or see --plan"
+        )
     if not click.confirm("Continue?", default=False, err=True):
-        raise Failure(FAILED, "not confirmed; nothing was done")
+        raise Failure(EXIT_FAILED, "not confirmed; nothing was done")
 
 
-def _plan_lines(plan: Plan) -> list[str]:
-    lines = [clean(f"{item.what:<5} {item.node or 'CA'}: {item.text} ({item.path})") for item in plan.items]
+def _plan_lines(plan: IssuePlan) -> list[str]:
+    lines = [sanitise(f"{item.action:<5} {item.node or 'CA'}: {item.text} ({item.path})") for item in plan.items]
     return lines if plan.changes else [*lines, "nothing to do"]
 
 
-async def _live(settings: Settings, nodes: tuple[str, ...]) -> tuple[CertificateSeen, ...]:
-    async with engine(settings, read_only=True) as client:
-        return expect(await client.ask(wire.AskCertificates(nodes)), wire.Certificates).certificates
+async def _query_service_certificates(settings: Settings, nodes: tuple[str, ...]) -> tuple[CertificateSeen, ...]:
+    async with engine_connection(settings, read_only=True) as client:
+        return expect_reply(await client.ask(wire.AskCertificates(nodes)), wire.Certificates).certificates
 
 
-def _files(inventory: Inventory, nodes: tuple[str, ...]) -> tuple[CertificateSeen, ...]:
-    from plasmatui.certs.files import in_secrets
+def _read_certificate_files(inventory: Inventory, nodes: tuple[str, ...]) -> tuple[CertificateSeen, ...]:
+    from plasmatui.certs.files import list_local_certificates
 
-    return in_secrets(inventory, nodes)
+    return list_local_certificates(inventory, nodes)
 
 
-def _state(seen: CertificateSeen, now: float) -> str:
-    from plasmatui.certs.read import SOON
+def _certificate_state(certificate: CertificateSeen, now: float) -> str:
+    from plasmatui.certs.read import EXPIRY_WARNING_SECONDS
 
-    if seen.end and seen.end <= now:
+    if certificate.end and certificate.end <= now:
         return "ended"
-    if seen.problem:
-        return seen.problem
-    if seen.end - now < SOON:
+    if certificate.problem:
+        return certificate.problem
+    if certificate.end - now < EXPIRY_WARNING_SECONDS:
         return "ends soon"
     return "ok"
 
 
-def _days(seen: CertificateSeen, now: float) -> int | None:
-    return int((seen.end - now) // 86400) if seen.end else None
+def _days_left(certificate: CertificateSeen, now: float) -> int | None:
+    return int((certificate.end - now) // 86400) if certificate.end else None
 
 
-def _row(seen: CertificateSeen, state: str, now: float) -> tuple[str, ...]:
-    days = _days(seen, now)
-    mode = "" if seen.mode is None else f"{seen.mode:04o}"
-    return (seen.place, seen.subject, seen.issuer, "" if days is None else str(days), mode, state, " ".join(seen.names))
+def _certificate_row(certificate: CertificateSeen, state: str, now: float) -> tuple[str, ...]:
+    days = _days_left(certificate, now)
+    mode = "" if certificate.mode is None else f"{certificate.mode:04o}"
+    return (
+        certificate.place,
+        certificate.subject,
+        certificate.issuer,
+        "" if days is None else str(days),
+        mode,
+        state,
+        " ".join(certificate.names),
+    )
 
 
-def _json(seen: CertificateSeen, state: str, now: float) -> dict[str, Any]:
+def _certificate_json(certificate: CertificateSeen, state: str, now: float) -> dict[str, Any]:
     return {
-        "place": seen.place,
-        "node": seen.node or None,
-        "subject": seen.subject,
-        "issuer": seen.issuer,
-        "names": list(seen.names),
-        "begin": seen.begin or None,
-        "end": seen.end or None,
-        "days": _days(seen, now),
-        "mode": None if seen.mode is None else f"{seen.mode:04o}",
+        "place": certificate.place,
+        "node": certificate.node or None,
+        "subject": certificate.subject,
+        "issuer": certificate.issuer,
+        "names": list(certificate.names),
+        "begin": certificate.begin or None,
+        "end": certificate.end or None,
+        "days": _days_left(certificate, now),
+        "mode": None if certificate.mode is None else f"{certificate.mode:04o}",
         "state": state,
     }

@@ -7,9 +7,9 @@ from typing import TYPE_CHECKING, Any
 
 import click
 
-from plasmatui.cli.failure import DONE, USAGE
-from plasmatui.cli.inventories import importable
-from plasmatui.cli.output import clean, note, print_json, result
+from plasmatui.cli.failure import EXIT_OK, EXIT_USAGE
+from plasmatui.cli.inventories import import_hint_for
+from plasmatui.cli.output import print_json, print_note, print_result, sanitise
 from plasmatui.cli.settings import Settings
 
 if TYPE_CHECKING:
@@ -34,46 +34,56 @@ def check(settings: Settings, online: bool, only: tuple[str, ...], dhcp_probe: s
         return check_online(settings, only, dhcp_probe, as_json)
     if only or dhcp_probe is not None:
         raise click.UsageError("--only and --dhcp-probe need --online")
-    from plasmatui.flake.firewall_warnings import FIREWALL
-    from plasmatui.flake.ignored_keys import KEYS
-    from plasmatui.flake.user_modules import MODULES
+    from plasmatui.flake.firewall_warnings import FIREWALL_CHECK
+    from plasmatui.flake.ignored_keys import IGNORED_KEYS_CHECK
+    from plasmatui.flake.user_modules import UNUSED_MODULES_CHECK
     from plasmatui.inventory.report import check as check_file
-    from plasmatui.offline.console_password import CONSOLE_PASSWORD
-    from plasmatui.offline.host_keys import HOST_KEYS
-    from plasmatui.pxe.render.lint import RENDERABLE
+    from plasmatui.offline.console_password import CONSOLE_PASSWORD_CHECK
+    from plasmatui.offline.host_keys import HOST_KEYS_CHECK
+    from plasmatui.pxe.render.lint import RENDERABLE_CHECK
     from plasmatui.watch.console.own_findings import read_own_findings
 
-    report = check_file(settings.inventory_path(), (KEYS, MODULES, FIREWALL, HOST_KEYS, CONSOLE_PASSWORD, RENDERABLE))
+    report = check_file(
+        settings.inventory_path(),
+        (
+            IGNORED_KEYS_CHECK,
+            UNUSED_MODULES_CHECK,
+            FIREWALL_CHECK,
+            HOST_KEYS_CHECK,
+            CONSOLE_PASSWORD_CHECK,
+            RENDERABLE_CHECK,
+        ),
+    )
     for problem in read_own_findings(report.path).problems:
-        note(f"plasmatui: warning: {problem}")
+        print_note(f"plasmatui: warning: {problem}")
     if as_json:
-        print_json(_json(report))
+        print_json(_report_json(report))
     else:
-        result("\n".join(_lines(report)))
-        if report.errors and (hint := importable(report.path)):
-            note(f"next: {clean(hint)}")
-    return DONE if report.ok else USAGE
+        print_result("\n".join(_report_lines(report)))
+        if report.errors and (hint := import_hint_for(report.path)):
+            print_note(f"next: {sanitise(hint)}")
+    return EXIT_OK if report.ok else EXIT_USAGE
 
 
-def _lines(report: CheckReport) -> list[str]:
-    lines = [clean(str(diagnostic)) for diagnostic in (*report.errors, *report.warnings)]
+def _report_lines(report: CheckReport) -> list[str]:
+    lines = [sanitise(str(diagnostic)) for diagnostic in (*report.errors, *report.warnings)]
     if lines:
         lines.append("")
-    lines += [f"[{_mark(item)}] {clean(item.message)}" for item in report.results if item.ok is not None]
+    lines += [f"[{_result_mark(item)}] {sanitise(item.message)}" for item in report.results if item.ok is not None]
     verdict = "can be used" if report.ok else "cannot be used"
     counts = {"errors": len(report.errors), "warnings": len(report.warnings), **report.counts}
     counted = ", ".join(f"{what} {count}" for what, count in counts.items())
-    lines += ["", f"{clean(str(report.path))} {verdict}: {counted}"]
+    lines += ["", f"{sanitise(str(report.path))} {verdict}: {counted}"]
     return lines
 
 
-def _mark(item: CheckResult) -> str:
-    if item.ok is None:
+def _result_mark(result: CheckResult) -> str:
+    if result.ok is None:
         return "-"
-    return "ok" if item.ok else "!!" if item.severity == "error" else "? "
+    return "ok" if result.ok else "!!" if result.severity == "error" else "? "
 
 
-def _json(report: CheckReport) -> dict[str, Any]:
+def _report_json(report: CheckReport) -> dict[str, Any]:
     return {
         "ok": report.ok,
         "path": str(report.path),
@@ -82,12 +92,12 @@ def _json(report: CheckReport) -> dict[str, Any]:
             {"id": item.id, "ok": item.ok, "severity": item.severity or None, "message": item.message}
             for item in report.results
         ],
-        "errors": _diagnostics(report.errors),
-        "warnings": _diagnostics(report.warnings),
+        "errors": _diagnostics_json(report.errors),
+        "warnings": _diagnostics_json(report.warnings),
     }
 
 
-def _diagnostics(diagnostics: Iterable[Diagnostic]) -> list[dict[str, Any]]:
+def _diagnostics_json(diagnostics: Iterable[Diagnostic]) -> list[dict[str, Any]]:
     return [
         {"file": d.place.file, "line": d.place.line, "column": d.place.column, "message": d.message}
         for d in diagnostics

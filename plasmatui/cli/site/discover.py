@@ -12,20 +12,20 @@ from typing import TYPE_CHECKING
 import click
 
 from plasmatui.cli.engine_link import require_writable
-from plasmatui.cli.failure import FAILED, USAGE, Failure, code_of_results
-from plasmatui.cli.output import LiveLine, note, table, verbatim
+from plasmatui.cli.failure import EXIT_FAILED, EXIT_USAGE, Failure, exit_code_of_results
+from plasmatui.cli.output import LiveLine, format_table, print_note, print_verbatim
 from plasmatui.cli.settings import Settings
-from plasmatui.cli.site.imports import put_into
-from plasmatui.cli.verbose import advise_verbose, run_traced
+from plasmatui.cli.site.imports import merge_into_inventory
+from plasmatui.cli.verbose import run_traced, with_verbose_hint
 
 if TYPE_CHECKING:
-    from plasmatui.importing.machine import Bmc, Machine
+    from plasmatui.importing.machine import ListedBmc, ListedMachine
     from plasmatui.inventory.inventory import BmcEntry, Inventory
     from plasmatui.inventory.secrets import Secret
-    from plasmatui.offline.discovery import Found
-    from plasmatui.offline.search_targets import Place
+    from plasmatui.offline.discovery import DiscoveredBmc
+    from plasmatui.offline.search_targets import BmcSearchTarget
 
-RATE = 50
+DEFAULT_PROBES_PER_SECOND = 50
 
 
 @click.command()
@@ -34,7 +34,7 @@ RATE = 50
     "--rate",
     type=click.IntRange(1, 500),
     metavar="N",
-    default=RATE,
+    default=DEFAULT_PROBES_PER_SECOND,
     show_default=True,
     help="Addresses to probe per second.",
 )
@@ -66,102 +66,109 @@ def discover(
     NETWORK is a network that you are responsible for (10.0.10.0/24), a range (10.0.10.50-90) or one BMC: HOST,
     HOST:PORT or a URL. Each address is probed for IPMI, Redfish and SSDP, without a login.
     """
-    from plasmatui.importing.machine import Notes
-    from plasmatui.importing.write import PASSWORD, inventory
+    from plasmatui.importing.machine import ImportNotes
+    from plasmatui.importing.write import BMC_PASSWORD_VARIABLE, render_inventory
     from plasmatui.inventory.secrets import Secret
-    from plasmatui.offline.discovery import PORTS, log_on
-    from plasmatui.offline.search_targets import NetworkError, first_public, read_places
+    from plasmatui.offline.discovery import DEFAULT_PORT_BY_PROTOCOL, read_bmcs_with_login
+    from plasmatui.offline.search_targets import SearchTargetError, first_public_host, parse_search_targets
 
     if write_it:
         if into is None:
             raise click.UsageError("--write needs --into")
         require_writable(settings)
     try:
-        hosts = read_places(networks)
-        outside = first_public(hosts)
-    except NetworkError as error:
-        raise Failure(USAGE, str(error)) from None
-    if outside and not public:
-        raise Failure(USAGE, f"{outside} is a public address", "add --public if the network is yours")
-    ports = PORTS | {"ipmi": ipmi_port or PORTS["ipmi"], "redfish": redfish_port or PORTS["redfish"]}
+        hosts = parse_search_targets(networks)
+        public_address = first_public_host(hosts)
+    except SearchTargetError as error:
+        raise Failure(EXIT_USAGE, str(error)) from None
+    if public_address and not public:
+        raise Failure(EXIT_USAGE, f"{public_address} is a public address", "add --public if the network is yours")
+    ports = DEFAULT_PORT_BY_PROTOCOL | {
+        "ipmi": ipmi_port or DEFAULT_PORT_BY_PROTOCOL["ipmi"],
+        "redfish": redfish_port or DEFAULT_PORT_BY_PROTOCOL["redfish"],
+    }
     found = run_traced(find_bmcs(hosts, ports, rate))
     if not found:
-        raise Failure(FAILED, f"none of {len(hosts)} addresses answers as a BMC", advise_verbose())
-    answering = len(found)
+        raise Failure(EXIT_FAILED, f"none of {len(hosts)} addresses answers as a BMC", with_verbose_hint())
+    answering_count = len(found)
     if user is not None:
-        found = run_traced(log_on(found, user, Secret(env=PASSWORD), note))
-        found = working(found)
+        found = run_traced(read_bmcs_with_login(found, user, Secret(env=BMC_PASSWORD_VARIABLE), print_note))
+        found = keep_working_bmcs(found)
     show_bmcs(found)
-    machines = [machine_of(each, user or "", Secret(env=PASSWORD) if user else None) for each in found]
+    machines = [machine_of(each, user or "", Secret(env=BMC_PASSWORD_VARIABLE) if user else None) for each in found]
     if into is None:
-        verbatim(inventory(_named_apart(machines), "", f"a search in {' '.join(networks)}").rstrip("\n"))
+        print_verbatim(
+            render_inventory(_with_unique_names(machines), "", f"a search in {' '.join(networks)}").rstrip("\n")
+        )
     else:
-        put_into(into, _unknown(machines, into), Notes(), write_it=write_it)
-    return code_of_results(answering - len(found), answering)
+        merge_into_inventory(into, _machines_not_in_inventory(machines, into), ImportNotes(), should_write=write_it)
+    return exit_code_of_results(answering_count - len(found), answering_count)
 
 
-async def find_bmcs(hosts: Sequence[str | Place], ports: dict[str, int], rate: int = RATE) -> tuple[Found, ...]:
+async def find_bmcs(
+    hosts: Sequence[str | BmcSearchTarget], ports: dict[str, int], probes_per_second: int = DEFAULT_PROBES_PER_SECOND
+) -> tuple[DiscoveredBmc, ...]:
     """Search the addresses, and show the progress. BMCs of this host's VirtualBMC get the names of their domains."""
-    from plasmatui.offline.discovery import search
+    from plasmatui.offline.discovery import search_for_bmcs
 
     line = LiveLine()
     count = 0
     advice: list[str] = []
 
-    def heard(done: int, found: Found | None) -> None:
+    def on_progress(done: int, found: DiscoveredBmc | None) -> None:
         nonlocal count
         count += found is not None
         line.show(f"probed {done} of {len(hosts)} addresses, {count} BMCs")
 
     try:
-        found = await search(hosts, rate, heard, ports, advice.append)
+        found = await search_for_bmcs(hosts, probes_per_second, on_progress, ports, advice.append)
     finally:
         line.clear()
     for text in advice:
-        note(text)
-    return _with_virtual_bmc(found)
+        print_note(text)
+    return _with_virtual_bmc_names(found)
 
 
-def working(found: Sequence[Found]) -> tuple[Found, ...]:
+def keep_working_bmcs(found: Sequence[DiscoveredBmc]) -> tuple[DiscoveredBmc, ...]:
     """Return the BMCs that have worked after a login, and name the others. Raises Failure if none has."""
-    if all(each.failed for each in found):
-        raise Failure(FAILED, "no BMC has reported its power state, so nothing was written", advise_verbose())
-    if failed := [each.label for each in found if each.failed]:
-        note(f"warning: these failed, and are skipped: {', '.join(failed)}")
-        if advice := advise_verbose():
-            note(f"To learn why, {advice}.")
-    return tuple(each for each in found if not each.failed)
+    if all(each.has_failed for each in found):
+        raise Failure(EXIT_FAILED, "no BMC has reported its power state, so nothing was written", with_verbose_hint())
+    if failed := [each.label for each in found if each.has_failed]:
+        print_note(f"warning: these failed, and are skipped: {', '.join(failed)}")
+        if advice := with_verbose_hint():
+            print_note(f"To learn why, {advice}.")
+    return tuple(each for each in found if not each.has_failed)
 
 
-def _with_virtual_bmc(found: tuple[Found, ...]) -> tuple[Found, ...]:
-    from plasmatui.base.host_nics import cards
-    from plasmatui.offline.discovery import VIRTUAL_BMC
+def _with_virtual_bmc_names(found: tuple[DiscoveredBmc, ...]) -> tuple[DiscoveredBmc, ...]:
+    from plasmatui.base.host_nics import list_nics
+    from plasmatui.offline.discovery import VIRTUAL_BMC_MAKER
     from plasmatui.setup.virtual import virtual_bmc_names
 
-    own = {"localhost", "127.0.0.1", "::1", *(str(card.address.ip) for card in cards())}
-    local = [each for each in found if each.driver == "ipmi" and each.address in own]
+    local_addresses = {"localhost", "127.0.0.1", "::1", *(str(card.address.ip) for card in list_nics())}
+    local = [each for each in found if each.driver == "ipmi" and each.address in local_addresses]
     names = virtual_bmc_names() if local else {}
     return tuple(
-        replace(each, maker=VIRTUAL_BMC, host=names[each.port]) if each in local and each.port in names else each
+        replace(each, maker=VIRTUAL_BMC_MAKER, host=names[each.port]) if each in local and each.port in names else each
         for each in found
     )
 
 
-def show_bmcs(found: Sequence[Found]) -> None:
+def show_bmcs(found: Sequence[DiscoveredBmc]) -> None:
     """Print a table of the BMCs, and what is not secure about them."""
-    note(table(("BMC", "ANSWERS", "MAKER", "MODEL", "SERIAL", "NAME"), (_row(each) for each in found)))
-    if pinned := sum(bool(each.pin) for each in found):
+    print_note(format_table(("BMC", "ANSWERS", "MAKER", "MODEL", "SERIAL", "NAME"), (_bmc_row(each) for each in found)))
+    if pinned := sum(bool(each.certificate_pin) for each in found):
         whose = "1 BMC" if pinned == 1 else f"{pinned} BMCs"
-        note(
+        print_note(
             f"This host does not trust the certificate of {whose}. The certificate that each BMC presents now is "
             "pinned."
         )
-    if plain := dict.fromkeys(each.label for each in found if each.redfish and each.tls is False):
-        note(f"these BMCs have no TLS, so the password is sent unencrypted: {', '.join(plain)}")
+    if plain := dict.fromkeys(each.label for each in found if each.redfish and each.tls_setting is False):
+        print_note(f"these BMCs have no TLS, so the password is sent unencrypted: {', '.join(plain)}")
 
 
-def _row(found: Found) -> tuple[str, ...]:
-    answers = ("IPMI" if found.ipmi else "", "Redfish" if found.redfish else "")
+def _bmc_row(found: DiscoveredBmc) -> tuple[str, ...]:
+    answers = ("IPMI" if found.has_ipmi else "", "Redfish" if found.redfish else "")
     return (
         found.label,
         " ".join(filter(None, answers)),
@@ -172,37 +179,37 @@ def _row(found: Found) -> tuple[str, ...]:
     )
 
 
-def host_name(found: Found) -> str:
+def reported_host_name(found: DiscoveredBmc) -> str:
     """Return the name that a BMC reports for its machine. That of a virtual machine need not be a host name yet."""
-    from plasmatui.importing.values import host
+    from plasmatui.importing.values import to_valid_host_name
 
-    return (host(found.host) if found.is_virtual else found.host.partition(".")[0]).lower()
+    return (to_valid_host_name(found.host) if found.is_virtual else found.host.partition(".")[0]).lower()
 
 
-def machine_of(found: Found, user: str, password: Secret | None = None) -> Machine:
+def machine_of(found: DiscoveredBmc, user: str, password: Secret | None = None) -> ListedMachine:
     """Return the node of a BMC. If its name is unknown, derive a unique one from its address."""
-    from plasmatui.importing.machine import Bmc, Machine
+    from plasmatui.importing.machine import ListedBmc, ListedMachine
     from plasmatui.model.quirks import NO_BOOT_OVERRIDE
-    from plasmatui.offline.discovery import PIKVM
+    from plasmatui.offline.discovery import PIKVM_MAKER
 
-    host = host_name(found)
+    host = reported_host_name(found)
     derived = re.sub("[^a-z0-9]+", "-", f"node-{found.address}-{found.system}".lower())[:63].rstrip("-")
     name = host if re.fullmatch(r"[a-z][a-z0-9-]{0,62}", host) and host != "localhost" else derived
-    bmc = Bmc(
+    bmc = ListedBmc(
         found.address,
         found.driver,
         found.port,
         user,
-        tls=found.tls is not False,
-        pin=found.pin,
+        tls=found.tls_setting is not False,
+        pin=found.certificate_pin,
         system=found.system,
-        old_tls=found.tls == "legacy",
-        quirks=(NO_BOOT_OVERRIDE.name,) if found.maker == PIKVM else (),
+        old_tls=found.tls_setting == "legacy",
+        quirks=(NO_BOOT_OVERRIDE.name,) if found.maker == PIKVM_MAKER else (),
     )
-    return Machine(name, found.label, found.macs, bmc=replace(bmc, password=password or bmc.password))
+    return ListedMachine(name, found.label, found.macs, bmc=replace(bmc, password=password or bmc.password))
 
 
-def _unknown(machines: list[Machine], into: Path) -> list[Machine]:
+def _machines_not_in_inventory(machines: list[ListedMachine], into: Path) -> list[ListedMachine]:
     """Return the BMCs that are not in the inventory."""
     from plasmatui.inventory.inventory import InventoryError
     from plasmatui.inventory.loader import load
@@ -213,7 +220,7 @@ def _unknown(machines: list[Machine], into: Path) -> list[Machine]:
         return machines  # reported where it is inserted
 
 
-def unknown_bmcs(machines: list[Machine], site: Inventory) -> list[Machine]:
+def unknown_bmcs(machines: list[ListedMachine], site: Inventory) -> list[ListedMachine]:
     """Return the machines whose BMC no node has, and name the others."""
     known, at_address = site.bmcs, defaultdict(list)
     for node, entry in known.items():
@@ -222,23 +229,23 @@ def unknown_bmcs(machines: list[Machine], site: Inventory) -> list[Machine]:
     for machine in machines:
         bmc = machine.bmc
         assert bmc is not None
-        if owner := next((node for node in at_address[bmc.address] if _is_same(bmc, known[node])), ""):
-            note(f"{machine.place} is {owner}'s")
+        if owner := next((node for node in at_address[bmc.address] if _is_same_bmc(bmc, known[node])), ""):
+            print_note(f"{machine.place} is {owner}'s")
         else:
             unknown.append(without_shared_macs(machine, site))
     addresses = {machine.bmc.address for machine in unknown if machine.bmc}
-    return _named_apart(unknown, [node for address in addresses for node in at_address[address]])
+    return _with_unique_names(unknown, [node for address in addresses for node in at_address[address]])
 
 
-def without_shared_macs(machine: Machine, site: Inventory) -> Machine:
-    """Leave out MAC addresses that a node has, too. Unless both have others, they may be one machine."""
-    own = set(machine.macs)
+def without_shared_macs(machine: ListedMachine, site: Inventory) -> ListedMachine:
+    """Remove MAC addresses that a node has, too. Unless both have others, they may be one machine."""
+    machine_macs = set(machine.macs)
     others = (set(node.macs) for node in site.nodes.values())
-    shared = {mac for macs in others if own - macs and macs - own for mac in macs & own}
+    shared = {mac for macs in others if machine_macs - macs and macs - machine_macs for mac in macs & machine_macs}
     return replace(machine, macs=tuple(mac for mac in machine.macs if mac not in shared))
 
 
-def _named_apart(machines: list[Machine], taken: Sequence[str] = ()) -> list[Machine]:
+def _with_unique_names(machines: list[ListedMachine], taken: Sequence[str] = ()) -> list[ListedMachine]:
     """Add the BMC's port to a name that is not unique, and then a number if the ports are the same, too."""
     counts, given = Counter((*taken, *(machine.name for machine in machines))), Counter(taken)
     named = []
@@ -249,11 +256,11 @@ def _named_apart(machines: list[Machine], taken: Sequence[str] = ()) -> list[Mac
     return named
 
 
-def _is_same(found: Bmc, entry: BmcEntry) -> bool:
+def _is_same_bmc(found: ListedBmc, entry: BmcEntry) -> bool:
     """Whether two BMCs at one address are the same. One BMC may answer by both drivers, each at a port of its own."""
     from plasmatui.inventory.catalogue import DEFAULT_BMC_PORTS
 
     if found.system and entry.system and found.system != entry.system:
         return False
-    usual = DEFAULT_BMC_PORTS[entry.driver]
-    return (found.driver == "redfish") != (entry.driver == "redfish") or found.port == (entry.port or usual)
+    default_port = DEFAULT_BMC_PORTS[entry.driver]
+    return (found.driver == "redfish") != (entry.driver == "redfish") or found.port == (entry.port or default_port)

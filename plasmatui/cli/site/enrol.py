@@ -5,9 +5,9 @@ from __future__ import annotations
 import click
 
 from plasmatui.cli.completion import complete_node
-from plasmatui.cli.engine_link import engine, expect, require_writable, run_async
-from plasmatui.cli.failure import DONE
-from plasmatui.cli.output import note, verbatim
+from plasmatui.cli.engine_link import engine_connection, expect_reply, require_writable, run_async
+from plasmatui.cli.failure import EXIT_OK
+from plasmatui.cli.output import print_note, print_verbatim
 from plasmatui.cli.settings import Settings
 from plasmatui.model import wire
 
@@ -28,13 +28,17 @@ def enrol(settings: Settings, node: str, mac: str, address: str, profile: str, b
     if write_it:
         require_writable(settings)
 
-    async def ask() -> wire.EnrolReply:
-        async with engine(settings) as client:
-            return expect(await client.ask(wire.EnrolNode(node, mac, profile, bmc, address, write_it)), wire.EnrolReply)
+    async def request_enrolment() -> wire.EnrolReply:
+        async with engine_connection(settings) as client:
+            return expect_reply(
+                await client.ask(wire.EnrolNode(node, mac, profile, bmc, address, write_it)), wire.EnrolReply
+            )
 
-    if diff := run_async(ask()).diff:
-        verbatim(diff.rstrip("\n"))
-        note("the inventory was updated" if write_it else "the inventory was not changed. To change it, add --write")
+    if diff := run_async(request_enrolment()).diff:
+        print_verbatim(diff.rstrip("\n"))
+        print_note(
+            "the inventory was updated" if write_it else "the inventory was not changed. To change it, add --write"
+        )
     else:
-        note("the inventory is already up to date")
-    return DONE
+        print_note("the inventory is already up to date")
+    return EXIT_OK

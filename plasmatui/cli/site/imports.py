@@ -9,14 +9,14 @@ from typing import TYPE_CHECKING
 import click
 
 from plasmatui.cli.engine_link import refresh_running_engine, require_writable, run_async
-from plasmatui.cli.failure import DONE, SOME_FAILED, USAGE, Failure
-from plasmatui.cli.inventories import WrongInventoryError
-from plasmatui.cli.output import clean, note, verbatim
+from plasmatui.cli.failure import EXIT_OK, EXIT_SOME_FAILED, EXIT_USAGE, Failure
+from plasmatui.cli.inventories import InvalidInventoryFailure
+from plasmatui.cli.output import print_note, print_verbatim, sanitise
 from plasmatui.cli.settings import Settings
 
 if TYPE_CHECKING:
-    from plasmatui.importing.machine import Machine, Notes
-    from plasmatui.importing.write import References
+    from plasmatui.importing.machine import ImportNotes, ListedMachine
+    from plasmatui.importing.write import PasswordReferences
 
 
 @click.command("import")
@@ -60,43 +60,56 @@ def import_(
 
     Reads spreadsheets and files of other tools. FILE may be - for standard input, or a flake, which nix evaluates.
     """
-    from plasmatui.importing.formats import FORMS, forms_named, machines_of_files
-    from plasmatui.importing.join import domain_of, join
-    from plasmatui.importing.machine import Notes, UnreadableError
-    from plasmatui.importing.tables.columns import ROLES
-    from plasmatui.importing.write import FIRMWARE, Login, References, inventory, is_ipmi
+    from plasmatui.importing.formats import IMPORT_FORMATS, formats_named, read_machines_of_files
+    from plasmatui.importing.join import common_domain_of, join_entries
+    from plasmatui.importing.machine import ImportNotes, UnreadableListError
+    from plasmatui.importing.tables.columns import COLUMN_ROLES
+    from plasmatui.importing.write import (
+        DEFAULT_IPMI_FIRMWARE,
+        PasswordReferences,
+        SharedBmcLogin,
+        is_ipmi,
+        render_inventory,
+    )
 
     if write_it:
         if into is None:
             raise click.UsageError("--write needs --into")
         require_writable(settings)
-    if form and not forms_named(form):
-        known = "; ".join(dict.fromkeys(each.title for each in FORMS))
+    if form and not formats_named(form):
+        known = "; ".join(dict.fromkeys(each.title for each in IMPORT_FORMATS))
         raise click.UsageError(
             f"--format: found {form!r}, expected one of these names, or a word from one of them: {known}"
         )
-    notes = Notes(chosen=dict(_choice(column, ROLES) for column in columns), form=form, sheets=sheets)
+    notes = ImportNotes(
+        chosen_column_by_role=dict(_parse_column_option(column, COLUMN_ROLES) for column in columns),
+        chosen_format=form,
+        chosen_sheets=sheets,
+    )
     notes.nix_options = _nix_options_of(into) if into else ()
     try:
-        found = machines_of_files(files, notes, lambda text: note(clean(text)))
-    except UnreadableError as error:
-        raise Failure(USAGE, str(error)) from None
-    for role in notes.chosen.keys() - notes.used:
-        raise Failure(USAGE, f"--column {role}: no table has a column {notes.chosen[role]!r}")
-    machines = join(found, notes)
+        found = read_machines_of_files(files, notes, lambda text: print_note(sanitise(text)))
+    except UnreadableListError as error:
+        raise Failure(EXIT_USAGE, str(error)) from None
+    for role in notes.chosen_column_by_role.keys() - notes.matched_roles:
+        raise Failure(EXIT_USAGE, f"--column {role}: no table has a column {notes.chosen_column_by_role[role]!r}")
+    machines = join_entries(found, notes)
     directory = Path(os.path.expanduser(secrets)).absolute() if secrets else None
     if into is None:
-        references = References.of(machines, Login.of(machines), directory)
+        references = PasswordReferences.for_machines(machines, SharedBmcLogin.most_common_of(machines), directory)
         if any(map(is_ipmi, machines)):
-            notes.took(f"IPMI nodes get `firmware: {FIRMWARE}`; write `bios` for machines that boot in legacy mode")
-        _say(notes, references.told)
-        _require(machines)
-        _save(references)
-        origin = ", ".join(clean(str(path)) for path in files)
-        verbatim(inventory(machines, domain_of(found), origin, references).rstrip("\n"))
+            notes.add_remark(
+                f"IPMI nodes get `firmware: {DEFAULT_IPMI_FIRMWARE}`; "
+                "write `bios` for machines that boot in legacy mode"
+            )
+        _print_notes(notes, references.instructions)
+        _require_machines(machines)
+        _save_password_files(references)
+        origin = ", ".join(sanitise(str(path)) for path in files)
+        print_verbatim(render_inventory(machines, common_domain_of(found), origin, references).rstrip("\n"))
     else:
-        put_into(into, machines, notes, write_it=write_it, secrets=directory)
-    return SOME_FAILED if notes.open else DONE
+        merge_into_inventory(into, machines, notes, should_write=write_it, secrets=directory)
+    return EXIT_SOME_FAILED if notes.open_questions else EXIT_OK
 
 
 def _nix_options_of(path: Path) -> tuple[str, ...]:
@@ -106,58 +119,62 @@ def _nix_options_of(path: Path) -> tuple[str, ...]:
     try:
         return load(path).policy.nix_options
     except InventoryError:
-        return ()  # `put_into` reports it
+        return ()  # `merge_into_inventory` reports it
 
 
-def put_into(path: Path, machines: list[Machine], notes: Notes, *, write_it: bool, secrets: Path | None = None) -> None:
+def merge_into_inventory(
+    path: Path, machines: list[ListedMachine], notes: ImportNotes, *, should_write: bool, secrets: Path | None = None
+) -> None:
     """Print the change of an inventory, and write it if requested."""
-    from plasmatui.importing.into_inventory import edit_into
+    from plasmatui.importing.into_inventory import plan_inventory_edit
     from plasmatui.inventory.inventory import InventoryError
     from plasmatui.inventory.text.edit import EditError
 
     try:
-        edit, references = edit_into(path, machines, notes, secrets)
-        _say(notes, references.told)
-        _require(machines)
+        edit, references = plan_inventory_edit(path, machines, notes, secrets)
+        _print_notes(notes, references.instructions)
+        _require_machines(machines)
         if not edit.nodes:
-            note(f"{clean(str(path))} already contains all of these machines")
+            print_note(f"{sanitise(str(path))} already contains all of these machines")
             return
-        verbatim(edit.diff().rstrip("\n"))
-        if write_it:
-            _save(references)
+        print_verbatim(edit.diff().rstrip("\n"))
+        if should_write:
+            _save_password_files(references)
             edit.apply()
             run_async(refresh_running_engine(Settings(inventory=path)))
-        note(f"{clean(str(path))} was {'updated' if write_it else 'not changed; add --write to update it'}")
+        print_note(
+            f"{sanitise(str(path))} was {'updated' if should_write else 'not changed; add --write to update it'}"
+        )
     except InventoryError as error:
-        raise WrongInventoryError(error.diagnostics) from None
+        raise InvalidInventoryFailure(error.diagnostics) from None
     except EditError as error:
-        raise Failure(USAGE, str(error)) from None
+        raise Failure(EXIT_USAGE, str(error)) from None
 
 
-def _save(references: References) -> None:
+def _save_password_files(references: PasswordReferences) -> None:
     from plasmatui.paths import UnsafeDirectoryError
 
     try:
-        references.save()
+        references.write_files()
     except FileExistsError as error:
         raise Failure(
-            USAGE, f"{error.filename} already contains a different password", "name another directory"
+            EXIT_USAGE, f"{error.filename} already contains a different password", "name another directory"
         ) from None
     except (OSError, UnsafeDirectoryError) as error:
-        raise Failure(USAGE, f"the passwords cannot be written: {error}") from None
+        raise Failure(EXIT_USAGE, f"the passwords cannot be written: {error}") from None
 
 
-def _say(notes: Notes, more: str = "") -> None:
-    for text in (*notes.taken, *([more] if more else []), *notes.open):
-        note(clean(text))
+def _print_notes(notes: ImportNotes, extra_note: str = "") -> None:
+    for text in (*notes.remarks, *([extra_note] if extra_note else []), *notes.open_questions):
+        print_note(sanitise(text))
 
 
-def _require(machines: list[Machine]) -> None:
+def _require_machines(machines: list[ListedMachine]) -> None:
     if not machines:
-        raise Failure(USAGE, "found no machine")
+        raise Failure(EXIT_USAGE, "found no machine")
 
 
-def _choice(text: str, roles: tuple[str, ...]) -> tuple[str, str]:
+def _parse_column_option(text: str, roles: tuple[str, ...]) -> tuple[str, str]:
     role, _, title = text.partition("=")
     if role not in roles or not title:
         raise click.UsageError(f"--column: found {text!r}, expected KEY=TITLE with one of: {', '.join(roles)}")

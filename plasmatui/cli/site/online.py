@@ -7,9 +7,9 @@ from collections import Counter
 from collections.abc import Iterable, Sequence
 from typing import Any
 
-from plasmatui.cli.engine_link import engine, run_async
-from plasmatui.cli.failure import DONE, FAILED, SOME_FAILED, USAGE, Failure
-from plasmatui.cli.output import LiveLine, clean, coloured, print_json, result
+from plasmatui.cli.engine_link import engine_connection, run_async
+from plasmatui.cli.failure import EXIT_FAILED, EXIT_OK, EXIT_SOME_FAILED, EXIT_USAGE, Failure
+from plasmatui.cli.output import LiveLine, colour_lines, print_json, print_result, sanitise
 from plasmatui.cli.settings import Settings
 from plasmatui.model import wire
 from plasmatui.model.checks import CHECKS, DHCP_SERVERS, ON_REQUEST, Check, CheckAnswer, CheckState
@@ -26,63 +26,63 @@ def check_online(settings: Settings, only: Sequence[str], interface: str | None,
     known = [check.id for check in (*CHECKS, *ON_REQUEST, DHCP_SERVERS)]
     unknown = [name for name in only if name not in known]
     if unknown:
-        raise Failure(USAGE, f"--only: there is no check {unknown[0]!r}", f"checks: {', '.join(known)}")
+        raise Failure(EXIT_USAGE, f"--only: there is no check {unknown[0]!r}", f"checks: {', '.join(known)}")
     if DHCP_SERVERS.id in only and interface is None:
-        raise Failure(USAGE, f"{DHCP_SERVERS.id} needs an interface", "add --dhcp-probe IFACE, and run it as root")
-    answers = run_async(_look(settings, only, interface))
+        raise Failure(EXIT_USAGE, f"{DHCP_SERVERS.id} needs an interface", "add --dhcp-probe IFACE, and run it as root")
+    answers = run_async(_run_checks(settings, only, interface))
     if as_json:
-        print_json(_json(answers))
+        print_json(_checks_json(answers))
     else:
-        result(coloured(checklist_lines(PLAIN_GLYPHS, answers)))
-    return exit_code(answers)
+        print_result(colour_lines(checklist_lines(PLAIN_GLYPHS, answers)))
+    return exit_code_of_checks(answers)
 
 
-def exit_code(answers: Iterable[CheckAnswer]) -> int:
+def exit_code_of_checks(answers: Iterable[CheckAnswer]) -> int:
     """Return 0 if no check failed or is unknown, 1 if all did, 3 if some did. Skipped checks do not count."""
     states = [answer.state for answer in answers if answer.state is not CheckState.SKIPPED]
     wrong = sum(state in (CheckState.FAILED, CheckState.UNKNOWN) for state in states)
     if not wrong:
-        return DONE
-    return FAILED if wrong == len(states) else SOME_FAILED
+        return EXIT_OK
+    return EXIT_FAILED if wrong == len(states) else EXIT_SOME_FAILED
 
 
-async def _look(settings: Settings, only: Sequence[str], interface: str | None) -> list[CheckAnswer]:
+async def _run_checks(settings: Settings, only: Sequence[str], interface: str | None) -> list[CheckAnswer]:
     answers: list[CheckAnswer] = []
     if interface is not None and (not only or DHCP_SERVERS.id in only):
-        answers.append(await _probe(settings, interface))
-    asked = [check for check in (*CHECKS, *ON_REQUEST) if check.id in only] if only else list(CHECKS)
-    if not asked:
+        answers.append(await _probe_dhcp_servers(settings, interface))
+    selected = [check for check in (*CHECKS, *ON_REQUEST) if check.id in only] if only else list(CHECKS)
+    if not selected:
         return answers
-    waiting = {check.id: check for check in asked}
+    waiting = {check.id: check for check in selected}
     live = LiveLine()
     try:
-        async with engine(settings, read_only=True) as client:
-            live.show(_progress(asked, waiting.values()))
+        async with engine_connection(settings, read_only=True) as client:
+            live.show(_progress_text(selected, waiting.values()))
             async for answer in client.stream(wire.AskChecks(tuple(waiting) if only else ())):
                 answers.append(answer)
                 waiting.pop(answer.id, None)
-                live.show(_progress(asked, waiting.values()))
+                live.show(_progress_text(selected, waiting.values()))
     finally:
         live.clear()
     return answers
 
 
-def _progress(asked: Sequence[Check], waiting: Iterable[Check]) -> str:
-    open_ = [check.id for check in waiting]
-    return f"{len(asked) - len(open_)} of {len(asked)} checked; waiting for {', '.join(open_[:4])}"
+def _progress_text(selected: Sequence[Check], waiting: Iterable[Check]) -> str:
+    pending_ids = [check.id for check in waiting]
+    return f"{len(selected) - len(pending_ids)} of {len(selected)} checked; waiting for {', '.join(pending_ids[:4])}"
 
 
-async def _probe(settings: Settings, interface: str) -> CheckAnswer:
-    """Probe from this process instead of the engine: this needs root, and root would have another engine."""
+async def _probe_dhcp_servers(settings: Settings, interface: str) -> CheckAnswer:
+    """Check which DHCP servers answer, from this process: it needs root, who would have another engine."""
     from plasmatui.cli.inventories import load_inventory
-    from plasmatui.pxe.builtin.status import Mode, last_status
-    from plasmatui.pxe.preflight.dhcp import probe
+    from plasmatui.pxe.builtin.status import DhcpMode, last_status
+    from plasmatui.pxe.preflight.dhcp import probe_dhcp_servers
 
     inventory = load_inventory(settings)
-    ours = inventory.pxe.server
+    our_address = inventory.pxe.server
     state, reason, fix = CheckState.OK, "", ""
     try:
-        offers = await probe(interface)
+        offers = await probe_dhcp_servers(interface)
     except PermissionError:
         state, reason = CheckState.UNKNOWN, "only root may send DHCP requests"
         path = shlex.quote(str(settings.inventory_path(start_rack=False)))
@@ -96,33 +96,33 @@ async def _probe(settings: Settings, interface: str) -> CheckAnswer:
             for offer in offers
         ]
         reason = "; ".join(texts) or f"no server answered on {interface}"
-        proxy = inventory.pxe.dhcp == "dnsmasq-proxy" or (
-            inventory.pxe.builtin and last_status(inventory.pxe).mode is not Mode.DHCP
+        is_proxy = inventory.pxe.dhcp == "dnsmasq-proxy" or (
+            inventory.pxe.builtin and last_status(inventory.pxe).mode is not DhcpMode.DHCP
         )
-        others = [offer for offer in offers if ours is not None and offer.server != ours]
-        strange = others[1:] if proxy else others  # a proxy needs one server beside it
+        others = [offer for offer in offers if our_address is not None and offer.server != our_address]
+        unexpected = others[1:] if is_proxy else others  # a proxy needs one server beside it
         if not offers:
             state, fix = (
                 CheckState.FAILED,
                 "check that the DHCP server is running. Also check the VLAN and the DHCP relay",
             )
-        elif strange:
+        elif unexpected:
             state = CheckState.FAILED
-            other, key = strange[0].server, "pxe.proxy: true" if inventory.pxe.builtin else "pxe.dhcp: dnsmasq-proxy"
+            other, key = unexpected[0].server, "pxe.proxy: true" if inventory.pxe.builtin else "pxe.dhcp: dnsmasq-proxy"
             fix = f"switch off the DHCP server at {other}. `ip neigh show {other}` shows its MAC address"
-            if not proxy:
+            if not is_proxy:
                 fix = f"if {other} is the network's router, leave it on, and use the proxy: set {key}. Otherwise {fix}"
-        elif proxy and not others:
+        elif is_proxy and not others:
             state, fix = CheckState.WARNING, "a DHCP proxy gives out no addresses. Check the network's own DHCP server"
-        elif len(offers) > 1 and not proxy:
+        elif len(offers) > 1 and not is_proxy:
             state, fix = CheckState.WARNING, "only one DHCP server should answer where machines boot"
-    return CheckAnswer(DHCP_SERVERS.id, DHCP_SERVERS.group, DHCP_SERVERS.what, state, clean(reason), clean(fix))
+    return CheckAnswer(DHCP_SERVERS.id, DHCP_SERVERS.group, DHCP_SERVERS.what, state, sanitise(reason), sanitise(fix))
 
 
-def _json(answers: Sequence[CheckAnswer]) -> dict[str, Any]:
+def _checks_json(answers: Sequence[CheckAnswer]) -> dict[str, Any]:
     counts = Counter(answer.state.value for answer in answers)
     return {
-        "ok": exit_code(answers) == DONE,
+        "ok": exit_code_of_checks(answers) == EXIT_OK,
         "counts": {state.value: counts[state.value] for state in STATES_WORST_FIRST},
         "results": [
             {

@@ -8,17 +8,17 @@ from typing import TYPE_CHECKING, Any
 
 import click
 
-from plasmatui.cli.failure import DONE, FAILED, USAGE, Failure
-from plasmatui.cli.output import clean, note, print_json, result, verbatim
+from plasmatui.cli.failure import EXIT_FAILED, EXIT_OK, EXIT_USAGE, Failure
+from plasmatui.cli.output import print_json, print_note, print_result, print_verbatim, sanitise
 from plasmatui.cli.settings import Settings
 
 if TYPE_CHECKING:
     from plasmatui.inventory.inventory import Diagnostic, Inventory
-    from plasmatui.pxe.render.checkers import Checked
-    from plasmatui.pxe.render.files import Written
-    from plasmatui.pxe.render.netboot import Netboot
-    from plasmatui.pxe.render.output import File, Request
-    from plasmatui.pxe.render.site import Site
+    from plasmatui.pxe.render.checkers import SyntaxCheckResult
+    from plasmatui.pxe.render.files import WriteResult
+    from plasmatui.pxe.render.netboot import NetbootScript
+    from plasmatui.pxe.render.output import RenderedFile, RenderRequest
+    from plasmatui.pxe.render.site import PxeSite
 
 
 @click.command()
@@ -57,100 +57,110 @@ def render(
     server.
     """
     if output is None and diff is None:
-        raise Failure(USAGE, "nothing to do: neither -o nor --diff was given", "plasmatui render -o DIR")
+        raise Failure(EXIT_USAGE, "nothing to do: neither -o nor --diff was given", "plasmatui render -o DIR")
     path = settings.inventory_path()
-    inventory, site, warnings = _load(path, engine)
+    inventory, site, warnings = _load_site(path, engine)
     if output is not None:
         _prepare_output(settings, inventory, output, only)
-    request = _request(inventory, site, only, images, pending).replacing(*_replaced(inventory, site, output, diff))
-    files = _render(request, only)
-    kept = request.notices({file.name for file in files})
-    written = _write(inventory, files, output, only) if output is not None else None
-    checked = _check(files) if with_check else ()
-    lines = _diff(files, diff) if diff is not None else ()
+    request = _build_render_request(inventory, site, only, images, pending).keeping_defaults_of(
+        *_replaced_directories(inventory, site, output, diff)
+    )
+    files = _render_outputs(request, only)
+    notices = request.kept_default_notices({file.name for file in files})
+    written = _write_outputs(inventory, files, output, only) if output is not None else None
+    checked = _check_outputs(files) if with_check else ()
+    diff_lines = _diff_against_deployed(files, diff) if diff is not None else ()
     if as_json:
-        answer = _json(output, files, written, warnings, checked, lines if diff is not None else None)
-        print_json(answer | {"kept": [{"key": each.key, "value": each.value, "message": str(each)} for each in kept]})
+        answer = _render_json(output, files, written, warnings, checked, diff_lines if diff is not None else None)
+        print_json(
+            answer | {"kept": [{"key": each.key, "value": each.value, "message": str(each)} for each in notices]}
+        )
     else:
-        _print(output, written, warnings, checked, lines)
-    for each in kept:
-        note(clean(str(each)))
+        _print_render_result(output, written, warnings, checked, diff_lines)
+    for each in notices:
+        print_note(sanitise(str(each)))
     if any(file.name == "flake" for file in files):
-        _print_left_to_the_site(request)
-    return FAILED if lines or any(each.ok is False for each in checked) else DONE
+        _print_manual_flake_steps(request)
+    return EXIT_FAILED if diff_lines or any(each.ok is False for each in checked) else EXIT_OK
 
 
-def _load(path: Path, engine: str | None) -> tuple[Inventory, Site, tuple[Diagnostic, ...]]:
+def _load_site(path: Path, engine: str | None) -> tuple[Inventory, PxeSite, tuple[Diagnostic, ...]]:
     """Load the inventory and its site, and report all errors together."""
     from plasmatui.inventory.inventory import InventoryError
     from plasmatui.inventory.loader import DHCP_SERVERS
-    from plasmatui.pxe.render.rendering import prepare
+    from plasmatui.pxe.render.rendering import read_for_rendering
 
     if engine is not None and engine not in DHCP_SERVERS:
-        raise Failure(USAGE, f"--engine: found {engine!r}, expected one of: {', '.join(DHCP_SERVERS)}")
+        raise Failure(EXIT_USAGE, f"--engine: found {engine!r}, expected one of: {', '.join(DHCP_SERVERS)}")
     try:
-        prepared = prepare(path, engine or "")
+        prepared = read_for_rendering(path, engine or "")
     except InventoryError as error:
-        raise _wrong(error.diagnostics) from None
+        raise _invalid_inventory_failure(error.diagnostics) from None
     return prepared.inventory, prepared.site, prepared.warnings
 
 
-def _wrong(diagnostics: tuple[Diagnostic, ...]) -> Failure:
-    lines = "\n".join(clean(str(diagnostic)) for diagnostic in diagnostics)
-    return Failure(USAGE, f"nothing was rendered, the inventory is invalid:\n{lines}", "correct it and render again")
+def _invalid_inventory_failure(diagnostics: tuple[Diagnostic, ...]) -> Failure:
+    messages = "\n".join(sanitise(str(diagnostic)) for diagnostic in diagnostics)
+    return Failure(
+        EXIT_USAGE, f"nothing was rendered, the inventory is invalid:\n{messages}", "correct it and render again"
+    )
 
 
-def _request(
-    inventory: Inventory, site: Site, only: tuple[str, ...], images: Path | None, pending: str | None
-) -> Request:
-    from plasmatui.cli.sets import pick
-    from plasmatui.flake.output import OUTPUTS
-    from plasmatui.pxe.render.output import OF_OWN_SERVERS, Request
+def _build_render_request(
+    inventory: Inventory, site: PxeSite, only: tuple[str, ...], images: Path | None, pending: str | None
+) -> RenderRequest:
+    from plasmatui.cli.sets import select_nodes
+    from plasmatui.flake.output import ALL_RENDERERS_BY_OUTPUT
+    from plasmatui.pxe.render.output import EXTERNAL_SERVER_OUTPUTS, RenderRequest
 
-    unknown = [name for name in only if name not in OUTPUTS]
+    unknown = [name for name in only if name not in ALL_RENDERERS_BY_OUTPUT]
     if unknown:
-        raise Failure(USAGE, f"--only: found {unknown[0]!r}, expected one of: {', '.join(OUTPUTS)}")
-    if inventory.pxe.builtin and (needless := [name for name in only if name in OF_OWN_SERVERS]):
+        raise Failure(
+            EXIT_USAGE, f"--only: found {unknown[0]!r}, expected one of: {', '.join(ALL_RENDERERS_BY_OUTPUT)}"
+        )
+    if inventory.pxe.builtin and (needless := [name for name in only if name in EXTERNAL_SERVER_OUTPUTS]):
         hint = "for servers of your own, name their DHCP server with --engine"
-        raise Failure(USAGE, f"--only {needless[0]}: the built-in servers need no such file", hint)
-    waiting = frozenset(pick(pending, tuple(inventory.nodes.values()))) if pending else frozenset()
-    return Request(inventory, site, _images(images, site) if images is not None else {}, waiting)
+        raise Failure(EXIT_USAGE, f"--only {needless[0]}: the built-in servers need no such file", hint)
+    pending_nodes = frozenset(select_nodes(pending, tuple(inventory.nodes.values()))) if pending else frozenset()
+    return RenderRequest(
+        inventory, site, _read_image_scripts(images, site) if images is not None else {}, pending_nodes
+    )
 
 
-def _replaced(inventory: Inventory, site: Site, *named: Path | None) -> list[Path]:
+def _replaced_directories(inventory: Inventory, site: PxeSite, *named: Path | None) -> list[Path]:
     """Return the directories whose files the new ones replace, now or when they are copied to the server."""
-    from plasmatui.base.host_nics import read_card
+    from plasmatui.base.host_nics import read_nic
 
-    card = read_card(site.interface)
-    deployed = inventory.pxe.deployed or ("/" if card is not None and card.address.ip == site.server else "")
+    nic = read_nic(site.interface)
+    deployed = inventory.pxe.deployed or ("/" if nic is not None and nic.address.ip == site.server else "")
     return [*filter(None, named), *([Path(os.path.expanduser(deployed))] if deployed else [])]
 
 
-def _render(request: Request, only: tuple[str, ...]) -> tuple[File, ...]:
-    from plasmatui.flake.output import render as render_files
-    from plasmatui.pxe.render.quoting import RefusedError
+def _render_outputs(request: RenderRequest, only: tuple[str, ...]) -> tuple[RenderedFile, ...]:
+    from plasmatui.flake.output import render_all_outputs as render_files
+    from plasmatui.pxe.render.quoting import UnquotableTextError
 
     try:
         return render_files(request, only)
-    except RefusedError as error:
-        raise Failure(USAGE, f"nothing was rendered: {error}", "change that text in the inventory") from None
+    except UnquotableTextError as error:
+        raise Failure(EXIT_USAGE, f"nothing was rendered: {error}", "change that text in the inventory") from None
 
 
-def _images(directory: Path, site: Site) -> dict[str, Netboot]:
+def _read_image_scripts(directory: Path, site: PxeSite) -> dict[str, NetbootScript]:
     """Read the boot scripts of the image builds, for profiles that have one."""
-    from plasmatui.pxe.render.rendering import ImagesError, images_in
+    from plasmatui.pxe.render.rendering import UnusableImageScriptError, read_netboot_scripts
 
     try:
-        found = images_in(directory, site)
-    except ImagesError as error:
-        raise Failure(USAGE, str(error), "build the image again, or omit it") from None
+        found = read_netboot_scripts(directory, site)
+    except UnusableImageScriptError as error:
+        raise Failure(EXIT_USAGE, str(error), "build the image again, or omit it") from None
     if not found:
-        raise Failure(USAGE, f"{directory} has no PROFILE/netboot.ipxe", f"profiles: {', '.join(site.profiles)}")
+        raise Failure(EXIT_USAGE, f"{directory} has no PROFILE/netboot.ipxe", f"profiles: {', '.join(site.profiles)}")
     return found
 
 
 def _prepare_output(settings: Settings, inventory: Inventory, output: Path, only: tuple[str, ...]) -> None:
-    """Rendering into the site changes it, as `setup flake` does."""
+    """Check and prepare an output directory inside the site, which rendering changes as `setup flake` does."""
     from plasmatui.cli.engine_link import require_writable
     from plasmatui.cli.site.renamed import move_renamed_folders
     from plasmatui.flake.in_place import outputs_in_use
@@ -161,98 +171,106 @@ def _prepare_output(settings: Settings, inventory: Inventory, output: Path, only
         move_renamed_folders(settings, inventory)
 
 
-def _write(inventory: Inventory, files: tuple[File, ...], output: Path, only: tuple[str, ...]) -> Written:
+def _write_outputs(
+    inventory: Inventory, files: tuple[RenderedFile, ...], output: Path, only: tuple[str, ...]
+) -> WriteResult:
     from plasmatui.flake.in_place import write_keeping_edits
     from plasmatui.pxe.render.files import WriteError
 
     try:
         written, copies = write_keeping_edits(inventory, files, output, only)
     except WriteError as error:
-        raise Failure(FAILED, f"nothing was written: {error}") from None
+        raise Failure(EXIT_FAILED, f"nothing was written: {error}") from None
     except OSError as error:
-        raise Failure(FAILED, f"{output} could not be written: {error}") from None
+        raise Failure(EXIT_FAILED, f"{output} could not be written: {error}") from None
     for copy in copies:
-        note(clean(f"A replaced file may have had edits. It is kept as {copy}."))
+        print_note(sanitise(f"A replaced file may have had edits. It is kept as {copy}."))
     return written
 
 
-def _check(files: tuple[File, ...]) -> tuple[Checked, ...]:
-    from plasmatui.pxe.render.checkers import check
+def _check_outputs(files: tuple[RenderedFile, ...]) -> tuple[SyntaxCheckResult, ...]:
+    from plasmatui.pxe.render.checkers import check_syntax
 
-    return check(files)
+    return check_syntax(files)
 
 
-def _diff(files: tuple[File, ...], deployed: Path) -> tuple[str, ...]:
-    from plasmatui.pxe.render.drift import drift
+def _diff_against_deployed(files: tuple[RenderedFile, ...], deployed: Path) -> tuple[str, ...]:
+    from plasmatui.pxe.render.drift import diff_with_deployed
 
     if not deployed.is_dir():
-        raise Failure(USAGE, f"--diff: {deployed} is not a directory", "name the directory that holds deployed files")
+        raise Failure(
+            EXIT_USAGE, f"--diff: {deployed} is not a directory", "name the directory that holds deployed files"
+        )
     try:
-        return drift(files, deployed)
+        return diff_with_deployed(files, deployed)
     except OSError as error:
         raise Failure(
-            FAILED,
+            EXIT_FAILED,
             f"{error.filename} cannot be read: {error.strerror}",
             "run the command as a user with the necessary permissions",
         ) from None
 
 
-def _print(
+def _print_render_result(
     output: Path | None,
-    written: Written | None,
+    written: WriteResult | None,
     warnings: tuple[Diagnostic, ...],
-    checked: tuple[Checked, ...],
-    lines: tuple[str, ...],
+    checked: tuple[SyntaxCheckResult, ...],
+    diff_lines: tuple[str, ...],
 ) -> None:
     for diagnostic in warnings:
-        note(clean(str(diagnostic)))
+        print_note(sanitise(str(diagnostic)))
     if written is not None:
         for mark, paths in (("wrote", written.changed), ("same ", written.unchanged), ("removed", written.removed)):
             for path in paths:
-                result(clean(f"{mark} {output}/{path}"))
-    for line in lines:
-        verbatim(line)
+                print_result(sanitise(f"{mark} {output}/{path}"))
+    for line in diff_lines:
+        print_verbatim(line)
     for each in checked:
         verdict = "not checked" if each.ok is None else "ok" if each.ok else "wrong"
-        note(clean(f"{each.program} {each.file}: {verdict}{': ' + each.message if each.ok is None else ''}"))
+        print_note(sanitise(f"{each.program} {each.file}: {verdict}{': ' + each.message if each.ok is None else ''}"))
         if each.ok is False:
-            note(each.message)
+            print_note(each.message)
 
 
-def _print_left_to_the_site(request: Request) -> None:
-    from plasmatui.flake.deployed import look, replaced_flake
-    from plasmatui.flake.firewall import Firewall
+def _print_manual_flake_steps(request: RenderRequest) -> None:
+    from plasmatui.flake.deployed import find_replaced_flake, read_deployed_flake
+    from plasmatui.flake.firewall import GeneratedFirewall
     from plasmatui.flake.firewall_warnings import missing_rule_warnings
-    from plasmatui.flake.generated import place_of
-    from plasmatui.flake.node_configs import left_to_the_site, nodes_of
+    from plasmatui.flake.generated import generated_flake_directory
+    from plasmatui.flake.node_configs import configurable_nodes, describe_user_provided_services
     from plasmatui.flake.node_disks import layout_notes
 
-    flake = replaced_flake(request.inventory, request.kept) if request.kept else None
-    deployed = look(flake)
-    for each in layout_notes(request.inventory, nodes_of(request.inventory), deployed):
-        note(each)
-    if needs := left_to_the_site(request.inventory, request.kept):
-        note("The flake does not set up these services. Its modules/ or each node's local.nix must provide:")
+    flake = find_replaced_flake(request.inventory, request.kept) if request.kept else None
+    deployed = read_deployed_flake(flake)
+    for each in layout_notes(request.inventory, configurable_nodes(request.inventory), deployed):
+        print_note(each)
+    if needs := describe_user_provided_services(request.inventory, request.kept):
+        print_note("The flake does not set up these services. Its modules/ or each node's local.nix must provide:")
         for each in needs:
-            note(f"  {each}")
-    firewall = Firewall(request.inventory, flake or place_of(request.inventory))
+            print_note(f"  {each}")
+    firewall = GeneratedFirewall(request.inventory, flake or generated_flake_directory(request.inventory))
     for each in missing_rule_warnings(firewall, request.inventory.nodes).values():
-        note(each)
+        print_note(each)
 
 
-def _json(
+def _render_json(
     output: Path | None,
-    files: tuple[File, ...],
-    written: Written | None,
+    files: tuple[RenderedFile, ...],
+    written: WriteResult | None,
     warnings: tuple[Diagnostic, ...],
-    checked: tuple[Checked, ...],
-    lines: tuple[str, ...] | None,
+    checked: tuple[SyntaxCheckResult, ...],
+    diff_lines: tuple[str, ...] | None,
 ) -> dict[str, Any]:
     changed = set(written.changed) if written is not None else set()
     return {
         "directory": None if output is None else str(output),
         "files": [
-            {"output": file.name, "path": file.relative, "changed": file.relative in changed if written else None}
+            {
+                "output": file.name,
+                "path": file.relative_path,
+                "changed": file.relative_path in changed if written else None,
+            }
             for file in files
         ],
         "removed": list(written.removed) if written is not None else [],
@@ -262,5 +280,5 @@ def _json(
         "checks": [
             {"program": each.program, "file": each.file, "ok": each.ok, "message": each.message} for each in checked
         ],
-        "diff": None if lines is None else list(lines),
+        "diff": None if diff_lines is None else list(diff_lines),
     }

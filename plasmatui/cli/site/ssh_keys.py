@@ -6,26 +6,26 @@ from dataclasses import asdict
 
 import click
 
-from plasmatui.cli.completion import complete_set
-from plasmatui.cli.engine_link import engine, run_async
-from plasmatui.cli.failure import code_of_results
-from plasmatui.cli.group import Group
+from plasmatui.cli.completion import complete_node_set
+from plasmatui.cli.engine_link import engine_connection, run_async
+from plasmatui.cli.failure import exit_code_of_results
+from plasmatui.cli.group import SuggestingGroup
 from plasmatui.cli.inventories import load_inventory
-from plasmatui.cli.orders.command_builder import order_command
-from plasmatui.cli.output import LiveLine, clean, collated, json_error, note, print_json, result
-from plasmatui.cli.sets import ALL, fold, pick
+from plasmatui.cli.orders.command_builder import build_order_command
+from plasmatui.cli.output import LiveLine, collate_results, json_error, print_json, print_note, print_result, sanitise
+from plasmatui.cli.sets import ALL_NODES, fold, select_nodes
 from plasmatui.cli.settings import Settings
 from plasmatui.model import wire
 from plasmatui.model.operation import SshKeysRotateOrder
 
 
-@click.group(cls=Group)
+@click.group(cls=SuggestingGroup)
 def sshkeys() -> None:
     """Show and replace the provisioning key."""
 
 
 @sshkeys.command()
-@click.argument("node_set", metavar="[SET]", default=ALL, shell_complete=complete_set)
+@click.argument("node_set", metavar="[SET]", default=ALL_NODES, shell_complete=complete_node_set)
 @click.option("--json", "as_json", is_flag=True, help="Machine-readable output.")
 @click.pass_obj
 def status(settings: Settings, node_set: str, as_json: bool) -> int:
@@ -33,49 +33,51 @@ def status(settings: Settings, node_set: str, as_json: bool) -> int:
 
     SET defaults to @all.
     """
-    from plasmatui.certs.sshkeys import read_key
+    from plasmatui.certs.sshkeys import read_provisioning_key
 
     inventory = load_inventory(settings)
-    nodes = pick(node_set, tuple(inventory.nodes.values()))
-    key = read_key(inventory.ssh.key) if inventory.ssh.key else None
-    problems = run_async(_logins(settings, nodes))
+    nodes = select_nodes(node_set, tuple(inventory.nodes.values()))
+    key = read_provisioning_key(inventory.ssh.key) if inventory.ssh.key else None
+    problems = run_async(_try_logins(settings, nodes))
     if as_json:
-        told = {
+        nodes_json = {
             name: {"ok": why is None, "error": json_error(why.id, why.message) if why is not None else None}
             for name, why in problems.items()
         }
-        print_json({"key": asdict(key) if key is not None else None, "nodes": told})
+        print_json({"key": asdict(key) if key is not None else None, "nodes": nodes_json})
     else:
         if key is None:
-            note("ssh.key is not set, so the engine uses its SSH agent and its user's default keys")
+            print_note("ssh.key is not set, so the engine uses its SSH agent and its user's default keys")
         else:
             mode = "" if key.mode is None else f", mode {key.mode:04o}"
-            what = f"{key.kind} {key.fingerprint} {key.comment}".strip()
-            result(clean(f"{key.path}: {what}{mode}{f', {key.problem}' if key.problem else ''}"))
-        result(collated({name: "accepts the key" if why is None else why.message for name, why in problems.items()}))
-    return code_of_results(sum(why is not None for why in problems.values()), len(problems))
+            key_text = f"{key.kind} {key.fingerprint} {key.comment}".strip()
+            print_result(sanitise(f"{key.path}: {key_text}{mode}{f', {key.problem}' if key.problem else ''}"))
+        print_result(
+            collate_results({name: "accepts the key" if why is None else why.message for name, why in problems.items()})
+        )
+    return exit_code_of_results(sum(why is not None for why in problems.values()), len(problems))
 
 
-async def _logins(settings: Settings, nodes: tuple[str, ...]) -> dict[str, wire.Problem | None]:
+async def _try_logins(settings: Settings, nodes: tuple[str, ...]) -> dict[str, wire.Problem | None]:
     """Return why each node rejects the login, None if it succeeds. Every query over SSH begins with a login."""
-    found: dict[str, wire.Problem | None] = {}
+    problem_by_node: dict[str, wire.Problem | None] = {}
     live = LiveLine()
     try:
-        async with engine(settings, read_only=True) as client:
+        async with engine_connection(settings, read_only=True) as client:
             async for answer in client.stream(wire.Query("generations", nodes)):
                 refused = answer.problem is not None and answer.problem.id.startswith("ssh-")
-                found[answer.node] = answer.problem if refused else None
-                live.show(f"{len(found)} of {len(nodes)} nodes")
+                problem_by_node[answer.node] = answer.problem if refused else None
+                live.show(f"{len(problem_by_node)} of {len(nodes)} nodes")
     finally:
         live.clear()
-    return {name: found[name] for name in nodes if name in found}
+    return {name: problem_by_node[name] for name in nodes if name in problem_by_node}
 
 
-sshkeys.add_command(order_command(SshKeysRotateOrder))
+sshkeys.add_command(build_order_command(SshKeysRotateOrder))
 
 
 @sshkeys.command()
-@click.argument("node_set", metavar="[SET]", default=ALL, shell_complete=complete_set)
+@click.argument("node_set", metavar="[SET]", default=ALL_NODES, shell_complete=complete_node_set)
 @click.option("--json", "as_json", is_flag=True, help="Machine-readable output.")
 @click.pass_obj
 def plan(settings: Settings, node_set: str, as_json: bool) -> int:
@@ -83,18 +85,18 @@ def plan(settings: Settings, node_set: str, as_json: bool) -> int:
 
     SET defaults to @all.
     """
-    from plasmatui.certs.sshkeys import rotation
+    from plasmatui.certs.sshkeys import manual_rotation_steps
 
     inventory = load_inventory(settings)
-    nodes = pick(node_set, tuple(inventory.nodes.values()))
-    steps = rotation(inventory, nodes, fold(nodes))
+    nodes = select_nodes(node_set, tuple(inventory.nodes.values()))
+    steps = manual_rotation_steps(inventory, nodes, fold(nodes))
     if as_json:
         print_json({"steps": [asdict(step) for step in steps]})
         return 0
     for number, step in enumerate(steps, 1):
-        result(clean(f"{number}. {step.text}"))
+        print_result(sanitise(f"{number}. {step.text}"))
         for command in step.commands:
-            result(clean(f"     {command}"))
+            print_result(sanitise(f"     {command}"))
         if step.proof:
-            result(clean(f"   proof: {step.proof}"))
+            print_result(sanitise(f"   proof: {step.proof}"))
     return 0

@@ -6,46 +6,55 @@ import time
 
 from plasmatui import units
 from plasmatui.cluster.clients import ClusterClients
-from plasmatui.cluster.errors import REJECTED, ServiceError
+from plasmatui.cluster.errors import REQUEST_REJECTED, ServiceError
 from plasmatui.cluster.etcd.client import EtcdError
-from plasmatui.cluster.etcd.group import ALARMS, read_status, service_error
+from plasmatui.cluster.etcd.group import TEXT_BY_ALARM, read_member_status, to_service_error
 from plasmatui.cluster.service_health import ServiceHealth
 from plasmatui.inventory.inventory import Service
 from plasmatui.model.words import Health
 
 
-async def look(clients: ClusterClients, node: str, service: Service) -> ServiceHealth:
+async def read_etcd_health(clients: ClusterClients, node: str, service: Service) -> ServiceHealth:
     """Return what the member on a node reports.
 
     Raises:
         ServiceError: it does not answer, or its answer cannot be parsed.
     """
-    etcd = await clients.etcd(service.name)
+    etcd = await clients.etcd_client(service.name)
     begin = time.monotonic()
     verified = service.verify_tls is not False
     try:
-        told = await read_status(clients, etcd, node, service.name)
+        member_status = await read_member_status(clients, etcd, node, service.name)
     except ServiceError as error:
-        if error.down and error.id == REJECTED:
-            return ServiceHealth(node, service.name, Health.FAILED, error.cause, verified=verified)
-        if error.status != 403:
+        if error.is_down and error.id == REQUEST_REJECTED:
+            return ServiceHealth(node, service.name, Health.FAILED, error.cause, is_tls_verified=verified)
+        if error.http_status != 403:
             raise
         try:  # needs no login
-            why = await etcd.health(clients.etcd_url(node, service.name))
+            why = await etcd.read_unhealthy_reason(clients.etcd_url(node, service.name))
         except EtcdError as second:
-            raise service_error(clients, second, node, service.name) from second
+            raise to_service_error(clients, second, node, service.name) from second
         status, message = (
             (Health.FAILED, why)
             if why
             else (Health.OK, f"ok, but only etcd's user root may read the details: {error.cause}")
         )
-        return ServiceHealth(node, service.name, status, message, time.monotonic() - begin, verified=verified)
-    role = "learner" if told.learner else "leader" if told.leader == told.id else "follower"
-    details = {"role": role, "version": told.version, "database": units.size(told.database)}
-    status, message = Health.OK, f"{role}, version {told.version}, database {details['database']}"
-    if told.alarms:
-        status, message = Health.FAILED, "; ".join(ALARMS.get(alarm, f"alarm {alarm}") for alarm in told.alarms)
-    elif not told.leader:
+        return ServiceHealth(node, service.name, status, message, time.monotonic() - begin, is_tls_verified=verified)
+    role = (
+        "learner"
+        if member_status.is_learner
+        else "leader"
+        if member_status.leader_id == member_status.id
+        else "follower"
+    )
+    details = {"role": role, "version": member_status.version, "database": units.size(member_status.database_bytes)}
+    status, message = Health.OK, f"{role}, version {member_status.version}, database {details['database']}"
+    if member_status.alarms:
+        status, message = (
+            Health.FAILED,
+            "; ".join(TEXT_BY_ALARM.get(alarm, f"alarm {alarm}") for alarm in member_status.alarms),
+        )
+    elif not member_status.leader_id:
         status, message = Health.FAILED, "it sees no leader"
     return ServiceHealth(
         node,
@@ -54,6 +63,6 @@ async def look(clients: ClusterClients, node: str, service: Service) -> ServiceH
         message,
         time.monotonic() - begin,
         details=details,
-        verified=verified,
-        ends=etcd.ends.get(clients.etcd_url(node, service.name), 0.0),
+        is_tls_verified=verified,
+        certificate_expires_at=etcd.certificate_expiry_by_endpoint.get(clients.etcd_url(node, service.name), 0.0),
     )

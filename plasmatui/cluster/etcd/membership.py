@@ -8,114 +8,126 @@ from urllib.parse import urlsplit
 
 from plasmatui.base.hostnames import host_of_url, is_same_host
 from plasmatui.cluster.clients import ClusterClients
-from plasmatui.cluster.errors import SILENT, ServiceError
-from plasmatui.cluster.etcd.client import Body, EtcdError
-from plasmatui.cluster.etcd.group import service_error
-from plasmatui.cluster.raft import Member, RaftGroup
+from plasmatui.cluster.errors import SERVICE_NOT_RESPONDING, ServiceError
+from plasmatui.cluster.etcd.client import EtcdError, EtcdJson
+from plasmatui.cluster.etcd.group import to_service_error
+from plasmatui.cluster.raft import RaftGroup, RaftGroupMember
 from plasmatui.inventory.inventory import SshEntry
 
 
-async def remove(clients: ClusterClients, group: RaftGroup, member: Member) -> str:
+async def remove_etcd_member(clients: ClusterClients, group: RaftGroup, member: RaftGroupMember) -> str:
     """Remove a member. If it is already gone, that is not an error. Return the node that accepted the request.
 
     Raises:
         ServiceError: `uncertain` if it may have taken effect.
     """
     try:
-        node, _ = await _change(clients, group, "cluster/member/remove", {"ID": member.key}, member.node)
+        node, _ = await _send_membership_change(
+            clients, group, "cluster/member/remove", {"ID": member.api_id}, member.node
+        )
     except ServiceError as error:
-        if error.status != 404:
+        if error.http_status != 404:
             raise
         return error.node
     return node
 
 
 async def add_learner(clients: ClusterClients, group: RaftGroup, node: str) -> dict[str, str]:
-    """Add a node as a member without a vote. Return the settings with which its etcd joins, as `etcdctl member add`
-    prints them.
+    """Add a node as a member without a vote.
+
+    Return the settings with which its etcd joins, as `etcdctl member add` prints them.
 
     Raises:
         ServiceError: also "unhealthy cluster", while another member has not been connected for 5 seconds.
     """
-    url = peer_url(clients, group, node)
-    _, answer = await _change(clients, group, "cluster/member/add", {"peerURLs": [url], "isLearner": True}, node)
-    return settings(node, url, answer.get("members", ()))
+    url = peer_url_of(clients, group, node)
+    _, answer = await _send_membership_change(
+        clients, group, "cluster/member/add", {"peerURLs": [url], "isLearner": True}, node
+    )
+    return join_environment(node, url, answer.get("members", ()))
 
 
-def settings(node: str, url: str, members: Any) -> dict[str, str]:
+def join_environment(node: str, own_peer_url: str, members: Any) -> dict[str, str]:
     """Return the environment variables of a joining member. Pure."""
     peers = [f"{member.get('name') or node}={peer}" for member in members for peer in member.get("peerURLs", ())]
     return {
         "ETCD_NAME": node,
         "ETCD_INITIAL_CLUSTER": ",".join(peers),
-        "ETCD_INITIAL_ADVERTISE_PEER_URLS": url,
+        "ETCD_INITIAL_ADVERTISE_PEER_URLS": own_peer_url,
         "ETCD_INITIAL_CLUSTER_STATE": "existing",
     }
 
 
-async def promote(clients: ClusterClients, group: RaftGroup, member: Member) -> None:
+async def promote_learner(clients: ClusterClients, group: RaftGroup, member: RaftGroupMember) -> None:
     """Promote a learner to a voter.
 
     Raises:
         ServiceError: status 400 or 412: it is not in sync yet.
     """
-    await _change(clients, group, "cluster/member/promote", {"ID": member.key}, member.node)
+    await _send_membership_change(clients, group, "cluster/member/promote", {"ID": member.api_id}, member.node)
 
 
-async def move_leader(clients: ClusterClients, group: RaftGroup, node: str) -> str:
-    """Transfer leadership to another voter before the node is stopped: an election would block writes for a second
-    or two. Return the new leader's name, or "" if the node does not lead or the transfer failed."""
-    followers = [member for member in group.voters if member.healthy and member.node not in ("", node)]
+async def transfer_leadership(clients: ClusterClients, group: RaftGroup, node: str) -> str:
+    """Transfer leadership to another voter before the node is stopped.
+
+    An election would block writes for a second or two. Return the new leader's name, or "" if the node does not lead or
+    the transfer failed.
+    """
+    followers = [member for member in group.voters if member.is_healthy and member.node not in ("", node)]
     if group.leader_node != node or not followers:
         return ""
-    heir = min(followers, key=lambda member: member.lag or 0)
-    etcd = await clients.etcd(group.name)
+    successor = min(followers, key=lambda member: member.lag_entries or 0)
+    etcd = await clients.etcd_client(group.name)
     try:
         url = clients.etcd_url(node, group.name)
-        await etcd.call("maintenance/transfer-leadership", {"targetID": heir.key}, endpoint=url)
+        await etcd.call("maintenance/transfer-leadership", {"targetID": successor.api_id}, endpoint=url)
     except EtcdError:
         return ""
-    return heir.id
+    return successor.id
 
 
-def peer_url(clients: ClusterClients, group: RaftGroup, node: str) -> str:
+def peer_url_of(clients: ClusterClients, group: RaftGroup, node: str) -> str:
     """Return the URL where the other members reach a node, in the same form as their own peer URLs."""
     known = next((member for member in group.members if member.node != node and host_of_url(member.raft_addr)), None)
     service = clients.inventory.services[group.name]
     parts = urlsplit(known.raft_addr if known is not None else f"http://0.0.0.0:{service.raft_port}")
     try:
-        host = clients.address(node) if ip_address(parts.hostname or "") else ""
+        host = clients.address_of(node) if ip_address(parts.hostname or "") else ""
     except ValueError:
-        host = clients.host_name(node)
-    if known is not None and _peers_at_ssh_address(clients, known.node, parts.hostname or ""):
+        host = clients.host_name_of(node)
+    if known is not None and _is_peer_host_ssh_address(clients, known.node, parts.hostname or ""):
         host = clients.inventory.ssh_entries.get(node, SshEntry()).address or host
     return f"{parts.scheme}://{f'[{host}]' if ':' in host else host}:{parts.port or service.raft_port}"
 
 
-def _peers_at_ssh_address(clients: ClusterClients, member: str, host: str) -> bool:
+def _is_peer_host_ssh_address(clients: ClusterClients, member: str, host: str) -> bool:
     """Whether the host of a member's peer URL is known only as its `ssh.address`, as in a VPN."""
     ssh_address = clients.inventory.ssh_entries.get(member, SshEntry()).address
-    others = (clients.address(member), clients.host_name(member))
+    others = (clients.address_of(member), clients.host_name_of(member))
     return is_same_host(host, ssh_address) and not any(is_same_host(host, other) for other in others)
 
 
-async def _change(clients: ClusterClients, group: RaftGroup, path: str, body: Body, leaver: str) -> tuple[str, Body]:
+async def _send_membership_change(
+    clients: ClusterClients, group: RaftGroup, path: str, body: EtcdJson, affected_node: str
+) -> tuple[str, EtcdJson]:
     """Send a change to the leader, or else to another healthy member, but never to the member that it concerns.
 
     During an election nothing is sent: etcd would not answer, but might still make the change later.
     """
     if not group.leader:
-        raise ServiceError(SILENT, "the cluster", group.name, "no leader that a majority agrees on")
-    etcd = await clients.etcd(group.name)
-    staying = [member for member in group.members if member.healthy and member.node and member.node != leaver]
+        raise ServiceError(SERVICE_NOT_RESPONDING, "the cluster", group.name, "no leader that a majority agrees on")
+    etcd = await clients.etcd_client(group.name)
+    staying = [member for member in group.members if member.is_healthy and member.node and member.node != affected_node]
     staying.sort(key=lambda member: member.id != group.leader)
     for member in staying:
         try:
             return member.node, await etcd.call(path, body, endpoint=clients.etcd_url(member.node, group.name))
         except EtcdError as error:
-            if error.uncertain or error.status not in (0, 503):
-                raise service_error(clients, error, member.node, group.name) from error
-            last = service_error(clients, error, member.node, group.name)
+            if error.may_have_taken_effect or error.http_status not in (0, 503):
+                raise to_service_error(clients, error, member.node, group.name) from error
+            last_error = to_service_error(clients, error, member.node, group.name)
     if staying:
-        raise last
-    raise ServiceError(SILENT, "the cluster", group.name, "there is no healthy member that could change the membership")
+        raise last_error
+    raise ServiceError(
+        SERVICE_NOT_RESPONDING, "the cluster", group.name, "there is no healthy member that could change the membership"
+    )

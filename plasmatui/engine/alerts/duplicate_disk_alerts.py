@@ -19,8 +19,10 @@ _MIN_SERIAL_CHARS: Final = 6
 
 
 def find_duplicate_faults(faults: Mapping[AlertSubject, Fault], alerted: Collection[AlertSubject]) -> set[AlertSubject]:
-    """Return the faults that only repeat another source's report about the same disk. Faults in `alerted` already have
-    an alert and are never returned."""
+    """Return the faults that only repeat another source's report about the same disk.
+
+    Faults in `alerted` already have an alert and are never returned.
+    """
     by_node: dict[str, dict[AlertSubject, Part]] = {}
     for subject, fault in faults.items():
         if subject.id in _DISK_FINDINGS_BY_PRIORITY and fault.part is not None:
@@ -53,8 +55,11 @@ def _duplicates_on_node(parts: Mapping[AlertSubject, Part], alerted: Collection[
 
 
 def _is_same_disk(one: Part, other: Part) -> bool:
-    """Whether two parts are the same disk, by serial number or else by label. A BMC may omit the vendor's prefix of a
-    serial number, and the persistent name of a SAS disk contains no serial number."""
+    """Whether two parts are the same disk, by serial number or else by label.
+
+    A BMC may omit the vendor's prefix of a serial number, and the persistent name of a SAS disk contains no serial
+    number.
+    """
     if not (one.serial and other.serial):
         return bool(one.label) and one.label == other.label
     shorter, longer = sorted((re.sub(r"[\W_]", "", part.serial).upper() for part in (one, other)), key=len)

@@ -1,5 +1,7 @@
-"""Sends an alert to the hook `notify` when the engine cannot start. The hook is saved in a state file, because an
-invalid inventory may be the cause."""
+"""Sends an alert to the hook `notify` when the engine cannot start.
+
+The hook is saved in a state file, because an invalid inventory may be the cause.
+"""
 
 from __future__ import annotations
 
@@ -23,8 +25,10 @@ log = logging.getLogger(__name__)
 
 
 class _StoredHook(msgspec.Struct, frozen=True):
-    """The hook `notify` as saved in the state file. `told` is True once the alert about a failed start has been
-    sent."""
+    """The hook `notify` as saved in the state file.
+
+    `told` is True once the alert about a failed start has been sent.
+    """
 
     cluster: str
     command: tuple[str, ...]
@@ -42,8 +46,10 @@ class FailedStartHook:
         self._path = paths.state / "notify.json"
 
     def save_hook(self, inventory: Inventory) -> bool:
-        """Save the inventory's hook `notify` after a successful start. Return True if an alert about a failed start was
-        sent before, so that the caller reports it as resolved."""
+        """Save the inventory's hook `notify` after a successful start.
+
+        Return True if an alert about a failed start was sent before, so that the caller reports it as resolved.
+        """
         before = self._read()
         command = inventory.hooks.get("notify")
         hook = None if command is None else _StoredHook(inventory.cluster, tuple(command.command), command.limit)
@@ -52,8 +58,10 @@ class FailedStartHook:
         return before is not None and before.told
 
     async def notify_failed_start(self, reason: str) -> None:
-        """Alert that the engine cannot start, only once however often systemd retries. If the hook fails, the next
-        failed start tries again."""
+        """Alert that the engine cannot start, only once however often systemd retries.
+
+        If the hook fails, the next failed start tries again.
+        """
         hook = await asyncio.to_thread(self._read)
         if hook is None or hook.told:
             return
@@ -65,7 +73,7 @@ class FailedStartHook:
             "  Correct that, and start the engine again. `plasmatui check` tests the inventory.",
         ]
         text = format_alert_message(hook.cluster, time.time(), lines)
-        why = await process.failure_of(hook.command, timeout=hook.timeout, stdin=text)
+        why = await process.run_and_describe_failure(hook.command, timeout=hook.timeout, stdin=text)
         if why:
             log.error("the hook `notify` failed, so no alert was sent that the engine cannot start")
         else:

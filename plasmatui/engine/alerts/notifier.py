@@ -21,7 +21,7 @@ from plasmatui.engine.health.machine_findings import MachineMonitor
 from plasmatui.engine.operations.next_step_checks import make_next_step_advisor
 from plasmatui.engine.state.store import Store
 from plasmatui.inventory.inventory import Inventory
-from plasmatui.journal.memory import Memory
+from plasmatui.journal.memory import JournalKeyValueStore
 from plasmatui.report.alert_message import MAX_EVIDENCE_LINES as MAX_EVIDENCE  # noqa: F401 - released here
 from plasmatui.report.alert_message import ended_fault_lines, format_alert_message, problem_lines
 from plasmatui.text import clean_line
@@ -45,7 +45,7 @@ class Notifier:
     def __init__(
         self,
         store: Store,
-        memory: Memory,
+        memory: JournalKeyValueStore,
         inventory: Callable[[], Inventory],
         machines: MachineMonitor,
         failed_start_hook: FailedStartHook,
@@ -57,8 +57,10 @@ class Notifier:
         self._scheduler = AlertScheduler(store, memory, machines)
 
     async def apply_inventory(self) -> None:
-        """Save the current inventory's hook `notify`. If an alert about a failed start was sent, queue a message that
-        it is resolved."""
+        """Save the current inventory's hook `notify`.
+
+        If an alert about a failed start was sent, queue a message that it is resolved.
+        """
         inventory = self._inventory()
         has_hook = "notify" in inventory.hooks
         if has_hook != bool(self._memory.get(HOOK_CONFIGURED_AT_KEY)):
@@ -75,8 +77,8 @@ class Notifier:
             hook_since = self._memory.get(HOOK_CONFIGURED_AT_KEY)
             alerts = self._scheduler.pop_due_alerts(float(hook_since)) if hook_since else None
             if alerts is not None:
-                situation = make_next_step_advisor(self._store, self._inventory().cluster)
-                problems = problem_lines(alerts.faults, time.time(), situation, alerts.sent_earlier)
+                advisor = make_next_step_advisor(self._store, self._inventory().cluster)
+                problems = problem_lines(alerts.faults, time.time(), advisor, alerts.sent_earlier)
                 self._queue_message((*problems, *ended_fault_lines(alerts.endings, alerts.restarts)))
 
     async def deliver_forever(self) -> None:
@@ -97,11 +99,13 @@ class Notifier:
             )
 
     async def _send_unsent(self) -> str:
-        """Pass the queued messages to the hook, and dequeue them unless it fails. Return the reason if it fails, else
-        an empty string."""
+        """Pass the queued messages to the hook, and dequeue them unless it fails.
+
+        Return the reason if it fails, else an empty string.
+        """
         hook, text, why = self._inventory().hooks.get("notify"), self._memory.get(UNSENT_ALERTS_KEY), ""
         if text and hook:
-            why = await process.failure_of(hook.command, timeout=hook.limit, stdin=text)
+            why = await process.run_and_describe_failure(hook.command, timeout=hook.limit, stdin=text)
         if text and not why:
             self._memory.put(UNSENT_ALERTS_KEY, (self._memory.get(UNSENT_ALERTS_KEY) or b"").removeprefix(text))
         return why

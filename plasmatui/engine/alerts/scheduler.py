@@ -14,7 +14,7 @@ from plasmatui.engine.alerts.duplicate_disk_alerts import find_duplicate_faults
 from plasmatui.engine.health.expected_state import Expected
 from plasmatui.engine.health.machine_findings import MachineMonitor
 from plasmatui.engine.state.store import Store
-from plasmatui.journal.memory import Memory
+from plasmatui.journal.memory import JournalKeyValueStore
 from plasmatui.model.evidence import NETWORK_ATTEMPT
 from plasmatui.model.failed import ERRORS_WITH_JOURNAL, NOT_RECOVERED, FailedOperation
 from plasmatui.model.health import (
@@ -83,8 +83,10 @@ _SYMPTOMS_BY_CAUSE: Final = {
 
 
 class _LastAlert(msgspec.Struct, frozen=True):
-    """The last alert that was sent about a fault. `at` is its Unix time. `level` is the fault's `Part.level`, or None
-    in records of version 0.7.0."""
+    """The last alert that was sent about a fault.
+
+    `at` is its Unix time. `level` is the fault's `Part.level`, or None in records of version 0.7.0.
+    """
 
     at: float
     ended: bool = False
@@ -120,7 +122,7 @@ def _fault_level(fault: Fault) -> int | None:
 class AlertScheduler:
     """Decides which new, worsened and ended faults are due for an alert, and remembers the alerts that were sent."""
 
-    def __init__(self, store: Store, memory: Memory, machines: MachineMonitor) -> None:
+    def __init__(self, store: Store, memory: JournalKeyValueStore, machines: MachineMonitor) -> None:
         self._store = store
         self._memory = memory
         self._machine_monitor = machines
@@ -132,8 +134,10 @@ class AlertScheduler:
         self._ready_to_send_since: dict[AlertSubject, float] = {}
 
     def pop_due_alerts(self, hook_since: float) -> DueAlerts | None:
-        """Return the alerts that are due, or None, and record them as sent. Operations that failed before the Unix time
-        `hook_since` raise no alert."""
+        """Return the alerts that are due, or None, and record them as sent.
+
+        Operations that failed before the Unix time `hook_since` raise no alert.
+        """
         stored = self._load_last_alerts()
         faults = dict((*self._node_faults(), *self._operation_faults(hook_since)))
         notified = _upgrade_old_records(stored, faults)
@@ -158,12 +162,12 @@ class AlertScheduler:
         return alerts if is_due else None
 
     def _load_last_alerts(self) -> dict[AlertSubject, _LastAlert]:
-        stored = self._memory.read(NOTIFIED_KEY_PREFIX, _LAST_ALERTS_DECODER, {})
+        stored = self._memory.decode_by_prefix(NOTIFIED_KEY_PREFIX, _LAST_ALERTS_DECODER, {})
         return {AlertSubject(node, *key): last for node, each in stored.items() for key, last in each.items()}
 
     def _save_last_alerts(self, notified: Mapping[AlertSubject, _LastAlert]) -> None:
         by_node: dict[str, dict[tuple[str, str, int], _LastAlert]] = {
-            node: {} for node in self._memory.under(NOTIFIED_KEY_PREFIX)
+            node: {} for node in self._memory.get_by_prefix(NOTIFIED_KEY_PREFIX)
         }
         for subject, last in notified.items():
             by_node.setdefault(subject.node, {})[subject.id, subject.part, subject.operation] = last
@@ -210,8 +214,10 @@ class AlertScheduler:
     def _lower_levels_of_improved_faults(
         self, notified: dict[AlertSubject, _LastAlert], faults: Mapping[AlertSubject, Fault]
     ) -> None:
-        """Lower the severity level in `notified` for each fault that has stayed less severe for a while, so that it
-        raises a new alert if it gets worse again."""
+        """Lower the severity level in `notified` for each fault that has stayed less severe for a while.
+
+        The fault then raises a new alert if it gets worse again.
+        """
         common = notified.keys() & faults.keys()
         self._better_since = _update_first_seen_times(
             self._better_since, [each for each in common if _level_increase(faults[each], notified[each]) < 0]
@@ -242,8 +248,10 @@ class AlertScheduler:
         }
 
     def _awaits_alert_of_cause(self, subject: AlertSubject, told: Collection[tuple[str, str]]) -> bool:
-        """Whether a fault of the node has made this operation fail, and will soon raise an alert. One message then has
-        both. `told` has the nodes and ids of the alerts that were sent, or are ready."""
+        """Whether a fault of the node has made this operation fail, and will soon raise an alert.
+
+        One message then has both. `told` has the nodes and ids of the alerts that were sent, or are ready.
+        """
         if subject.id != "failed":
             return False
         ended = (each for each in self._store.failed_operations if each.number == subject.operation)
@@ -272,8 +280,10 @@ class AlertScheduler:
         return NETWORK_ATTEMPT if is_of_boot and state.may_go_on_to_disk else 0.0
 
     def _may_await_leader_election(self, node: str) -> bool:
-        """Whether `node` is a voter and another voter is unhealthy, so that its service may only be waiting for a
-        leader election."""
+        """Whether `node` is a voter and another voter is unhealthy.
+
+        Its service may then only be waiting for a leader election.
+        """
         members = (member for group in self._store.raft_group_states for member in group.members)
         is_other_gone = any(member.voter and not member.healthy and member.node != node for member in members)
         return self._store.nodes[node].voter and is_other_gone
@@ -287,8 +297,11 @@ class AlertScheduler:
         return any(subject.id in _SYMPTOMS_BY_CAUSE.get(each.id, ()) for each in state.findings)
 
     def _is_status_reliable(self, subject: AlertSubject) -> bool:
-        """Whether the presence or absence of this fault can be trusted now. False before the BMC's first poll, and
-        while an operation disrupts the node or its BMC, because that can both cause and hide findings."""
+        """Whether the presence or absence of this fault can be trusted now.
+
+        False before the BMC's first poll, and while an operation disrupts the node or its BMC, because that can both
+        cause and hide findings.
+        """
         state = self._store.states.get(subject.node)
         if state is None or subject.operation:
             return True
@@ -387,8 +400,9 @@ class AlertScheduler:
 def _restarts_in_outages(
     faults: Mapping[AlertSubject, Fault], open_alerts: Mapping[AlertSubject, _LastAlert]
 ) -> dict[AlertSubject, Fault]:
-    """Map each alerted outage to the unclean restart that came with it. The restart is then reported in the outage's
-    "resolved" message, so that a power cut causes no extra alert.
+    """Map each alerted outage to the unclean restart that came with it.
+
+    The restart is then reported in the outage's "resolved" message, so that a power cut causes no extra alert.
 
     Recurring outages are excluded, because they are reported as resolved only after hours, which is too late.
     """
@@ -420,8 +434,10 @@ def _level_increase(fault: Fault, last: _LastAlert) -> int:
 def _upgrade_old_records(
     stored: Mapping[AlertSubject, _LastAlert], faults: Mapping[AlertSubject, Fault]
 ) -> dict[AlertSubject, _LastAlert]:
-    """Give the records of version 0.7.0 the level and part of the first new reading, so that no alert is repeated. That
-    version stored faults without a level, and mostly without a part."""
+    """Give the records of version 0.7.0 the level and part of the first new reading, so that no alert is repeated.
+
+    That version stored faults without a level, and mostly without a part.
+    """
     notified = dict(stored)
     earlier = {subject: last for subject, last in stored.items() if last.level is None and not last.ended}
     if not earlier:

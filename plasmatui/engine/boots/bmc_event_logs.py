@@ -8,7 +8,7 @@ import time
 from collections.abc import Awaitable, Callable, Iterator, Sequence
 
 from plasmatui.bmc.controller import BmcError
-from plasmatui.knowledge.suspicion import ERROR, FATAL
+from plasmatui.knowledge.suspicion import WEIGHT_ERROR, WEIGHT_FATAL
 from plasmatui.model.bmc import SelEntry
 from plasmatui.model.boot import BootTimeline, Evidence, Signal, SignalKind
 from plasmatui.watch.console.rulebook import Rulebook
@@ -28,14 +28,15 @@ _POSSIBLE_HARDWARE_FINDINGS = frozenset(
     {"stalled", "cause-unknown", "kernel-panic", "kernel-crash", "firmware-crash", "hardware-fault", "boot-loop"}
 )
 """Findings that broken hardware may have caused."""
-_WEIGHT_BY_SEVERITY = {"critical": FATAL, "warning": ERROR}
+_WEIGHT_BY_SEVERITY = {"critical": WEIGHT_FATAL, "warning": WEIGHT_ERROR}
 
 EventLogReader = Callable[[str], Awaitable[Sequence[SelEntry]]]
 
 
 class BootSelReader:
-    """Reads a node's BMC event log at most twice per boot: when the boot stalls, and when it has a finding that broken
-    hardware may have caused.
+    """Reads a node's BMC event log at most twice per boot.
+
+    It reads the log when the boot stalls, and when the boot has a finding that broken hardware may have caused.
 
     Attributes:
         read_sel: returns the event log of a node. It is None if there are no BMCs.
@@ -50,8 +51,10 @@ class BootSelReader:
         self._read_slots = asyncio.Semaphore(MAX_PARALLEL_READS)
 
     def read_if_useful(self, boot: BootTimeline, stalled_seconds: float) -> None:
-        """Start reading the BMC's event log in the background if it may explain `boot`, which has made no progress for
-        `stalled_seconds`."""
+        """Start reading the BMC's event log in the background if it may explain `boot`.
+
+        The boot has made no progress for `stalled_seconds`.
+        """
         found = any(finding.id in _POSSIBLE_HARDWARE_FINDINGS for finding in boot.findings)
         if self.read_sel is None or boot.begin is None or not (found or stalled_seconds > STALL_SECONDS):
             return
@@ -82,8 +85,10 @@ class BootSelReader:
             self._on_signal(boot, signal)
 
     def _signals_from_records(self, boot: BootTimeline, records: Sequence[SelEntry]) -> Iterator[Signal]:
-        """Yield a signal for each warning or critical record logged during `boot`: at most `MAX_RECORDS`, the critical
-        and the earliest first."""
+        """Yield a signal for each warning or critical record logged during `boot`.
+
+        Yield at most `MAX_RECORDS`, the critical and the earliest first.
+        """
         begin, now = (boot.begin or 0.0) - MAX_CLOCK_SKEW, time.time()
         own = [
             r
@@ -92,7 +97,7 @@ class BootSelReader:
         ]
         for record in sorted(own, key=lambda r: (-_WEIGHT_BY_SEVERITY[r.severity], r.time))[:MAX_RECORDS]:
             evidence = Evidence(EVIDENCE_SOURCE, record.record, f"{record.sensor}: {record.event}")
-            if record.severity == "critical" and (code := self._rules().logged_by_bmc(evidence.text)) is not None:
+            if record.severity == "critical" and (code := self._rules().cause_of_bmc_event(evidence.text)) is not None:
                 yield Signal(
                     kind=SignalKind.TROUBLE, evidence=evidence, wall=now, node=boot.node, code=code, text="bmc"
                 )

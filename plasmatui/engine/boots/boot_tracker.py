@@ -16,11 +16,11 @@ from plasmatui.engine.boots.findings import BootFindings
 from plasmatui.engine.boots.journal_write_buffer import MAX_PENDING_SIGNALS, PendingWrites
 from plasmatui.engine.boots.log_line_attribution import NodeByAddressIndex
 from plasmatui.engine.boots.power_events import PowerEvents
-from plasmatui.engine.boots.power_on_tracking import PowerCommands
+from plasmatui.engine.boots.power_on_tracking import PowerOnTracker
 from plasmatui.engine.boots.signal_ordering import SignalOrdering
 from plasmatui.engine.boots.stage_durations import StageDurations
 from plasmatui.engine.state.store import Store
-from plasmatui.journal.boots import BootJournal, Recalled
+from plasmatui.journal.boots import BootJournal, StoredBootData
 from plasmatui.model.boot import OPERATION_SOURCE, OTHER_SYSTEM, BootTimeline, Evidence, Signal, SignalKind
 from plasmatui.model.catalogue import Entry
 from plasmatui.model.event import (
@@ -38,10 +38,10 @@ from plasmatui.model.health import LOGIN_LOST
 from plasmatui.model.node import Node, NodeState, StageState
 from plasmatui.model.words import ConsoleStatus, Health, Lifecycle, Power, Stage
 from plasmatui.watch.console.rulebook import Rulebook, shipped_rules
-from plasmatui.watch.facts import STILL_RUNS
-from plasmatui.watch.identity import Identity, NodeIdentity, identity_of
-from plasmatui.watch.offers import BootOffer, BootOffers
-from plasmatui.watch.timeline import Correlator
+from plasmatui.watch.facts import CODE_STILL_RUNNING
+from plasmatui.watch.identity import NodeIdentity, NodeResolver, identity_of
+from plasmatui.watch.offers import BootOffer, BootOfferTracker
+from plasmatui.watch.timeline import BootTimelineBuilder
 
 MIN_EVALUATION_INTERVAL = 0.1
 """Shortest time in seconds between two evaluations of the nodes with new signals. It grows when evaluation is slow."""
@@ -100,13 +100,13 @@ class BootTracker:
         self._recheck_schedule: dict[str, tuple[float, float]] = {}  # node -> next check, without progress since
         self._wake = asyncio.Event()
         self._task: asyncio.Task[None] | None = None
-        self._power_commands = PowerCommands(store, self._power_events, self._current_boot_number, self._mark_dirty)
+        self._power_commands = PowerOnTracker(store, self._power_events, self._current_boot_number, self._mark_dirty)
         self.on_node_record_changed = self._power_commands.on_node_record_changed
         self._signal_ordering = SignalOrdering(self._process_signal)
         self._unknown_clients_changed = False
-        self._dhcp_offers = BootOffers()
-        self._correlator = Correlator(self._index_nodes(nodes), self.stage_durations.typical_stage_seconds)
-        self._correlator.rules = self.console_rules
+        self._dhcp_offers = BootOfferTracker()
+        self._correlator = BootTimelineBuilder(self._index_nodes(nodes), self.stage_durations.typical_stage_seconds)
+        self._correlator.get_rulebook = self.console_rules
         self._correlator.last_login = self._last_ssh_identity
         self._correlator.clock = lambda: time.time()
         self._site_rules: Rulebook | None = None
@@ -118,7 +118,7 @@ class BootTracker:
         nodes = tuple(nodes)
         identities = tuple(identity_of(node) for node in nodes)
         self.stage_durations.profile_by_node = {node.name: node.profile for node in nodes}
-        self._node_lookup = Identity(identities)
+        self._node_lookup = NodeResolver(identities)
         self.line_owners = NodeByAddressIndex(identities, self._node_lookup)
         return identities
 
@@ -130,13 +130,15 @@ class BootTracker:
         return None if state is None else state.facts.identity("ssh")
 
     def set_custom_finding_rules(self, own: tuple[Entry, ...]) -> None:
-        """Match output against the site's custom finding rules in `own` from now on, in addition to the shipped
-        rules."""
+        """Match output against the site's custom finding rules in `own` from now on.
+
+        They apply in addition to the shipped rules.
+        """
         self._site_rules = Rulebook(own) if own else None
 
     # --- life -----------------------------------------------------------------------------------------------------
 
-    async def start(self, recalled: Recalled) -> None:
+    async def start(self, recalled: StoredBootData) -> None:
         """Restore the state from the journal, and start evaluating signals in the background."""
         self.stage_durations.restore(recalled.durations, recalled.boots.values())
         await self._replay_stored_signals(recalled)
@@ -149,7 +151,7 @@ class BootTracker:
         names = {node.name for node in nodes}
         await self._signal_ordering.drain()
         added = names - self._node_lookup.nodes.keys()
-        stored = (await self._journal.recall()).boots if added else {}
+        stored = (await self._journal.load()).boots if added else {}
         # Nothing is awaited from here on, so no evaluation sees half of the change.
         identity, owners = self._node_lookup, self.line_owners
         for node in identity.nodes.keys() - names:
@@ -165,7 +167,7 @@ class BootTracker:
             ):
                 table.pop(node, None)
         self._correlator.replace_nodes(self._index_nodes(nodes))
-        self._node_lookup.take_over(identity)
+        self._node_lookup.inherit_from(identity)
         self.line_owners.inherit_leases(owners)
         for node in added & stored.keys():  # it was in the inventory before: its boots keep their numbers
             self._boot_number_offset[node] = self._last_ended_boot_number[node] = stored[node].number
@@ -173,8 +175,10 @@ class BootTracker:
         self._wake.set()
 
     async def close(self, positions: dict[str, bytes]) -> None:
-        """Stop tracking, and write the current state and the log `positions` to the journal for the next engine
-        process."""
+        """Stop tracking, and write the current state and the log `positions` to the journal.
+
+        They are written for the next engine process.
+        """
         if self._task is not None:
             self._task.cancel()
             with contextlib.suppress(asyncio.CancelledError):
@@ -185,7 +189,7 @@ class BootTracker:
             self._publish_boot(node)
         self.write_to_journal(positions)
 
-    async def _replay_stored_signals(self, recalled: Recalled) -> None:
+    async def _replay_stored_signals(self, recalled: StoredBootData) -> None:
         """Replay the stored signals of running boots."""
         begun = time.perf_counter()
         for kept in recalled.signals:
@@ -198,15 +202,17 @@ class BootTracker:
             if node not in self._node_lookup.nodes:
                 continue
             alone = self._power_events.restore(boot)
-            self._boot_number_offset[node] = boot.number - (self._correlator.number(node) or int(alone))
+            self._boot_number_offset[node] = boot.number - (self._correlator.boot_number_of(node) or int(alone))
             self._last_ended_boot_number[node] = boot.number - 1
             self._publish_boot(node, quietly=True)
 
     # --- in -------------------------------------------------------------------------------------------------------
 
     def feed(self, signal: Signal, received_at: float) -> str:
-        """Queue a signal that was received at the Unix time `received_at`. Return the node that it probably belongs to,
-        or "" if unknown."""
+        """Queue a signal that was received at the Unix time `received_at`.
+
+        Return the node that it probably belongs to, or "" if unknown.
+        """
         self._signal_ordering.push(signal, received_at)
         if signal.kind is SignalKind.HOST_KEY and not self.host_key_fingerprints(signal.node):
             # Store it now: unlike a log, a console cannot be read again after a crash.
@@ -226,11 +232,13 @@ class BootTracker:
             self.feed(signal, time.time())
 
     def _process_signal(self, signal: Signal, received_at: float, is_saved: bool) -> None:
-        """Add a signal to its node's boot once `SignalOrdering` has released it. Queue it for the journal unless
-        `is_saved`."""
+        """Add a signal to its node's boot once `SignalOrdering` has released it.
+
+        Queue it for the journal unless `is_saved`.
+        """
         node, new = self._correlate_signal(signal, received_at)
         self.on_signal(node, signal, received_at)
-        self._dhcp_offers.hear(signal, received_at)
+        self._dhcp_offers.record_signal(signal, received_at)
         if signal.ip and not signal.mac and not signal.node:
             self._on_log_line_attributed(
                 signal.evidence, node
@@ -291,7 +299,9 @@ class BootTracker:
             case FactsSeen(system=system) if system is not None and _login_disproves_stopped_boot(before, system):
                 evidence = _evidence_from_event(event, "its system accepts a login")
                 self.feed(
-                    Signal(kind=SignalKind.SSH_UP, evidence=evidence, wall=timestamp, node=node, code=STILL_RUNS),
+                    Signal(
+                        kind=SignalKind.SSH_UP, evidence=evidence, wall=timestamp, node=node, code=CODE_STILL_RUNNING
+                    ),
                     timestamp,
                 )
             case FactsSeen(system=system) if system is not None and (last := before.facts.system) is not None:
@@ -330,11 +340,11 @@ class BootTracker:
 
     def dhcp_offers_without_download(self, since: float, own_address: str) -> list[BootOffer]:
         """See `operations.runner.interfaces.BootObserver`."""
-        return self._dhcp_offers.unfollowed(since, own_address)
+        return self._dhcp_offers.offers_without_request(since, own_address)
 
     def last_address(self, node: str) -> str:
         """See `operations.runner.interfaces.BootObserver`."""
-        return self._correlator.address(node)
+        return self._correlator.last_address_of(node)
 
     def trust_host_key(self, node: str, fingerprint: str, text: str) -> None:
         """Store that a user accepted this host key for the node's current boot."""
@@ -349,8 +359,11 @@ class BootTracker:
         self.feed(signal, time.time())
 
     def record_power_cycle(self, node: str, text: str) -> None:
-        """Record that a power cycle ended the node's boot. Power polls may miss the short "off" state, and the log
-        lines of the new boot would then be attributed to the previous one."""
+        """Record that a power cycle ended the node's boot.
+
+        Power polls may miss the short "off" state, and the log lines of the new boot would then be attributed to the
+        previous one.
+        """
         self._power_events.record_power_off(node, self._current_boot_number(node))
         self.on_power_off(node)
         if node in self._published_boots:
@@ -360,8 +373,9 @@ class BootTracker:
         self._mark_dirty(node)
 
     def record_new_boot_id(self, node: str, last_read: float | None = None) -> None:
-        """Record that a changed kernel boot id was read over SSH. This begins a new boot, unless a boot has already
-        begun since the previous id was read.
+        """Record that a changed kernel boot id was read over SSH.
+
+        This begins a new boot, unless a boot has already begun since the previous id was read.
 
         Args:
             last_read: the Unix time at which the previous id was last read. If None, the current boot counts as new
@@ -387,8 +401,10 @@ class BootTracker:
         )
 
     def netboot_bytes(self, node: str) -> int:
-        """Return the size in bytes of the kernel and initrd that nodes with this node's profile download: the largest
-        size seen, or 0 if unknown."""
+        """Return the size in bytes of the kernel and initrd that nodes with this node's profile download.
+
+        This is the largest size seen, or 0 if it is unknown.
+        """
         profile = self.stage_durations.profile_by_node.get(node, "")
         alike = (
             boot
@@ -404,7 +420,7 @@ class BootTracker:
         if node in self._dirty_nodes:
             self._dirty_nodes.pop(node)
             self._publish_boot(node)
-        boots = {boot.number: boot for boot in await self._journal.boots(node, limit)}
+        boots = {boot.number: boot for boot in await self._journal.read_boots(node, limit)}
         boots |= self._pending_writes.boots_of(node)
         current = self._published_boots.get(node)
         if current is not None:
@@ -458,8 +474,11 @@ class BootTracker:
             )
 
     def _publish_boot(self, node: str, *, quietly: bool = False) -> None:
-        """Rebuild the node's boot timeline, and publish it if it changed. With `quietly`, emit no events, because the
-        previous engine process has already sent them. A bug in a rule affects only this node."""
+        """Rebuild the node's boot timeline, and publish it if it changed.
+
+        With `quietly`, emit no events, because the previous engine process has already sent them. A bug in a rule
+        affects only this node.
+        """
         with CatchCrashes(BackgroundJob(JOB_NAME, node, is_monitoring=True)) as evaluation:
             self._evaluate_boot(node, quietly=quietly)
         if evaluation.has_crashed:
@@ -468,7 +487,7 @@ class BootTracker:
 
     def _evaluate_boot(self, node: str, *, quietly: bool) -> None:
         now = time.time()
-        boot = self._correlator.timeline(node, now)
+        boot = self._correlator.current_timeline(node, now)
         base = self._boot_number_offset.setdefault(node, 0)
         if boot is not None and base:
             boot = replace(boot, number=boot.number + base)
@@ -528,8 +547,10 @@ class BootTracker:
         )
 
     def _schedule_recheck(self, node: str, boot: BootTimeline, former: BootTimeline | None, now: float) -> None:
-        """Schedule the next evaluation of a running boot even if no signal arrives. The interval grows while the boot
-        makes no progress."""
+        """Schedule the next evaluation of a running boot even if no signal arrives.
+
+        The interval grows while the boot makes no progress.
+        """
         awaits_finding = boot.dead_end and not boot.findings  # a prompt gets one only after it has stood a while
         if boot.outcome != "running" and not awaits_finding:
             self._recheck_schedule.pop(node, None)
@@ -541,7 +562,7 @@ class BootTracker:
 
     def _store_ended_boots(self, node: str, base: int) -> None:
         """Store boots in their final state once the next boot has begun."""
-        for old in self._correlator.history(node, self._last_ended_boot_number.get(node, 0) - base):
+        for old in self._correlator.past_timelines(node, self._last_ended_boot_number.get(node, 0) - base):
             ended = self._power_events.merge_into_ended_boot(node, replace(old, number=old.number + base))
             self._last_ended_boot_number[node] = ended.number
             self._pending_writes.reset_signal_count(node)
@@ -557,7 +578,9 @@ def _has_passed_network_error(boot: BootTimeline) -> bool:
 
 def _has_continued_to_disk(state: NodeState, system: SystemFacts) -> bool:
     """Whether this SSH login shows that the node booted from disk after its last observed step, a network boot attempt.
-    Without a console or an earlier boot id, nothing else would end that boot."""
+
+    Without a console or an earlier boot id, nothing else would end that boot.
+    """
     last = state.facts.system
     has_new_boot_id = last is not None and last.boot_id != system.boot_id
     if has_new_boot_id or system.kind is SystemKind.INSTALLER or state.stage is None:
@@ -566,16 +589,20 @@ def _has_continued_to_disk(state: NodeState, system: SystemFacts) -> bool:
 
 
 def _has_left_installer(state: NodeState, system: SystemFacts) -> bool:
-    """Whether this SSH login shows that a node in the rescue installer has booted from disk unobserved. False during an
-    operation, which reports its boots itself."""
+    """Whether this SSH login shows that a node in the rescue installer has booted from disk unobserved.
+
+    False during an operation, which reports its boots itself.
+    """
     last = state.facts.system
     has_booted = system.kind is not SystemKind.INSTALLER and (last is None or last.boot_id != system.boot_id)
     return has_booted and state.in_rescue and not state.expected.is_changing
 
 
 def _login_disproves_stopped_boot(state: NodeState, system: SystemFacts) -> bool:
-    """Whether this SSH login shows that the system is running, although its console output made the boot count as
-    stopped."""
+    """Whether this SSH login shows that the system is running, although its boot counts as stopped.
+
+    It was the console output that made the boot count as stopped.
+    """
     last = state.facts.system
     has_new_boot_id = last is not None and last.boot_id != system.boot_id
     if has_new_boot_id or system.kind is SystemKind.INSTALLER or state.power.value is Power.OFF:
@@ -584,9 +611,11 @@ def _login_disproves_stopped_boot(state: NodeState, system: SystemFacts) -> bool
 
 
 def _has_booted_unobserved(state: NodeState) -> bool:
-    """Whether a health report may be taken as the end of the node's running boot, because no console output will show
-    that end. False if SSH login is lost or a workload reports the node as not ready, since the report may then only
-    mean that the node is down."""
+    """Whether a health report may be taken as the end of the node's running boot.
+
+    The reason is that no console output will show that end. Return False if SSH login is lost or a workload reports the
+    node as not ready, since the report may then only mean that the node is down.
+    """
     if state.stage is None or state.stage.outcome != "running" or state.operation:
         return False
     unseen = state.lifecycle is Lifecycle.ACTIVE and state.console.status is not ConsoleStatus.OPEN

@@ -53,14 +53,16 @@ class BootWatchHub:
     async def start(self) -> None:
         """Restore the state of the previous engine process and start reading."""
         self._load_custom_finding_rules()
-        recalled = await self._journal.recall()
+        recalled = await self._journal.load()
         await self.boots.start(recalled)
         await self.log_feeds.apply_inventory(self.inventory, dict(recalled.positions))
         self._task = start_supervised(BackgroundJob("boot journal"), self._write_periodically)
 
     def restore_console_lines(self, recordings: Recordings) -> None:
-        """Start restoring earlier console lines from `recordings`. Call this after the recordings are loaded and before
-        new output is recorded."""
+        """Start restoring earlier console lines from `recordings`.
+
+        Call this after the recordings are loaded and before new output is recorded.
+        """
         self._console_feeds.start_restoring_lines(self.inventory.with_console, recordings)
 
     async def apply_inventory(self, inventory: Inventory) -> None:
@@ -69,7 +71,7 @@ class BootWatchHub:
         self._load_custom_finding_rules()
         self._write_to_journal()
         await self.boots.replace_nodes(inventory.nodes.values())
-        recalled = await self._journal.recall()
+        recalled = await self._journal.load()
         self._store.forget_log_sources(await self.log_feeds.apply_inventory(inventory, dict(recalled.positions)))
 
     async def close(self) -> None:
@@ -96,14 +98,14 @@ class BootWatchHub:
         self._store.set_notice("findings", own.problems[0] + more if own.problems else "")
 
     def _assign_line_to_node(self, line: Evidence, node: str) -> None:
-        self.lines.own(line.file, line.line, node)
+        self.lines.set_node_of_line(line.file, line.line, node)
 
     def _write_to_journal(self) -> None:
         self.boots.write_to_journal(self.log_feeds.changed_positions())
 
     async def _write_periodically(self) -> None:
         while True:
-            if await self._journal.written(JOURNAL_WRITE_INTERVAL):
+            if await self._journal.wait_until_written(JOURNAL_WRITE_INTERVAL):
                 self._write_to_journal()
             for feed in self.log_feeds.feeds:
                 self._store.update_log_source(feed.state)

@@ -12,9 +12,9 @@ from typing import TYPE_CHECKING, Protocol
 from plasmatui.base.background import BackgroundJob, CatchCrashes
 from plasmatui.engine.boots.boot_tracker import BootTracker
 from plasmatui.model.life_signs import SOFT_LOCK_UP
-from plasmatui.watch.console.screen import SerialScreen, single_lines
+from plasmatui.watch.console.screen import SerialLineSplitter, split_into_lines
 from plasmatui.watch.lines.store import LineStore
-from plasmatui.watch.sources.base import LogLine
+from plasmatui.watch.sources.base import RawLogLine
 
 if TYPE_CHECKING:
     from plasmatui.engine.boots.console_line_reader import LineReader, TimedChunk
@@ -56,12 +56,12 @@ class _LineCollector:
         self.lines.append(raw)
 
     def on_lines(self, lines: bytes, first: int) -> None:
-        self.lines += single_lines(lines)
+        self.lines += split_into_lines(lines)
 
-    def on_glance(self, raw: bytes, line: int) -> None:
+    def on_overwrite(self, raw: bytes, line: int) -> None:
         """Ignore a line that is about to be overwritten."""
 
-    def on_pause(self, raw: bytes, line: int) -> None:
+    def on_partial_line(self, raw: bytes, line: int) -> None:
         """Ignore a line that is not finished yet."""
 
 
@@ -85,8 +85,10 @@ class ConsoleFeeds:
         self._restore_task: asyncio.Task[None] | None = None
 
     def start_restoring_lines(self, nodes: Iterable[str], recordings: Recordings) -> None:
-        """Start a background task that restores the console lines that were recorded for `nodes` before this engine
-        started."""
+        """Start a background task that restores the earlier console lines of `nodes`.
+
+        These are the lines that were recorded before this engine started.
+        """
         self._lines_held_for_restore = {node: [] for node in nodes}
         self._restore_task = asyncio.create_task(self._restore_lines(recordings), name="console lines of before")
 
@@ -103,8 +105,10 @@ class ConsoleFeeds:
                 await self._restore_task
 
     def on_data(self, node: str, data: bytes) -> None:
-        """Parse new console output: at once if the console was quiet, else in a batch after at most `BATCH_DELAY`
-        seconds."""
+        """Parse new console output.
+
+        It is parsed at once if the console was quiet, else in a batch after at most `BATCH_DELAY` seconds.
+        """
         if (waiting := self._batched_chunks.get(node)) is not None:
             waiting.append((time.time(), data))
         else:
@@ -155,7 +159,7 @@ class ConsoleFeeds:
         """Parse the node's batched output, and treat its next output as the start of a new boot."""
         self._parse_console_chunks(node, self._batched_chunks.pop(node, []))
         if (reader := self._readers.get(node)) is not None:
-            reader.lost_power()
+            reader.on_power_off()
 
     def _check_quiet_console(self, node: str) -> None:
         loop = asyncio.get_running_loop()
@@ -164,12 +168,12 @@ class ConsoleFeeds:
             return
         del self._quiet_timers[node]
         with _catch_parser_crashes(node):
-            for signal in self._readers[node].fell_silent():
+            for signal in self._readers[node].on_console_idle():
                 self._boots.feed(signal, time.time())
 
     def _store_lines(self, node: str, raws: list[bytes], timestamp: float) -> None:
         source, number = CONSOLE_SOURCE_PREFIX + node, self._last_line_numbers.get(node, 0)
-        lines = [LogLine(source, count, raw) for count, raw in enumerate(raws, number + 1)]
+        lines = [RawLogLine(source, count, raw) for count, raw in enumerate(raws, number + 1)]
         self._last_line_numbers[node] = number + len(lines)
         self._lines.add_source(source, "console")
         self._lines.append(source, lines, timestamp, nodes=[node] * len(lines))
@@ -193,7 +197,7 @@ class ConsoleFeeds:
 
     def _replay_recording(self, node: str, data: bytes, stamps: ChunkTimestamps) -> None:
         found, offset = _LineCollector(), 0
-        screen = SerialScreen(found)
+        screen = SerialLineSplitter(found)
         for wall, count in stamps:
             if wall >= self._started_at:
                 return  # this engine recorded it: it came as data

@@ -10,8 +10,8 @@ from msgspec.structs import replace
 
 from plasmatui.model.boot import Signal
 from plasmatui.watch.console.reader import ConsoleReader
-from plasmatui.watch.console.rule import Phase
-from plasmatui.watch.console.screen import single_lines
+from plasmatui.watch.console.rule import ConsolePhase
+from plasmatui.watch.console.screen import split_into_lines
 
 TimedChunk = tuple[float, bytes]
 """Bytes with the time of their arrival, in Unix seconds."""
@@ -26,14 +26,19 @@ class LineReader(ConsoleReader):
 
     @property
     def is_timing_downloads(self) -> bool:
-        """Whether iPXE is printing. Output must not be batched then: iPXE prints the start and the end of a download on
-        one line, so only the arrival times of the bytes give its duration."""
-        return self._phase == Phase.IPXE
+        """Whether iPXE is printing.
+
+        Output must not be batched then: iPXE prints the start and the end of a download on one line, so only the
+        arrival times of the bytes give its duration.
+        """
+        return self._phase == ConsolePhase.IPXE
 
     def feed_timed_chunks(self, pieces: Sequence[TimedChunk]) -> Sequence[Signal]:
-        """Parse several chunks at once, and return their signals. Each signal gets the time of the chunk that ended its
-        line, or else of the last chunk."""
-        first = self._screen.line
+        """Parse several chunks at once, and return their signals.
+
+        Each signal gets the time of the chunk that ended its line, or else of the last chunk.
+        """
+        first = self._screen.line_number
         signals = self.feed(b"".join([data for _, data in pieces]), pieces[-1][0])
         if not signals or len(pieces) == 1:
             return signals
@@ -45,5 +50,5 @@ class LineReader(ConsoleReader):
         super().on_line(raw, line)
 
     def on_lines(self, lines: bytes, first: int) -> None:
-        self.lines += single_lines(lines)
+        self.lines += split_into_lines(lines)
         super().on_lines(lines, first)

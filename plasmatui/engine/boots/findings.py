@@ -26,8 +26,10 @@ class BootFindings:
         self._raised_by_node[boot.node] = {finding.id: finding for finding in boot.findings}
 
     def update(self, boot: BootTimeline) -> None:
-        """Raise the boot's new findings, and clear the findings that it no longer has. If a user switched the machine
-        off, clear them all; they stay in the timeline."""
+        """Raise the boot's new findings, and clear the findings that it no longer has.
+
+        If a user switched the machine off, clear them all; they stay in the timeline.
+        """
         node = boot.node
         former = self._raised_by_node.get(node, {})
         current = {} if self._is_switched_off(node) else {finding.id: finding for finding in boot.findings}

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Callable
 
 from plasmatui.engine.boots.backpressure import Backpressure
-from plasmatui.journal.boots import BootJournal, Duration, encoded
+from plasmatui.journal.boots import BootJournal, StageDuration, encode_signal
 from plasmatui.model.boot import BootTimeline, Signal, SignalKind
 
 MAX_PENDING_SIGNALS = 10_000
@@ -27,12 +27,14 @@ class PendingWrites:
         self._journal = journal
         self._signals: list[tuple[str, float, bytes]] = []
         self._boots: dict[tuple[str, int], BootTimeline] = {}
-        self._durations: list[Duration] = []
+        self._durations: list[StageDuration] = []
         self._signal_counts: dict[str, int] = {}  # signals stored of each node's running boot
 
     def add_signal(self, node: str, received_at: float, signal: Signal) -> None:
-        """Buffer a signal, unless its boot has reached `MAX_SIGNALS_PER_BOOT`. Signals of kind `SUSPECT` are dropped at
-        half that limit, to leave room for the others."""
+        """Buffer a signal, unless its boot has reached `MAX_SIGNALS_PER_BOOT`.
+
+        Signals of kind `SUSPECT` are dropped at half that limit, to leave room for the others.
+        """
         if self._signal_counts.get(node, 0) < (
             MAX_SIGNALS_PER_BOOT // 2 if signal.kind is SignalKind.SUSPECT else MAX_SIGNALS_PER_BOOT
         ):
@@ -42,12 +44,12 @@ class PendingWrites:
 
     def add_unprocessed_signal(self, node: str, received_at: float, signal: Signal) -> None:
         """Add a signal that is not processed yet. It does not count towards its boot's limit."""
-        self._signals.append((node, received_at, encoded(signal)))
+        self._signals.append((node, received_at, encode_signal(signal)))
 
     def add_boot(self, boot: BootTimeline) -> None:
         self._boots[boot.node, boot.number] = boot
 
-    def add_durations(self, found: list[Duration]) -> None:
+    def add_durations(self, found: list[StageDuration]) -> None:
         self._durations += found
 
     def reset_signal_count(self, node: str) -> None:
@@ -59,14 +61,15 @@ class PendingWrites:
         return {number: boot for (name, number), boot in self._boots.items() if name == node}
 
     def write(self, positions: dict[str, bytes] | None, boot_number_of: Callable[[str], int]) -> None:
-        """Write the buffered records to the journal and clear the buffer. `positions` says how far each log has been
-        read, and is saved with the records.
+        """Write the buffered records to the journal and clear the buffer.
+
+        `positions` says how far each log has been read, and is saved with the records.
 
         Args:
             boot_number_of: returns the number of a node's current boot.
         """
         signals = [(node, max(1, boot_number_of(node)), heard, blob) for node, heard, blob in self._signals]
-        self._journal.keep(signals, positions, self._boots.values(), self._durations)
+        self._journal.store(signals, positions, self._boots.values(), self._durations)
         self._signals.clear()
         self.backpressure.reset()
         self._boots.clear()

@@ -16,17 +16,17 @@ from plasmatui.base.background import BackgroundJob, CatchCrashes
 from plasmatui.engine.boots.boot_tracker import BootTracker
 from plasmatui.engine.boots.own_request_filter import OwnRequestLogFilter
 from plasmatui.inventory.inventory import LogSource as LogEntry
-from plasmatui.journal.records import UNREADABLE
+from plasmatui.journal.records import DECODE_ERRORS
 from plasmatui.model.boot import Signal, SourceState
 from plasmatui.model.command import CommandError, Commands
 from plasmatui.text import decode
-from plasmatui.watch.facts import is_aside
+from plasmatui.watch.facts import is_unrelated_download
 from plasmatui.watch.lines.store import LineStore
 from plasmatui.watch.parser import LogParser
 from plasmatui.watch.parsers import make_parser
 from plasmatui.watch.parsers.base import LineParser
 from plasmatui.watch.parsers.prefix import PrefixReader
-from plasmatui.watch.sources.base import Batch, LogLine, LogSource, Position, SourceStatus
+from plasmatui.watch.sources.base import LineBatch, LogLineSource, RawLogLine, SourcePosition, SourceStatus
 from plasmatui.watch.sources.factory import make_source
 from plasmatui.watch.sources.supervised import SourceTroubleError
 
@@ -56,16 +56,16 @@ MAX_UNRECOGNIZED_LINES = 200
 _STATUS_NAMES = {SourceStatus.RUNNING: "running", SourceStatus.FAILED: "failed"}
 
 _encode_position = msgspec.msgpack.Encoder().encode
-_decode_position = msgspec.msgpack.Decoder(Position).decode
+_decode_position = msgspec.msgpack.Decoder(SourcePosition).decode
 
 
-def parse_stored_position(blob: bytes | None) -> Position | None:
+def parse_stored_position(blob: bytes | None) -> SourcePosition | None:
     """Return a log position from the journal, None if it is missing or invalid."""
     if blob is None:
         return None
     try:
         return _decode_position(blob)
-    except UNREADABLE:
+    except DECODE_ERRORS:
         return None
 
 
@@ -83,7 +83,7 @@ class LogFeed:
         lines: LineStore,
         boots: BootTracker,
         connect: Callable[[str], Commands],
-        position: Position | None,
+        position: SourcePosition | None,
         on_lines: Callable[[], None],
     ) -> None:
         self.name = name
@@ -105,15 +105,15 @@ class LogFeed:
         self._start_task: asyncio.Task[None] | None = None
         self._last_non_boot_request: Signal | None = None
         lines.add_source(name, entry.kind)
-        self.source: LogSource = make_source(
+        self.source: LogLineSource = make_source(
             entry,
             self._on_batch,
             connect=connect,
             start=self._started_at - INITIAL_LOOKBACK_SECONDS,
             position=position,
-            stamp=self.make_timestamp_parser(),
+            parse_line_time=self.make_timestamp_parser(),
         )
-        self.source.room = boots.backpressure.has_room
+        self.source.may_read = boots.backpressure.has_room
 
     @property
     def state(self) -> SourceState:
@@ -128,13 +128,15 @@ class LogFeed:
             message=state.reason or doubt,
             lag=round(state.lag_seconds, 1),
             lines=state.lines,
-            dropped=self._lines.dropped(self.name),
+            dropped=self._lines.dropped_line_count(self.name),
             last=self._last_line_at,
         )
 
     def _describe_log_format_mismatch(self) -> str:
-        """Return an error message if many lines have arrived and the configured format's parser has recognized none,
-        else an empty string."""
+        """Return an error message if many lines have arrived and the parser has recognized none.
+
+        The parser is that of the configured format. Otherwise return an empty string.
+        """
         if self._unrecognized_lines < MAX_UNRECOGNIZED_LINES:
             return ""
         return (
@@ -143,10 +145,12 @@ class LogFeed:
         )
 
     def _count_unrecognized_line(self, text: str) -> None:
-        """Count a line that the parser did not recognize. Lines of other daemons are not counted, because the source
-        may be a whole syslog."""
+        """Count a line that the parser did not recognize.
+
+        Lines of other daemons are not counted, because the source may be a whole syslog.
+        """
         program = self._prefix_reader.split(text)[1]
-        if not program or (isinstance(self._parser, LineParser) and self._parser.owns(program)):
+        if not program or (isinstance(self._parser, LineParser) and self._parser.handles_program(program)):
             self._unrecognized_lines += 1
 
     def checkpoint_position(self) -> bytes:
@@ -176,10 +180,12 @@ class LogFeed:
         self.source.start()
 
     async def _restore_lines(self) -> None:
-        """Restore the last lines that a previous engine process read, so that they can be shown and bundled. Their
-        signals were already processed. This happens before the first new line, because lines are stored in order of
-        arrival."""
-        recalled, now = await self.source.recall(MAX_RESTORED_BYTES), time.time()
+        """Restore the last lines that a previous engine process read, so that they can be shown and bundled.
+
+        Their signals were already processed. This happens before the first new line, because lines are stored in order
+        of arrival.
+        """
+        recalled, now = await self.source.read_earlier_lines(MAX_RESTORED_BYTES), time.time()
         parser = make_parser(self.inventory_entry.format, self.name)
         for begin in range(0, len(recalled), RESTORE_BATCH_LINES):
             lines = recalled[begin : begin + RESTORE_BATCH_LINES]
@@ -205,7 +211,7 @@ class LogFeed:
         wall = signals[0].wall if signals else self._prefix_reader.split(text)[0]
         return wall, owner or self._boots.line_owners.node_by_mac_in(text)
 
-    def _on_batch(self, batch: Batch) -> None:
+    def _on_batch(self, batch: LineBatch) -> None:
         timestamps: list[float | None] = []
         nodes: list[str] = []
         for line in batch.lines:
@@ -221,10 +227,12 @@ class LogFeed:
         self._on_lines()
 
     def _store_lines(
-        self, lines: Sequence[LogLine], arrived: float, timestamps: list[float | None], nodes: list[str]
+        self, lines: Sequence[RawLogLine], arrived: float, timestamps: list[float | None], nodes: list[str]
     ) -> None:
-        """Add `lines` to the line store, except those caused by plasmatui's own checks. The store only accepts runs of
-        consecutive lines."""
+        """Add `lines` to the line store, except those caused by plasmatui's own checks.
+
+        The store only accepts runs of consecutive lines.
+        """
         probes = [
             index for index, line in enumerate(lines) if not nodes[index] and self._own_requests.matches(line.raw)
         ]
@@ -232,13 +240,15 @@ class LogFeed:
             if (run := slice(before + 1, end)).start < end:
                 self._lines.append(self.name, lines[run], arrived, timestamps[run], nodes[run])
 
-    def _process_line(self, line: LogLine, arrived: float) -> tuple[float | None, str]:
-        """Parse a line and feed its signals to the boot tracker. Return the time to sort it by (None: its arrival) and
-        its node."""
+    def _process_line(self, line: RawLogLine, arrived: float) -> tuple[float | None, str]:
+        """Parse a line and feed its signals to the boot tracker.
+
+        Return the time to sort it by (None: its arrival) and its node.
+        """
         text = decode(line.raw)
         wall, owner = line.wall, ""
         aside = self._last_non_boot_request
-        if aside is not None and wall is None and self._parser.repeats(text):
+        if aside is not None and wall is None and self._parser.is_repeat_of_last_line(text):
             owner = self._boots.line_owners.node_of(aside) or self._boots.line_owners.node_by_mac_in(text)
             return self._time_to_sort_by(aside.wall, arrived), owner
         signals = self._parse_signals(self._parser, text, line.number)
@@ -257,12 +267,14 @@ class LogFeed:
             owner = self._boots.feed(signal, self._received_at(signal, arrived)) or owner
             wall = signal.wall if wall is None else wall
         if wall is None and not signals:
-            wall = self._prefix_reader.time(text)
+            wall = self._prefix_reader.time_of_line(text)
         return self._time_to_sort_by(wall, arrived), owner or self._boots.line_owners.node_by_mac_in(text)
 
     def _time_to_sort_by(self, timestamp: float | None, arrived: float) -> float | None:
-        """Return the time to sort a line by: its `timestamp`, or None to sort by arrival if the timestamp is
-        implausible or less precise than the arrival."""
+        """Return the time to sort a line by, which is its `timestamp`.
+
+        Return None, to sort by arrival, if the timestamp is implausible or less precise than the arrival.
+        """
         if timestamp is None or (timestamp.is_integer() and 0 <= arrived - timestamp < 1):
             return None
         early = arrived - self._started_at > CATCH_UP_SECONDS and arrived - timestamp > MAX_CLOCK_SKEW
@@ -281,18 +293,25 @@ class LogFeed:
             return ()
 
     def _repeats_previous_signal(self, signal: Signal) -> bool:
-        """Remember `signal`, and return whether it and the previous signal are both non-boot requests with the same IP
-        address and timestamp. Such repeats are skipped, because a running system may fetch thousands of files at
-        once."""
-        before, self._last_non_boot_request = self._last_non_boot_request, signal if is_aside(signal) else None
+        """Remember `signal`, and return whether it repeats the previous signal.
+
+        It does if both are non-boot requests with the same IP address and timestamp. Such repeats are skipped, because
+        a running system may fetch thousands of files at once.
+        """
+        before, self._last_non_boot_request = (
+            self._last_non_boot_request,
+            signal if is_unrelated_download(signal) else None,
+        )
         if before is None or self._last_non_boot_request is None:
             return False
         return before.ip == signal.ip and before.wall == signal.wall
 
     def _received_at(self, signal: Signal, arrived: float) -> float:
-        """Return the time at which a signal counts as received. That is its line's timestamp if the line is fresh or
-        the source is catching up, else `arrived`, since clocks may differ. A whole-second timestamp counts as the end
-        of that second."""
+        """Return the time at which a signal counts as received.
+
+        That is its line's timestamp if the line is fresh or the source is catching up, else `arrived`, since clocks may
+        differ. A whole-second timestamp counts as the end of that second.
+        """
         wall = signal.wall
         window = math.inf if arrived - self._started_at < CATCH_UP_SECONDS else MAX_NORMAL_READ_DELAY
         received_at = arrived

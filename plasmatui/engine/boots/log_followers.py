@@ -12,7 +12,7 @@ from plasmatui.engine.boots.log_wire_format import to_client_line
 from plasmatui.engine.server.outbound import OutboundQueue
 from plasmatui.model import wire
 from plasmatui.watch.lines.filter import LineFilter
-from plasmatui.watch.lines.store import LineStore, Order
+from plasmatui.watch.lines.store import LineOrder, LineStore
 
 MAX_LINES_PER_PUSH = 500
 
@@ -68,7 +68,7 @@ class LogFollowers:
             more = True
             while more:
                 last = self._lines.next_seq - 1
-                found = await self._lines.after(seen, MAX_LINES_PER_PUSH, line_filter, Order.ARRIVAL)
+                found = await self._lines.lines_after(seen, MAX_LINES_PER_PUSH, line_filter, LineOrder.ARRIVAL)
                 more = len(found) == MAX_LINES_PER_PUSH
                 seen = found[-1].seq if more else max(seen, last, found[-1].seq if found else 0)
                 self._last_seq_by_client[client] = seen

@@ -6,7 +6,7 @@ import re
 from collections.abc import Iterable
 
 from plasmatui.model.boot import Signal
-from plasmatui.watch.identity import ADDRESSES_KEPT, Identity, NodeIdentity
+from plasmatui.watch.identity import MAX_ADDRESSES, NodeIdentity, NodeResolver
 
 _MAC_RE = re.compile(r"(?<![0-9a-fA-F:])(?:[0-9a-fA-F]{2}:){5}[0-9a-fA-F]{2}(?![0-9a-fA-F:])")
 
@@ -14,9 +14,9 @@ _TIMESTAMP_TOLERANCE = 1.0  # web servers log whole seconds
 
 
 class NodeByAddressIndex:
-    """Maps MAC addresses and currently leased IP addresses to nodes. Older leases are looked up in `Identity`."""
+    """Maps MAC addresses and currently leased IP addresses to nodes. Older leases are looked up in `NodeResolver`."""
 
-    def __init__(self, nodes: Iterable[NodeIdentity], identity: Identity) -> None:
+    def __init__(self, nodes: Iterable[NodeIdentity], identity: NodeResolver) -> None:
         nodes = tuple(nodes)
         self._node_lookup = identity
         self._node_by_mac = {mac: node.name for node in nodes for mac in node.macs}
@@ -39,12 +39,15 @@ class NodeByAddressIndex:
         return node
 
     def record_lease(self, signal: Signal, received_at: float, node: str = "") -> None:
-        """Record a DHCP lease. Ignore it if the address has since gone to another machine. `node` is used when the
-        MAC does not identify the node. The address of an unknown machine belongs to no node."""
+        """Record a DHCP lease.
+
+        Ignore it if the address has since gone to another machine. `node` is used when the MAC does not identify the
+        node. The address of an unknown machine belongs to no node.
+        """
         timestamp, node = signal.wall or received_at, node or self._node_by_mac.get(signal.mac, "")
         if signal.ip and timestamp >= self._lease_by_ip.get(signal.ip, ("", 0.0))[1]:
             self._lease_by_ip[signal.ip] = (node, timestamp)
-            if len(self._lease_by_ip) > ADDRESSES_KEPT:
+            if len(self._lease_by_ip) > MAX_ADDRESSES:
                 del self._lease_by_ip[next(iter(self._lease_by_ip))]
 
     def node_by_mac_in(self, text: str) -> str:

@@ -88,8 +88,10 @@ class LogFeeds:
 
 
 def entries_by_unique_name(entries: tuple[LogEntry, ...]) -> dict[str, LogEntry]:
-    """Return the log entries keyed by a unique name. If two entries name the same log, the second gets its format
-    appended."""
+    """Return the log entries keyed by a unique name.
+
+    If two entries name the same log, the second gets its format appended.
+    """
     found: dict[str, LogEntry] = {}
     for entry in entries:
         name = source_name(entry)

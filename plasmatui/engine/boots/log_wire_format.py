@@ -1,5 +1,7 @@
-"""Converts stored log lines to the format that clients receive, and a client's log filter to the line store's
-filter."""
+"""Converts stored log lines to the format that clients receive.
+
+It also converts a client's log filter to the line store's filter.
+"""
 
 from __future__ import annotations
 
@@ -7,7 +9,7 @@ import re
 
 from plasmatui.engine.interfaces import ProblemError
 from plasmatui.model.boot import LogFilter, LogLine
-from plasmatui.watch.lines.filter import LineFilter, PatternError, TextMatch, pattern
+from plasmatui.watch.lines.filter import LineFilter, PatternError, TextMatch, compile_pattern
 from plasmatui.watch.lines.store import StoredLine
 
 MAX_LINE_CHARS = 2000
@@ -53,8 +55,8 @@ def to_store_filter(wanted: LogFilter, extra_pattern: str = "") -> LineFilter:
         until=wanted.until or None,
     )
     try:
-        pattern(result.include)
-        pattern(result.exclude)
+        compile_pattern(result.include)
+        compile_pattern(result.exclude)
     except PatternError as error:
         raise ProblemError("refused", f"the pattern cannot be used: {error}") from None
     return result

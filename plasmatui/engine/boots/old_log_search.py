@@ -14,9 +14,9 @@ from plasmatui.base.textfile import open_lines
 from plasmatui.engine.boots.log_wire_format import MAX_LINE_CHARS, severity_of, to_store_filter
 from plasmatui.model.boot import LogFilter, LogLine
 from plasmatui.text import clean_line
-from plasmatui.watch.lines.filter import LineFilter, finder
+from plasmatui.watch.lines.filter import LineFilter, compile_matcher
 from plasmatui.watch.lines.store import LineStore
-from plasmatui.watch.sources.follower import is_rotation_of, unpacked_name
+from plasmatui.watch.sources.follower import is_rotation_of, strip_compression_suffix
 
 if TYPE_CHECKING:
     from plasmatui.engine.boots.log_feed import LogFeed
@@ -33,8 +33,9 @@ SearchResult = tuple[list[tuple[float, str]], str]
 async def search_old_lines(
     feeds: tuple[LogFeed, ...], lines: LineStore, wanted: LogFilter, limit: int
 ) -> tuple[tuple[LogLine, ...], tuple[str, ...]]:
-    """Search the log files for the last `limit` lines that match `wanted` and are older than those in `lines`. Return
-    them, with notes on anything that was not searched.
+    """Search the log files for the last `limit` lines that match `wanted` and are older than those in `lines`.
+
+    Return them, with notes on anything that was not searched.
 
     Raises:
         ProblemError: "refused", a pattern is invalid.
@@ -48,12 +49,12 @@ async def search_old_lines(
             line_filter.sources and feed.name not in line_filter.sources
         ):
             continue
-        begin = lines.begin(feed.name) or time.time()
+        begin = lines.oldest_line_time(feed.name) or time.time()
         if line_filter.since is not None and line_filter.since >= begin:
             continue
         if not feed.inventory_entry.file or feed.inventory_entry.ssh:
             notes.append(
-                f"The engine has the lines of {feed.name} since {units.moment(begin)}. For older lines, run: "
+                f"The engine has the lines of {feed.name} since {units.time_or_date(begin)}. For older lines, run: "
                 f"{_manual_search_command(feed, line_filter.since)}"
             )
             continue
@@ -87,7 +88,7 @@ def _search_files(
     path: Path, parse_timestamp: Callable[[bytes], float | None], line_filter: LineFilter, until: float, limit: int
 ) -> SearchResult:
     """Return the last `limit` matching lines of a log and its rotated files, older than `until`."""
-    include, exclude = finder(line_filter.include), finder(line_filter.exclude)
+    include, exclude = compile_matcher(line_filter.include), compile_matcher(line_filter.exclude)
     since = line_filter.since or 0.0
     found: deque[tuple[float, str]] = deque(maxlen=limit)
     deadline = time.monotonic() + SEARCH_TIMEOUT
@@ -103,7 +104,8 @@ def _search_files(
                 for number, line in enumerate(lines):
                     if number % _LINES_PER_DEADLINE_CHECK == 0 and time.monotonic() > deadline:
                         late = (
-                            f"{file}: the search stopped at {units.moment(timestamp)}, after {SEARCH_TIMEOUT:.0f} s. "
+                            f"{file}: the search stopped at {units.time_or_date(timestamp)}, "
+                            f"after {SEARCH_TIMEOUT:.0f} s. "
                             "Search a shorter period"
                         )
                         return list(found), "; ".join((*notes, late))
@@ -121,11 +123,13 @@ def _search_files(
 
 
 def _log_files_since(path: Path, since: float) -> list[Path]:
-    """Return the rotated files of a log that were written after `since` (compressed ones too), oldest first, then
-    the log itself."""
+    """Return the rotated files of a log that were written after `since`, then the log itself.
+
+    The rotated files are sorted oldest first, and include compressed ones.
+    """
     rotated = [
         (info.st_mtime, entry)
         for entry in path.parent.iterdir()
-        if is_rotation_of(path.name, unpacked_name(entry.name)) and (info := entry.stat()).st_mtime >= since
+        if is_rotation_of(path.name, strip_compression_suffix(entry.name)) and (info := entry.stat()).st_mtime >= since
     ]
     return [*(entry for _, entry in sorted(rotated)), path]

@@ -56,8 +56,10 @@ class PowerEvents:
     def record_boot_override(
         self, node: str, timestamp: float, evidence: Evidence, shown: int, *, failed: bool
     ) -> None:
-        """Record that a boot device was set and read back. `failed` means that the BMC reported another device. `shown`
-        is the number of the node's latest boot."""
+        """Record that a boot device was set and read back.
+
+        `failed` means that the BMC reported another device. `shown` is the number of the node's latest boot.
+        """
         prelude = _PreBootEvents(self._last_boot_with_signals(node, shown))
         end = None if failed else timestamp
         prelude.boot_override_stage = StageSpan(
@@ -68,8 +70,10 @@ class PowerEvents:
     def record_power_on(
         self, node: str, timestamp: float, evidence: Evidence, shown: int, *, on: bool, runs: bool = False
     ) -> None:
-        """Record that a power-on was commanded, or, with `on`, that the machine now has power. `runs` means that it is
-        still on and will be powered off first."""
+        """Record that a power-on was commanded, or, with `on`, that the machine now has power.
+
+        `runs` means that it is still on and will be powered off first.
+        """
         joined = self._attached_events.get(node)
         prelude, shown = self._unattached_events.get(node), self._last_boot_with_signals(node, shown)
         if prelude is not None and prelude.is_switched_off_again:
@@ -95,8 +99,10 @@ class PowerEvents:
             prelude.power_on_stage = StageSpan(Stage.POWERING_ON, timestamp, timestamp, "done", (evidence,))
 
     def record_post_progress(self, node: str, evidence: Evidence, shown: int) -> None:
-        """Add a POST progress report to the power-on stage of boot number `shown`. It shows where a machine without a
-        console hangs."""
+        """Add a POST progress report to the power-on stage of boot number `shown`.
+
+        It shows where a machine without a console hangs.
+        """
         number, joined = self._attached_events.get(node, (0, None))
         prelude = self._unattached_events.get(node) or (joined if number == shown else None)
         if (
@@ -118,8 +124,10 @@ class PowerEvents:
             )
 
     def _last_boot_with_signals(self, node: str, shown: int) -> int:
-        """Return the number of the node's last boot that has sent a signal. A boot that consisted only of a power-on
-        does not count, and the next boot reuses its number."""
+        """Return the number of the node's last boot that has sent a signal.
+
+        A boot that consisted only of a power-on does not count, and the next boot reuses its number.
+        """
         waiting = self._unattached_events.get(node)
         return (
             min(shown, waiting.previous_boot_number)
@@ -141,8 +149,10 @@ class PowerEvents:
         prelude.is_still_running = False
 
     def restore(self, boot: BootTimeline) -> bool:
-        """Restore the boot override and power-on of a boot that a previous engine process stored. Return whether the
-        boot consists of only these stages."""
+        """Restore the boot override and power-on of a boot that a previous engine process stored.
+
+        Return whether the boot consists of only these stages.
+        """
         found = {span.stage: span for span in boot.stages if span.stage in PRE_BOOT_STAGES}
         if not found:
             return False
@@ -170,8 +180,10 @@ class PowerEvents:
         return _prepend_events(boot, prelude) if prelude is not None and number == boot.number else boot
 
     def merge_into_current_boot(self, node: str, boot: BootTimeline | None) -> BootTimeline | None:
-        """Return `boot` with its boot override and power-on stages prepended. If the new boot has sent no signal yet,
-        return a boot with only these stages."""
+        """Return `boot` with its boot override and power-on stages prepended.
+
+        If the new boot has sent no signal yet, return a boot with only these stages.
+        """
         waiting = self._unattached_events.get(node)
         if waiting is not None:
             if boot is not None and _belongs_to_boot(waiting, boot, self._last_ended_boot.get(node, 0)):

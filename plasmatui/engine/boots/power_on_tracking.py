@@ -14,7 +14,7 @@ from plasmatui.model.words import OperationState, Power, PowerAction
 _UNSUCCESSFUL_STATES = (OperationState.FAILED, OperationState.CANCELLED)
 
 
-class PowerCommands:
+class PowerOnTracker:
     """Begins a node's boot when one of our operations powers it on.
 
     Args:
@@ -32,8 +32,10 @@ class PowerCommands:
         self._last_operation_by_node: dict[str, int] = {}  # the last operation checked for powering on a node
 
     def on_node_record_changed(self, record: OperationRecord, row: NodeRecord) -> None:
-        """Mark a node as powering on once a power operation has sent it the command, and record if that then fails. An
-        operation that is refused before sending begins no boot."""
+        """Mark a node as powering on once a power operation has sent it the command, and record if that then fails.
+
+        An operation that is refused before sending begins no boot.
+        """
         order = record.order
         if not isinstance(order, PowerOrder) or order.action in (PowerAction.OFF, PowerAction.SOFT):
             return  # other operations switch power too; the BMC reports it

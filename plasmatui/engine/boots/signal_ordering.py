@@ -36,8 +36,10 @@ _JOB = BackgroundJob("boot signals", is_monitoring=True)
 
 
 class SignalOrdering:
-    """Holds signals briefly, and passes them to `on_release` in time order. A background task does this between `start`
-    and `close`."""
+    """Holds signals briefly, and passes them to `on_release` in time order.
+
+    A background task does this between `start` and `close`.
+    """
 
     def __init__(self, on_release: Callable[[Signal, float, bool], None]) -> None:
         self._on_release = on_release
@@ -70,8 +72,10 @@ class SignalOrdering:
         self._wake.set()
 
     def take_unsaved_signals(self) -> Iterator[tuple[float, Signal]]:
-        """Yield the held signals that are not saved yet, with their arrival times, and mark them as saved. When such a
-        signal is released, the last argument of `on_release` is True."""
+        """Yield the held signals that are not saved yet, with their arrival times, and mark them as saved.
+
+        When such a signal is released, the last argument of `on_release` is True.
+        """
         new = sorted(held for held in self._heap if held[2] > self._last_saved_number)
         self._last_saved_number = self._last_pushed_number
         for heard, _, _, signal in new:
@@ -82,8 +86,10 @@ class SignalOrdering:
         await self._release_up_to(math.inf)
 
     async def _release_up_to(self, cutoff: float) -> None:
-        """Release the signals received up to the Unix time `cutoff`, and yield to the event loop every `TIME_SLICE`
-        seconds."""
+        """Release the signals received up to the Unix time `cutoff`.
+
+        Yield to the event loop every `TIME_SLICE` seconds.
+        """
         begun = time.perf_counter()
         while self._heap and self._heap[0][0] <= cutoff:
             self._release_oldest()

@@ -6,7 +6,7 @@ from collections import deque
 from collections.abc import Iterable
 from statistics import median
 
-from plasmatui.journal.boots import SAMPLES, Duration
+from plasmatui.journal.boots import DURATION_SAMPLES_PER_STAGE, StageDuration
 from plasmatui.model.boot import BootTimeline
 from plasmatui.model.words import Stage
 
@@ -24,8 +24,10 @@ _COMMON_STAGES = frozenset((Stage.OVERRIDE_SET, Stage.POWERING_ON, Stage.FIRMWAR
 
 
 class StageDurations:
-    """Collects how long boot stages take, to estimate typical durations per profile. `profile_by_node` holds the
-    profile of each node."""
+    """Collects how long boot stages take, to estimate typical durations per profile.
+
+    `profile_by_node` holds the profile of each node.
+    """
 
     def __init__(self) -> None:
         self.profile_by_node: dict[str, str] = {}
@@ -35,7 +37,7 @@ class StageDurations:
         self._whole_boot_samples: dict[tuple[str, str], dict[tuple[str, int], float]] = {}
         self._transferred_bytes: dict[tuple[str, Stage], int] = {}
 
-    def restore(self, durations: Iterable[Duration], boots: Iterable[BootTimeline] = ()) -> None:
+    def restore(self, durations: Iterable[StageDuration], boots: Iterable[BootTimeline] = ()) -> None:
         """Restore durations from the journal, oldest first."""
         for each in durations:
             self._add_sample(each)
@@ -44,7 +46,9 @@ class StageDurations:
 
     def typical_boot_seconds(self, boot: BootTimeline) -> float | None:
         """Return the median seconds of a whole boot of the same kind (disk or network) on nodes with the same profile.
-        Return None without samples, or while the kind is unclear."""
+
+        Return None without samples, or while the kind is unclear.
+        """
         profile = self.profile_by_node.get(boot.node, "")
         stages = {span.stage for span in boot.stages}
         known = [outcome for outcome in SUCCESSFUL_OUTCOMES if (profile, outcome) in self._whole_boot_samples]
@@ -73,7 +77,7 @@ class StageDurations:
         profile = self.profile_by_node.get(boot.node, "")
         samples = self._whole_boot_samples.setdefault((profile, boot.outcome), {})
         samples[boot.node, boot.number] = last.end - first.begin
-        if len(samples) > SAMPLES:
+        if len(samples) > DURATION_SAMPLES_PER_STAGE:
             del samples[next(iter(samples))]
         self._transferred_bytes.update({(profile, span.stage): span.bytes for span in boot.stages if span.bytes})
 
@@ -88,9 +92,11 @@ class StageDurations:
             usual = self._medians[key] = median(samples)
         return usual
 
-    def record_boot(self, boot: BootTimeline) -> list[Duration]:
-        """Record the stage durations of a successful boot, and return the new ones. Each stage of a boot counts
-        once."""
+    def record_boot(self, boot: BootTimeline) -> list[StageDuration]:
+        """Record the stage durations of a successful boot, and return the new ones.
+
+        Each stage of a boot counts once.
+        """
         if boot.outcome not in SUCCESSFUL_OUTCOMES:
             return []
         self._record_whole_boot(boot)
@@ -98,7 +104,9 @@ class StageDurations:
         if number != boot.number:
             stages = set()
         new = [
-            Duration(boot.node, boot.number, self.profile_by_node.get(boot.node, ""), span.stage, span.end - span.begin)
+            StageDuration(
+                boot.node, boot.number, self.profile_by_node.get(boot.node, ""), span.stage, span.end - span.begin
+            )
             for span in boot.stages
             if span.state == "done"
             and not span.inferred
@@ -111,9 +119,9 @@ class StageDurations:
         self._counted_stages[boot.node] = (boot.number, stages | {each.stage for each in new})
         return new
 
-    def _add_sample(self, each: Duration) -> None:
+    def _add_sample(self, each: StageDuration) -> None:
         key = (each.profile, each.stage)
-        self._samples.setdefault(key, deque(maxlen=SAMPLES)).append(each.seconds)
+        self._samples.setdefault(key, deque(maxlen=DURATION_SAMPLES_PER_STAGE)).append(each.seconds)
         self._medians.pop(key, None)
         number, stages = self._counted_stages.get(each.node, (0, set()))
         self._counted_stages[each.node] = (each.boot, stages | {each.stage} if number == each.boot else {each.stage})

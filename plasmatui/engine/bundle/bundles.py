@@ -26,8 +26,8 @@ from plasmatui.model.event import EventLine
 from plasmatui.model.exchange import Exchange
 from plasmatui.model.node import Node
 from plasmatui.model.operation import OperationRecord
-from plasmatui.trace.files import TRACE_FILE, encode
-from plasmatui.trace.transcript import Transcript
+from plasmatui.trace.files import TRACE_FILE, encode_exchanges
+from plasmatui.trace.transcript import ExchangeFormatter
 from plasmatui.trace.versions import installed_versions
 
 MANIFEST_FILE = "bundle.yaml"
@@ -94,8 +94,10 @@ class BundleStepOutput(msgspec.Struct, frozen=True):
 
 
 class BundleContent(msgspec.Struct, frozen=True):
-    """The contents of a bundle. `left_out` describes the omitted parts. `programs` maps external programs to their
-    versions."""
+    """The contents of a bundle.
+
+    `left_out` describes the omitted parts. `programs` maps external programs to their versions.
+    """
 
     nodes: tuple[Node, ...]
     logs: tuple[BundleLog, ...]
@@ -158,9 +160,11 @@ def _write_diagnostics(writer: _BundleWriter, content: BundleContent, redactor: 
     if content.stacks:
         writer.write_redacted("stacks.txt", content.stacks.encode())
     if exchanges := [mask_exchange(each, redactor) for each in content.exchanges]:
-        writer.write_unredacted(TRACE_FILE, encode(exchanges))
-        transcript = Transcript()
-        writer.write_unredacted("trace.txt", "".join(f"{transcript.text(each)}\n" for each in exchanges).encode())
+        writer.write_unredacted(TRACE_FILE, encode_exchanges(exchanges))
+        transcript = ExchangeFormatter()
+        writer.write_unredacted(
+            "trace.txt", "".join(f"{transcript.format_exchange(each)}\n" for each in exchanges).encode()
+        )
 
 
 def pack_bundle(content: BundleContent, redactor: Redactor) -> tuple[tuple[str, ...], tuple[bytes, ...]]:

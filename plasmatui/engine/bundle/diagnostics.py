@@ -19,13 +19,13 @@ from plasmatui.model.exchange import Exchange
 from plasmatui.nix.tools import tool_path
 from plasmatui.paths import EnginePaths
 from plasmatui.trace import files, private, traced
-from plasmatui.trace.recording import Record
+from plasmatui.trace.recording import TraceRecord
 from plasmatui.trace.versions import program_versions
 
 BMC_TIMEOUT: Final = 10.0
 """Seconds for which a bundle waits for the BMCs, which may be the very thing that is broken."""
 
-_GET_DEVICE_ID_REQUEST: Final = traced.ipmi("", 0x06, 0x01, b"").request
+_GET_DEVICE_ID_REQUEST: Final = traced.ipmi_record("", 0x06, 0x01, b"").request
 
 _OWN_NIX_CALL_RE: Final = re.compile(
     r"(?:\S*/)?nix --extra-experimental-features 'nix-command flakes' (?:build|copy|eval) "
@@ -36,18 +36,18 @@ BmcQuery = Callable[[str, str], Awaitable[wire.NodeAnswer]]
 
 
 async def with_diagnostics(
-    content: BundleContent, since: float, inventory: Inventory, keeper: RecentExchanges, query: BmcQuery
+    content: BundleContent, since: float, inventory: Inventory, exchanges: RecentExchanges, query: BmcQuery
 ) -> BundleContent:
     nodes = [node.name for node in content.nodes]
-    before = keeper.records((*nodes, ""))  # the requests below may push some of them out
+    before = exchanges.records((*nodes, ""))  # the requests below may push some of them out
     reachable = [node for node in nodes if node in inventory.nodes]
-    bmcs = await asyncio.gather(*(_describe_bmc(node, keeper, query) for node in reachable))
-    records = {id(record): record for record in (*before, *keeper.records(nodes))}
-    await keeper.flush()
+    bmcs = await asyncio.gather(*(_describe_bmc(node, exchanges, query) for node in reachable))
+    records = {id(record): record for record in (*before, *exchanges.records(nodes))}
+    await exchanges.flush()
     content = replace(content, bmcs=dict(zip(reachable, bmcs, strict=True)))
     recent = map(to_masked_exchange, records.values())
     return await asyncio.to_thread(
-        with_stored_diagnostics, content, since, inventory, keeper.paths, keeper.user_commands_known_since, recent
+        with_stored_diagnostics, content, since, inventory, exchanges.paths, exchanges.user_commands_known_since, recent
     )
 
 
@@ -59,20 +59,24 @@ def with_stored_diagnostics(
     known_since: float,
     recent: Iterable[Exchange] = (),
 ) -> BundleContent:
-    """Return `content` with program versions, stack traces and traced exchanges added: the stored ones, and the
-    `recent` ones of a running engine. Blocks."""
+    """Return `content` with program versions, stack traces and traced exchanges added.
+
+    Both the stored ones and the `recent` ones of a running engine are added. This call blocks.
+    """
     nodes = {"", *(node.name for node in content.nodes)}
-    found = [each for each in files.read(paths.state / files.TRACE_FILE) if each.node in nodes]
+    found = [each for each in files.read_exchanges(paths.state / files.TRACE_FILE) if each.node in nodes]
     steps = (
-        files.step_file(paths.operations, each.number, row.node) for each in content.operations for row in each.nodes
+        files.step_trace_path(paths.operations, each.number, row.node)
+        for each in content.operations
+        for row in each.nodes
     )
-    room, left_out = files.MAX_OPERATION, content.left_out
+    room, left_out = files.MAX_OPERATION_TRACE_BYTES, content.left_out
     for path in filter(lambda path: path.exists(), steps):
         room -= path.stat().st_size
         if room < 0:
             left_out += ("the exchanges of further failed steps",)
             break
-        found += files.read(path)
+        found += files.read_exchanges(path)
     unique = {(each.begin, each.node, each.request): each for each in (*found, *recent) if each.end >= since}
     return replace(
         content,
@@ -88,13 +92,13 @@ def _without_possibly_private_args(exchange: Exchange, known_since: float) -> Ex
         return exchange
     # A failed build is worth nothing without nix's errors, but those may repeat a secret option.
     is_harmless = _OWN_NIX_CALL_RE.match(exchange.request) and not any(
-        map(private.is_secret_option, exchange.request.split())
+        map(private.is_secret_nix_option, exchange.request.split())
     )
     errors = exchange.errors if is_harmless else ""
     return replace(exchange, request=private.without_arguments(exchange.request), errors=errors)
 
 
-async def _describe_bmc(node: str, keeper: RecentExchanges, query: BmcQuery) -> dict[str, str]:
+async def _describe_bmc(node: str, exchanges: RecentExchanges, query: BmcQuery) -> dict[str, str]:
     try:
         answer = await asyncio.wait_for(query(node, "inventory"), BMC_TIMEOUT)
     except TimeoutError:
@@ -106,12 +110,14 @@ async def _describe_bmc(node: str, keeper: RecentExchanges, query: BmcQuery) -> 
         facts = {f"{each.area}: {each.name}": each.value for each in fields}
         if answer.problem is not None:
             facts["problem"] = answer.problem.message
-    return facts | _parse_ipmi_device_id(keeper.records((node,)))
+    return facts | _parse_ipmi_device_id(exchanges.records((node,)))
 
 
-def _parse_ipmi_device_id(records: list[Record]) -> dict[str, str]:
-    """Return firmware version, manufacturer and product from the last Get Device ID response in `records` (IPMI 2.0,
-    table 20-2). The trace has that response even if reading the FRU timed out."""
+def _parse_ipmi_device_id(records: list[TraceRecord]) -> dict[str, str]:
+    """Return firmware version, manufacturer and product from the last Get Device ID response in `records`.
+
+    See IPMI 2.0, table 20-2. The trace has that response even if reading the FRU timed out.
+    """
     for record in reversed(records):
         if record.request == _GET_DEVICE_ID_REQUEST and len(data := record.output) >= 11:
             return {

@@ -26,13 +26,13 @@ from plasmatui.engine.consoles.consoles import ConsoleHub
 from plasmatui.engine.operations.step_logs import StepLogs
 from plasmatui.engine.state.store import Store
 from plasmatui.engine.trace.recent_exchanges import RecentExchanges
-from plasmatui.journal.journal import Journal
+from plasmatui.journal.journal import JournalStore
 from plasmatui.model.boot import BootTimeline
 from plasmatui.model.event import EventLine
 from plasmatui.model.node_entry import Node
 from plasmatui.model.operation import OperationRecord
 from plasmatui.watch.lines.filter import LineFilter
-from plasmatui.watch.lines.store import Order, StoredLine
+from plasmatui.watch.lines.store import LineOrder, StoredLine
 
 if TYPE_CHECKING:
     from plasmatui.engine.boots.log_feed import LogFeed
@@ -59,9 +59,9 @@ class EvidenceCollector:
         boot_watch: BootWatchHub,
         consoles: ConsoleHub,
         store: Store,
-        journal: Journal,
+        journal: JournalStore,
         logs: StepLogs,
-        trace: RecentExchanges,
+        exchanges: RecentExchanges,
         query: BmcQuery,
     ) -> None:
         self._boot_watch = boot_watch
@@ -69,7 +69,7 @@ class EvidenceCollector:
         self._store = store
         self._journal = journal
         self._step_logs = logs
-        self._trace = trace
+        self._exchanges = exchanges
         self._query_bmc = query
 
     async def collect(self, nodes: tuple[str, ...], since: float) -> BundleContent:
@@ -88,11 +88,11 @@ class EvidenceCollector:
             timelines += boots
             if len(boots) == MAX_BOOTS and (boots[-1].begin or 0) >= since:
                 left_out.append(f"{node}: boots before the last {MAX_BOOTS}")
-            stored_events = await self._journal.events(node, 0, MAX_EVENTS)
+            stored_events = await self._journal.read_events(node, 0, MAX_EVENTS)
             events += [line for line in stored_events if line.wall >= since]
             if len(stored_events) == MAX_EVENTS and stored_events[-1].wall >= since:
                 left_out.append(f"{node}: events before the last {MAX_EVENTS}")
-        operations = await collect_operations(self._journal, nodes, since, self._trace.user_commands_known_since)
+        operations = await collect_operations(self._journal, nodes, since, self._exchanges.user_commands_known_since)
         content = BundleContent(
             tuple(self._store.nodes.get(node) or Node(node) for node in nodes),
             tuple(log for log in logs if log.lines),
@@ -101,9 +101,9 @@ class EvidenceCollector:
             without_user_errors(events, operations),
             operations,
             tuple([printed async for printed in collect_step_outputs(self._step_logs, operations)]),
-            (*left_out, *describe_withheld_parts(operations, self._trace.user_commands_known_since)),
+            (*left_out, *describe_withheld_parts(operations, self._exchanges.user_commands_known_since)),
         )
-        return await with_diagnostics(content, since, self._boot_watch.inventory, self._trace, self._query_bmc)
+        return await with_diagnostics(content, since, self._boot_watch.inventory, self._exchanges, self._query_bmc)
 
     async def _collect_consoles(
         self, nodes: tuple[str, ...], since: float, left_out: list[str]
@@ -117,13 +117,15 @@ class EvidenceCollector:
 
 
 async def collect_operations(
-    journal: Journal, nodes: tuple[str, ...], since: float, known_since: float
+    journal: JournalStore, nodes: tuple[str, ...], since: float, known_since: float
 ) -> tuple[OperationRecord, ...]:
-    """Return the operations on `nodes` since the Unix time `since`, without other nodes' records and without the output
-    of the user's commands. Operations that began before `known_since` also lose all command arguments, because it is
-    unknown which commands were the user's (see `RecentExchanges`)."""
+    """Return the operations on `nodes` since the Unix time `since`.
+
+    Other nodes' records and the output of the user's commands are omitted. Operations that began before `known_since`
+    also lose all command arguments, because it is unknown which commands were the user's (see `RecentExchanges`).
+    """
     found = []
-    for record in await journal.operations(MAX_OPERATIONS, nodes=frozenset(nodes)):
+    for record in await journal.read_operations(MAX_OPERATIONS, nodes=frozenset(nodes)):
         register_private_arguments(record)  # later errors and events may name an older operation
         if record.nodes and (not record.end or record.end >= since):
             rows = tuple(without_user_output(record, row) for row in record.nodes)
@@ -178,27 +180,31 @@ async def collect_step_outputs(
 async def _collect_log(
     feed: LogFeed, nodes: Iterable[str], since: float, hub: BootWatchHub, left_out: list[str]
 ) -> BundleLog:
-    """Return the feed's lines that belong to `nodes` or to no node; other nodes' lines stay private. Append a note to
-    `left_out` if older lines are missing."""
+    """Return the feed's lines that belong to `nodes` or to no node; other nodes' lines stay private.
+
+    Append a note to `left_out` if older lines are missing.
+    """
     wanted = LineFilter(sources=frozenset((feed.name,)), nodes=frozenset((*nodes, "")), since=since, until=math.inf)
     lines: list[bytes] = []  # the newest first
     older, before = 0, hub.lines.next_seq
-    while page := await hub.lines.before(before, LINES_PER_PAGE, wanted, Order.ARRIVAL):
+    while page := await hub.lines.lines_before(before, LINES_PER_PAGE, wanted, LineOrder.ARRIVAL):
         room = min(len(page), MAX_LOG_LINES - len(lines))
         lines += [_original_line(line, journal=bool(feed.inventory_entry.journal)) for line in page[::-1][:room]]
         older += len(page) - room
         before = page[0].seq
     if older:
         left_out.append(f"{feed.name}: {older} lines before the last {MAX_LOG_LINES}")
-    begin = hub.lines.begin(feed.name)
-    if begin is not None and begin > since and hub.lines.dropped(feed.name):
-        left_out.append(f"{feed.name}: lines before {units.iso(begin)}, which are no longer in memory")
+    begin = hub.lines.oldest_line_time(feed.name)
+    if begin is not None and begin > since and hub.lines.dropped_line_count(feed.name):
+        left_out.append(f"{feed.name}: lines before {units.iso_timestamp(begin)}, which are no longer in memory")
     return BundleLog(feed.name, feed.inventory_entry.format, tuple(lines[::-1]))
 
 
 def _original_line(line: StoredLine, *, journal: bool) -> bytes:
-    """Return a log line's original bytes. With `journal`, prepend a timestamp and a host name, because the systemd
-    journal stores the time separately."""
+    """Return a log line's original bytes.
+
+    With `journal`, prepend a timestamp and a host name, because the systemd journal stores the time separately.
+    """
     if not journal:
         return line.raw
     stamp = time.strftime("%Y-%m-%dT%H:%M:%S", time.gmtime(line.wall)) + f".{int(line.wall % 1 * 1e6):06d}+00:00"  # noqa: TID251 - the format of bundles

@@ -53,8 +53,9 @@ _PUBLIC_FIELDS: Final[Mapping[type, str]] = {
     system.InputChange: "name",
     system.Pin: "revision",
 }
-"""The text fields that a bundle may include, by struct: plasmatui's own messages, names and paths. `private.withhold`
-removes any user command that they quote. An operation's `passphrase` only names a variable or a file."""
+"""The text fields that a bundle may include, by struct: plasmatui's own messages, names and paths.
+`private.withhold_private_text` removes any user command that they quote. An operation's `passphrase` only names a
+variable or a file."""
 
 _WITHHELD_FIELDS: Final[Mapping[type, str]] = {
     operation.RebootOrder: "run",
@@ -71,7 +72,7 @@ def public_json(value: object) -> object:
         return {name: public_json(each) for name, each in value.items()}
     if isinstance(value, tuple | list):
         return [public_json(each) for each in value]
-    return private.withhold(value) if type(value) is str else msgspec.to_builtins(value)
+    return private.withhold_private_text(value) if type(value) is str else msgspec.to_builtins(value)
 
 
 def _struct_to_public_json(record: msgspec.Struct) -> dict[str, object]:
@@ -80,7 +81,7 @@ def _struct_to_public_json(record: msgspec.Struct) -> dict[str, object]:
     found: dict[str, object] = {}
     for name, encoded in msgspec.to_builtins(record).items():
         if name in withheld:
-            found[name] = encoded and private.WITHHELD
+            found[name] = encoded and private.WITHHELD_PLACEHOLDER
         elif name == kind.__struct_config__.tag_field:
             found[name] = encoded
         elif name not in unlisted:

@@ -1,5 +1,7 @@
-"""Remove secrets from text that leaves the engine: values of the inventory's secrets, and anything that looks like
-one."""
+"""Remove secrets from text that leaves the engine.
+
+This covers the values of the inventory's secrets, and anything that looks like a secret.
+"""
 
 from __future__ import annotations
 
@@ -9,7 +11,7 @@ from collections.abc import Iterable, Iterator, Mapping
 
 import msgspec
 
-from plasmatui.base.masking import forms_of
+from plasmatui.base.masking import encodings_of
 from plasmatui.inventory.inventory import Inventory
 from plasmatui.inventory.masked import unnamed_secrets
 from plasmatui.inventory.secrets import SecretError, secrets_in
@@ -67,7 +69,7 @@ class Redactor:
 
     def __init__(self, inventory: Inventory | None) -> None:
         forms = {
-            form for value in _secret_values(inventory) for form in forms_of(value.encode(errors="surrogateescape"))
+            form for value in _secret_values(inventory) for form in encodings_of(value.encode(errors="surrogateescape"))
         }
         ordered = sorted(forms, key=len, reverse=True)
         self._secret_patterns = [
@@ -94,8 +96,10 @@ class Redactor:
         return self.redact_bytes(text.encode("utf-8", "surrogateescape")).decode("utf-8", "replace")
 
     def redact_nested(self, value: object) -> object:
-        """Return `value` with the secrets masked in all nested strings. Call this before encoding as JSON or YAML,
-        because escaping would hide a secret from the search."""
+        """Return `value` with the secrets masked in all nested strings.
+
+        Call this before encoding as JSON or YAML, because escaping would hide a secret from the search.
+        """
         value = msgspec.to_builtins(value)
         if isinstance(value, str):
             return self.redact_text(value)
@@ -142,8 +146,10 @@ def _line_wrapped_pattern(value: bytes) -> re.Pattern[bytes]:
 
 
 def _short_secret_pattern(value: bytes) -> re.Pattern[bytes]:
-    """Return a pattern that matches the secret `value`. A numeric secret only matches a whole number, or it would match
-    parts of timestamps."""
+    """Return a pattern that matches the secret `value`.
+
+    A numeric secret only matches a whole number, or it would match parts of timestamps.
+    """
     found = re.escape(value)
     return re.compile(rb"(?<!\d)" + found + rb"(?!\d)" if bytes.isdigit(value) else found)
 

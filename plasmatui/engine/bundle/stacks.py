@@ -57,8 +57,10 @@ def _parse_timestamp(stamp: str) -> float:
 
 
 def _fatal_stack_of(entry: str) -> str:
-    """Return the fatal error and the thread stacks that faulthandler appended to a log entry when the engine crashed,
-    or ""."""
+    """Return the fatal error and the thread stacks in a log entry, or "" if there are none.
+
+    They were appended to the entry by faulthandler when the engine crashed.
+    """
     if (fatal := _FATAL_ERROR_RE.search(entry)) is None:
         return ""
     return "\n".join((fatal[0], *filter(_FAULTHANDLER_LINE_RE.fullmatch, entry[fatal.end() :].splitlines())))

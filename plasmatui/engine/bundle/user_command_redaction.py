@@ -16,7 +16,7 @@ from plasmatui.model.orders.own import OwnOrder
 from plasmatui.model.step import Phase
 from plasmatui.model.words import StepResult
 from plasmatui.trace import private
-from plasmatui.workloads.hooks import STEP_PREFIX
+from plasmatui.workloads.hooks import HOOK_STEP_PREFIX
 
 ERROR_WITHHELD_TEXT: Final = "your own command or hook did not succeed, and a bundle does not include its output"
 OUTPUT_WITHHELD_TEXT: Final = "... the output of your own command or hook is withheld here"
@@ -29,39 +29,49 @@ def user_command_steps(record: OperationRecord, row: NodeRecord) -> list[StepRec
     """Return the steps that have run an action, a hook or the command of `reboot --run` for a node."""
     takes_command = isinstance(record.order, OwnOrder | RebootOrder)
     begun = (step for step in row.steps if step.result is not StepResult.SKIPPED)
-    return [step for step in begun if step.id.startswith(STEP_PREFIX) or (takes_command and step.phase is Phase.RUN)]
+    return [
+        step for step in begun if step.id.startswith(HOOK_STEP_PREFIX) or (takes_command and step.phase is Phase.RUN)
+    ]
 
 
 def register_private_arguments(record: OperationRecord) -> None:
-    """Register the operation's `--run` command and BIOS settings as private, so that they are withheld wherever its
-    command line is quoted."""
+    """Register the operation's `--run` command and BIOS settings as private.
+
+    They are then withheld wherever the operation's command line is quoted.
+    """
     if isinstance(record.order, RebootOrder) and record.order.run:
-        private.quote("--run ", shell_word(record.order.run))
+        private.quote_private_text("--run ", shell_word(record.order.run))
     if isinstance(record.order, SetBiosOrder):
         for name, _, value in (each.partition("=") for each in record.order.settings):
-            private.setting(name, value)
-            private.setting(name, value.replace("'", "'\"'\"'"))
+            private.format_private_setting(name, value)
+            private.format_private_setting(name, value.replace("'", "'\"'\"'"))
 
 
 def without_user_output(record: OperationRecord, row: NodeRecord) -> NodeRecord:
-    """Return a node's record without the output of the user's commands. If such a command failed, the node's error is
-    withheld too, because it quotes the last lines of that output."""
+    """Return a node's record without the output of the user's commands.
+
+    If such a command failed, the node's error is withheld too, because it quotes the last lines of that output.
+    """
     own = user_command_steps(record, row)
     row = replace(row, steps=tuple(_without_output(step) if step in own else step for step in row.steps))
     return replace(row, message=ERROR_WITHHELD_TEXT, evidence=()) if any(map(_has_failed, own)) else row
 
 
 def without_command_arguments(row: NodeRecord) -> NodeRecord:
-    """Return `row` with the arguments removed from every step's command. Used when it is no longer known which commands
-    were the user's."""
+    """Return `row` with the arguments removed from every step's command.
+
+    Used when it is no longer known which commands were the user's.
+    """
     return replace(
         row, steps=tuple(replace(step, command=private.without_arguments(step.command)) for step in row.steps)
     )
 
 
 def without_user_errors(events: Iterable[EventLine], operations: Iterable[OperationRecord]) -> tuple[EventLine, ...]:
-    """Return `events` with a placeholder instead of each error of a user's command. This is needed because a node's
-    events repeat the errors of its operations."""
+    """Return `events` with a placeholder instead of each error of a user's command.
+
+    This is needed because a node's events repeat the errors of its operations.
+    """
     failed = {
         (row.node, f"operation {record.number}")
         for record in operations
@@ -75,15 +85,17 @@ def without_user_errors(events: Iterable[EventLine], operations: Iterable[Operat
 
 
 def without_user_log_lines(log: str, record: OperationRecord, row: NodeRecord) -> str:
-    """Return a node's step log with a placeholder instead of each run of lines that the user's commands may have
-    printed."""
+    """Return a node's step log without the lines that the user's commands may have printed.
+
+    Each run of such lines is replaced by a placeholder.
+    """
     own = user_command_steps(record, row)
     ours = [step for step in row.steps if step not in own]
     lines: list[str] = []
     for line in log.splitlines():
         stamp = line.partition(" ")[0]
         if not any(_may_have_printed(step, _parse_timestamp(stamp), ours) for step in own):
-            lines.append(private.withhold(line))
+            lines.append(private.withhold_private_text(line))
         elif not lines or not lines[-1].endswith(OUTPUT_WITHHELD_TEXT):
             lines.append(f"{stamp if _parse_timestamp(stamp) is not None else 0} {OUTPUT_WITHHELD_TEXT}")
     return "".join(f"{line}\n" for line in lines)

@@ -95,10 +95,9 @@ class ConsoleHub:
 
     # --- life -----------------------------------------------------------------------------------------------------
 
-    async def start(self, nodes: Iterable[str], keeper: OpenConsoles) -> None:
-        """Load the earlier recordings of `nodes`, the nodes that have a console, and ask `keeper` to open the consoles
-        that are needed."""
-        self.open_consoles = keeper
+    async def start(self, nodes: Iterable[str], consoles: OpenConsoles) -> None:
+        """Load the earlier recordings of the `nodes` that have a console, and open the `consoles` that are needed."""
+        self.open_consoles = consoles
         await self.replace_nodes(nodes)
 
     async def replace_nodes(self, nodes: Iterable[str]) -> None:
@@ -114,8 +113,10 @@ class ConsoleHub:
         self.update_consoles_to_keep_open()
 
     async def close(self) -> None:
-        """Stop the timers and flush the recordings to disk. The console connections are closed separately, by
-        `OpenConsoles`."""
+        """Stop the timers and flush the recordings to disk.
+
+        The console connections are closed separately, by `OpenConsoles`.
+        """
         for handle in (self._idle_close_timer, self._refresh_timer):
             if handle is not None:
                 handle.cancel()
@@ -149,8 +150,10 @@ class ConsoleHub:
         return self.records_always and bool(self._consoles)
 
     def schedule_open_consoles_update(self) -> None:
-        """Schedule a single `update_consoles_to_keep_open` call for a burst of changes. The delay grows with the number
-        of consoles, because that call visits every node."""
+        """Schedule a single `update_consoles_to_keep_open` call for a burst of changes.
+
+        The delay grows with the number of consoles, because that call visits every node.
+        """
         if self._refresh_timer is None:
             delay = len(self._consoles) // 100 * 0.01
             self._refresh_timer = asyncio.get_running_loop().call_later(delay, self.update_consoles_to_keep_open)
@@ -232,8 +235,10 @@ class ConsoleHub:
     # --- for the clients ------------------------------------------------------------------------------------------
 
     async def add_reader(self, node: str, client: int, sink: ConsoleSink, history: int) -> wire.ConsoleOpened:
-        """Subscribe `client` to a node's console, and return about the last `history` bytes of its recording. Later
-        output goes to `sink`."""
+        """Subscribe `client` to a node's console, and return about the last `history` bytes of its recording.
+
+        Later output goes to `sink`.
+        """
         line = self._console_of(node)
         recording = self._recorder.recording(node)
         wanted = min(history, MAX_HISTORY_BYTES)
@@ -250,16 +255,20 @@ class ConsoleHub:
         return wire.ConsoleOpened(self.state(node), offset, data)
 
     async def read_history(self, node: str, offset: int, length: int) -> tuple[int, bytes]:
-        """Return a start offset and at most `length` bytes of the recording from there. The start is later than
-        `offset` if those bytes are gone."""
+        """Return a start offset and at most `length` bytes of the recording from there.
+
+        The start is later than `offset` if those bytes are gone.
+        """
         self._console_of(node)
         return await self._recorder.read(node, offset, max(0, min(length, MAX_HISTORY_BYTES)))
 
     async def read_since(
         self, node: str, timestamp: float, max_bytes: int
     ) -> tuple[bytes, tuple[tuple[float, int], ...]]:
-        """Return at most the last `max_bytes` bytes recorded since `timestamp`, and their arrival times as pairs of
-        (Unix seconds, number of bytes)."""
+        """Return at most the last `max_bytes` bytes recorded since `timestamp`, and their arrival times.
+
+        The times are pairs of (Unix seconds, number of bytes).
+        """
         return await self._recorder.read_since(node, timestamp, max_bytes) if node in self._consoles else (b"", ())
 
     async def bytes_since(self, node: str, timestamp: float, max_bytes: int) -> bytes:
@@ -288,8 +297,10 @@ class ConsoleHub:
                 self.remove_reader(node, client)
 
     def start_typing(self, node: str, client: ClientId, *, steal: bool) -> ConsoleState:
-        """Give `client` write access to the console. If another client has it, raise `ProblemError` unless `steal` is
-        set."""
+        """Give `client` write access to the console.
+
+        If another client has it, raise `ProblemError` unless `steal` is set.
+        """
         line = self._console_of(node)
         holder = line.writer
         if holder is not None and holder.client == client.number:
@@ -381,21 +392,21 @@ class ConsoleHub:
             raise ProblemError("pen-held", f"{line.writer.user} ({line.writer.terminal}) is typing on {node}")
         return line
 
-    def _note_keystroke(self, node: str, line: _NodeConsole) -> None:
-        assert line.writer is not None
+    def _note_keystroke(self, node: str, console: _NodeConsole) -> None:
+        assert console.writer is not None
         now = time.time()
-        if line.typist is not None and abs(now - line.typist.typed_at) < KEYSTROKE_INTERVAL:
+        if console.typist is not None and abs(now - console.typist.typed_at) < KEYSTROKE_INTERVAL:
             return
-        line.typist = Typist(line.writer.user, line.writer_origin.login or "", now)
-        if line.typing_timer is not None:
-            line.typing_timer.cancel()
-        line.typing_timer = asyncio.get_running_loop().call_later(TYPING_TIMEOUT, self._end_typing, node, line)
+        console.typist = Typist(console.writer.user, console.writer_origin.login or "", now)
+        if console.typing_timer is not None:
+            console.typing_timer.cancel()
+        console.typing_timer = asyncio.get_running_loop().call_later(TYPING_TIMEOUT, self._end_typing, node, console)
         self._publish_state(node)
 
-    def _end_typing(self, node: str, line: _NodeConsole) -> None:
-        if line.typing_timer is not None:
-            line.typing_timer.cancel()
-        line.typist = line.typing_timer = None
+    def _end_typing(self, node: str, console: _NodeConsole) -> None:
+        if console.typing_timer is not None:
+            console.typing_timer.cancel()
+        console.typist = console.typing_timer = None
         self._publish_state(node)
 
     def _require_console_connections(self) -> OpenConsoles:
@@ -429,11 +440,11 @@ class ConsoleHub:
         for sink in tuple(line.readers.values()):
             sink(data, frame)
 
-    def _audit_written_bytes(self, node: str, line: _NodeConsole) -> None:
-        if line.audit_timer is not None:
-            line.audit_timer.cancel()
-            line.audit_timer = None
-        if line.unaudited_bytes and line.writer is not None:
-            text = f"wrote {line.unaudited_bytes} bytes to the console"
-            self._store.audit(line.writer.user, node, text, origin=line.writer_origin)
-        line.unaudited_bytes = 0
+    def _audit_written_bytes(self, node: str, console: _NodeConsole) -> None:
+        if console.audit_timer is not None:
+            console.audit_timer.cancel()
+            console.audit_timer = None
+        if console.unaudited_bytes and console.writer is not None:
+            text = f"wrote {console.unaudited_bytes} bytes to the console"
+            self._store.audit(console.writer.user, node, text, origin=console.writer_origin)
+        console.unaudited_bytes = 0

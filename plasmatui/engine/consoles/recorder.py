@@ -104,8 +104,10 @@ class ConsoleRecorder:
         return self._recordings[node].problem
 
     async def read(self, node: str, offset: int, length: int) -> tuple[int, bytes]:
-        """Return a start offset and at most `length` recorded bytes from there. The start is later than `offset` if
-        those bytes are gone."""
+        """Return a start offset and at most `length` recorded bytes from there.
+
+        The start is later than `offset` if those bytes are gone.
+        """
         tape = self._recordings[node]
         recording = tape.recording
         offset = max(0, min(offset, recording.end_offset))
@@ -123,27 +125,31 @@ class ConsoleRecorder:
     async def read_since(
         self, node: str, timestamp: float, max_bytes: int
     ) -> tuple[bytes, tuple[tuple[float, int], ...]]:
-        """Return at most the last `max_bytes` bytes recorded since `timestamp`, and their arrival times as pairs of
-        (Unix seconds, number of bytes)."""
+        """Return at most the last `max_bytes` bytes recorded since `timestamp`, and their arrival times.
+
+        The times are pairs of (Unix seconds, number of bytes).
+        """
         await self.flush()
-        tape = self._recordings[node]
+        recording = self._recordings[node]
         try:
-            return await self._run_in_disk_thread(lambda: tape.files.read_since(timestamp, max_bytes))
+            return await self._run_in_disk_thread(lambda: recording.files.read_since(timestamp, max_bytes))
         except OSError:
             return b"", ()
 
     async def read_until(self, node: str, timestamp: float, max_bytes: int) -> tuple[int, bytes]:
         """Return the last `max_bytes` bytes recorded up to a time, and the offset of the first one."""
         await self.flush()
-        tape = self._recordings[node]
+        recording = self._recordings[node]
         try:
-            return await self._run_in_disk_thread(lambda: tape.files.read_until(timestamp, max_bytes))
+            return await self._run_in_disk_thread(lambda: recording.files.read_until(timestamp, max_bytes))
         except OSError:
             return 0, b""
 
     async def flush(self, *, last: bool = False) -> None:
-        """Write all unwritten output to disk, in one worker thread call. With `last`, also retry the recordings whose
-        last write failed recently."""
+        """Write all unwritten output to disk, in one worker thread call.
+
+        With `last`, also retry the recordings whose last write failed recently.
+        """
         # Shielded, because it would be unknown how much was written.
         await asyncio.shield(self._flush_under_lock(last))
 
@@ -156,40 +162,46 @@ class ConsoleRecorder:
         now = time.monotonic()
         work: list[tuple[str, _NodeRecording, Chunk]] = []
         for name in tuple(self._dirty_nodes):
-            tape = self._recordings[name]
-            if tape.problem and now < tape.retry_at and not last:
+            recording = self._recordings[name]
+            if recording.problem and now < recording.retry_at and not last:
                 self._on_change(name)
                 continue
             self._dirty_nodes.discard(name)
-            chunk = tape.recording.pending_chunk()
+            chunk = recording.recording.pending_chunk()
             if chunk is not None:
-                work.append((name, tape, chunk))
+                work.append((name, recording, chunk))
         if not work:
             return
-        results = await self._run_in_disk_thread(lambda: [_try_write(tape.files, chunk) for _, tape, chunk in work])
+        results = await self._run_in_disk_thread(
+            lambda: [_try_write(recording.files, chunk) for _, recording, chunk in work]
+        )
         troubled = False
-        for (name, tape, chunk), result in zip(work, results, strict=True):
-            troubled |= self._apply_write_result(name, tape, chunk, result)
+        for (name, recording, chunk), result in zip(work, results, strict=True):
+            troubled |= self._apply_write_result(name, recording, chunk, result)
             if name in self._recordings:
                 self._on_change(name)
         if troubled:
             self._report_problems()
 
-    def _apply_write_result(self, name: str, tape: _NodeRecording, chunk: Chunk, result: OffsetRange | OSError) -> bool:
-        """Mark `chunk` as written, or schedule a retry if `result` is an error. Return whether the recording's error
-        message changed."""
-        before = tape.problem
+    def _apply_write_result(
+        self, name: str, recording: _NodeRecording, chunk: Chunk, result: OffsetRange | OSError
+    ) -> bool:
+        """Mark `chunk` as written, or schedule a retry if `result` is an error.
+
+        Return whether the recording's error message changed.
+        """
+        before = recording.problem
         if isinstance(result, OSError):
-            tape.problem = f"not recorded: {result.strerror or result}; retrying every {RETRY_DELAY:g} s"
-            tape.retry_at = time.monotonic() + RETRY_DELAY
+            recording.problem = f"not recorded: {result.strerror or result}; retrying every {RETRY_DELAY:g} s"
+            recording.retry_at = time.monotonic() + RETRY_DELAY
             self._dirty_nodes.add(name)
         else:
-            tape.recording.mark_written(chunk, result)
-            tape.problem = ""
-        return tape.problem != before
+            recording.recording.mark_written(chunk, result)
+            recording.problem = ""
+        return recording.problem != before
 
     def _report_problems(self) -> None:
-        failing = [tape.problem for tape in self._recordings.values() if tape.problem]
+        failing = [recording.problem for recording in self._recordings.values() if recording.problem]
         some = "1 console is" if len(failing) == 1 else f"{len(failing)} consoles are"
         self._on_problem(f"{some} {failing[0]}" if failing else "")
 

@@ -48,8 +48,10 @@ class Chunk:
 
 @dataclass(frozen=True)
 class OffsetRange:
-    """The part of a recording that is on disk: `start` is the offset of its oldest byte, and `end` the offset after its
-    last byte."""
+    """The part of a recording that is on disk.
+
+    `start` is the offset of its oldest byte, and `end` is the offset after its last byte.
+    """
 
     start: int
     end: int
@@ -82,8 +84,10 @@ class SegmentFiles:
         self._current_segment_offset = -1  # offset of the segment that is appended to; -1: the next write begins one
 
     def load(self) -> OffsetRange:
-        """Scan the directory for earlier segments, and return their offset range. New bytes go into a new segment, so
-        that its timing file is complete."""
+        """Scan the directory for earlier segments, and return their offset range.
+
+        New bytes go into a new segment, so that its timing file is complete.
+        """
         self._segments = []
         self._current_segment_offset = -1
         found: list[tuple[int, int]] = []
@@ -125,8 +129,10 @@ class SegmentFiles:
         return self._stored_range()
 
     def read(self, offset: int, length: int) -> tuple[int, bytes]:
-        """Return a start offset and at most `length` contiguous bytes from there. The start is later than `offset` if
-        those bytes are missing."""
+        """Return a start offset and at most `length` contiguous bytes from there.
+
+        The start is later than `offset` if those bytes are missing.
+        """
         place = max(0, bisect_right(self._segments, (offset, 1 << 62)) - 1)
         found = bytearray()
         begin = offset
@@ -147,9 +153,11 @@ class SegmentFiles:
         return begin, bytes(found)
 
     def read_since(self, timestamp: float, max_bytes: int) -> tuple[bytes, tuple[tuple[float, int], ...]]:
-        """Return at most the last `max_bytes` bytes that arrived since `timestamp`, and their arrival times as pairs of
-        (Unix seconds, number of bytes). With `timestamp` 0, only the end of each timing file is read (see
-        `_read_last_stamps`)."""
+        """Return at most the last `max_bytes` bytes that arrived since `timestamp`, and their arrival times.
+
+        The times are pairs of (Unix seconds, number of bytes). With `timestamp` 0, only the end of each timing file is
+        read (see `_read_last_stamps`).
+        """
         data = bytearray()
         stamps: list[tuple[float, int]] = []
         for offset, size in reversed(self._segments):
@@ -226,8 +234,11 @@ class SegmentFiles:
 
 
 def _read_last_stamps(path: Path, size: int, wanted: int) -> list[tuple[float, int]]:
-    """Return the arrival times of at least the last `wanted` bytes of a segment, and read only the end of a long timing
-    file. If a crash lost the timing of the last write, the times are early by the bytes of that write."""
+    """Return the arrival times of at least the last `wanted` bytes of a segment.
+
+    Only the end of a long timing file is read. If a crash lost the timing of the last write, the times are early by the
+    bytes of that write.
+    """
     window, length = _TIMING_TAIL_BYTES, path.stat().st_size
     with path.open("rb") as file:
         while window < length:
@@ -240,8 +251,10 @@ def _read_last_stamps(path: Path, size: int, wanted: int) -> list[tuple[float, i
 
 
 def _read_stamps(path: Path, size: int) -> list[tuple[float, int]]:
-    """Return the arrival times in the timing file of a segment of `size` bytes. Bytes that the file does not cover get
-    its last time."""
+    """Return the arrival times in the timing file of a segment of `size` bytes.
+
+    Bytes that the file does not cover get its last time.
+    """
     stamps = _parse_stamps(path.read_text(errors="replace").splitlines(), size)
     if stamps and (left := size - sum(count for _, count in stamps)) > 0:
         stamps[-1] = stamps[-1][0], stamps[-1][1] + left
@@ -266,8 +279,10 @@ def _parse_stamps(lines: list[str], size: int) -> list[tuple[float, int]]:
 
 
 class Recording:
-    """The in-memory part of one console's recording: its offsets, its most recent bytes, and the bytes that are not on
-    disk yet."""
+    """The in-memory part of one console's recording.
+
+    It holds the recording's offsets, its most recent bytes, and the bytes that are not on disk yet.
+    """
 
     def __init__(self, extent: OffsetRange) -> None:
         self.end_offset = extent.end

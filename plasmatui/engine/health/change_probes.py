@@ -1,5 +1,7 @@
-"""Runs a change probe on each connected node: a light script that reports changes of units and storage. Decides which
-changes trigger a full reading."""
+"""Runs a change probe on each connected node: a light script that reports changes of units and storage.
+
+Decides which changes trigger a full reading.
+"""
 
 from __future__ import annotations
 
@@ -57,9 +59,12 @@ class _TokenBucket:
 
 @dataclass
 class _NodeProbe:
-    """The state of one node's change probe. `changed_subjects` names the units and other items that have changed since
-    the last full reading was triggered. Each item has its own rate limit, so that one flapping unit cannot exhaust the
-    node's `budget` of readings. `changed_at` is in monotonic seconds."""
+    """The state of one node's change probe.
+
+    `changed_subjects` names the units and other items that have changed since the last full reading was triggered. Each
+    item has its own rate limit, so that one flapping unit cannot exhaust the node's `budget` of readings. `changed_at`
+    is in monotonic seconds.
+    """
 
     snapshot: ProbeSnapshot = field(default_factory=ProbeSnapshot)
     task: asyncio.Task[None] | None = None
@@ -70,8 +75,10 @@ class _NodeProbe:
 
 
 class ChangeProbes:
-    """Runs the change probes of all nodes. A node's last snapshot is kept when its probe stops, so that the next probe
-    detects changes made in between."""
+    """Runs the change probes of all nodes.
+
+    A node's last snapshot is kept when its probe stops, so that the next probe detects changes made in between.
+    """
 
     def __init__(self, inventory: Callable[[], Inventory]) -> None:
         self.on_activity: Callable[[str, str], None] = lambda _, __: None  # a node, and its CPU and memory as text
@@ -79,8 +86,10 @@ class ChangeProbes:
         self._nodes: dict[str, _NodeProbe] = {}
 
     def start(self, host: Host, paths: tuple[str, ...]) -> None:
-        """Start a probe over the open connection to `host`, and stop the node's previous probe. `paths` are the mount
-        points whose free space is polled (see `probe_script`)."""
+        """Start a probe over the open connection to `host`, and stop the node's previous probe.
+
+        `paths` are the mount points whose free space is polled (see `probe_script`).
+        """
         self.stop(host.node)
         node = self._nodes.setdefault(host.node, _NodeProbe())
         node.task = asyncio.create_task(
@@ -105,8 +114,10 @@ class ChangeProbes:
         return name in self._nodes and time.monotonic() - self._nodes[name].changed_at < RECENT_CHANGE_SECONDS
 
     def pop_due_change(self, name: str) -> bool:
-        """Return whether the node has changes that call for a full reading now, and clear them if so. Changes that
-        exceed the rate limit stay pending."""
+        """Return whether the node has changes that call for a full reading now, and clear them if so.
+
+        Changes that exceed the rate limit stay pending.
+        """
         node = self._nodes.get(name)
         if node is None or not node.changed_subjects:
             return False

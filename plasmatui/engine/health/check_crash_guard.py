@@ -1,5 +1,7 @@
-"""Catches exceptions in periodic checks. A check that keeps crashing is reported as a fault, because its nodes are not
-monitored."""
+"""Catches exceptions in periodic checks.
+
+A check that keeps crashing is reported as a fault, because its nodes are not monitored.
+"""
 
 from __future__ import annotations
 
@@ -14,9 +16,11 @@ SEE_THE_LOG: Final = "This is a bug in plasmatui; the engine's log has the detai
 
 
 class CrashGuard:
-    """Catches and logs the exceptions of one periodic check, so that they can be reported as a monitoring fault. After
-    each run, `on_result` is called with each checked node and a `Reading`, whose `problem` is set if the check
-    crashed."""
+    """Catches and logs the exceptions of one periodic check, so that they can be reported as a monitoring fault.
+
+    After each run, `on_result` is called with each checked node and a `Reading`, whose `problem` is set if the check
+    crashed.
+    """
 
     def __init__(self, name: str, on_result: Callable[[str, Reading], None]) -> None:
         self._check_name = name
@@ -24,8 +28,10 @@ class CrashGuard:
 
     @contextlib.contextmanager
     def catch_crashes(self, nodes: Iterable[str]) -> Iterator[None]:
-        """Wrap a check of `nodes`, and record its success or its exception for each of them. The exception is not
-        re-raised."""
+        """Wrap a check of `nodes`, and record its success or its exception for each of them.
+
+        The exception is not re-raised.
+        """
         try:
             yield
         except Exception as error:  # noqa: BLE001 - the boundary of a supervised task

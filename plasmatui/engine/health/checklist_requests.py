@@ -35,8 +35,10 @@ engine."""
 
 
 def import_check_modules() -> None:
-    """Import the packages that the checks need. Call it in a thread, and only when they are needed: it takes half a
-    second."""
+    """Import the packages that the checks need.
+
+    Call it in a thread, and only when they are needed: it takes half a second.
+    """
     for name in _LAZY_MODULES:
         importlib.import_module(name)
 
@@ -113,8 +115,10 @@ class ChecklistRequests:
             await context.close()
 
     async def _read_unknown_power_states(self) -> None:
-        """Query the power state of the nodes whose BMC has not answered yet. Otherwise the checks would skip these
-        nodes, because they are not known to be on."""
+        """Query the power state of the nodes whose BMC has not answered yet.
+
+        Otherwise the checks would skip these nodes, because they are not known to be on.
+        """
         unasked = [
             name
             for name, state in self._store.states.items()

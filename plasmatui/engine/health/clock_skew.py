@@ -18,8 +18,10 @@ _UNIX_SECONDS_RE: Final = re.compile(r"\d{1,11}\n")
 
 @dataclass(frozen=True)
 class ClockOffset:
-    """Lower and upper bound of the seconds by which a node's clock is ahead. A slow answer widens the range instead of
-    inflating the offset."""
+    """Lower and upper bound of the seconds by which a node's clock is ahead.
+
+    A slow answer widens the range instead of inflating the offset.
+    """
 
     min_seconds: float
     max_seconds: float
@@ -34,16 +36,21 @@ class ClockOffset:
 
 
 def parse_offset(output: str, asked_at: float, answered_at: float) -> ClockOffset | None:
-    """Compute the clock offset from the output of `DATE_ARGV`, which ran between the Unix times `asked_at` and
-    `answered_at`. Return None if the output or the times are invalid."""
+    """Compute the clock offset from the output of `DATE_ARGV`.
+
+    The command ran between the Unix times `asked_at` and `answered_at`. Return None if the output or the times are
+    invalid.
+    """
     if not _UNIX_SECONDS_RE.fullmatch(output) or answered_at < asked_at:
         return None
     return ClockOffset(int(output) - answered_at, int(output) + 1 - asked_at)
 
 
 class NodeClocks:
-    """Raises and clears the finding `clock-skew` from SSH readings, unless the node's services already report the
-    skew."""
+    """Raises and clears the finding `clock-skew` from SSH readings.
+
+    It does not do so if the node's services already report the skew.
+    """
 
     def __init__(self, store: Store) -> None:
         self._store = store

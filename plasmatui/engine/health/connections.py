@@ -1,5 +1,7 @@
-"""Connections to installers, installed systems and cluster services. Created on first use and kept until the engine
-stops."""
+"""Connections to installers, installed systems and cluster services.
+
+Created on first use and kept until the engine stops.
+"""
 
 from __future__ import annotations
 
@@ -18,7 +20,7 @@ from plasmatui.text import clean_line
 
 if TYPE_CHECKING:  # asyncssh and httpx take a fifth of a second each
     from plasmatui.cluster.clients import ClusterClients
-    from plasmatui.cluster.endpoint import Endpoint, Route
+    from plasmatui.cluster.endpoint import ServiceEndpoint, ServiceRoute
     from plasmatui.engine.health.service_routes import ServiceRoutes
     from plasmatui.remote.hosts import Hosts
 
@@ -60,7 +62,7 @@ class NodeConnections:
             self._cluster = ClusterClients(self._inventory, self._find_route)
         return self._cluster
 
-    async def _find_route(self, endpoint: Endpoint) -> Route:
+    async def _find_route(self, endpoint: ServiceEndpoint) -> ServiceRoute:
         await asyncio.to_thread(importlib.import_module, "plasmatui.engine.health.service_routes")  # it is slow
         from plasmatui.engine.health.service_routes import ServiceRoutes
 
@@ -69,8 +71,10 @@ class NodeConnections:
         return await self._routes.find_route(endpoint)
 
     async def import_site_host_keys(self) -> frozenset[str]:
-        """Import the SSH host keys from the site's folder into the engine's known_hosts file. Return the names of the
-        nodes that have a key."""
+        """Import the SSH host keys from the site's folder into the engine's known_hosts file.
+
+        Return the names of the nodes that have a key.
+        """
         try:
             await self.host_keys.sync_files(to_site=False)
             return self.host_keys.names_with_keys()
@@ -95,7 +99,7 @@ class NodeConnections:
         if self._hosts is not None:
             self._hosts.apply_inventory(inventory)
         if self._cluster is not None:
-            await self._cluster.retarget(inventory)
+            await self._cluster.update_inventory(inventory)
 
     async def close(self) -> None:
         """Close every connection."""

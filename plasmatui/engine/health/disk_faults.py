@@ -31,15 +31,19 @@ _FINDING_BY_CONDITION: Final = {DiskCondition.FAILING: DISK_FAILING, DiskConditi
 
 
 def stable_name_of(disk: DiskHealth) -> str:
-    """Return a disk's serial number, or its device name if it has none. Unlike the device name, the serial number does
-    not change at a boot."""
+    """Return a disk's serial number, or its device name if it has none.
+
+    Unlike the device name, the serial number does not change at a boot.
+    """
     return disk.serial or disk.device
 
 
 def worst_report_by_disk(reports: Sequence[SmartReport]) -> dict[str, SmartReport]:
-    """Return the worst SMART report of each disk by its stable name, and skip reports without a status. Several reports
-    can have the same name: a multipath disk reports twice, and some enclosures give all their disks one serial
-    number."""
+    """Return the worst SMART report of each disk by its stable name, and skip reports without a status.
+
+    Several reports can have the same name: a multipath disk reports twice, and some enclosures give all their disks one
+    serial number.
+    """
     answers: dict[str, SmartReport] = {}
     for report in sorted(reports, key=lambda each: tuple(DiskCondition).index(each.health.condition)):
         if report.answer is SmartQueryOutcome.STATUS:
@@ -50,8 +54,10 @@ def worst_report_by_disk(reports: Sequence[SmartReport]) -> dict[str, SmartRepor
 def update_known_disks(
     known: Mapping[str, KnownDisk], answers: Mapping[str, SmartReport], now: float
 ) -> dict[str, KnownDisk]:
-    """Return the `known` disks updated with the SMART reports in `answers`. A disk without a report, such as a sleeping
-    one, keeps its counters."""
+    """Return the `known` disks updated with the SMART reports in `answers`.
+
+    A disk without a report, such as a sleeping one, keeps its counters.
+    """
     disks = {name: disk for name, disk in known.items() if name not in answers}
     for name, report in answers.items():
         before = known.get(name) or KnownDisk(first_seen=now)
@@ -81,8 +87,10 @@ def _keeps_growing(counter: SectorCounter) -> bool:
 
 
 def with_counter_growth(disk: DiskHealth, known: KnownDisk) -> DiskHealth:
-    """Return `disk` with a reason added for each damaged-sector counter that has grown. Growth makes its condition at
-    least a warning, and continued growth a failure."""
+    """Return `disk` with a reason added for each damaged-sector counter that has grown.
+
+    Growth makes its condition at least a warning, and continued growth a failure.
+    """
     grown = {what: counter for what, counter in known.counters.items() if counter.last > counter.base}
     if not grown:
         return disk
@@ -99,21 +107,23 @@ def has_fault(disk: DiskHealth) -> bool:
 
 def build_smart_reading(
     disks: Sequence[DiskHealth],
-    known: NodeParts,
+    parts: NodeParts,
     contents: Callable[[DiskHealth], DiskContents],
     problems: Sequence[str],
     *,
     has_sleeping_disks: bool,
 ) -> Reading:
-    """Return a `Reading` with the faults of `disks`. An earlier fault of a disk that did not answer is kept, marked as
-    unknown, or ended if the disk was replaced."""
+    """Return a `Reading` with the faults of `disks`.
+
+    An earlier fault of a disk that did not answer is kept, marked as unknown, or ended if the disk was replaced.
+    """
     faults = []
     for disk in filter(has_fault, disks):
-        faults += _faults_of_disk(disk, contents(disk), known.disks[stable_name_of(disk)])
+        faults += _faults_of_disk(disk, contents(disk), parts.disks[stable_name_of(disk)])
     answered = {stable_name_of(disk) for disk in disks}
-    earlier = [each for each in known.faults if each.part.source == SMART_SOURCE and each.part.kind is PartKind.DISK]
+    earlier = [each for each in parts.faults if each.part.source == SMART_SOURCE and each.part.kind is PartKind.DISK]
     absent = [fault for fault in earlier if _disk_name_of(fault) not in answered]
-    replaced = set(_replaced_disks(absent, answered, known.disks))
+    replaced = set(_replaced_disks(absent, answered, parts.disks))
     unknown = set()
     for fault in absent:
         name = _disk_name_of(fault)
@@ -123,7 +133,7 @@ def build_smart_reading(
             unknown.add(fault.part.name)
         elif fault.finding == DISK_FAILING:
             faults.append(_vanished_disk_fault(fault.part, name))
-            if fault.part.serial and name in known.disks and known.disks[name].was_worn_out:
+            if fault.part.serial and name in parts.disks and parts.disks[name].was_worn_out:
                 faults.append(_vanished_disk_fault(replace(fault.part, name=_failure_part_name(name)), name))
     accounted_for = answered | replaced
     healthy = accounted_for | {fault.part.name for fault in earlier if _disk_name_of(fault) in accounted_for}
@@ -136,16 +146,20 @@ def _disk_name_of(fault: PartFault) -> str:
 
 
 def _failure_part_name(disk: str) -> str:
-    """Return the part name under which a worn-out disk's later failure is reported. It differs from the disk's own
-    name, so that a user who has silenced the wear alert still gets the failure alert."""
+    """Return the part name under which a worn-out disk's later failure is reported.
+
+    It differs from the disk's own name, so that a user who has silenced the wear alert still gets the failure alert.
+    """
     return f"{disk} failure"
 
 
 def _replaced_disks(
     absent: Sequence[PartFault], answered: Collection[str], known: Mapping[str, KnownDisk]
 ) -> Iterator[str]:
-    """Yield the names of the absent faulty disks that count as replaced, because a new disk has appeared since their
-    fault began."""
+    """Yield the names of the absent faulty disks that count as replaced.
+
+    They count as replaced because a new disk has appeared since their fault began.
+    """
     arrivals = sorted(known[name].first_seen for name in answered)
     latest_first = sorted(absent, key=lambda each: each.part.since, reverse=True)
     faulty_since = {_disk_name_of(fault): fault.part.since for fault in latest_first}
@@ -179,7 +193,9 @@ def _make_fault(finding: str, part: Part, detail: str) -> PartFault:
 
 
 def _vanished_disk_fault(part: Part, disk: str) -> PartFault:
-    """Return the fault for a failing disk that no longer answers. The label is dropped, because Linux may have given
-    that device name to another disk."""
+    """Return the fault for a failing disk that no longer answers.
+
+    The label is dropped, because Linux may have given that device name to another disk.
+    """
     text = f"the failing disk {disk} no longer answers, and no other disk has taken its place"
     return PartFault(DISK_FAILING, replace(part, label="", detail=""), text)

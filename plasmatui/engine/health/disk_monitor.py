@@ -103,8 +103,9 @@ class DiskMonitor:
     def on_login(
         self, host: Host, probe: Completed | None, configuration_hash: int, release: Callable[[], None]
     ) -> None:
-        """Start a SMART reading in the background if one is due. If `probe` shows that smartctl is unusable, record
-        that and end the node's SMART faults.
+        """Start a SMART reading in the background if one is due.
+
+        If `probe` shows that smartctl is unusable, record that and end the node's SMART faults.
 
         Args:
             probe: the result of `smart.PROBE_ARGV`. configuration_hash: see `_NodeDiskState`.

@@ -1,5 +1,7 @@
-"""Derives the state that each node is expected to be in, such as serving, drained or off. Monitoring uses only this
-state to decide whether a node that is down or off has a fault."""
+"""Derives the state that each node is expected to be in, such as serving, drained or off.
+
+Monitoring uses only this state to decide whether a node that is down or off has a fault.
+"""
 
 from __future__ import annotations
 
@@ -7,7 +9,7 @@ import time
 from typing import Final
 
 from plasmatui.engine.state.store import Store
-from plasmatui.journal.memory import Memory
+from plasmatui.journal.memory import JournalKeyValueStore
 from plasmatui.model.diagnosis import Cause, diagnose
 from plasmatui.model.event import ExpectedChanged
 from plasmatui.model.evidence import evidence_of, is_cordoned
@@ -60,8 +62,10 @@ def disrupts_machine(row: NodeRecord) -> bool:
 
 
 def has_disrupted_machine(row: NodeRecord) -> bool:
-    """Whether an operation has changed a node's system or its power, or may have. Unlike `disrupts_machine`, this is
-    false while a command may still be refused, and after it was."""
+    """Whether an operation has changed a node's system or its power, or may have.
+
+    Unlike `disrupts_machine`, this is false while a command may still be refused, and after it was.
+    """
     return any(_has_taken_effect(step, row) for step in row.steps if step.effect in _MACHINE_DISRUPTING_EFFECTS)
 
 
@@ -78,10 +82,12 @@ def _effects_of_begun_steps(row: NodeRecord) -> set[Effect]:
 
 
 class Expectations:
-    """Derives each node's `Expected` state from its lifecycle, its running operation, and users' requests such as a
-    power-off."""
+    """Derives each node's `Expected` state.
 
-    def __init__(self, store: Store, memory: Memory) -> None:
+    The state follows from the node's lifecycle, its running operation, and users' requests such as a power-off.
+    """
+
+    def __init__(self, store: Store, memory: JournalKeyValueStore) -> None:
         self._store = store
         self._memory = memory
         store.on_node_record_changed.append(self._on_node_record_changed)
@@ -112,8 +118,10 @@ class Expectations:
         return traits_of(self._store.operations.header(state.operation).order).disrupts_bmc
 
     def update(self, state: NodeState) -> None:
-        """Clear a user's power-off or rescue request once the node has left that state, and publish the node's expected
-        state."""
+        """Publish the node's expected state.
+
+        First clear a user's power-off or rescue request if the node has left that state.
+        """
         if not self.expected_of(state).is_changing:
             if state.power.value is Power.ON:
                 self._clear_request(SWITCHED_OFF_KEY_PREFIX, state.name)
@@ -131,8 +139,10 @@ class Expectations:
             self._store.apply_event(state.name, "health", ExpectedChanged(*now))
 
     def note_reboot_command_ended(self, node: str) -> None:
-        """Record that a reading found the node's `reboot --run` command no longer running. Do nothing while the node
-        has an operation."""
+        """Record that a reading found the node's `reboot --run` command no longer running.
+
+        Do nothing while the node has an operation.
+        """
         if (
             self._memory.get(REBOOT_COMMAND_KEY_PREFIX + node) == _COMMAND_MAY_BE_RUNNING
             and not self._store.states[node].operation
@@ -140,8 +150,10 @@ class Expectations:
             self._memory.put(REBOOT_COMMAND_KEY_PREFIX + node, b"0")  # the login of this reading counts
 
     def _is_healthy_after_reboot_command(self, state: NodeState) -> bool:
-        """Whether the node was found healthy after its `reboot --run` command. Only an SSH login after that command
-        counts, because findings are suppressed during the operation."""
+        """Whether the node was found healthy after its `reboot --run` command.
+
+        Only an SSH login after that command counts, because findings are suppressed during the operation.
+        """
         has_logged_in = self._memory.get(REBOOT_COMMAND_KEY_PREFIX + state.name) not in (
             _COMMAND_MAY_BE_RUNNING,
             _encoded_last_login(state),
@@ -163,8 +175,11 @@ class Expectations:
         return None if row is None or row.state.ended else row
 
     def _is_held(self, state: NodeState, row: NodeRecord) -> bool:
-        """Whether the node's operation is on hold. A `WAITING` row counts too if the operation is held, because a new
-        engine holds an operation before it resumes its nodes."""
+        """Whether the node's operation is on hold.
+
+        A `WAITING` row counts too if the operation is held, because a new engine holds an operation before it resumes
+        its nodes.
+        """
         if row.state is OperationState.WAITING:
             return bool(self._store.operations.header(state.operation).held)
         return row.state is OperationState.HELD
@@ -178,8 +193,10 @@ class Expectations:
         return not is_blank and bool(self._memory.get(LOGGED_IN_KEY_PREFIX + state.name))
 
     def _is_in_rescue(self, state: NodeState) -> bool:
-        """Whether an installed node runs an installer because a user booted it. Versions up to 0.8.0 did not store
-        this, so an installer without a record counts as a rescue."""
+        """Whether an installed node runs an installer because a user booted it.
+
+        Versions up to 0.8.0 did not store this, so an installer without a record counts as a rescue.
+        """
         is_meant = self._memory.get(RESCUE_KEY_PREFIX + state.name) != _NOT_REQUESTED
         return is_meant and state.holds_system and _is_in_installer(state)
 

@@ -1,5 +1,7 @@
-"""Decide from successive readings of a node's units which have failed or crash in a loop, and which only had a brief
-failure."""
+"""Decide from successive readings of a node's units which have failed or crash in a loop.
+
+They are distinguished from the units that only had a brief failure.
+"""
 
 from __future__ import annotations
 
@@ -53,19 +55,22 @@ class _RestartSeries:
     first_seen_at: float = 0.0
     last_seen_at: float = 0.0
 
-    def add_reading(self, runs: int, endings: UnitRunOutcomes | None, now: float) -> None:
-        """Update the series with one reading of the unit. `runs` counts its restarts since the last reading. `endings`
-        says how those runs ended, and is None if there were none."""
-        if endings is None:
+    def add_reading(self, runs: int, outcomes: UnitRunOutcomes | None, now: float) -> None:
+        """Update the series with one reading of the unit.
+
+        `runs` counts its restarts since the last reading. `outcomes` says how those runs ended, and is None if there
+        were none.
+        """
+        if outcomes is None:
             if now - self.last_seen_at >= STABLE_RUN_SECONDS:
                 self.restart_count = self.crash_count = 0
         else:
-            if endings.has_good_run:
+            if outcomes.has_good_run:
                 self.restart_count = self.crash_count = 0
             if not self.restart_count:
                 self.first_seen_at = now
-            self.restart_count += endings.crashes if endings.is_known else runs
-            self.crash_count += endings.crashes
+            self.restart_count += outcomes.crashes if outcomes.is_known else runs
+            self.crash_count += outcomes.crashes
             self.last_seen_at = now
 
     @property
@@ -78,8 +83,11 @@ class _RestartSeries:
 
 
 class UnitHistory:
-    """Tracks the failures and restarts of one node's systemd units across readings. `recheck_delay` is the seconds
-    after which the units should be read again to see whether one has recovered, or None if there is no need."""
+    """Tracks the failures and restarts of one node's systemd units across readings.
+
+    `recheck_delay` is the seconds after which the units should be read again to see whether one has recovered, or None
+    if there is no need.
+    """
 
     def __init__(self) -> None:
         self.recheck_delay: float | None = None
@@ -101,24 +109,25 @@ class UnitHistory:
         self,
         units: UnitsSnapshot,
         endings: Mapping[str, UnitRunOutcomes],
-        known: NodeParts,
+        parts: NodeParts,
         now: float,
         *,
         ignored: Collection[str],
         explained: Collection[str],
     ) -> Reading:
-        """Add the snapshot `units` to the history, and return a `Reading` with the units that have failed or keep
-        restarting. Also sets `recheck_delay`.
+        """Add the snapshot `units` to the history, and return a `Reading` with the faulty units.
+
+        These are the units that have failed or keep restarting. Also set `recheck_delay`.
 
         Args:
             endings: how each unit's runs ended before the restarts that `new_restarts` counts.
             ignored: the patterns of `policy.ignore_units`. explained: the units that another finding already covers.
         """
-        open_faults = {each.part.name: each.finding for each in known.faults if each.part.source == UNITS_SOURCE}
+        open_faults = {each.part.name: each.finding for each in parts.faults if each.part.source == UNITS_SOURCE}
         alerted = {name for name, finding in open_faults.items() if finding == UNIT_FAILED}
         self.recheck_delay = None
         self._count_restarts(units, endings, now, alerted)
-        worse = self._newly_unstable_units(units, known.steady_units, warned=open_faults.keys() - alerted)
+        worse = self._newly_unstable_units(units, parts.steady_units, warned=open_faults.keys() - alerted)
         down = failing_units(units)
         frequent = {name for name, restarts in self._restart_series.items() if restarts.is_frequent}
         unhealthy = {name for name in down | frequent | worse if not is_ignored(name, ignored)}
@@ -136,7 +145,7 @@ class UnitHistory:
         for name in sorted(unhealthy.difference(explained), key=lambda each: (each not in open_faults, each))[
             :MAX_FAULTS
         ]:
-            is_inherited = name in (known.inherited_units or ())
+            is_inherited = name in (parts.inherited_units or ())
             is_lasting = name in alerted or (
                 not is_inherited and self._has_outlasted_grace(name, _grace_period_of(name, units), now)
             )
@@ -157,7 +166,9 @@ class UnitHistory:
         self, units: UnitsSnapshot, steady: Mapping[str, int], *, warned: Collection[str]
     ) -> set[str]:
         """Record the restart rates in `units`, and return the units that used to run steadily and now restart quickly.
-        A unit in `warned` stays in the result until it runs steadily again."""
+
+        A unit in `warned` stays in the result until it runs steadily again.
+        """
         self._restart_rate.observe(units, steady)
         if self._restart_rate.recently_restarted:
             self._recheck_within(RECHECK_DELAY)
@@ -191,8 +202,10 @@ class UnitHistory:
             self._restart_series[name] = restarts
 
     def _has_outlasted_grace(self, name: str, grace: float, now: float) -> bool:
-        """Whether a unit is in a crash loop or has been failed for `grace` seconds. While the grace period runs,
-        shorten `recheck_delay` so that the unit is read again."""
+        """Whether a unit is in a crash loop or has been failed for `grace` seconds.
+
+        While the grace period runs, shorten `recheck_delay` so that the unit is read again.
+        """
         if name in self._restart_series and self._restart_series[name].is_crash_loop:
             return True
         if name not in self._failed_since and self._restart_series[name].crash_count < MIN_RESTARTS_FOR_LOOP:
@@ -218,8 +231,10 @@ def _grace_period_of(name: str, units: UnitsSnapshot) -> float:
 
 
 def _is_running_timer_job(name: str, units: UnitsSnapshot) -> bool:
-    """Whether a unit is a timer's job whose current run may still fail. After `TIMER_GRACE_PERIOD` seconds of running,
-    it counts as a working daemon."""
+    """Whether a unit is a timer's job whose current run may still fail.
+
+    After `TIMER_GRACE_PERIOD` seconds of running, it counts as a working daemon.
+    """
     unit = units.loaded.get(name)
     if unit is None or not unit.has_timer or unit.sub_state != "running":
         return False
@@ -228,8 +243,11 @@ def _is_running_timer_job(name: str, units: UnitsSnapshot) -> bool:
 
 
 def _is_recovery_unproven(name: str, units: UnitsSnapshot) -> bool:
-    """Whether it is too early to call a unit recovered: it is only starting, or the system is shutting down, or is
-    booting and has not started it yet."""
+    """Whether it is too early to call a unit recovered.
+
+    That is the case if the unit is only starting, if the system is shutting down, or if the system is booting and has
+    not started the unit yet.
+    """
     unit = units.loaded.get(name)
     is_starting = unit is not None and unit.active_state == "activating" and not unit.waits_to_restart
     return is_starting or units.is_shutting_down or (units.is_booting and (unit is None or unit.is_inactive))

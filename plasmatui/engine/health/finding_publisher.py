@@ -10,8 +10,10 @@ from plasmatui.model.node import Finding
 
 
 class RaisedFindings:
-    """Raises and clears the findings of one monitor, without touching those of other monitors. `source` is the event
-    source of the findings."""
+    """Raises and clears the findings of one monitor, without touching those of other monitors.
+
+    `source` is the event source of the findings.
+    """
 
     def __init__(self, store: Store, source: str) -> None:
         self._store = store
@@ -24,8 +26,10 @@ class RaisedFindings:
             del self._raised[key]
 
     def update(self, node: str, ids: tuple[str, ...], found: Mapping[str, Finding]) -> None:
-        """For each finding id in `ids`, raise the node's finding if it is new or changed in `found`, and clear it if it
-        is absent."""
+        """Raise or clear the node's finding for each finding id in `ids`.
+
+        A finding is raised if it is new or changed in `found`, and cleared if it is absent.
+        """
         bmc = self._store.states[node].bmc.finding
         for id_ in ids:
             before, after = self._raised.get((node, id_)), found.get(id_)

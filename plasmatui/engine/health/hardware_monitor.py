@@ -80,8 +80,10 @@ class HardwareMonitor:
         return self._store.states[node].bmc.finding or self._sensor_read_error_by_node.get(node, "")
 
     async def check_node(self, node: str) -> None:
-        """Read a node's sensors now and update its findings. Do nothing if the machine is not on or an operation
-        disrupts it."""
+        """Read a node's sensors now and update its findings.
+
+        Do nothing if the machine is not on or an operation disrupts it.
+        """
         if not self._is_disrupted(node) and await self._is_powered_on(node):
             await self._read_and_report(node, "sensors")
 

@@ -1,5 +1,6 @@
-"""Collects signs of life, such as console output, from nodes whose SSH login fails, and groups the nodes that became
-unreachable together into outages.
+"""Collects signs of life, such as console output, from nodes whose SSH login fails.
+
+It also groups the nodes that became unreachable together into outages.
 
 All waits here use the monotonic clock, because they decide whether a machine may be restarted.
 """
@@ -17,7 +18,7 @@ from msgspec.structs import replace
 
 from plasmatui.engine.health.expected_state import disrupts_machine
 from plasmatui.engine.state.store import Store
-from plasmatui.journal.memory import Memory
+from plasmatui.journal.memory import JournalKeyValueStore
 from plasmatui.model.boot import Signal, SignalKind
 from plasmatui.model.event import LifeSignsSeen
 from plasmatui.model.evidence import end_of_boot, failed_services
@@ -66,8 +67,11 @@ _BOOT_SIGNALS: Final = (SignalKind.PXE_START, SignalKind.DISK_LOADER, SignalKind
 
 @dataclass
 class _UnreachablePeriod:
-    """A period in which logins to a node fail. It began between `earliest_start` and `latest_start`, and a login last
-    failed at `last_failed_at`. Times are monotonic seconds."""
+    """A period in which logins to a node fail.
+
+    It began between `earliest_start` and `latest_start`, and a login last failed at `last_failed_at`. Times are
+    monotonic seconds.
+    """
 
     earliest_start: float
     latest_start: float
@@ -82,8 +86,10 @@ class _UnreachablePeriod:
 
 @dataclass
 class _NodeActivity:
-    """When a node last showed each kind of activity, in monotonic seconds, and the last seen values that are used to
-    detect changes."""
+    """When a node last showed each kind of activity, in monotonic seconds.
+
+    It also holds the last seen values, which are used to detect changes.
+    """
 
     unreachable_period: _UnreachablePeriod | None = None
     last_login_at: float = -math.inf
@@ -119,7 +125,9 @@ class LifeSignMonitor:
         has_booted_since_inspection: whether a node has booted since monitoring last inspected it.
     """
 
-    def __init__(self, store: Store, memory: Memory, services_answer: Callable[[NodeState], bool]) -> None:
+    def __init__(
+        self, store: Store, memory: JournalKeyValueStore, services_answer: Callable[[NodeState], bool]
+    ) -> None:
         self._store = store
         self._memory = memory
         self._any_service_answers = services_answer
@@ -137,8 +145,10 @@ class LifeSignMonitor:
         return self._nodes.get(name) or self._nodes.setdefault(name, _NodeActivity())
 
     def on_signal(self, node: str, signal: Signal) -> None:
-        """Update the node's last screen from a console signal: a shutdown, the firmware setup or a new boot. A
-        passphrase prompt requests a login. A power-off that only the BMC reports is ignored."""
+        """Update the node's last screen from a console signal: a shutdown, the firmware setup or a new boot.
+
+        A passphrase prompt requests a login. A power-off that only the BMC reports is ignored.
+        """
         if node not in self._store.states:
             return
         if signal.kind is SignalKind.POWER_OFF and signal.evidence.line:
@@ -199,8 +209,8 @@ class LifeSignMonitor:
     def _publish_outage(self, outage: int) -> None:
         """Show an outage also on the nodes that fell silent first, whose next login may be a minute away."""
         for name, node in list(self._nodes.items()):
-            state, silence = self._store.states.get(name), node.unreachable_period
-            if state is not None and silence is not None and silence.outage_number == outage != state.signs.outage:
+            state, period = self._store.states.get(name), node.unreachable_period
+            if state is not None and period is not None and period.outage_number == outage != state.signs.outage:
                 self.publish_life_signs(name)
 
     def note_probe_round(self, name: str) -> None:
@@ -208,16 +218,20 @@ class LifeSignMonitor:
         self._activity_of(name).last_probe_at = time.monotonic()
 
     def note_successful_login(self, name: str) -> None:
-        """Mark a node as reachable after an SSH login that read no system facts. Logins that read facts need no call,
-        because the new facts are noticed in the store."""
+        """Mark a node as reachable after an SSH login that read no system facts.
+
+        Logins that read facts need no call, because the new facts are noticed in the store.
+        """
         if name in self._store.states and self._activity_of(name).unreachable_period is not None:
             self._mark_reachable(name, self._activity_of(name))
             self.publish_life_signs(name)
 
     def _on_node_record_changed(self, _: OperationRecord, row: NodeRecord) -> None:
-        """Update a node's life signs from its record in an operation: note a disruption, and note if the operation
-        failed to log in. For a drained node, that failure is the only sign of trouble, because it gets no finding for
-        being unreachable."""
+        """Update a node's life signs from its record in an operation.
+
+        Note a disruption, and note if the operation failed to log in. For a drained node, that failure is the only sign
+        of trouble, because it gets no finding for being unreachable.
+        """
         if disrupts_machine(row):  # a reset may begin a self-test that nothing else shows
             self._activity_of(row.node).power_or_boot_changed_at = time.monotonic()
             self._activity_of(row.node).last_lockup_at = -math.inf
@@ -227,8 +241,11 @@ class LifeSignMonitor:
             self.request_login(row.node)
 
     def seconds_without_sign_of_life(self, name: str) -> float:
-        """Return the seconds for which an unreachable node has shown no login, console output, or change of power or
-        boot state, or 0 if it is reachable. Also publishes its life signs."""
+        """Return the seconds for which an unreachable node has shown no sign of life, or 0 if it is reachable.
+
+        A sign of life is a login, console output, or a change of power or boot state. Also publish the node's life
+        signs.
+        """
         self.publish_life_signs(name)
         node = self._activity_of(name)
         if node.unreachable_period is None:
@@ -247,15 +264,19 @@ class LifeSignMonitor:
         ]
 
     def are_neighbours_unreachable_too(self, name: str) -> bool:
-        """Whether other nodes have become unreachable without an explanation since about the last answer of the
-        node `name`."""
+        """Whether other nodes have also become unreachable without an explanation.
+
+        Only the time since about the last answer of the node `name` counts.
+        """
         node = self._activity_of(name)
         others = (each for each in self._unexplained_unreachable_periods() if each is not node.unreachable_period)
         return any(each.latest_start + SAME_OUTAGE_WINDOW >= node.last_heard_at for each in others)
 
     def publish_life_signs(self, name: str) -> None:
-        """Recompute a node's life signs from known data, and publish them if they changed. The node is not
-        contacted."""
+        """Recompute a node's life signs from known data, and publish them if they changed.
+
+        The node is not contacted.
+        """
         state = self._store.states.get(name)
         if state is None:
             return
@@ -302,10 +323,10 @@ class LifeSignMonitor:
         self._set_last_screen(name, None)
 
     def _life_signs_of(self, state: NodeState, node: _NodeActivity) -> LifeSigns:
-        now, silence = time.monotonic(), node.unreachable_period
+        now, period = time.monotonic(), node.unreachable_period
         printed = self.last_console_output_at(state.name)
         screen = self._last_screen_of(state.name)
-        if silence is None:
+        if period is None:
             is_unread = (
                 node.last_login_at < node.service_failed_at and now - node.service_failed_at < REINSPECTION_TIMEOUT
             )
@@ -316,33 +337,33 @@ class LifeSignMonitor:
             )
             awaits_reading = is_unread or is_back or self.has_booted_since_inspection(state)
             return LifeSigns(console_moves=has_gone_on, last_screen=screen, awaits_reading=awaits_reading)
-        failed = (
-            silence.latest_start if node.boot_stopped_at is None else node.boot_stopped_at + TRAILING_OUTPUT_SECONDS
-        )
+        failed = period.latest_start if node.boot_stopped_at is None else node.boot_stopped_at + TRAILING_OUTPUT_SECONDS
         self._assign_outage_numbers()
-        passphrase = self._awaited_passphrase(state, silence)
+        passphrase = self._awaited_passphrase(state, period)
         is_locked_up = _is_locked_up(node)
         shows_cause = passphrase is not None or is_locked_up
         return LifeSigns(
-            is_silent=silence.has_failed_operation or bool(node.failed_services) or shows_cause,
-            answers=silence.is_denied or self._any_service_answers(state),
-            refuses_connections=silence.refuses_connections,
+            is_silent=period.has_failed_operation or bool(node.failed_services) or shows_cause,
+            answers=period.is_denied or self._any_service_answers(state),
+            refuses_connections=period.refuses_connections,
             console_moves=printed > max(failed, now - MAX_CONSOLE_PAUSE),
             last_screen=screen,
-            outage=silence.outage_number if _should_accept_login(state) and not shows_cause else 0,
+            outage=period.outage_number if _should_accept_login(state) and not shows_cause else 0,
             passphrase=passphrase,
             is_locked_up=is_locked_up,
         )
 
-    def _awaited_passphrase(self, state: NodeState, silence: _UnreachablePeriod) -> Passphrase | None:
+    def _awaited_passphrase(self, state: NodeState, period: _UnreachablePeriod) -> Passphrase | None:
         is_on_console = state.stage is not None and state.stage.asks_for_passphrase
-        if state.power.value is Power.OFF or not (is_on_console or silence.is_in_initrd):
+        if state.power.value is Power.OFF or not (is_on_console or period.is_in_initrd):
             return None
         return Passphrase.STORED if self.can_unlock_disk(state.name) else Passphrase.NOT_STORED
 
     def _assign_outage_numbers(self) -> None:
-        """Give a common outage number to the nodes that may have become unreachable together. Runs at most once a
-        second."""
+        """Give a common outage number to the nodes that may have become unreachable together.
+
+        Runs at most once a second.
+        """
         now = time.monotonic()
         if now - self._outages_grouped_at < 1.0:
             return
@@ -354,39 +375,42 @@ class LifeSignMonitor:
                 number = min(filter(None, (each.outage_number for each in group)), default=0) or next(
                     self._outage_numbers
                 )
-                for silence in group:
-                    silence.outage_number, silence.last_in_shared_outage_at = number, now
+                for period in group:
+                    period.outage_number, period.last_in_shared_outage_at = number, now
             elif now - group[0].last_in_shared_outage_at >= NETWORK_CONVERGENCE_SECONDS:
                 group[0].outage_number = 0
 
     def _unexplained_unreachable_periods(self) -> Iterator[_UnreachablePeriod]:
-        """Yield the unreachable periods that the node's own state does not explain. Skip a period whose last failed
-        login is old or precedes the last boot."""
+        """Yield the unreachable periods that the node's own state does not explain.
+
+        Skip a period whose last failed login is old or precedes the last boot.
+        """
         oldest = time.monotonic() - MAX_FAILED_LOGIN_AGE
         for name, node in self._nodes.items():
-            state, silence = self._store.states.get(name), node.unreachable_period
-            if (
-                silence is None
-                or silence.is_denied
-                or silence.last_failed_at < max(node.power_or_boot_changed_at, oldest)
-            ):
+            state, period = self._store.states.get(name), node.unreachable_period
+            if period is None or period.is_denied or period.last_failed_at < max(node.power_or_boot_changed_at, oldest):
                 continue
-            if state is None or _is_locked_up(node) or self._awaited_passphrase(state, silence) is not None:
+            if state is None or _is_locked_up(node) or self._awaited_passphrase(state, period) is not None:
                 continue
             if _should_accept_login(state):
-                yield silence
+                yield period
 
 
 def _is_locked_up(node: _NodeActivity) -> bool:
-    """Whether the node's console has kept reporting soft lockups, and still does. Reports from before the last login
-    are ignored, because an overloaded machine prints them too."""
+    """Whether the node's console has kept reporting soft lockups, and still does.
+
+    Reports from before the last login are ignored, because an overloaded machine prints them too.
+    """
     has_lasted = node.last_lockup_at - max(node.first_lockup_at, node.last_login_at) >= MIN_LOCKUP_SECONDS
     return has_lasted and time.monotonic() - node.last_lockup_at <= MAX_LOCKUP_REPORT_GAP
 
 
 def _should_accept_login(state: NodeState) -> bool:
-    """Whether a node should accept SSH logins: it is installed, not off, not in an installer, not being changed, and
-    its boot is neither under way nor stopped."""
+    """Whether a node should accept SSH logins.
+
+    It should if it is installed, not off, not in an installer and not being changed, and if its boot is neither under
+    way nor stopped.
+    """
     has_stopped = state.stage is not None and state.stage.outcome == "stopped"
     is_on = state.power.value is not Power.OFF and not state.runs_installer
     is_left_alone = not state.expected.is_changing and not end_of_boot(state, time.time())
@@ -397,11 +421,11 @@ def _group_overlapping(periods: list[_UnreachablePeriod]) -> Iterator[list[_Unre
     """Yield the groups of periods that may have begun together. They must be sorted by `earliest_start`."""
     group: list[_UnreachablePeriod] = []
     latest = -math.inf
-    for silence in periods:
-        if group and silence.earliest_start > latest + SAME_OUTAGE_WINDOW:
+    for period in periods:
+        if group and period.earliest_start > latest + SAME_OUTAGE_WINDOW:
             yield group
             group = []
-        group.append(silence)
-        latest = max(latest, silence.latest_start)
+        group.append(period)
+        latest = max(latest, period.latest_start)
     if group:
         yield group

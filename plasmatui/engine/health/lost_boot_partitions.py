@@ -1,5 +1,7 @@
-"""Merges the loss of a boot partition into the system mirror's fault, so that one dead disk is reported once. Pure
-functions."""
+"""Merges the loss of a boot partition into the system mirror's fault, so that one dead disk is reported once.
+
+Pure functions.
+"""
 
 from __future__ import annotations
 
@@ -26,13 +28,15 @@ _LOST_PARTITION_FINDINGS: Final = (STORAGE_MISSING, STORAGE_NOT_MOUNTED, FILE_SY
 
 
 def boot_partitions_of_failed_disks(
-    readings: Sequence[Reading], known: NodeParts, present: StoragePresence, names: DiskNames
+    readings: Sequence[Reading], parts: NodeParts, present: StoragePresence, names: DiskNames
 ) -> list[FstabEntry]:
-    """Return the boot partitions that were lost with a failed disk of the system mirror. Return none unless the node
-    still has a working boot partition."""
+    """Return the boot partitions that were lost with a failed disk of the system mirror.
+
+    Return none unless the node still has a working boot partition.
+    """
     unreadable = {reading.source for reading in readings if reading.problem}
     faults = [fault for reading in readings for fault in reading.faults]
-    open_faults = [fault for fault in known.faults if fault.part.source in unreadable]
+    open_faults = [fault for fault in parts.faults if fault.part.source in unreadable]
     failed_disks = {fault.part.label for fault in (*faults, *open_faults) if _is_system_mirror_fault(fault)}
     if not failed_disks:
         return []
@@ -49,8 +53,10 @@ def boot_partitions_of_failed_disks(
 
 
 def merge_into_mirror_fault(readings: Sequence[Reading], partitions: Sequence[FstabEntry]) -> tuple[Reading, ...]:
-    """Return `readings` with the lost `partitions` added as evidence to the system mirror's fault, and their separate
-    faults removed."""
+    """Return `readings` with the lost `partitions` added as evidence to the system mirror's fault.
+
+    Their separate faults are removed.
+    """
     if not partitions:
         return tuple(readings)
     paths = {entry.path for entry in partitions}

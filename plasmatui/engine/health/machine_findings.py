@@ -32,7 +32,7 @@ from plasmatui.engine.health.stored_switch_ports import SwitchPorts
 from plasmatui.engine.health.unplanned_restarts import RestartMonitor
 from plasmatui.engine.state.store import Store
 from plasmatui.inventory.inventory import Inventory
-from plasmatui.journal.memory import Memory
+from plasmatui.journal.memory import JournalKeyValueStore
 from plasmatui.model.event import FindingCleared, FindingRaised, HealthSeen
 from plasmatui.model.evidence import accepts_login, is_cordoned, unless_future
 from plasmatui.model.facts import SystemKind
@@ -95,7 +95,7 @@ class _FailedReadings:
 class MachineMonitor:
     """Combines the readings of all monitors into each node's findings, and stores its errors."""
 
-    def __init__(self, store: Store, inventory: Callable[[], Inventory], memory: Memory) -> None:
+    def __init__(self, store: Store, inventory: Callable[[], Inventory], memory: JournalKeyValueStore) -> None:
         self._store = store
         self._inventory = inventory
         self._memory = memory
@@ -120,11 +120,13 @@ class MachineMonitor:
         self._power_cycling_until: dict[str, float] = {}  # monotonic seconds
 
     def restore_findings(self) -> None:
-        """Restore the stored findings without announcing them again. Called at engine start and after a node is
-        renamed."""
+        """Restore the stored findings without announcing them again.
+
+        Called at engine start and after a node is renamed.
+        """
         self._repair_attempts.restore()
         self.switch_ports.restore()
-        stored = self._memory.read(FINDINGS_KEY_PREFIX, _FINDINGS_DECODER, ())
+        stored = self._memory.decode_by_prefix(FINDINGS_KEY_PREFIX, _FINDINGS_DECODER, ())
         for node, state in self._store.states.items():
             errors = stored.get(node, ())
             earlier = tuple(convert_legacy_findings(errors))
@@ -137,7 +139,7 @@ class MachineMonitor:
             self._publish_part_findings(node)
 
     def known_parts(self, node: str) -> NodeParts:
-        return self._memory.read_one(PARTS_KEY_PREFIX + node, _PARTS_DECODER.decode, NodeParts()) or NodeParts()
+        return self._memory.get_decoded(PARTS_KEY_PREFIX + node, _PARTS_DECODER.decode, NodeParts()) or NodeParts()
 
     def installation_id(self, node: str) -> str:
         """Return an identifier that changes whenever an operation wipes the node."""
@@ -160,21 +162,25 @@ class MachineMonitor:
             self._memory.put(PARTS_KEY_PREFIX + node, msgspec.msgpack.encode(parts))
 
     def add_readings(
-        self, node: str, known: NodeParts, readings: Iterable[Reading], max_unreadable_seconds: float
+        self, node: str, parts: NodeParts, readings: Iterable[Reading], max_unreadable_seconds: float
     ) -> None:
-        """Merge `readings` into the node's `known` parts, store the result, and publish its findings. A source that
-        stays unreadable for `max_unreadable_seconds` becomes a fault."""
+        """Merge `readings` into the node's `parts` parts, store the result, and publish its findings.
+
+        A source that stays unreadable for `max_unreadable_seconds` becomes a fault.
+        """
         now = time.time()
         for reading in readings:
-            known = merge_reading_into_parts(
-                known, self._with_unreadable_source_fault(node, reading, max_unreadable_seconds), now
+            parts = merge_reading_into_parts(
+                parts, self._with_unreadable_source_fault(node, reading, max_unreadable_seconds), now
             )
-        self._save_parts(node, known)
+        self._save_parts(node, parts)
         self._publish_part_findings(node)
 
     def make_crash_guard(self, check: str) -> CrashGuard:
-        """Create a `CrashGuard` that reports repeated crashes of the periodic check named `check` as a fault of its
-        nodes."""
+        """Create a `CrashGuard` for the periodic check named `check`.
+
+        It reports repeated crashes of the check as a fault of the check's nodes.
+        """
         return CrashGuard(check, self._on_check_result)
 
     def _on_check_result(self, node: str, reading: Reading) -> None:
@@ -187,8 +193,10 @@ class MachineMonitor:
             self.update_findings(node)
 
     def _with_unreadable_source_fault(self, node: str, reading: Reading, max_unreadable_seconds: float) -> Reading:
-        """Count the consecutive failures of the reading's source. Return `reading` with the source marked as healthy,
-        or with a fault once it has stayed unreadable for too long."""
+        """Count the consecutive failures of the reading's source.
+
+        Return `reading` with the source marked as healthy, or with a fault once it has stayed unreadable for too long.
+        """
         if not reading.problem:
             self._failed_readings.pop((node, reading.source), None)
             return replace(reading, well=reading.well | {reading.source})
@@ -243,8 +251,10 @@ class MachineMonitor:
             self.set_finding(node, id_, ())
 
     def note_services_read(self, node: str, working: Collection[str]) -> None:
-        """Record that a node's services were just checked, and which of them are `working`. Call this after their
-        findings are published."""
+        """Record that a node's services were just checked, and which of them are `working`.
+
+        Call this after their findings are published.
+        """
         self._services_read_at[node] = time.time()
         note_working_services(self._store.states[node], working, self._memory)
 
@@ -256,8 +266,11 @@ class MachineMonitor:
         return (has_read_system or not self.expects_login(state)) and (has_read_services or not expects_services)
 
     def _has_booted_since_last_reading(self, state: NodeState) -> bool:
-        """Whether an operation's SSH login shows that the node has booted since monitoring last read its storage and
-        units. Those readings may then be outdated: for example, a manually unlocked disk is locked again."""
+        """Whether an operation's SSH login shows that the node has booted since monitoring last read it.
+
+        The readings of its storage and units may then be outdated: for example, a manually unlocked disk is locked
+        again.
+        """
         system = state.facts.system
         if system is None or system.kind is SystemKind.INSTALLER or not accepts_login(state):
             return False
@@ -271,28 +284,37 @@ class MachineMonitor:
         return profile is not None and bool(profile.services)
 
     def any_service_answers(self, state: NodeState) -> bool:
-        """Whether any of the node's services answers, which shows that the machine runs. A workload cluster that
-        reports the node as not ready does not count."""
+        """Whether any of the node's services answers, which shows that the machine runs.
+
+        A workload cluster that reports the node as not ready does not count.
+        """
         known = self._store.services.get(state.name)
         missed = {each.service for each in state.facts.workloads if not each.ready}
         services = known.services if known is not None else ()
         return any(each.status is not Health.UNKNOWN and each.service not in missed for each in services)
 
     def is_excused_from_answering(self, state: NodeState) -> bool:
-        """Whether a node's installed system need not answer: it is not expected to run, or the machine is off or in an
-        installer, which other findings report."""
+        """Whether a node's installed system need not answer.
+
+        That is the case if it is not expected to run, or if the machine is off or in an installer, which other findings
+        report.
+        """
         has_other_finding = state.power.value is Power.OFF or state.runs_installer
         return has_other_finding or not self.expectations.expected_of(state).runs_system
 
     def expects_login(self, state: NodeState) -> bool:
-        """Whether a failed SSH login to the node counts as a fault. True if plasmatui has installed the node or has
-        logged in before, unless `is_excused_from_answering` applies."""
+        """Whether a failed SSH login to the node counts as a fault.
+
+        True if plasmatui has installed the node or has logged in before, unless `is_excused_from_answering` applies.
+        """
         has_logged_in = state.lifecycle in INSTALLED or bool(self._memory.get(LOGGED_IN_KEY_PREFIX + state.name))
         return has_logged_in and not self.is_excused_from_answering(state)
 
     def _on_node_record_changed(self, _: OperationRecord, row: NodeRecord) -> None:
-        """Update a node's findings when its operation ends, because they are no longer suppressed. Clear "login lost"
-        and "node down" if the operation has logged in since they were last confirmed."""
+        """Update a node's findings when its operation ends, because they are no longer suppressed.
+
+        Clear "login lost" and "node down" if the operation has logged in since they were last confirmed.
+        """
         state = self._store.states.get(row.node)
         if state is None or not row.state.ended:
             return

@@ -10,7 +10,7 @@ from msgspec.structs import replace
 
 from plasmatui import units
 from plasmatui.engine.state.store import Store
-from plasmatui.journal.memory import Memory
+from plasmatui.journal.memory import JournalKeyValueStore
 from plasmatui.model.evidence import accepts_login, unless_future
 from plasmatui.model.facts import SystemKind
 from plasmatui.model.health import MISSED_UPDATE
@@ -50,14 +50,16 @@ class MissedUpdate(msgspec.Struct, frozen=True):
 
 
 class MissedUpdates:
-    def __init__(self, store: Store, memory: Memory) -> None:
+    def __init__(self, store: Store, memory: JournalKeyValueStore) -> None:
         self._store = store
         self._memory = memory
         store.on_node_record_changed.append(self._on_node_record_changed)
 
     def note_skipped(self, record: OperationRecord, nodes: tuple[str, ...]) -> None:
-        """Record that the plan of an update has skipped `nodes`, although they were selected. Do nothing for other
-        operations."""
+        """Record that the plan of an update has skipped `nodes`, although they were selected.
+
+        Do nothing for other operations.
+        """
         if isinstance(record.order, UpdateOrder):
             for node in filter(self._store.states.__contains__, nodes):
                 self._save(node, replace(self._load(node), pending=record.number))
@@ -78,7 +80,7 @@ class MissedUpdates:
         self._save(state.name, replace(skip, system=system.base))
         if not accepts_login(state):
             return MissedUpdate()
-        return MissedUpdate(skip.missed, (f"other nodes were updated on {units.dated(skip.at)}",))
+        return MissedUpdate(skip.missed, (f"other nodes were updated on {units.date_and_time(skip.at)}",))
 
     def _on_node_record_changed(self, record: OperationRecord, row: NodeRecord) -> None:
         if row.state.ended and _has_finished(row, Phase.INSTALL):  # even if it has then failed to join its cluster
@@ -88,14 +90,14 @@ class MissedUpdates:
         self._save(row.node, _SkipRecord())
         if not _has_changed_system(row):
             return
-        for node, skip in self._memory.read(SKIPPED_KEY_PREFIX, _DECODER, _SkipRecord()).items():
+        for node, skip in self._memory.decode_by_prefix(SKIPPED_KEY_PREFIX, _DECODER, _SkipRecord()).items():
             if skip.pending and skip.pending in (record.number, record.retry_of) and node in self._store.states:
                 self._save(
                     node, _SkipRecord(0, skip.pending, time.time(), _last_known_system(self._store.states[node]))
                 )
 
     def _load(self, node: str) -> _SkipRecord:
-        return self._memory.read_one(SKIPPED_KEY_PREFIX + node, _DECODER.decode, _SkipRecord()) or _SkipRecord()
+        return self._memory.get_decoded(SKIPPED_KEY_PREFIX + node, _DECODER.decode, _SkipRecord()) or _SkipRecord()
 
     def _save(self, node: str, skip: _SkipRecord) -> None:
         if skip != self._load(node):

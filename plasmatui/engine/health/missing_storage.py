@@ -1,5 +1,7 @@
-"""Finds the file systems, RAID arrays and ZFS pools that a node should have but lacks, and adds them to its readings as
-faults. Pure functions."""
+"""Finds the file systems, RAID arrays and ZFS pools that a node should have but lacks.
+
+It adds them to the node's readings as faults. The functions are pure.
+"""
 
 from __future__ import annotations
 
@@ -41,8 +43,10 @@ class StorageComparison:
 
     @cached_property
     def expected_at_boot(self) -> Holdings:
-        """The mounts, arrays and pools that every boot of the node must bring up. Arrays and pools that a user has
-        stopped or exported are excluded."""
+        """The mounts, arrays and pools that every boot of the node must bring up.
+
+        Arrays and pools that a user has stopped or exported are excluded.
+        """
         earlier = self.known_parts.holdings
         stopped = {name for name in earlier.missing_arrays(self.present) if self._was_array_stopped_by_user(name)}
         # A pool that loses its disks stays listed until the next boot. Only a person takes it off the list.
@@ -62,8 +66,11 @@ class StorageComparison:
 
     @cached_property
     def _needed_mounts(self) -> frozenset[str]:
-        """The mount points whose absence is an error. A mount point that already has an alert stays included across
-        reboots, until it is mounted or the configuration changes."""
+        """The mount points whose absence is an error.
+
+        A mount point that already has an alert stays included across reboots, until it is mounted or the configuration
+        changes.
+        """
         alerted = _previously_missing_parts(self.known_parts, FILE_SYSTEMS_SOURCE).intersection(
             entry.path for entry in self.present.unmounted_entries()
         )
@@ -84,8 +91,10 @@ class StorageComparison:
     def _with_missing_parts(
         self, reading: Reading, missing: list[PartFault], present: Collection[str] | None
     ) -> Reading:
-        """Return `reading` with the `missing` faults added. A missing part is also marked as unknown, so that its
-        earlier faults stay open."""
+        """Return `reading` with the `missing` faults added.
+
+        A missing part is also marked as unknown, so that its earlier faults stay open.
+        """
         missing_before = _previously_missing_parts(self.known_parts, reading.source)
         names = {fault.part.name for fault in missing}
         if present is None:
@@ -98,8 +107,10 @@ class StorageComparison:
         )
 
     def _with_missing_pools(self, reading: Reading) -> Reading:
-        """Return `reading` with a fault for each expected ZFS pool that is not imported. This needs the list of
-        imported pools, because `zpool status -x` omits both healthy and missing pools."""
+        """Return `reading` with a fault for each expected ZFS pool that is not imported.
+
+        This needs the list of imported pools, because `zpool status -x` omits both healthy and missing pools.
+        """
         pools = self.present.pools
         missing = self.expected_at_boot.missing_pools(self.present)
         faults = [_missing_array_fault(name, f"the pool {name} is not imported") for name in missing]
@@ -132,8 +143,11 @@ class StorageComparison:
         return self._with_missing_parts(replace(reading, unknown=reading.unknown | explained), faults, now.mounted)
 
     def _data_disk_faults(self, reported: Collection[str]) -> Iterator[PartFault]:
-        """Yield the faults of data disks that are missing or no longer mounted. A disk that is present but was never
-        mounted is no fault: it may await the next installation, or be listed only to be erased."""
+        """Yield the faults of data disks that are missing or no longer mounted.
+
+        A disk that is present but was never mounted is no fault: it may await the next installation, or be listed only
+        to be erased.
+        """
         on_demand = {entry.path for entry in self.present.fstab or () if not entry.mounts_at_boot}
         for path, disk in self.data_disks.items():
             if path in reported or path in on_demand or path in (self.present.mounted or ()):
@@ -155,10 +169,12 @@ class StorageComparison:
         return self.boot_id == self.known_parts.boot_id and not has_fault
 
 
-def _previously_missing_parts(known: NodeParts, source: str) -> frozenset[str]:
-    """Return the names of the parts of `source` that were missing at the last reading. A suspended pool does not count,
-    because it is present though unusable."""
-    faults = (fault for fault in known.faults if fault.finding == STORAGE_MISSING and fault.part.array is None)
+def _previously_missing_parts(parts: NodeParts, source: str) -> frozenset[str]:
+    """Return the names of the parts of `source` that were missing at the last reading.
+
+    A suspended pool does not count, because it is present though unusable.
+    """
+    faults = (fault for fault in parts.faults if fault.finding == STORAGE_MISSING and fault.part.array is None)
     return frozenset(fault.part.name for fault in faults if fault.part.source == source)
 
 
@@ -175,8 +191,10 @@ def _missing_array_fault(name: str, text: str) -> PartFault:
 
 
 def _mount_faults(entries: Collection[FstabEntry], finding: str) -> list[PartFault]:
-    """Return the faults of entries that are not mounted. The subvolumes of one disk, or the datasets of one pool, are
-    one fault."""
+    """Return the faults of entries that are not mounted.
+
+    The subvolumes of one disk, or the datasets of one pool, are one fault.
+    """
     by_source: dict[str, list[FstabEntry]] = {}
     for entry in sorted(entries, key=lambda each: (len(each.path), each.path)):
         by_source.setdefault(entry.pool or entry.source, []).append(entry)

@@ -18,8 +18,11 @@ async def _skip_node_check(_: str) -> None:
 
 
 class MonitoringForOperations:
-    """Implements `Monitoring` with the engine's monitors. The callbacks `read`, `read_why_off` and `read_services`
-    check a node's system over SSH, its BMC and its services, and publish the results."""
+    """Implements `Monitoring` with the engine's monitors.
+
+    The callbacks `read`, `read_why_off` and `read_services` check a node's system over SSH, its BMC and its services,
+    and publish the results.
+    """
 
     def __init__(
         self,

@@ -1,5 +1,7 @@
-"""Merges a new reading into the known faults of a node's parts, such as disks, fans and units. A failed reading never
-ends a fault. Pure functions."""
+"""Merges a new reading into the known faults of a node's parts, such as disks, fans and units.
+
+A failed reading never ends a fault. Pure functions.
+"""
 
 from __future__ import annotations
 
@@ -85,15 +87,17 @@ class NodeParts(msgspec.Struct, frozen=True, omit_defaults=True):
     kept_mounts: dict[str, tuple[str, ...]] = {}
 
 
-def merge_reading_into_parts(known: NodeParts, reading: Reading, now: float) -> NodeParts:
-    """Return `known` with the faults of the reading's source updated from `reading`. Earlier faults of parts that could
-    not be read stay open."""
-    faults = [fault for fault in known.faults if fault.part.source != reading.source]
-    earlier = {(each.finding, each.part.name): each for each in known.faults if each.part.source == reading.source}
+def merge_reading_into_parts(parts: NodeParts, reading: Reading, now: float) -> NodeParts:
+    """Return `parts` with the faults of the reading's source updated from `reading`.
+
+    Earlier faults of parts that could not be read stay open.
+    """
+    faults = [fault for fault in parts.faults if fault.part.source != reading.source]
+    earlier = {(each.finding, each.part.name): each for each in parts.faults if each.part.source == reading.source}
     current = {(each.finding, each.part.name): each for each in reading.faults}
     faults += [_with_source_and_times(fault, earlier.get(key), reading.source, now) for key, fault in current.items()]
     failing = {name for fault in reading.faults for name in (fault.part.name, fault.part.alias)}
-    removed = [name for name in known.removed if name not in failing and name not in reading.well]
+    removed = [name for name in parts.removed if name not in failing and name not in reading.well]
     for key, fault in earlier.items():
         part = fault.part
         if key in current:
@@ -106,7 +110,7 @@ def merge_reading_into_parts(known: NodeParts, reading: Reading, now: float) -> 
             faults.append(fault)
         elif not reading.only_faults:
             removed.append(part.name)
-    return replace(known, faults=tuple(faults), removed=tuple(removed[-MAX_REMOVED_PARTS:]))
+    return replace(parts, faults=tuple(faults), removed=tuple(removed[-MAX_REMOVED_PARTS:]))
 
 
 def _with_source_and_times(fault: PartFault, earlier: PartFault | None, source: str, now: float) -> PartFault:
@@ -118,8 +122,10 @@ def _with_source_and_times(fault: PartFault, earlier: PartFault | None, source: 
 
 
 def findings_by_id(faults: Iterable[PartFault], ignored: Collection[str]) -> dict[str, Finding]:
-    """Group `faults` into findings, keyed by finding id. Faults of parts in `ignored`, the node's `ignore_sensors`, go
-    into the finding for silenced parts."""
+    """Group `faults` into findings, keyed by finding id.
+
+    Faults of parts in `ignored`, the node's `ignore_sensors`, go into the finding for silenced parts.
+    """
     by_id: dict[str, list[PartFault]] = {}
     for fault in sorted(faults, key=lambda each: (tuple(PartKind).index(each.part.kind), each.part.name)):
         is_silenced = fault.part.name in ignored or fault.part.alias in ignored
@@ -142,8 +148,10 @@ def _finding_from_faults(id_: str, faults: list[PartFault]) -> Finding:
 
 
 def convert_legacy_findings(findings: Iterable[Finding]) -> Iterator[PartFault]:
-    """Convert the findings that version 0.7.0 stored into part faults. That version named only sensors, so other parts
-    get neither a name nor a source."""
+    """Convert the findings that version 0.7.0 stored into part faults.
+
+    That version named only sensors, so other parts get neither a name nor a source.
+    """
     for finding in findings:
         if finding.subjects or finding.id not in _LEGACY_KIND_BY_FINDING:
             continue
@@ -154,10 +162,12 @@ def convert_legacy_findings(findings: Iterable[Finding]) -> Iterator[PartFault]:
             yield PartFault(finding.id, replace(part, name=name, source=SENSORS_SOURCE), line)
 
 
-def without_legacy_faults(known: NodeParts, readings: Collection[Reading]) -> NodeParts:
-    """Return `known` without the unnamed faults of version 0.7.0 that `readings` supersede. `readings` must cover all
-    of the system's sources."""
+def without_legacy_faults(parts: NodeParts, readings: Collection[Reading]) -> NodeParts:
+    """Return `parts` without the unnamed faults of version 0.7.0 that `readings` supersede.
+
+    `readings` must cover all of the system's sources.
+    """
     is_complete = not any(reading.problem for reading in readings)
     found = {fault.finding for reading in readings for fault in reading.faults}
-    kept = (each for each in known.faults if each.part.source or not (is_complete or each.finding in found))
-    return replace(known, faults=tuple(kept))
+    kept = (each for each in parts.faults if each.part.source or not (is_complete or each.finding in found))
+    return replace(parts, faults=tuple(kept))

@@ -11,7 +11,7 @@ from collections.abc import Callable, Iterable
 from dataclasses import dataclass, field
 from typing import TYPE_CHECKING, Final
 
-from plasmatui.journal.memory import Memory
+from plasmatui.journal.memory import JournalKeyValueStore
 
 if TYPE_CHECKING:
     from plasmatui.cluster.raft import RaftGroup
@@ -26,8 +26,10 @@ s to stop (DefaultTimeoutStopSec, systemd-system.conf(5))."""
 
 @dataclass
 class _PendingDisruption:
-    """A voter that is expected to go down. `since`, `until`: monotonic seconds. `seen_down_in_raft_groups`: the groups
-    in which the voter was seen down."""
+    """A voter that is expected to go down.
+
+    `since`, `until`: monotonic seconds. `seen_down_in_raft_groups`: the groups in which the voter was seen down.
+    """
 
     since: float
     until: float
@@ -36,10 +38,12 @@ class _PendingDisruption:
 
 
 class PendingDisruptions:
-    """Tracks the voters that may still go down after a disruptive action. `on_change` is called when a pending
-    disruption begins or ends."""
+    """Tracks the voters that may still go down after a disruptive action.
 
-    def __init__(self, memory: Memory, on_change: Callable[[], None]) -> None:
+    `on_change` is called when a pending disruption begins or ends.
+    """
+
+    def __init__(self, memory: JournalKeyValueStore, on_change: Callable[[], None]) -> None:
         self._memory = memory
         self._on_change = on_change
         self._pending_by_node: dict[str, _PendingDisruption] = {}
@@ -53,18 +57,22 @@ class PendingDisruptions:
         return max(0.0, self._pending_by_node[node].until - time.monotonic()) if node in self._pending_by_node else 0.0
 
     def restore(self) -> None:
-        """Load the unexpired pending disruptions from the journal. Called at engine start and after a node is
-        renamed."""
+        """Load the unexpired pending disruptions from the journal.
+
+        Called at engine start and after a node is renamed.
+        """
         now = time.monotonic()
-        for node, until in self._memory.under(PENDING_DISRUPTION_KEY_PREFIX).items():
+        for node, until in self._memory.get_by_prefix(PENDING_DISRUPTION_KEY_PREFIX).items():
             if node in self._pending_by_node:
                 continue
             if bytes.isdigit(until) and (left := min(int(until) - time.time(), GO_DOWN_TIMEOUT)) > 0:
                 self._pending_by_node[node] = _PendingDisruption(now, now + left)
 
     def expect_down(self, node: str, *, is_action_running: bool) -> None:
-        """Count a voter as down for the next `GO_DOWN_TIMEOUT` seconds, and store that in the journal. With
-        `is_action_running`, this does not expire until the next call."""
+        """Count a voter as down for the next `GO_DOWN_TIMEOUT` seconds, and store that in the journal.
+
+        With `is_action_running`, this does not expire until the next call.
+        """
         now = time.monotonic()
         awaited = self._pending_by_node.get(node)
         if is_action_running or awaited is None:
@@ -74,15 +82,18 @@ class PendingDisruptions:
         self._on_change()
 
     def update_from_raft_groups(self, groups: Iterable[RaftGroup], asked_at: float) -> None:
-        """End the pending disruptions of nodes that `groups` have shown as down, that are not voters, or whose time has
-        expired. `asked_at` is the monotonic time at which reading the groups began."""
+        """End the pending disruptions of nodes that `groups` have shown as down.
+
+        Also end those of nodes that are not voters, or whose time has expired. `asked_at` is the monotonic time at
+        which reading the groups began.
+        """
         groups = tuple(groups)
         for node, awaited in tuple(self._pending_by_node.items()):
-            members = ((group.name, group.member(node)) for group in groups)
-            healthy = {name: member.healthy for name, member in members if member is not None and member.voter}
+            members = ((group.name, group.member_on_node(node)) for group in groups)
+            healthy = {name: member.is_healthy for name, member in members if member is not None and member.is_voter}
             if asked_at >= awaited.since:
                 awaited.seen_down_in_raft_groups.update(name for name, well in healthy.items() if not well)
-            no_voter = not healthy and all(group.readable for group in groups)
+            no_voter = not healthy and all(group.is_readable for group in groups)
             back = not awaited.is_action_running and all(healthy.values())  # only one of its services was restarted
             seen = bool(awaited.seen_down_in_raft_groups and healthy) and (
                 awaited.seen_down_in_raft_groups >= healthy.keys() or back

@@ -70,8 +70,10 @@ class PeriodicChecks:
         self.check_within(node, 0.0)
 
     def request_one_round(self, urgent: Iterable[str]) -> None:
-        """Keep checking for one full round even without a client or an alert channel, and make the `urgent` nodes due
-        at once."""
+        """Keep checking for one full round, even without a client or an alert channel.
+
+        Also make the `urgent` nodes due at once.
+        """
         self._checks_requested_until = time.monotonic() + self._seconds_per_check_round
         for node in urgent:
             if node not in self._nodes_being_checked:

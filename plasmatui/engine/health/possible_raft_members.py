@@ -1,5 +1,7 @@
-"""Checks whether a voter may be running in a cluster that this engine has never seen, before the voter is disrupted. A
-node that merely does not respond is not ruled out. It must be known to be unable to run a raft member."""
+"""Checks whether a voter may be running in a cluster that this engine has never seen, before the voter is disrupted.
+
+A node that merely does not respond is not ruled out. It must be known to be unable to run a raft member.
+"""
 
 from __future__ import annotations
 
@@ -17,8 +19,9 @@ _WIPED_LIFECYCLES = frozenset({Lifecycle.READY, Lifecycle.DEPLOYING})
 
 
 class PossibleRaftMemberFinder:
-    """Finds the nodes that may run a raft member. A node is ruled out if it is off, in the installer, being installed,
-    or has nothing to boot.
+    """Finds the nodes that may run a raft member.
+
+    A node is ruled out if it is off, in the installer, being installed, or has nothing to boot.
 
     Args:
         state: returns the known state of a node.
@@ -38,8 +41,10 @@ class PossibleRaftMemberFinder:
         return tuple(f"{node} {words[power]}" for node, power in zip(asked, powers, strict=True) if power in words)
 
     async def nodes_without_running_system(self, nodes: frozenset[str]) -> frozenset[str]:
-        """Return the `nodes` that can run no workload, because they are off, in the installer or being installed. A BMC
-        is only queried to confirm that its machine is off."""
+        """Return the `nodes` that can run no workload, because they are off, in the installer or being installed.
+
+        A BMC is only queried to confirm that its machine is off.
+        """
         off = [node for node in nodes if self._state_of(node).power.value is Power.OFF]
         powers = await asyncio.gather(*map(self._read_power, off))
         confirmed = (node for node, power in zip(off, powers, strict=True) if power is Power.OFF)
@@ -59,7 +64,9 @@ def _is_installing(state: NodeState) -> bool:
 
 
 def _has_nothing_to_boot(state: NodeState) -> bool:
-    """Return whether the firmware found nothing to boot. A failed network boot is not enough: the machine may have
-    continued with its disk, without output on the console. `nodes_without_running_system` does not need this test,
-    because a workload's cluster can be asked about the node."""
+    """Return whether the firmware found nothing to boot.
+
+    A failed network boot is not enough: the machine may have continued with its disk, without output on the console.
+    `nodes_without_running_system` does not need this test, because a workload's cluster can be asked about the node.
+    """
     return state.stage is not None and state.stage.nothing_boots

@@ -1,5 +1,6 @@
-"""Works out why a machine is off, from the chassis flags and event log records of its BMC that belong to the current
-power outage. Pure functions.
+"""Works out why a machine is off, from the chassis flags and event log records of its BMC.
+
+It uses those that belong to the current power outage. The functions are pure.
 
 A flag counts unless it was already set long before the outage. A record counts if it was written since the machine last
 ran, and no power-on record follows it. A record's age is taken from the BMC's own clock, so that a wrong clock does no
@@ -136,8 +137,10 @@ def history_after_seen_off(history: PowerHistory, now: float, *, is_by_us: bool 
 
 
 def history_after_power_unknown(history: PowerHistory, since: float) -> PowerHistory:
-    """Return `history` updated for a power state that has been unknown since `since`. A later loss of mains power then
-    does not explain a current outage, because the BMC may be losing power only now."""
+    """Return `history` updated for a power state that has been unknown since `since`.
+
+    A later loss of mains power then does not explain a current outage, because the BMC may be losing power only now.
+    """
     if history.unseen_since is not None or (history.running_since is None and history.outage is None):
         return history
     outage = history.outage and replace(history.outage, cause_until=history.outage.seen_at)
@@ -145,8 +148,10 @@ def history_after_power_unknown(history: PowerHistory, since: float) -> PowerHis
 
 
 def with_chassis_flags_while_on(history: PowerHistory, flags: Mapping[ChassisFlag, bool], now: float) -> PowerHistory:
-    """Return the history with the flags that a BMC reports while its machine runs. A flag that is set at the first
-    reading, or with which the machine has started, counts as always set."""
+    """Return the history with the flags that a BMC reports while its machine runs.
+
+    A flag that is set at the first reading, or with which the machine has started, counts as always set.
+    """
     known = dict(history.flags)
     for flag, is_set in flags.items():
         if not is_set:
@@ -159,8 +164,10 @@ def with_chassis_flags_while_on(history: PowerHistory, flags: Mapping[ChassisFla
 
 
 def explain_why_off(history: PowerHistory, report: PowerReport, now: float) -> tuple[PowerHistory, WhyOff]:
-    """Work out from the BMC's `report` why a machine is off. Return `history` updated with the evidence to keep, and
-    the reasons."""
+    """Work out from the BMC's `report` why a machine is off.
+
+    Return `history` updated with the evidence to keep, and the reasons.
+    """
     history = _history_after_missed_power_on(history, report, now)
     outage = history.outage
     assert outage is not None
@@ -207,16 +214,21 @@ def _is_mains_loss_between(begin: float, end: float, record: PowerRecord, report
 
 
 def _is_repeated_intrusion(record: PowerRecord, outage: PowerOutage, report: PowerReport, now: float) -> bool:
-    """Whether `record` only repeats an old chassis intrusion, which a BMC logs again when it restarts after a power
-    loss. An intrusion that was logged before the power loss is a real one."""
+    """Whether `record` only repeats an old chassis intrusion.
+
+    A BMC logs it again when it restarts after a power loss. An intrusion that was logged before the power loss is a
+    real one.
+    """
     if record.event is not PowerEvent.LID_OPENED or outage.ran_until is None or not outage.longest_gap:
         return False
     return _may_be_logged_since(outage.ran_until + TIMESTAMP_TOLERANCE, record, report, now)
 
 
 def _without_effects_of_mains_loss(records: list[PowerRecord], losses: Sequence[PowerRecord]) -> list[PowerRecord]:
-    """Return `records` without the power unit failures that precede a loss of mains power. Intel boards log such a
-    failure as the voltage drops, and "AC lost" when power returns."""
+    """Return `records` without the power unit failures that precede a loss of mains power.
+
+    Intel boards log such a failure as the voltage drops, and "AC lost" when power returns.
+    """
     last_loss = max((index for index, each in enumerate(records) if each in losses), default=0)
     before = [each for each in records[:last_loss] if each.event is not PowerEvent.POWER_UNIT_FAILED]
     return before + records[last_loss:]
@@ -233,10 +245,12 @@ def _why_off_with_evidence(reasons: set[OffReason], records: Sequence[PowerRecor
     )
 
 
-def _history_after_missed_power_on(past: PowerHistory, report: PowerReport, now: float) -> PowerHistory:
-    """Return the history updated for a power-on that only the event log shows, if there is one. Observations from
-    before that run do not explain the current outage."""
-    outage = past.outage
+def _history_after_missed_power_on(history: PowerHistory, report: PowerReport, now: float) -> PowerHistory:
+    """Return the history updated for a power-on that only the event log shows, if there is one.
+
+    Observations from before that run do not explain the current outage.
+    """
+    outage = history.outage
     starts = [each for each in report.records if each.event is PowerEvent.STARTED]
     started = record_time_on_our_clock(starts[-1], report, now) if starts else None
     if (
@@ -245,8 +259,8 @@ def _history_after_missed_power_on(past: PowerHistory, report: PowerReport, now:
         or started is None
         or started <= outage.ran_until + TIMESTAMP_TOLERANCE
     ):
-        return past
-    flags = dict(past.flags)
+        return history
+    flags = dict(history.flags)
     flags.pop(ChassisFlag.LAST_AC_FAILED, None)
     if started <= outage.seen_at:
         return PowerHistory(started, flags=flags, outage=replace(outage, ran_until=started, has_mains_flag=False))
@@ -258,11 +272,11 @@ def _records_since_last_start(records: Sequence[PowerRecord]) -> Sequence[PowerR
     return records[max(starts, default=-1) + 1 :]
 
 
-def _earliest_outage_start(past: PowerHistory, outage: PowerOutage) -> float:
+def _earliest_outage_start(history: PowerHistory, outage: PowerOutage) -> float:
     """Return the earliest moment at which the machine may have gone off."""
-    if outage.ran_until is None or past.running_since is None:
+    if outage.ran_until is None or history.running_since is None:
         return outage.seen_at - MAX_GAP_IF_STAYS_OFF
-    return max(past.running_since - TIMESTAMP_TOLERANCE, outage.ran_until - MAX_POWER_DETECTION_DELAY)
+    return max(history.running_since - TIMESTAMP_TOLERANCE, outage.ran_until - MAX_POWER_DETECTION_DELAY)
 
 
 def record_time_on_our_clock(record: PowerRecord, report: PowerReport, now: float) -> float | None:
@@ -273,16 +287,18 @@ def record_time_on_our_clock(record: PowerRecord, report: PowerReport, now: floa
 
 
 def _may_be_logged_since(begin: float, record: PowerRecord, report: PowerReport, now: float) -> bool:
-    """Whether `record` may have been written since the Unix time `begin`. If the BMC's clock is unknown or was reset,
-    as by a power loss, the record's own timestamp is used."""
+    """Whether `record` may have been written since the Unix time `begin`.
+
+    If the BMC's clock is unknown or was reset, as by a power loss, the record's own timestamp is used.
+    """
     at = record_time_on_our_clock(record, report, now)
     if at is None:
         at = record.stamp
     return at is not None and begin <= at <= now + TIMESTAMP_TOLERANCE
 
 
-def _was_flag_set_long_before_outage(flag: ChassisFlag, past: PowerHistory, outage: PowerOutage) -> bool:
-    since = past.flags.get(flag)
+def _was_flag_set_long_before_outage(flag: ChassisFlag, history: PowerHistory, outage: PowerOutage) -> bool:
+    since = history.flags.get(flag)
     return (
         since is not None and outage.ran_until is not None and outage.ran_until - since >= FLAG_IRRELEVANT_AFTER_SECONDS
     )
@@ -294,8 +310,11 @@ def _was_lid_left_open(events: Sequence[PowerEvent]) -> bool:
 
 
 def _has_lost_mains(outage: PowerOutage, report: PowerReport, *, has_record: bool) -> bool:
-    """Whether a loss of mains power explains this outage. After a long gap in monitoring it does not, unless the BMC
-    logs power-ons: the machine may have run again after the loss, and gone off for another reason."""
+    """Whether a loss of mains power explains this outage.
+
+    After a long gap in monitoring it does not, unless the BMC logs power-ons: the machine may have run again after the
+    loss, and gone off for another reason.
+    """
     logs_starts = any(each.event is PowerEvent.STARTED for each in report.records)
     if has_record and logs_starts:
         return True

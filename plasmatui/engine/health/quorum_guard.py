@@ -8,20 +8,20 @@ from collections.abc import Callable, Collection, Iterable
 from dataclasses import replace
 from typing import TYPE_CHECKING
 
-from plasmatui.coordination.coordinator import Alone, CoordinationError, Coordinator
+from plasmatui.coordination.coordinator import CoordinationError, Coordinator, SingleEngineCoordinator
 from plasmatui.engine.health.pending_disruptions import PendingDisruptions
 from plasmatui.engine.health.possible_raft_members import PossibleRaftMemberFinder
 from plasmatui.engine.health.voter_reachability import why_no_leader_without
 from plasmatui.inventory.inventory import Inventory
-from plasmatui.journal.memory import Memory
+from plasmatui.journal.memory import JournalKeyValueStore
 from plasmatui.model.consequences import GuardName, GuardRefusal, GuardVerdict
 from plasmatui.model.step import Step
 from plasmatui.operations.runner.interfaces import GuardJudgement, RaftAbsence, Refusal, RefusalEndCondition
-from plasmatui.workloads.guard import Leaving, WorkloadGuard, leaving
+from plasmatui.workloads.guard import WorkloadGuard, WorkloadImpact, workload_impact_of
 
 if TYPE_CHECKING:
     from plasmatui.cluster.clients import ClusterClients
-    from plasmatui.cluster.quorum import Verdict
+    from plasmatui.cluster.quorum import QuorumVerdict
     from plasmatui.cluster.raft import RaftGroup
     from plasmatui.remote.hosts import Hosts
 
@@ -36,9 +36,11 @@ POLL_INTERVAL = 0.5
 
 
 class QuorumGuard:
-    """Refuses to disrupt a node if a raft group would lose quorum, or a workload blocks it. Implements
-    `operations.runner.interfaces.Guard`. A node counts as lost from `admit_node` until `release_node`, and while an
-    action on it may still take effect (`pending_disruptions.py`). After that, the health of its services decides.
+    """Refuses to disrupt a node if a raft group would lose quorum, or a workload blocks it.
+
+    Implements `operations.runner.interfaces.Guard`. A node counts as lost from `admit_node` until `release_node`, and
+    while an action on it may still take effect (`pending_disruptions.py`). After that, the health of its services
+    decides.
 
     Until a raft group was seen, there is either no cluster yet and nothing to guard, or a cluster that cannot be read
     from here. The guard assumes the first only if every voter runs no installed system (`possible_raft_members.py`), or
@@ -57,7 +59,7 @@ class QuorumGuard:
         self,
         inventory: Callable[[], Inventory],
         cluster: Callable[[], ClusterClients],
-        memory: Memory,
+        memory: JournalKeyValueStore,
         undeclared_members: PossibleRaftMemberFinder,
         out_of_service: Callable[[], frozenset[str]] = frozenset,
         coordinator: Coordinator | None = None,
@@ -73,7 +75,7 @@ class QuorumGuard:
         self._memory = memory
         self._possible_raft_member_finder = undeclared_members
         self._out_of_service_nodes = out_of_service
-        self._coordinator = coordinator or Alone()
+        self._coordinator = coordinator or SingleEngineCoordinator()
         self._operations_by_reserved_node: dict[str, set[int]] = {}
         self._last_listed_voters: frozenset[str] = frozenset()
         self._lock = asyncio.Lock()
@@ -112,8 +114,10 @@ class QuorumGuard:
             self._pending_disruptions.expect_down(node, is_action_running=False)
 
     def pending_disruption_expiry(self, node: str) -> float:
-        """Return the Unix time at which the node's pending disruption expires. Return 0 if it has none, or if an
-        operation still reserves the node."""
+        """Return the Unix time at which the node's pending disruption expires.
+
+        Return 0 if it has none, or if an operation still reserves the node.
+        """
         left = 0.0 if self._operations_by_reserved_node.get(node) else self._pending_disruptions.seconds_left(node)
         return time.time() + left if left else 0.0
 
@@ -121,7 +125,7 @@ class QuorumGuard:
         return (
             self._may_be_voter(node)
             and bool(self._inventory().raft_services)
-            and bool(self._memory.under(RAFT_SEEN_KEY_PREFIX))
+            and bool(self._memory.get_by_prefix(RAFT_SEEN_KEY_PREFIX))
         )
 
     def _pending_disruption_notes(self, targets: frozenset[str]) -> tuple[str, ...]:
@@ -141,21 +145,21 @@ class QuorumGuard:
         targets = frozenset(nodes)
         if absence is RaftAbsence.RETIRES:
             return await self._check_retirement_plan(targets)
-        from plasmatui.cluster.quorum import merged
+        from plasmatui.cluster.quorum import merge_remarks
 
         groups, alone = await self._quorum_verdicts_without_nodes([frozenset((node,)) for node in nodes], later=True)
         verdicts = dict(zip(nodes, alone, strict=True))
         together = self._cumulative_quorum_verdicts(
-            groups, [node for node, found in verdicts.items() if found.group and found.allowed]
+            groups, [node for node, found in verdicts.items() if found.group and found.is_allowed]
         )
         if stay_out:
             verdicts |= together
-        refused = {node: found.reason for node, found in verdicts.items() if not found.allowed}
-        allowed = {node: found for node, found in verdicts.items() if found.allowed}
+        refused = {node: found.reason for node, found in verdicts.items() if not found.is_allowed}
+        allowed = {node: found for node, found in verdicts.items() if found.is_allowed}
         reasons = (text for found in allowed.values() for text in found.reasons)
         if not stay_out and len(verdicts) > 1:
-            reasons = (text for found in allowed.values() for text in found.reasons_of_any)
-        notes = merged((*reasons, *(text for found in verdicts.values() for text in found.cautions)))
+            reasons = (text for found in allowed.values() for text in found.reasons_without_names)
+        notes = merge_remarks((*reasons, *(text for found in verdicts.values() for text in found.cautions)))
         if any(found.group for found in verdicts.values()):
             notes += tuple(
                 f"{text}. The other voters will wait until then" for text in self._pending_disruption_notes(targets)
@@ -169,22 +173,27 @@ class QuorumGuard:
                 )
                 for node, reason in refused.items()
             },
-            voters_take_turns=not stay_out and not all(found.allowed for found in together.values()),
+            voters_take_turns=not stay_out and not all(found.is_allowed for found in together.values()),
             lines=lines,
         )
         return GuardJudgement(" ".join(lines), notes, verdict)
 
-    def _cumulative_quorum_verdicts(self, groups: tuple[RaftGroup, ...], voters: list[str]) -> dict[str, Verdict]:
-        """Return the quorum verdict for each of `voters` after the first, assuming that the earlier allowed ones stay
-        down. The caller passes only voters whose loss alone is allowed."""
-        from plasmatui.cluster.quorum import verdict
+    def _cumulative_quorum_verdicts(self, groups: tuple[RaftGroup, ...], voters: list[str]) -> dict[str, QuorumVerdict]:
+        """Return the quorum verdict for each of `voters` after the first.
 
-        found: dict[str, Verdict] = {}
+        Each verdict assumes that the earlier allowed voters stay down. The caller passes only voters whose loss alone
+        is allowed.
+        """
+        from plasmatui.cluster.quorum import check_quorum
+
+        found: dict[str, QuorumVerdict] = {}
         out = frozenset(voters[:1])
         for node in voters[1:]:
             targets = out | {node}
-            found[node] = verdict(groups, targets, self._reserved_nodes() - targets, voters=self._inventory_voters())
-            if found[node].allowed:
+            found[node] = check_quorum(
+                groups, targets, self._reserved_nodes() - targets, inventory_voters=self._inventory_voters()
+            )
+            if found[node].is_allowed:
                 out = targets
         return found
 
@@ -193,29 +202,37 @@ class QuorumGuard:
     ) -> GuardJudgement:
         if self._workload_guard is None:
             return GuardJudgement()
-        found = await self._workload_guard.look(nodes, leaving(steps, self._inventory()), together=together)
+        found = await self._workload_guard.check_plan(
+            nodes, workload_impact_of(steps, self._inventory()), all_at_once=together
+        )
         refused = {
-            node: GuardRefusal(GuardName.WORKLOADS, each.text, each.services) for node, each in found.nodes.items()
+            node: GuardRefusal(GuardName.WORKLOADS, each.text, each.services) for node, each in found.by_node.items()
         }
-        lines = _as_sentences(found.all.text, *_override_hints(found.all.services)) if found.all else ()
+        lines = (
+            _as_sentences(found.for_all_nodes.text, *_override_hints(found.for_all_nodes.services))
+            if found.for_all_nodes
+            else ()
+        )
         return GuardJudgement(" ".join(lines), found.notes, GuardVerdict(refused, lines=lines))
 
     async def _workload_refusal(
         self, node: str, step: Step | None, overridden: Collection[str], *, override: bool
     ) -> Refusal | None:
-        """Return a refusal if Kubernetes, Slurm or Ceph blocks disrupting `node` in addition to the nodes that already
-        count as lost, else None."""
+        """Return a refusal if Kubernetes, Slurm or Ceph blocks disrupting `node`, else None.
+
+        The node is considered in addition to the nodes that already count as lost.
+        """
         if self._workload_guard is None:
             return None
-        how = Leaving.ABRUPTLY if step is None else leaving((step,), self._inventory())
-        found = await self._workload_guard.enter(
-            node, self._nodes_counted_as_lost(), how, override=override, overridden=overridden
+        how = WorkloadImpact.ABRUPTLY if step is None else workload_impact_of((step,), self._inventory())
+        found = await self._workload_guard.admit_disruption(
+            node, self._nodes_counted_as_lost(), how, skip_all_checks=override, skipped_clusters=overridden
         )
         if not found:
             return None
         ends = (
             RefusalEndCondition.WHEN_PERSON_ACTS
-            if found.lasting
+            if found.is_permanent
             else RefusalEndCondition.WHEN_NODE_IS_RELEASED
             if self._is_other_node_reserved(node)
             else RefusalEndCondition.WHEN_VOTER_RECOVERS
@@ -226,11 +243,11 @@ class QuorumGuard:
 
     async def _check_retirement_plan(self, nodes: frozenset[str]) -> GuardJudgement:
         """Judge whether the raft groups would keep quorum if all of `nodes` were retired."""
-        from plasmatui.cluster.quorum import merged
+        from plasmatui.cluster.quorum import merge_remarks
 
         found = self._quorum_verdict_after_retiring(await self._read_raft_groups(), nodes)
-        if found.allowed:
-            return GuardJudgement(notes=merged((*found.reasons, *found.cautions)))
+        if found.is_allowed:
+            return GuardJudgement(notes=merge_remarks((*found.reasons, *found.cautions)))
         lines = _as_sentences(found.reason, OVERRIDE_HINT)
         verdict = GuardVerdict(dict.fromkeys(sorted(nodes), GuardRefusal(GuardName.QUORUM, lines[0])), lines=lines)
         return GuardJudgement(" ".join(lines), found.warnings, verdict)
@@ -267,7 +284,9 @@ class QuorumGuard:
         async with self._lock:
             try:
                 claim = (
-                    self._coordinator.claim(node, number, find_refusal) if self._may_be_voter(node) else find_refusal()
+                    self._coordinator.claim_voter(node, number, find_refusal)
+                    if self._may_be_voter(node)
+                    else find_refusal()
                 )
                 refusal = await claim
             except CoordinationError as error:
@@ -287,26 +306,30 @@ class QuorumGuard:
         return refusal.risk if refusal is not None else ""
 
     async def _quorum_refusal(self, node: str, absence: RaftAbsence, *, restores: bool) -> Refusal | None:
-        """Read the raft groups, and return a refusal if disrupting `node` would cost one of them its quorum, else
-        None."""
+        """Read the raft groups, and return a refusal if disrupting `node` would cost one its quorum.
+
+        Otherwise return None.
+        """
         if not self._may_be_voter(node):
             return None
         target = frozenset((node,))
         groups, (found,) = await self._quorum_verdicts_without_nodes([target], restores=restores)
-        if found.allowed and absence is RaftAbsence.RETIRES:
+        if found.is_allowed and absence is RaftAbsence.RETIRES:
             found = self._quorum_verdict_after_retiring(groups, target)
-        if found.allowed:
+        if found.is_allowed:
             return None
         text = _join_sentences(f"the quorum guard refuses it: {found.reason}", self._refusal_hint(groups, target))
-        risk = "; ".join(filter(None, (found.risk, self._describe_voters_held_elsewhere(target))))
+        risk = "; ".join(filter(None, (found.risk_summary, self._describe_voters_held_elsewhere(target))))
         return Refusal(text, self._what_ends_refusal(groups, target, absence), risk)
 
     def _what_ends_refusal(
         self, groups: tuple[RaftGroup, ...], target: frozenset[str], absence: RaftAbsence
     ) -> RefusalEndCondition:
-        """Return which event can lift a refusal: an operation releasing its node, a voter recovering, or only a user's
-        action."""
-        from plasmatui.cluster.quorum import recovered, rest, verdict
+        """Return which event can lift a refusal.
+
+        This is an operation releasing its node, a voter recovering, or only a user's action.
+        """
+        from plasmatui.cluster.quorum import check_quorum, check_quorum_after_removal, with_voters_recovered
 
         others = self._nodes_counted_as_lost() - target
         turn = (
@@ -314,17 +337,24 @@ class QuorumGuard:
             if any(map(self._is_other_node_reserved, target))
             else RefusalEndCondition.WHEN_VOTER_RECOVERS
         )
-        if not self._memory.under(RAFT_SEEN_KEY_PREFIX):
+        if not self._memory.get_by_prefix(RAFT_SEEN_KEY_PREFIX):
             return turn if others else RefusalEndCondition.WHEN_PERSON_ACTS
-        best, voters = recovered(groups, self._out_of_service_nodes() - others - target), self._inventory_voters()
-        allowed = verdict(best, target, frozenset(), voters=voters).allowed
+        best, voters = (
+            with_voters_recovered(groups, self._out_of_service_nodes() - others - target),
+            self._inventory_voters(),
+        )
+        allowed = check_quorum(best, target, frozenset(), inventory_voters=voters).is_allowed
         if absence is RaftAbsence.RETIRES:
-            allowed = allowed and rest(best, target, frozenset(), voters=voters).allowed
+            allowed = (
+                allowed and check_quorum_after_removal(best, target, frozenset(), inventory_voters=voters).is_allowed
+            )
         return RefusalEndCondition.WHEN_PERSON_ACTS if not allowed else turn
 
     def _refusal_hint(self, groups: tuple[RaftGroup, ...], targets: frozenset[str]) -> str:
         """Return a hint for a refusal: the engine or operation that holds another voter, or how to undrain a voter.
-        Return "" if there is no hint."""
+
+        Return "" if there is no hint.
+        """
         if elsewhere := self._describe_voters_held_elsewhere(targets):
             return elsewhere
         voting = {member.node for group in groups for member in group.voters}
@@ -340,15 +370,19 @@ class QuorumGuard:
             )
         if awaited := self._pending_disruption_notes(targets):
             return awaited[0]
-        missing = {member.node for group in groups for member in group.voters if not member.healthy}
-        missing.update(node for group in groups if group.shrinks for node in group.missing)
+        missing = {member.node for group in groups for member in group.voters if not member.is_healthy}
+        missing.update(node for group in groups if group.removes_dead_members for node in group.missing_voters)
         out = sorted((self._out_of_service_nodes() & missing) - self._nodes_counted_as_lost() - targets)
         return f"Run `plasmatui undrain {out[0]}` first" if out else ""
 
     def _describe_voters_held_elsewhere(self, targets: frozenset[str]) -> str:
-        """Describe up to three voters besides `targets` that other engines have reserved, and who holds them. Return ""
-        if there are none."""
-        taken = [(node, holder) for node, holder in self._coordinator.away().items() if node not in targets]
+        """Describe up to three voters besides `targets` that other engines have reserved, and who holds them.
+
+        Return "" if there are none.
+        """
+        taken = [
+            (node, holder) for node, holder in self._coordinator.voters_out_of_service().items() if node not in targets
+        ]
         return "; ".join(f"{node} is reserved by {holder}" for node, holder in taken[:3])
 
     def _describe_other_reserved_voter(self, node: str) -> str:
@@ -360,7 +394,9 @@ class QuorumGuard:
             if numbers and other in voters
         )
         other = next(((name, f"operation {number}") for name, number in held if name != node), None)
-        elsewhere = ((name, str(holder)) for name, holder in self._coordinator.away().items() if name != node)
+        elsewhere = (
+            (name, str(holder)) for name, holder in self._coordinator.voters_out_of_service().items() if name != node
+        )
         other = other or next(elsewhere, None)
         return f"{other[0]} is reserved by {other[1]}" if other is not None and node in voters else ""
 
@@ -388,18 +424,20 @@ class QuorumGuard:
         """Wake the tasks that wait for a change in the nodes that count as lost, and notify the coordinator."""
         self._lost_nodes_changed.set()
         self._lost_nodes_changed = asyncio.Event()
-        self._coordinator.released()
+        self._coordinator.release_unlocked_nodes()
 
     async def _read_raft_groups(self) -> tuple[RaftGroup, ...]:
-        """Read the raft groups, and update the pending disruptions from them. Repeat the read if an operation released
-        a voter meanwhile, because the result may still show that voter as healthy from before the operation stopped
-        it."""
-        from plasmatui.cluster.members import read_groups
+        """Read the raft groups, and update the pending disruptions from them.
+
+        Repeat the read if an operation released a voter meanwhile, because the result may still show that voter as
+        healthy from before the operation stopped it.
+        """
+        from plasmatui.cluster.members import read_all_raft_groups
 
         while True:
             away = {node for node in self._nodes_counted_as_lost() if self._may_be_voter(node)}
             asked = time.monotonic()
-            groups = await read_groups(self._cluster())
+            groups = await read_all_raft_groups(self._cluster())
             self._last_listed_voters = frozenset(member.node for group in groups for member in group.voters)
             if away <= self._nodes_counted_as_lost():
                 self._pending_disruptions.update_from_raft_groups(groups, asked)
@@ -407,16 +445,18 @@ class QuorumGuard:
 
     async def _quorum_verdicts_without_nodes(
         self, targets: list[frozenset[str]], *, restores: bool = False, later: bool = False
-    ) -> tuple[tuple[RaftGroup, ...], list[Verdict]]:
-        """Read the raft groups, and return them with a verdict on losing each node set in `targets`. With `later`,
-        ignore pending disruptions, which will be over by then."""
-        from plasmatui.cluster.quorum import Verdict, merged, verdict
+    ) -> tuple[tuple[RaftGroup, ...], list[QuorumVerdict]]:
+        """Read the raft groups, and return them with a verdict on losing each node set in `targets`.
 
-        seen = self._memory.under(RAFT_SEEN_KEY_PREFIX)
+        With `later`, ignore pending disruptions, which will be over by then.
+        """
+        from plasmatui.cluster.quorum import QuorumVerdict, check_quorum, merge_remarks
+
+        seen = self._memory.get_by_prefix(RAFT_SEEN_KEY_PREFIX)
         voters = self._inventory_voters()
         if not seen and not any(each & voters for each in targets):
-            return (), [Verdict(True) for _ in targets]
-        groups = tuple(replace(group, drained=self._drained_nodes()) for group in await self._read_raft_groups())
+            return (), [QuorumVerdict(True) for _ in targets]
+        groups = tuple(replace(group, drained_nodes=self._drained_nodes()) for group in await self._read_raft_groups())
         for group in groups:
             if group.voters:
                 self._memory.put(RAFT_SEEN_KEY_PREFIX + group.name, b"1")
@@ -428,29 +468,38 @@ class QuorumGuard:
         )
         forming = not seen and not unknown
         found = [
-            verdict(groups, each, away - each, voters=voters, bootstrapping=forming, restores=restores)
+            check_quorum(
+                groups, each, away - each, inventory_voters=voters, is_bootstrapping=forming, is_restoring=restores
+            )
             for each in targets
         ]
         for index, each in enumerate(targets):
-            if self._hosts and found[index].allowed and not restores:
+            if self._hosts and found[index].is_allowed and not restores:
                 split = await why_no_leader_without(groups, each, away, self._inventory(), self._hosts)
                 if split is not None:
-                    found[index] = replace(found[index], allowed=False, reasons=(split,), risk=merged((split,))[0])
+                    found[index] = replace(
+                        found[index], is_allowed=False, reasons=(split,), risk_summary=merge_remarks((split,))[0]
+                    )
         return groups, [
-            each if each.allowed else replace(each, advice=_explain_possibly_unseen_cluster(unknown)) for each in found
+            each if each.is_allowed else replace(each, advice=_explain_possibly_unseen_cluster(unknown))
+            for each in found
         ]
 
-    def _quorum_verdict_after_retiring(self, groups: tuple[RaftGroup, ...], leavers: frozenset[str]) -> Verdict:
-        from plasmatui.cluster.quorum import rest
+    def _quorum_verdict_after_retiring(self, groups: tuple[RaftGroup, ...], leavers: frozenset[str]) -> QuorumVerdict:
+        from plasmatui.cluster.quorum import check_quorum_after_removal
 
-        return rest(groups, leavers, self._nodes_counted_as_lost(), voters=self._inventory_voters())
+        return check_quorum_after_removal(
+            groups, leavers, self._nodes_counted_as_lost(), inventory_voters=self._inventory_voters()
+        )
 
     def _inventory_voters(self) -> frozenset[str]:
         return frozenset(node.name for node in self._inventory().nodes.values() if node.voter)
 
     def _may_be_voter(self, node: str) -> bool:
-        """Return whether a node is a voter in the inventory, or may be one: its profile runs a raft service, or a group
-        listed it when the groups were last read."""
+        """Return whether a node is a voter in the inventory, or may be one.
+
+        It may be one if its profile runs a raft service, or if a group listed it when the groups were last read.
+        """
         inventory = self._inventory()
         entry = inventory.nodes.get(node)
         profile = inventory.profiles.get(entry.profile) if entry is not None else None
@@ -473,7 +522,7 @@ class QuorumGuard:
     def _reserved_nodes(self) -> frozenset[str]:
         return (
             frozenset(node for node, numbers in self._operations_by_reserved_node.items() if numbers)
-            | self._coordinator.away().keys()
+            | self._coordinator.voters_out_of_service().keys()
         )
 
     def reserved_voters(self) -> frozenset[str]:
@@ -498,8 +547,10 @@ def _override_hints(services: Iterable[str]) -> tuple[str, str]:
 
 
 def _explain_possibly_unseen_cluster(unknown: tuple[str, ...]) -> str:
-    """Explain that the `unknown` voters may belong to a cluster that this engine has not seen, and how to rule that
-    out. Return "" if there are none."""
+    """Explain that the `unknown` voters may belong to a cluster that this engine has not seen.
+
+    Also explain how to rule that out. Return "" if there are no such voters.
+    """
     if not unknown:
         return ""
     some = ", ".join(unknown[:3]) + (" ..." if len(unknown) > 3 else "")
@@ -507,9 +558,9 @@ def _explain_possibly_unseen_cluster(unknown: tuple[str, ...]) -> str:
     return f"{text}. For a first provisioning, the voters must be off or in their installer"
 
 
-def _summarize_refusal(verdict: Verdict) -> str:
+def _summarize_refusal(verdict: QuorumVerdict) -> str:
     """Return a refusal in one sentence, "" if it is not for lack of voters."""
-    if verdict.healthy_left >= verdict.needed:
+    if verdict.healthy_voters_left >= verdict.majority_size:
         return ""
-    left = f"{verdict.healthy_left} of {verdict.voters} voters"
-    return f"{verdict.group} would be left with {left}, and quorum needs {verdict.needed}."
+    left = f"{verdict.healthy_voters_left} of {verdict.voter_count} voters"
+    return f"{verdict.group} would be left with {left}, and quorum needs {verdict.majority_size}."

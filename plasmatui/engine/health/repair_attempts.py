@@ -1,5 +1,7 @@
-"""Remembers which repairs were tried for each fault cause on a node, so that the same repair is not proposed again and
-again."""
+"""Remembers which repairs were tried for each fault cause on a node.
+
+This keeps the same repair from being proposed again and again.
+"""
 
 from __future__ import annotations
 
@@ -11,7 +13,7 @@ import msgspec
 from msgspec.structs import replace
 
 from plasmatui.engine.state.store import Store
-from plasmatui.journal.memory import Memory
+from plasmatui.journal.memory import JournalKeyValueStore
 from plasmatui.model.diagnosis import Cause, diagnose
 from plasmatui.model.event import AttemptsChanged
 from plasmatui.model.evidence import evidence_of, unless_future
@@ -40,15 +42,16 @@ _DECODER: Final = msgspec.msgpack.Decoder(tuple[Attempt, ...])
 
 
 class RepairAttempts:
-    """Maintains `NodeState.attempts`: the operations that were tried on a node, and the fault cause that each was meant
-    to repair.
+    """Maintains `NodeState.attempts`, the operations that were tried on a node.
+
+    Each comes with the fault cause that it was meant to repair.
 
     Attributes:
         was_read_since: whether monitoring has read a node's system and services after a time in Unix seconds.
         request_reading: asks monitoring to read a node.
     """
 
-    def __init__(self, store: Store, memory: Memory) -> None:
+    def __init__(self, store: Store, memory: JournalKeyValueStore) -> None:
         self._store = store
         self._memory = memory
         # When each operation began on each node.
@@ -58,7 +61,7 @@ class RepairAttempts:
         store.on_node_record_changed.append(self._on_node_record_changed)
 
     def restore(self) -> None:
-        stored = self._memory.read(ATTEMPTS_KEY_PREFIX, _DECODER, ())
+        stored = self._memory.decode_by_prefix(ATTEMPTS_KEY_PREFIX, _DECODER, ())
         for node in self._store.nodes:
             self._store.apply_event(node, "journal", AttemptsChanged(stored.get(node, ())))
 
@@ -73,9 +76,11 @@ class RepairAttempts:
         return diagnose(evidence_of(state, self._store.raft_group_states, time.time(), is_rented=is_rented))
 
     def _on_node_record_changed(self, record: OperationRecord, row: NodeRecord) -> None:
-        """When an operation ends on a node, record it as a repair attempt for the cause that was diagnosed at its
-        start. Cancelled and refused operations are not recorded, because they do not show whether the repair would
-        help."""
+        """When an operation ends on a node, record it as a repair attempt.
+
+        The attempt is for the cause that was diagnosed at the operation's start. Cancelled and refused operations are
+        not recorded, because they do not show whether the repair would help.
+        """
         state = self._store.states.get(row.node)
         key = (record.number, row.node)
         if not row.state.ended:
@@ -113,8 +118,10 @@ class RepairAttempts:
             self._publish_and_save(state.name, kept)
 
     def _is_cause_newly_gone(self, attempt: Attempt, state: NodeState, cause: Cause | None) -> bool:
-        """Whether the cause of an open `attempt` is now gone. Faults are suppressed during an operation, so their
-        absence counts only after the node was read again."""
+        """Whether the cause of an open `attempt` is now gone.
+
+        Faults are suppressed during an operation, so their absence counts only after the node was read again.
+        """
         if attempt.over or _may_cause_persist(attempt.cause, cause):
             return False
         if attempt.cause is None:
@@ -125,18 +132,22 @@ class RepairAttempts:
 
 
 def _was_repair_really_tried(record: OperationRecord, row: NodeRecord, state: NodeState) -> bool:
-    """Whether an operation got far enough to try its repair. False only if `recover` failed at its network boot, before
-    it could select a generation. A failure in the installer counts, because the node's own disks or boot menu cause
-    it."""
+    """Whether an operation got far enough to try its repair.
+
+    False only if `recover` failed at its network boot, before it could select a generation. A failure in the installer
+    counts, because the node's own disks or boot menu cause it.
+    """
     has_failed_phase = any(each.phase is Phase.BOOT and each.state is PhaseState.FAILED for each in row.phases)
     has_failed_netboot = has_failed_phase and not state.runs_installer
     return not (isinstance(record.order, RecoverOrder) and has_failed_netboot)
 
 
 def _may_cause_persist(then: Cause | None, now: Cause | None) -> bool:
-    """Whether the earlier fault cause `then` may still exist. The current diagnosis `now` names only the cause with the
-    highest precedence, so it may hide `then`. If `then` is None, return whether `now` keeps the node from doing its
-    work."""
+    """Whether the earlier fault cause `then` may still exist.
+
+    The current diagnosis `now` names only the cause with the highest precedence, so it may hide `then`. If `then` is
+    None, return whether `now` keeps the node from doing its work.
+    """
     if now is None:
         return False
     if then is None:

@@ -33,8 +33,10 @@ class _CpuSample:
 
 
 class ResourceUsageCache:
-    """The latest CPU, memory, temperature and wattage of each node. Nothing here reaches the store, so a reading causes
-    no event and wakes no client."""
+    """The latest CPU, memory, temperature and wattage of each node.
+
+    Nothing here reaches the store, so a reading causes no event and wakes no client.
+    """
 
     def __init__(self) -> None:
         self._by_node: dict[str, Activity] = {}
@@ -70,8 +72,10 @@ class ResourceUsageCache:
         self._by_node[node] = replace(activity, temperature=temperature, watts=watts)
 
     def forget_cpu_and_memory(self, node: str) -> None:
-        """Drop the CPU and memory readings of a node that is no longer monitored. Its CPU counters restart from zero at
-        the next boot."""
+        """Drop the CPU and memory readings of a node that is no longer monitored.
+
+        Its CPU counters restart from zero at the next boot.
+        """
         if self._cpu_samples.pop(node, None) is not None:
             self._by_node[node] = replace(self._by_node[node], cpu=None, memory=None, cpu_history=())
 

@@ -1,5 +1,7 @@
-"""Explains why a node restarted without a clean shutdown. The cause is only shown, and triggers no action. Pure
-functions."""
+"""Explains why a node restarted without a clean shutdown.
+
+The cause is only shown, and triggers no action. Pure functions.
+"""
 
 from __future__ import annotations
 
@@ -93,8 +95,10 @@ class PreviousBootEndEvidence(msgspec.Struct, frozen=True):
         return [f"its BMC has logged {words[event]}" for event in dict.fromkeys(self.logged) if event in words]
 
     def evidence(self) -> tuple[str, ...]:
-        """Return the lines of evidence, with the cause first. An oops without a panic is included, but not as the
-        cause."""
+        """Return the lines of evidence, with the cause first.
+
+        An oops without a panic is included, but not as the cause.
+        """
         dump = self.traces.dump
         of_dump = [] if dump is None else [f"pstore: {line}" for line in panic_lines_of_dump(dump)]
         causes = [clean_line(self.console_panic, 300)] if self.console_panic else []
@@ -110,14 +114,16 @@ class PreviousBootEndEvidence(msgspec.Struct, frozen=True):
 
 
 def panic_lines_of_dump(dump: CrashDump) -> list[str]:
-    """Return the panic line of a pstore crash dump, followed by the earlier error lines that the console rules
-    recognize."""
+    """Return the panic line of a pstore crash dump, followed by earlier error lines.
+
+    Only the error lines that the console rules recognize are included.
+    """
     from plasmatui.watch.console.reader import ConsoleReader  # an engine starts without it
 
     lines = _KERNEL_LINE_RE.findall(dump.log)[-DUMP_TAIL_LINES:]
     end = float(lines[-1][0] or 0) if lines else 0.0
     recent = (text for seconds, text in lines if end - float(seconds or end) <= DUMP_TAIL_SECONDS)
-    reader = ConsoleReader("", "pstore", excerpt=True)
+    reader = ConsoleReader("", "pstore", is_excerpt=True)
     signals = reader.feed("".join(f"{clean_line(text, 300)}\r\n" for text in recent).encode(), None)
     panics = [each.evidence.text for each in signals if each.kind is SignalKind.PANIC]
     troubles = [each.evidence.text for each in signals if each.kind in (SignalKind.TROUBLE, SignalKind.OUT_OF_MEMORY)]
@@ -130,7 +136,7 @@ def find_final_panic(console: Sequence[str]) -> str:
     """Return the last kernel panic's line in the `console` lines, or "" if there is none or a new boot follows it."""
     from plasmatui.watch.console.reader import ConsoleReader  # an engine starts without it
 
-    reader = ConsoleReader("", "console", excerpt=True)
+    reader = ConsoleReader("", "console", is_excerpt=True)
     panic = ""
     for signal in reader.feed("".join(f"{line}\r\n" for line in console).encode(), None):
         if signal.kind is SignalKind.PANIC:
@@ -143,8 +149,10 @@ def find_final_panic(console: Sequence[str]) -> str:
 def bmc_events_between_boots(
     report: PowerReport, seen_at: float, booted_at: float, now: float
 ) -> tuple[PowerEvent, ...]:
-    """Return the events that the BMC logged between the last login (`seen_at`) and the current boot (`booted_at`),
-    oldest first."""
+    """Return the events that the BMC logged between the last login and the current boot, oldest first.
+
+    The login was at `seen_at`, and the boot at `booted_at`.
+    """
     events: list[PowerEvent] = []
     following = now
     for record in reversed(report.records):

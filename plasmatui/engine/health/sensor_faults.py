@@ -43,13 +43,15 @@ _INPUT_LOST_STATE: Final = "Power input lost"
 
 
 class SensorSample:
-    """Evaluates one set of BMC sensor readings against the node's `known` parts. `ignored` is the node's
-    `ignore_sensors`."""
+    """Evaluates one set of BMC sensor readings against the node's `parts` parts.
 
-    def __init__(self, readings: Sequence[SensorReading], known: NodeParts, ignored: Collection[str] = ()) -> None:
+    `ignored` is the node's `ignore_sensors`.
+    """
+
+    def __init__(self, readings: Sequence[SensorReading], parts: NodeParts, ignored: Collection[str] = ()) -> None:
         self._ignored_sensors = ignored
-        self._known_parts = known
-        self._already_failed_parts = {each.part.name: each.part for each in known.faults if each.finding == PART_FAILED}
+        self._known_parts = parts
+        self._already_failed_parts = {each.part.name: each.part for each in parts.faults if each.finding == PART_FAILED}
         self._unreadable_sensors = [each for each in readings if each.kind == UNREADABLE]
         self._sensors = self._by_unique_name([each for each in readings if each.kind != UNREADABLE])
         # A sensor that is unreadable by itself has its own name. Anything else may hide any part.
@@ -57,8 +59,11 @@ class SensorSample:
         self.expected_parts = self._find_expected_parts()
 
     def _by_unique_name(self, readings: Sequence[SensorReading]) -> dict[str, SensorReading]:
-        """Return the sensors keyed by a unique name. A duplicate name gets the sensor's kind appended, and keeps it in
-        later samples. Dell calls both power supply and processor sensors "Status"."""
+        """Return the sensors keyed by a unique name.
+
+        A duplicate name gets the sensor's kind appended, and keeps it in later samples. Dell calls both power supply
+        and processor sensors "Status".
+        """
         count = Counter(each.name for each in readings)
         in_use = {
             *self._already_failed_parts,
@@ -74,8 +79,10 @@ class SensorSample:
         return {name for name, each in self._sensors.items() if each.present and _part_kind_of(each) is kind}
 
     def _find_expected_parts(self) -> dict[str, tuple[str, ...]]:
-        """Return the power supplies, fans and redundancies that the machine should have, by kind: all that its BMC has
-        reported so far, unless they were renamed."""
+        """Return the power supplies, fans and redundancies that the machine should have, by kind.
+
+        These are all that its BMC has reported so far, unless they were renamed.
+        """
         expected: dict[str, set[str]] = {}
         for kind in (PartKind.SUPPLY, PartKind.FAN):
             before = set(self._known_parts.expected.get(kind, ()))
@@ -133,8 +140,10 @@ class SensorSample:
         return gone
 
     def _lost_redundancies(self, faults: Mapping[str, PartFault]) -> dict[str, PartFault]:
-        """Return a fault for each redundancy sensor that reports a loss which no failed part explains. A server that
-        has only ever had one power supply gets no fault for lacking a second."""
+        """Return a fault for each redundancy sensor that reports a loss which no failed part explains.
+
+        A server that has only ever had one power supply gets no fault for lacking a second.
+        """
         explained = {fault.part.kind for fault in faults.values()}
         if PartKind.DISK in explained:
             explained.add(PartKind.ARRAY)
@@ -153,8 +162,10 @@ class SensorSample:
         return lost
 
     def _failed_controllers(self, faults: Mapping[str, PartFault]) -> dict[str, PartFault]:
-        """Return the faults of critical RAID controllers that no failed drive or volume explains. A controller also
-        turns critical when one of those fails, which must not be reported twice."""
+        """Return the faults of critical RAID controllers that no failed drive or volume explains.
+
+        A controller also turns critical when one of those fails, which must not be reported twice.
+        """
         is_explained = any(fault.part.kind in (PartKind.DISK, PartKind.ARRAY) for fault in faults.values())
         failed = {}
         for name, each in self._sensors.items():
@@ -192,8 +203,11 @@ class SensorSample:
         return kind in self.expected_parts or bool(self._present_parts(kind))
 
     def _reading_problem(self, hidden: set[str]) -> str:
-        """Return why the reading is incomplete, or "". It is incomplete only if known parts have no reading (`hidden`),
-        or no sensor is readable. Other unreadable sensors are ignored, because many BMCs have one that never works."""
+        """Return why the reading is incomplete, or "".
+
+        It is incomplete only if known parts have no reading (`hidden`), or no sensor is readable. Other unreadable
+        sensors are ignored, because many BMCs have one that never works.
+        """
         if hidden:
             return f"the BMC has no reading of {', '.join(sorted(hidden))}"
         if self._unreadable_sensors and not self._sensors:
@@ -204,8 +218,10 @@ class SensorSample:
         return bool(self._temperature_sensors())
 
     def is_too_hot(self) -> bool:
-        """Whether a temperature sensor is critically high. A sensor that is critically low, as a broken one may be,
-        does not count."""
+        """Whether a temperature sensor is critically high.
+
+        A sensor that is critically low, as a broken one may be, does not count.
+        """
         critical = (
             each
             for each in self._temperature_sensors()
@@ -218,8 +234,10 @@ class SensorSample:
         return [each for each in watched if each.kind.lower() == "temperature" and each.health != "unknown"]
 
     def faults_needing_second_sample(self, reading: Reading) -> set[str]:
-        """Return the new faults that one sample does not prove: a fan may be slow for a moment, and a BMC that has
-        just started may not have found all parts yet."""
+        """Return the new faults that one sample does not prove.
+
+        A fan may be slow for a moment, and a BMC that has just started may not have found all parts yet.
+        """
         doubtful = set()
         for fault in reading.faults:
             part = fault.part

@@ -14,7 +14,7 @@ from collections.abc import Awaitable, Callable, Collection, Iterable
 from dataclasses import dataclass
 from typing import TYPE_CHECKING, Any, Final
 
-from plasmatui.cluster.recheck import StoodStill, ask_until_sure
+from plasmatui.cluster.recheck import HostPauseSeconds, recheck_until_sure
 from plasmatui.engine.health.finding_publisher import RaisedFindings
 from plasmatui.engine.health.machine_findings import MachineMonitor
 from plasmatui.engine.health.quorum_guard import RAFT_SEEN_KEY_PREFIX
@@ -25,7 +25,7 @@ from plasmatui.engine.server.session import Session
 from plasmatui.engine.state.store import Store
 from plasmatui.inventory import catalogue
 from plasmatui.inventory.inventory import Inventory
-from plasmatui.journal.memory import Memory
+from plasmatui.journal.memory import JournalKeyValueStore
 from plasmatui.model import wire
 from plasmatui.model.event import HealthSeen, LifecycleChanged
 from plasmatui.model.health import ANSWERED, GroupState, HealthLook, NodeServices
@@ -34,7 +34,7 @@ from plasmatui.model.words import Health, Lifecycle, Power
 
 if TYPE_CHECKING:  # httpx takes a fifth of a second
     from plasmatui.cluster.clients import ClusterClients
-    from plasmatui.cluster.health import HealthChecks
+    from plasmatui.cluster.health import ServiceHealthChecker
     from plasmatui.cluster.raft import RaftGroup
     from plasmatui.cluster.service_health import ServiceHealth
     from plasmatui.engine.health.service_trends import ServiceTrends
@@ -54,7 +54,7 @@ MAX_SERVICES_FOR_FAST_CHECKS: Final = 200
 checked that often."""
 
 MAX_PARALLEL_NODES: Final = 128
-"""Nodes that are checked at once. `HealthChecks` limits the requests further."""
+"""Nodes that are checked at once. `ServiceHealthChecker` limits the requests further."""
 
 NORMAL_SECONDS_PER_SERVICE: Final = 0.016
 MIN_SECONDS_PER_SERVICE: Final = 0.003
@@ -94,8 +94,10 @@ def check_interval(
 
 @dataclass
 class _UnresponsiveNode:
-    """For an unresponsive node: the number of checks without an answer, the time of the next query, and its state at
-    that time."""
+    """The record of an unresponsive node.
+
+    It holds the number of checks without an answer, the time of the next query, and the node's state at that time.
+    """
 
     failed_checks: int
     next_check_at: float
@@ -115,11 +117,11 @@ class ServiceMonitor:
         store: Store,
         inventory: Callable[[], Inventory],
         cluster: Callable[[], ClusterClients],
-        memory: Memory,
+        memory: JournalKeyValueStore,
         has_operations: Callable[[], bool],
         has_clients: Callable[[], bool],
         workloads: WorkloadMonitor,
-        suspended_seconds: StoodStill = lambda _: 0.0,
+        suspended_seconds: HostPauseSeconds = lambda _: 0.0,
     ) -> None:
         self._suspended_seconds = suspended_seconds
         self._workload_monitor = workloads
@@ -129,7 +131,7 @@ class ServiceMonitor:
         self._memory = memory
         self._has_running_operations = has_operations
         self._has_clients = has_clients
-        self._health_checks: HealthChecks | None = None
+        self._health_checks: ServiceHealthChecker | None = None
         self._unresponsive_nodes: dict[str, _UnresponsiveNode] = {}
         self._last_answered_at: dict[str, float] = {}
         self._findings = RaisedFindings(store, EVENT_SOURCE)
@@ -183,7 +185,9 @@ class ServiceMonitor:
 
     async def check_now(self, nodes: Collection[str] = ()) -> None:
         """Check the raft groups and the services of `nodes`, or of all nodes if it is empty, and wait for the result.
-        Unresponsive nodes are checked too."""
+
+        Unresponsive nodes are checked too.
+        """
         self._requested_nodes.update(nodes or self._store.nodes)
         future: asyncio.Future[None] = asyncio.get_running_loop().create_future()
         self._check_waiters.append(future)
@@ -226,7 +230,12 @@ class ServiceMonitor:
         inventory = self._inventory()
         usual = {name: service.kind for name, service in catalogue.SERVICES.items()}
         named = any(each.kind not in ("", "hooks", usual.get(name)) for name, each in inventory.services.items())
-        return bool(inventory.ca or named or self._memory.under(RAFT_SEEN_KEY_PREFIX) or self._memory.under(ANSWERED))
+        return bool(
+            inventory.ca
+            or named
+            or self._memory.get_by_prefix(RAFT_SEEN_KEY_PREFIX)
+            or self._memory.get_by_prefix(ANSWERED)
+        )
 
     def _current_interval(self) -> float:
         states = self._store.states
@@ -246,7 +255,9 @@ class ServiceMonitor:
 
     async def _wait_for_next_full_check(self, begin: float) -> None:
         """Wait until the next check of all nodes is due, and meanwhile check the nodes that are busy or have changed.
-        The interval may shrink while waiting, as when an operation begins."""
+
+        The interval may shrink while waiting, as when an operation begins.
+        """
         pause = FAST_INTERVAL
         while not self._wake.is_set() and (left := begin + self._current_interval() - time.monotonic()) > 0:
             with contextlib.suppress(TimeoutError):
@@ -291,18 +302,20 @@ class ServiceMonitor:
             return
         if self._health_checks is None:
             await asyncio.to_thread(importlib.import_module, "plasmatui.cluster.health")  # too long for the loop
-        from plasmatui.cluster.health import HealthChecks
+        from plasmatui.cluster.health import ServiceHealthChecker
         from plasmatui.engine.health.service_trends import ServiceTrends
 
         clients = self._cluster()
         if forced:
-            clients.renew()
+            clients.expire_connections()
         if self._health_checks is None or self._trends is None:
-            self._health_checks = HealthChecks(
-                clients, of_cluster=self._health_reported_by_cluster, stood_still=self._suspended_seconds
+            self._health_checks = ServiceHealthChecker(
+                clients,
+                health_from_cluster=self._health_reported_by_cluster,
+                paused_seconds_since=self._suspended_seconds,
             )
             self._trends = ServiceTrends()
-        self._health_checks.forget(self._store.nodes.keys())
+        self._health_checks.forget_other_nodes(self._store.nodes.keys())
         self._trends.keep_only(self._store.nodes.keys(), clients.inventory.services.keys())
         runs = {node: None for node in self._store.nodes if clients.services_of(node)}
         for node in [node for node, each in self._store.services.items() if each.services and node not in runs]:
@@ -329,9 +342,14 @@ class ServiceMonitor:
             groups = self._check_raft_groups(self._cluster(), nodes)
             await asyncio.gather(self._check_services_of_nodes(self._health_checks, nodes, trend=False), groups)
 
-    async def _check_services_of_nodes(self, checks: HealthChecks, nodes: list[str], *, trend: bool = True) -> None:
-        """Check the services of `nodes` concurrently. Each unresponsive node gets its own task, so that waiting for its
-        timeout delays no other node. The others share a pool of tasks, because a thousand tasks would take 3 MB."""
+    async def _check_services_of_nodes(
+        self, checks: ServiceHealthChecker, nodes: list[str], *, trend: bool = True
+    ) -> None:
+        """Check the services of `nodes` concurrently.
+
+        Each unresponsive node gets its own task, so that waiting for its timeout delays no other node. The others share
+        a pool of tasks, because a thousand tasks would take 3 MB.
+        """
         unresponsive = [node for node in nodes if node in self._unresponsive_nodes]
         others = iter([node for node in nodes if node not in self._unresponsive_nodes])
 
@@ -343,8 +361,8 @@ class ServiceMonitor:
         alone = (work((node,)) for node in unresponsive)
         await asyncio.gather(*alone, *(work(others) for _ in range(min(MAX_PARALLEL_NODES, len(nodes)))))
 
-    async def _check_services_of_node(self, checks: HealthChecks, node: str, *, trend: bool = True) -> None:
-        found = await checks.node(node)
+    async def _check_services_of_node(self, checks: ServiceHealthChecker, node: str, *, trend: bool = True) -> None:
+        found = await checks.check_node(node)
         if node in self._store.nodes:  # the inventory may have been read again
             self._publish_node_results(node, found)
             self._update_vm_count(node, found)
@@ -352,19 +370,23 @@ class ServiceMonitor:
                 self._trends.add_results(node, found)
 
     def _health_reported_by_cluster(self, node: str, service: str) -> ServiceHealth:
-        from plasmatui.workloads.health import health_of
+        from plasmatui.workloads.health import health_from_workload_facts
 
         state = self._store.states.get(node) or NodeState(node)
-        return health_of(node, service, state.facts.workload(service), off=self._is_off(node))
+        return health_from_workload_facts(
+            node, service, state.facts.workload(service), is_powered_off=self._is_off(node)
+        )
 
     def _update_vm_count(self, node: str, found: tuple[ServiceHealth, ...]) -> None:
-        """Publish the node's VM count from PlasmaVMC's health result in `found`, without another request. Do nothing if
-        the count is unchanged, so that the details read by a drain are kept."""
-        from plasmatui.workloads.plasmavmc import PlasmaVmc, counted
+        """Publish the node's VM count from PlasmaVMC's health result in `found`, without another request.
 
-        health = next((each for each in found if each.service == PlasmaVmc.name), None)
-        current = self._store.states[node].facts.workload(PlasmaVmc.name)
-        if health is not None and (facts := counted(health)).count != (current.count if current else None):
+        Do nothing if the count is unchanged, so that the details read by a drain are kept.
+        """
+        from plasmatui.workloads.plasmavmc import PlasmaVmcDrain, vm_facts_from_health
+
+        health = next((each for each in found if each.service == PlasmaVmcDrain.name), None)
+        current = self._store.states[node].facts.workload(PlasmaVmcDrain.name)
+        if health is not None and (facts := vm_facts_from_health(health)).count != (current.count if current else None):
             self._workload_monitor.publish_facts(health.service, {node: facts})
 
     def _publish_node_results(self, node: str, found: tuple[ServiceHealth, ...]) -> None:
@@ -401,7 +423,7 @@ class ServiceMonitor:
         answering = (
             each.service
             for each in found
-            if each.askable and each.status is not Health.UNKNOWN and each.service not in down
+            if each.can_be_checked and each.status is not Health.UNKNOWN and each.service not in down
         )
         running = [step.service for step in stop_steps(answering, self._inventory())] if out else []
         excused = down if is_workload_downtime_expected(state, expected, now) else set()
@@ -433,7 +455,7 @@ class ServiceMonitor:
         if any(each.status is not Health.UNKNOWN for each in found):
             self._last_answered_at[node] = now
             self._memory.put(ANSWERED + node, b"1")
-        if any(each.askable and each.finding != "service-silent" for each in found) or not found:
+        if any(each.can_be_checked and each.finding_id != "service-silent" for each in found) or not found:
             self._unresponsive_nodes.pop(node, None)
             return
         # After a boot, its services may be a few seconds late. They are then not left alone for a minute.
@@ -456,16 +478,20 @@ class ServiceMonitor:
         return 0.0 if known is None and self._memory.get(ANSWERED + node) else known
 
     async def _read_raft_group(self, clients: ClusterClients, name: str) -> RaftGroup | None:
-        from plasmatui.cluster.members import is_in_doubt, read_group
+        from plasmatui.cluster.members import read_raft_group, should_recheck_group
 
         before = self._last_group_readings.get(name)
-        return await ask_until_sure(
-            lambda: read_group(clients, name), lambda group: is_in_doubt(group, before), self._suspended_seconds
+        return await recheck_until_sure(
+            lambda: read_raft_group(clients, name),
+            lambda group: should_recheck_group(group, before),
+            self._suspended_seconds,
         )
 
     async def _check_raft_groups(self, clients: ClusterClients, due: list[str]) -> None:
-        """Read the raft groups that have a member in `due`, and publish their states and quorum findings. The other
-        groups keep their last state."""
+        """Read the raft groups that have a member in `due`, and publish their states and quorum findings.
+
+        The other groups keep their last state.
+        """
         from plasmatui.engine.health.service_states import (
             QUORUM_FINDINGS,
             describe_leader_change,

@@ -17,9 +17,9 @@ from functools import partial
 from ipaddress import IPv4Address, IPv4Network
 from typing import Final
 
-from plasmatui.base.routing import source_towards
-from plasmatui.cluster.endpoint import Endpoint, Route
-from plasmatui.flake.firewall import Firewall, generated_firewall
+from plasmatui.base.routing import source_ipv4_towards
+from plasmatui.cluster.endpoint import ServiceEndpoint, ServiceRoute
+from plasmatui.flake.firewall import GeneratedFirewall, generated_firewall
 from plasmatui.inventory.catalogue import DEFAULT_SSH_PORT
 from plasmatui.inventory.inventory import Inventory, SshEntry
 from plasmatui.inventory.openings import is_store
@@ -27,7 +27,7 @@ from plasmatui.model.command import CommandError
 from plasmatui.remote.hosts import Hosts
 from plasmatui.remote.node_firewall import read_firewall_allow_list, read_source_address
 from plasmatui.remote.port_forwards import PortForwards, connect_from_jump_host, connect_from_node
-from plasmatui.remote.target import Role, SshTarget
+from plasmatui.remote.target import SshTarget, TargetRole
 
 PROBE_TIMEOUT: Final = 1.5
 """Seconds for a TCP connection. That allows for one lost SYN, which is sent again after a second (RFC 6298)."""
@@ -41,12 +41,12 @@ class ServiceRoutes:
         self._seen_direct_ssh_routes: set[tuple[str, IPv4Address | None]] = set()
         self._seen_firewall_rules: set[tuple[str, int, frozenset[IPv4Network]]] = set()
 
-    async def find_route(self, endpoint: Endpoint) -> Route:
+    async def find_route(self, endpoint: ServiceEndpoint) -> ServiceRoute:
         node, port = endpoint.node, endpoint.port
         try:
-            target = await self._hosts.resolve_target(node, Role.SYSTEM)
+            target = await self._hosts.resolve_target(node, TargetRole.SYSTEM)
         except CommandError:
-            return Route(endpoint.address)
+            return ServiceRoute(endpoint.address)
         address = await self._address_of(endpoint, target)
         jump = target.last_jump
         if jump is not None and await self._has_direct_route(endpoint, address, target):
@@ -55,18 +55,21 @@ class ServiceRoutes:
             bypasses_jump = target.last_jump is not None and jump is None
             if await self._is_firewalled_on_purpose(endpoint, address, bypasses_jump=bypasses_jump):
                 login = partial(connect_from_node, self._hosts, node, address, port)
-                return Route(address, self._port_forwards.get_or_create((node, address, port), login))
+                return ServiceRoute(address, self._port_forwards.get_or_create((node, address, port), login))
         if jump is None:
-            return Route(address)
+            return ServiceRoute(address)
         connect = partial(connect_from_jump_host, self._hosts, jump, address, port)
-        return Route(address, self._port_forwards.get_or_create((jump, address, port), connect))
+        return ServiceRoute(address, self._port_forwards.get_or_create((jump, address, port), connect))
 
     async def close(self) -> None:
         await self._port_forwards.close()
 
-    async def _address_of(self, endpoint: Endpoint, target: SshTarget) -> str:
-        """Return the address at which to reach a service: its usual one, or the node's SSH address if the inventory has
-        no IP address and nothing answers at the node's name."""
+    async def _address_of(self, endpoint: ServiceEndpoint, target: SshTarget) -> str:
+        """Return the address at which to reach a service.
+
+        This is its usual one, or the node's SSH address if the inventory has no IP address and nothing answers at the
+        node's name.
+        """
         if endpoint.has_answered_directly:
             return endpoint.route.address
         inventory = self._inventory()
@@ -79,12 +82,14 @@ class ServiceRoutes:
             return endpoint.address
         return target.address
 
-    async def _has_direct_route(self, endpoint: Endpoint, address: str, target: SshTarget) -> bool:
-        """Whether this host can connect to the node directly. An open SSH port is remembered, because sshd and fail2ban
-        penalise repeated connections without a login."""
+    async def _has_direct_route(self, endpoint: ServiceEndpoint, address: str, target: SshTarget) -> bool:
+        """Whether this host can connect to the node directly.
+
+        An open SSH port is remembered, because sshd and fail2ban penalise repeated connections without a login.
+        """
         if endpoint.has_answered_directly:
             return True
-        path = address, source_towards(address)
+        path = address, source_ipv4_towards(address)
         if path in self._seen_direct_ssh_routes:
             return True
         service_answers, ssh_answers = await asyncio.gather(
@@ -94,9 +99,12 @@ class ServiceRoutes:
             self._seen_direct_ssh_routes.add(path)
         return service_answers or ssh_answers
 
-    async def _is_firewalled_on_purpose(self, endpoint: Endpoint, address: str, *, bypasses_jump: bool) -> bool:
-        """Whether the node's firewall deliberately blocks this host from the service. The rules running on the node
-        decide, because the flake may admit this host without being deployed yet. Raises CommandError."""
+    async def _is_firewalled_on_purpose(self, endpoint: ServiceEndpoint, address: str, *, bypasses_jump: bool) -> bool:
+        """Whether the node's firewall deliberately blocks this host from the service.
+
+        The rules running on the node decide, because the flake may admit this host without being deployed yet. Raises
+        CommandError.
+        """
         inventory, node = self._inventory(), endpoint.node
         service = inventory.services.get(endpoint.service)
         if service is None or not is_store(service):
@@ -109,13 +117,13 @@ class ServiceRoutes:
         allowed = await read_firewall_allow_list(host, endpoint.port)
         if not _firewall_allows_cluster_nodes(allowed, firewall, node):
             return False
-        source = source_towards(address) if bypasses_jump else await read_source_address(host, address)
+        source = source_ipv4_towards(address) if bypasses_jump else await read_source_address(host, address)
         if source is None or any(source in network for network in allowed):
             return False
         # Rules that newly block this host against the inventory are a fault. A rollback brings back known ones.
         rules = node, endpoint.port, allowed
         is_new = endpoint.has_answered_directly and rules not in self._seen_firewall_rules
-        if is_new and service not in await asyncio.to_thread(firewall.blocked, node, source):
+        if is_new and service not in await asyncio.to_thread(firewall.blocked_services, node, source):
             return False
         if await _accepts_connection(address, endpoint.port):  # by a rule of the user's
             return False
@@ -131,9 +139,11 @@ def _may_be_port_forwarded(inventory: Inventory, target: SshTarget) -> bool:
     return target.port != (inventory.ssh.port or DEFAULT_SSH_PORT)
 
 
-def _firewall_allows_cluster_nodes(allowed: frozenset[IPv4Network], firewall: Firewall, node: str) -> bool:
-    """Whether the firewall's `allowed` networks admit the cluster's nodes. Only the node's own network is tested,
-    because its rules may predate other nodes."""
+def _firewall_allows_cluster_nodes(allowed: frozenset[IPv4Network], firewall: GeneratedFirewall, node: str) -> bool:
+    """Whether the firewall's `allowed` networks admit the cluster's nodes.
+
+    Only the node's own network is tested, because its rules may predate other nodes.
+    """
     own = firewall.openings.sources_of(node)
     if not own:  # the rule for a rented server is the user's
         return bool(allowed)

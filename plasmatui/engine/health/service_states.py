@@ -8,7 +8,7 @@ from typing import Final
 from msgspec.structs import replace
 
 from plasmatui import units
-from plasmatui.cluster.raft import NOT_LISTED, RaftGroup
+from plasmatui.cluster.raft import NOT_A_MEMBER_TEXT, RaftGroup
 from plasmatui.cluster.service_health import ServiceHealth
 from plasmatui.engine.health.expected_state import Expected
 from plasmatui.model.evidence import end_of_boot, end_of_wait
@@ -57,15 +57,18 @@ checks."""
 
 
 def should_become_active(state: NodeState, health: Health) -> bool:
-    """Whether a node in the lifecycle `INSTALLED` or `READY` should become active, because it is idle and its services
-    are healthy. Services that run in an installer do not count."""
+    """Whether a node in the lifecycle `INSTALLED` or `READY` should become active.
+
+    It should if it is idle and its services are healthy. Services that run in an installer do not count.
+    """
     waits = state.lifecycle in (Lifecycle.INSTALLED, Lifecycle.READY) and not state.operation
     return waits and health is Health.OK and not state.booted_installer
 
 
 def should_services_answer(state: NodeState, expected: Expected, answered_at: float | None, now: float = 0.0) -> bool:
-    """Whether a node's services should answer now, so that no answer is a finding. False while the machine is off,
-    booting or out of service.
+    """Whether a node's services should answer now, so that no answer is a finding.
+
+    False while the machine is off, booting or out of service.
 
     Args:
         answered_at: Unix seconds of the last answer of a service, 0 if before this engine started, None for never.
@@ -81,8 +84,11 @@ def should_services_answer(state: NodeState, expected: Expected, answered_at: fl
 
 
 def is_workload_downtime_expected(state: NodeState, expected: Expected, now: float) -> bool:
-    """Whether Kubernetes, Slurm or Ceph is expected to report the node as down: it is off or in rescue on purpose, is
-    booting, or has just booted. A boot does not excuse a service that was already unhealthy."""
+    """Whether Kubernetes, Slurm or Ceph is expected to report the node as down.
+
+    That is the case if it is off or in rescue on purpose, is booting, or has just booted. A boot does not excuse a
+    service that was already unhealthy.
+    """
     stage = state.stage
     is_joining = stage is not None and stage.outcome == "healthy" and end_of_wait(stage.since, REJOIN_GRACE_PERIOD, now)
     is_booting = bool(end_of_boot(state, now) or is_joining) and state.finding("service-unhealthy") is None
@@ -95,11 +101,11 @@ def to_node_services(
     """Return a node's services for clients. Small latency changes are ignored."""
     states = []
     for each in found:
-        latency = round((each.latency or 0.0) * 1000, 1)
+        latency = round((each.latency_seconds or 0.0) * 1000, 1)
         old = before.service(each.service) if before is not None else None
         if old is not None and not _is_notable_latency_change(old.latency_ms, latency):
             latency = old.latency_ms
-        is_unresponsive = each.status is Health.UNKNOWN and each.finding == "service-silent"
+        is_unresponsive = each.status is Health.UNKNOWN and each.finding_id == "service-silent"
         message = "the node is off" if off and is_unresponsive else each.message
         states.append(
             ServiceState(
@@ -108,21 +114,25 @@ def to_node_services(
                 clean_line(message, 300),
                 each.since,
                 latency,
-                each.verified,
-                "" if off and is_unresponsive else each.finding,
+                each.is_tls_verified,
+                "" if off and is_unresponsive else each.finding_id,
                 "" if off and is_unresponsive else clean_line(each.remedy, 300),
-                each.askable,
-                each.ends or (old.ends if old is not None else 0.0),
-                has_timed_out=each.late and not off,
+                each.can_be_checked,
+                each.certificate_expires_at or (old.ends if old is not None else 0.0),
+                has_timed_out=each.has_timed_out and not off,
             )
         )
     return NodeServices(node, tuple(states), _smoothed_skew(reported_clock_skew(found), before))
 
 
 def reported_clock_skew(found: Iterable[ServiceHealth]) -> float | None:
-    """Return the seconds by which a node's clock is ahead according to its services, or None. The value nearest to zero
-    is used, because a slow answer adds to the skew."""
-    return min((each.skew for each in found if each.skew is not None), key=abs, default=None)
+    """Return the seconds by which a node's clock is ahead according to its services, or None.
+
+    The value nearest to zero is used, because a slow answer adds to the skew.
+    """
+    return min(
+        (each.clock_skew_seconds for each in found if each.clock_skew_seconds is not None), key=abs, default=None
+    )
 
 
 def _smoothed_skew(skew: float | None, before: NodeServices | None) -> float | None:
@@ -146,7 +156,7 @@ def summarize_unhealthy_services(found: Iterable[ServiceHealth]) -> str:
     named = [
         f"{each.service} {each.status if each.status is not Health.UNKNOWN else 'silent'}"
         for each in found
-        if each.askable and each.status is not Health.OK
+        if each.can_be_checked and each.status is not Health.OK
     ]
     return ", ".join(named)
 
@@ -154,15 +164,17 @@ def summarize_unhealthy_services(found: Iterable[ServiceHealth]) -> str:
 def service_findings(
     found: Collection[ServiceHealth], now: float, *, should_answer: bool, is_out_of_service: bool = False
 ) -> dict[str, Finding]:
-    """Return the findings about one node's services, by finding id. With `is_out_of_service`, unhealthy services are
-    ignored, because they were stopped on purpose."""
+    """Return the findings about one node's services, by finding id.
+
+    With `is_out_of_service`, unhealthy services are ignored, because they were stopped on purpose.
+    """
     lines: dict[str, list[ServiceHealth]] = {}
     for each in found:
         if each.status in (Health.FAILED, Health.DEGRADED):
             if not is_out_of_service:
                 lines.setdefault("service-unhealthy", []).append(each)
-        elif each.finding and each.askable and (each.finding != "service-silent" or should_answer):
-            lines.setdefault(each.finding, []).append(each)
+        elif each.finding_id and each.can_be_checked and (each.finding_id != "service-silent" or should_answer):
+            lines.setdefault(each.finding_id, []).append(each)
     findings = {
         id_: _make_finding(id_, now, [f"{each.service}: {each.message}" for each in services])
         for id_, services in lines.items()
@@ -191,7 +203,9 @@ def never_answered_findings(state: NodeState, found: Collection[ServiceHealth], 
     else:
         has_started = state.stage.outcome == "healthy" and now - state.stage.since >= FOUND_RUNNING_GRACE_PERIOD
     unresponsive = [
-        f"{each.service}: {each.message}" for each in found if each.askable and each.finding == "service-silent"
+        f"{each.service}: {each.message}"
+        for each in found
+        if each.can_be_checked and each.finding_id == "service-silent"
     ]
     if is_idle and is_on and has_started and unresponsive:
         return {"services-not-seen": _make_finding("services-not-seen", now, unresponsive)}
@@ -199,8 +213,10 @@ def never_answered_findings(state: NodeState, found: Collection[ServiceHealth], 
 
 
 def drain_findings(expected: Expected, running: Collection[str], now: float) -> dict[str, Finding]:
-    """Return the finding `drain-ended` if a drained node has `running` services that the drain had stopped. A boot or
-    an activation restarts them."""
+    """Return the finding `drain-ended` if a drained node has `running` services that the drain had stopped.
+
+    A boot or an activation restarts them.
+    """
     if expected is not Expected.DRAINED or not running:
         return {}
     return {"drain-ended": _make_finding("drain-ended", now, [f"these services are running: {', '.join(running)}"])}
@@ -211,13 +227,14 @@ def _certificate_expiry_findings(found: Iterable[ServiceHealth], now: float) -> 
     days: dict[int, list[str]] = {}
     expired: dict[float, list[str]] = {}
     for each in found:
-        if each.ends and each.ends <= now:
-            expired.setdefault(each.ends, []).append(each.service)
-        elif each.ends and each.ends < now + CERTIFICATE_WARNING_SECONDS:
-            days.setdefault(int((each.ends - now) // 86400), []).append(each.service)
+        if each.certificate_expires_at and each.certificate_expires_at <= now:
+            expired.setdefault(each.certificate_expires_at, []).append(each.service)
+        elif each.certificate_expires_at and each.certificate_expires_at < now + CERTIFICATE_WARNING_SECONDS:
+            days.setdefault(int((each.certificate_expires_at - now) // 86400), []).append(each.service)
     lines = [f"{', '.join(names)}: the certificate expires in {count} days" for count, names in sorted(days.items())]
     ended = [
-        f"{', '.join(names)}: valid until {units.dated(end)}, so only connections that were already open still work"
+        f"{', '.join(names)}: valid until {units.date_and_time(end)}, "
+        "so only connections that were already open still work"
         for end, names in sorted(expired.items())
     ]
     findings = {"certificate-expired": ended, "certificate-ends-soon": lines}
@@ -225,8 +242,10 @@ def _certificate_expiry_findings(found: Iterable[ServiceHealth], now: float) -> 
 
 
 def skew_findings(skew: float | None, now: float) -> dict[str, Finding]:
-    """Return the `clock-skew` finding, keyed by its id, if `skew` exceeds `MAX_CLOCK_SKEW` seconds in either direction,
-    else {}."""
+    """Return the `clock-skew` finding if `skew` exceeds `MAX_CLOCK_SKEW` seconds in either direction.
+
+    The finding is keyed by its id. Otherwise return {}.
+    """
     if skew is None or abs(skew) <= MAX_CLOCK_SKEW:
         return {}
     side = "ahead of" if skew > 0 else "behind"
@@ -244,8 +263,9 @@ def _make_finding(id_: str, now: float, evidence: Sequence[str]) -> Finding:
 def to_group_state(
     group: RaftGroup, before: GroupState | None, now: float, last: Collection[str] = (), off: Collection[str] = ()
 ) -> GroupState:
-    """Convert a raft group reading to the `GroupState` for clients. Its `since` is kept from `before` while the leader
-    and the voter counts are unchanged.
+    """Convert a raft group reading to the `GroupState` for clients.
+
+    Its `since` is kept from `before` while the leader and the voter counts are unchanged.
 
     Args:
         last: the nodes of its voters when it was last read. off: nodes that are switched off.
@@ -256,26 +276,31 @@ def to_group_state(
             clean_line(each.id, 64),
             each.node,
             clean_line(each.role, 32),
-            each.voter,
-            each.healthy,
-            clean_line(group.unknown.get(each.node, each.condition) if each.answers is False else each.condition, 200),
-            _ignore_small_change(each.lag, old.lag if old is not None else None, 100),
-            _ignore_small_change(each.database, old.database if old is not None else None, 1_000_000),
-            _ignore_small_change(each.used, old.used if old is not None else None, 1_000_000),
+            each.is_voter,
+            each.is_healthy,
+            clean_line(
+                group.error_by_node.get(each.node, each.condition_text)
+                if each.has_answered is False
+                else each.condition_text,
+                200,
+            ),
+            _ignore_small_change(each.lag_entries, old.lag if old is not None else None, 100),
+            _ignore_small_change(each.database_bytes, old.database if old is not None else None, 1_000_000),
+            _ignore_small_change(each.used_bytes, old.used if old is not None else None, 1_000_000),
             each.version,
         )
         for each, old in ((each, known.get(each.id)) for each in group.members)
     )
     voters = [each for each in members if each.voter]
-    if group.readable and voters:
+    if group.is_readable and voters:
         notes = [f"its members disagree on {group.disagreement}"] if group.disagreement else []
-        message = "; ".join((*notes, *(f"{node} {NOT_LISTED}" for node in group.missing)))
-    elif group.readable:
-        message = f"{', '.join(group.asked)} lists no voter"
+        message = "; ".join((*notes, *(f"{node} {NOT_A_MEMBER_TEXT}" for node in group.missing_voters)))
+    elif group.is_readable:
+        message = f"{', '.join(group.answering_nodes)} lists no voter"
     else:
-        causes = "; ".join(f"{node}: {cause}" for node, cause in list(group.unknown.items())[:3])
+        causes = "; ".join(f"{node}: {cause}" for node, cause in list(group.error_by_node.items())[:3])
         message = f"its members cannot be read: {causes or 'there is nobody to ask'}"
-    count = len(voters) if group.readable else len(last)
+    count = len(voters) if group.is_readable else len(last)
     state = GroupState(
         group.name,
         members,
@@ -283,21 +308,23 @@ def to_group_state(
         sum(each.healthy for each in voters),
         count,
         count // 2 + 1 if count else 0,
-        group.readable,
+        group.is_readable,
         clean_line(message, 300),
         now,
-        group.verified,
+        group.is_tls_verified,
         clean_line(group.fault, 300),
-        0 if group.readable else sum(node in group.down or node in off for node in last),
-        group.missing,
+        0 if group.is_readable else sum(node in group.down_nodes or node in off for node in last),
+        group.missing_voters,
     )
     same = before is not None and _group_summary(before) == _group_summary(state)
     return replace(state, since=before.since) if same and before is not None else state
 
 
 def _ignore_small_change(now: int | None, before: int | None, min_change: int) -> int | None:
-    """Return `before` if `now` differs from it by less than `min_change`, else `now`. Every change wakes all
-    clients."""
+    """Return `before` if `now` differs from it by less than `min_change`, else `now`.
+
+    Every change wakes all clients.
+    """
     return before if now is not None and before is not None and abs(now - before) < min_change else now
 
 
@@ -321,8 +348,9 @@ def quorum_findings(
     out: Collection[str] = (),
     joining: Collection[str] = (),
 ) -> dict[str, dict[str, Finding]]:
-    """Return the quorum findings by node and finding id. Every voter of a raft group gets one if the group has lost
-    quorum, or would lose it with one more failure.
+    """Return the quorum findings by node and finding id.
+
+    Every voter of a raft group gets one if the group has lost quorum, or would lose it with one more failure.
 
     Args:
         voters: voting nodes by group, from the inventory. Used for members that match no node.

@@ -27,17 +27,19 @@ class ServiceTrends:
         """Add the check result of a node."""
         kept = self._points_by_node.setdefault(node, {})
         for each in found:
-            if not each.askable:
+            if not each.can_be_checked:
                 continue
-            latency, unhealthy = round((each.latency or 0.0) * 1000, 1), int(each.status is not Health.OK)
+            latency, unhealthy = round((each.latency_seconds or 0.0) * 1000, 1), int(each.status is not Health.OK)
             if each.service not in kept:
                 kept[each.service] = _TrendPoints()
             kept[each.service].add(latency, unhealthy)
             self._current_check_results.setdefault(each.service, []).append((latency, unhealthy))
 
     def finish_check(self) -> tuple[Trend, ...]:
-        """Add one point per service for the finished check: the 95th percentile latency and the number of unhealthy
-        nodes. Return the trends over all nodes."""
+        """Add one point per service for the finished check, and return the trends over all nodes.
+
+        A point has the 95th percentile latency and the number of unhealthy nodes.
+        """
         for service, points in self._current_check_results.items():
             answered = sorted(latency for latency, _ in points if latency)
             slow = answered[math.ceil(len(answered) * 0.95) - 1] if answered else 0.0
@@ -50,8 +52,10 @@ class ServiceTrends:
         return tuple(points.to_trend(service) for service, points in self._points_by_node.get(node, {}).items())
 
     def keep_only(self, nodes: Collection[str], services: Collection[str]) -> None:
-        """Drop the trends of every node that is not in `nodes`, and the site-wide trend of every service that is not in
-        `services`."""
+        """Drop the trends of every node that is not in `nodes`.
+
+        Also drop the site-wide trend of every service that is not in `services`.
+        """
         self._points_by_node = {node: kept for node, kept in self._points_by_node.items() if node in nodes}
         self._points_by_service = {
             service: points for service, points in self._points_by_service.items() if service in services
@@ -59,8 +63,10 @@ class ServiceTrends:
 
 
 class _TrendPoints:
-    """The latest check results of one service, packed into a float array to save memory across thousands of
-    services."""
+    """The latest check results of one service.
+
+    They are packed into a float array to save memory across thousands of services.
+    """
 
     __slots__ = ("_numbers",)
 

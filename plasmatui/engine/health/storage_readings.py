@@ -1,5 +1,7 @@
-"""Reads a node's RAID arrays, ZFS pools and file systems over SSH. Each source (md, ZFS, LVM, btrfs, file systems) gets
-its own reading, and can fail independently."""
+"""Reads a node's RAID arrays, ZFS pools and file systems over SSH.
+
+Each source (md, ZFS, LVM, btrfs, file systems) gets its own reading, and can fail independently.
+"""
 
 from __future__ import annotations
 
@@ -59,8 +61,10 @@ class StorageContext:
 
 @dataclass(frozen=True)
 class StorageReport:
-    """What a reading of a node's storage has found. For `baseline_btrfs_errors`, `expected_at_boot`, `kept_mounts` and
-    `boot_id`, see the fields of `NodeParts` in which they are stored.
+    """What a reading of a node's storage has found.
+
+    For `baseline_btrfs_errors`, `expected_at_boot`, `kept_mounts` and `boot_id`, see the fields of `NodeParts` in which
+    they are stored.
 
     Attributes:
         disk_usage: the usage of the system's own file systems. skipped_file_systems: how many file systems were over
@@ -83,8 +87,10 @@ class StorageReport:
 
 
 async def read_storage(host: Host, first: Sequence[Completed | None], context: StorageContext) -> StorageReport:
-    """Read a node's storage, starting from the answers to `INITIAL_COMMANDS`. Raises `CommandError` if the connection
-    fails."""
+    """Read a node's storage, starting from the answers to `INITIAL_COMMANDS`.
+
+    Raises `CommandError` if the connection fails.
+    """
     mount_table, ext4, md, links, fstab = first
     known = context.known_parts
     names = raid_status.DiskNames(output_of(links))
@@ -168,27 +174,31 @@ async def read_storage(host: Host, first: Sequence[Completed | None], context: S
     )
 
 
-def _with_unlisted_parts_as_unknown(reading: Reading, known: NodeParts) -> Reading:
+def _with_unlisted_parts_as_unknown(reading: Reading, parts: NodeParts) -> Reading:
     """Return `reading` with the faulty parts that it does not list marked as unknown, so that their faults stay open.
-    During a boot or a shutdown, an unlisted part may be neither missing nor repaired."""
-    standing = {fault.part.name for fault in known.faults if fault.part.source == reading.source}
+
+    During a boot or a shutdown, an unlisted part may be neither missing nor repaired.
+    """
+    standing = {fault.part.name for fault in parts.faults if fault.part.source == reading.source}
     unlisted = standing - reading.well - {fault.part.name for fault in reading.faults} - {reading.source}
     return replace(reading, unknown=reading.unknown | unlisted)
 
 
 def _md_reading(done: Completed | None, names: raid_status.DiskNames, mounts: filesystems.MountTable) -> Reading:
-    """Return the reading of the md arrays from /proc/mdstat. Only a directly mounted array can count as a data array,
-    because any other may hold the system below LVM or LUKS."""
+    """Return the reading of the md arrays from /proc/mdstat.
+
+    Only a directly mounted array can count as a data array, because any other may hold the system below LVM or LUKS.
+    """
     if done is None or done.status != 0:
         return Reading(raid_status.MD, problem=why_failed("cat /proc/mdstat", done))
     return raid_status.parse_md_faults(output_of(done), names, data_arrays=mounts.other_sources)
 
 
 def _zfs_reading(
-    done: Completed | None, names: raid_status.DiskNames, mounts: filesystems.MountTable, known: NodeParts
+    done: Completed | None, names: raid_status.DiskNames, mounts: filesystems.MountTable, known_parts: NodeParts
 ) -> Reading:
     if done is not None and done.status == 0:
-        parts = (fault.part for fault in known.faults if fault.part.source == ZFS)
+        parts = (fault.part for fault in known_parts.faults if fault.part.source == ZFS)
         failed_before = {part.name for part in parts if part.array and part.array.state.lacks_disk}
         output = output_of(done) or done.err.decode(errors="replace")
         return zfs.parse_zfs_faults(output, names, mounts.boot_sources, failed_before)
@@ -199,10 +209,12 @@ def _zfs_reading(
     return Reading(ZFS, problem=why_failed("zpool", done))
 
 
-def _reading_without_lvm(links: Completed | None, known: NodeParts) -> Reading:
-    """Return the LVM reading of a node that shows no LVM volumes. Earlier faults stay open if the disk list `links`
-    could not be read."""
-    standing = frozenset(fault.part.name for fault in known.faults if fault.part.source == lvm.LVM)
+def _reading_without_lvm(links: Completed | None, parts: NodeParts) -> Reading:
+    """Return the LVM reading of a node that shows no LVM volumes.
+
+    Earlier faults stay open if the disk list `links` could not be read.
+    """
+    standing = frozenset(fault.part.name for fault in parts.faults if fault.part.source == lvm.LVM)
     return Reading(lvm.LVM, unknown=standing if links is None else frozenset())
 
 

@@ -9,7 +9,7 @@ from typing import Final
 import msgspec
 
 from plasmatui.engine.state.store import Store
-from plasmatui.journal.memory import Memory
+from plasmatui.journal.memory import JournalKeyValueStore
 from plasmatui.model.event import FactsSeen
 from plasmatui.model.switch_ports import SwitchPort, remembered
 
@@ -22,19 +22,21 @@ _DECODER: Final = msgspec.msgpack.Decoder(tuple[SwitchPort, ...])
 class SwitchPorts:
     """Publishes and stores the switch ports that LLDP has shown for each node."""
 
-    def __init__(self, store: Store, memory: Memory) -> None:
+    def __init__(self, store: Store, memory: JournalKeyValueStore) -> None:
         self._store = store
         self._memory = memory
 
     def restore(self) -> None:
-        stored = self._memory.read(SWITCH_PORTS_KEY_PREFIX, _DECODER, ())
+        stored = self._memory.decode_by_prefix(SWITCH_PORTS_KEY_PREFIX, _DECODER, ())
         for node, state in self._store.states.items():
             if (ports := stored.get(node, ())) != state.facts.switch_ports:
                 self._store.apply_event(node, "journal", FactsSeen(switch_ports=ports))
 
     def record_neighbours(self, node: str, neighbours: Sequence[SwitchPort]) -> None:
-        """Merge the LLDP `neighbours` that a login has found into the node's switch ports, and store and publish any
-        change."""
+        """Merge the LLDP `neighbours` that a login has found into the node's switch ports.
+
+        Store and publish any change.
+        """
         state = self._store.states.get(node)
         if state is None:
             return

@@ -48,9 +48,12 @@ _STORAGE_UNIT_PATTERNS: Final = ("*.mount", "systemd-fsck@*", "systemd-cryptsetu
 
 @dataclass(frozen=True)
 class SystemInspection:
-    """The result of reading one node's units and storage. `units` is None if systemd did not list them, and
-    `units_problem` holds the error if that is a fault. `unit_endings` says how the runs of restarted units ended.
-    `has_reboot_command_ended` is True if the node's `reboot --run` command is no longer running."""
+    """The result of reading one node's units and storage.
+
+    `units` is None if systemd did not list them, and `units_problem` holds the error if that is a fault. `unit_endings`
+    says how the runs of restarted units ended. `has_reboot_command_ended` is True if the node's `reboot --run` command
+    is no longer running.
+    """
 
     storage: StorageReport
     units: UnitsSnapshot | None
@@ -80,8 +83,10 @@ class SystemInspector:
     async def inspect(
         self, node: str, host: Host, answers: Sequence[Completed | None], boot_id: str
     ) -> SystemInspection:
-        """Read a node's units and storage, starting from the answers to `INSPECTION_COMMANDS`. Raises `CommandError` if
-        the connection fails."""
+        """Read a node's units and storage, starting from the answers to `INSPECTION_COMMANDS`.
+
+        Raises `CommandError` if the connection fails.
+        """
         of_units, *of_storage = answers
         known = self._known_parts(node)
         units = units_from_result(of_units)
@@ -115,8 +120,9 @@ class SystemInspector:
         return self._unit_histories.setdefault(node, UnitHistory())
 
     def update_faults(self, node: str, inspection: SystemInspection) -> float | None:
-        """Raise and clear the node's faults from `inspection`. Return the seconds until the node should be read again
-        to confirm a fault or a recovery, or None.
+        """Raise and clear the node's faults from `inspection`.
+
+        Return the seconds until the node should be read again to confirm a fault or a recovery, or None.
 
         Call it before `MachineMonitor.note_login`, because an existing login record is taken to mean that an earlier
         plasmatui version has read the node.
@@ -157,8 +163,11 @@ class SystemInspector:
         return history.recheck_delay
 
     def _known_parts(self, node: str) -> NodeParts:
-        """Return the node's known parts. If it was reinstalled since they were stored, reset its expected storage and
-        units, because the layout may have changed."""
+        """Return the node's known parts.
+
+        If it was reinstalled since they were stored, reset its expected storage and units, because the layout may have
+        changed.
+        """
         known = self._machine_monitor.known_parts(node)
         installation = self._machine_monitor.installation_id(node)
         if known.installation == installation:
@@ -174,8 +183,10 @@ class SystemInspector:
         return time.monotonic() - self._unfinished_boots[node][1] >= BOOT_TIMEOUT
 
     def _inherited_failed_units(self, node: str, units: UnitsSnapshot | None) -> tuple[str, ...] | None:
-        """Return the units that had already failed before plasmatui began to alert on units, or None if that is not
-        known yet. This keeps an upgrade of plasmatui from alerting on old failures."""
+        """Return the units that had already failed before plasmatui began to alert on units.
+
+        Return None if that is not known yet. This keeps an upgrade of plasmatui from alerting on old failures.
+        """
         known = self._machine_monitor.known_parts(node)
         if known.inherited_units is not None:
             standing = {fault.part.name for fault in known.faults}
@@ -189,8 +200,10 @@ class SystemInspector:
     def _units_covered_by_other_faults(
         self, node: str, units: UnitsSnapshot, storage: StorageReport
     ) -> Collection[str]:
-        """Return the units whose failure another finding or a drain explains. They raise no alert of their own, so that
-        one cause is reported once."""
+        """Return the units whose failure another finding or a drain explains.
+
+        They raise no alert of their own, so that one cause is reported once.
+        """
         inventory = self._inventory()
         state = self._store.states[node]
         subjects = (part for finding in state.findings for part in finding.subjects)

@@ -1,5 +1,6 @@
-"""Read the state of node systems over SSH: running and next system, first-boot units, failed units, usage, and
-connections to the voters.
+"""Read the state of node systems over SSH.
+
+This covers the running and next system, first-boot units, failed units, usage, and connections to the voters.
 
 Each check costs a login and a few commands. It therefore runs minutes apart, after a boot, or when the change probe
 asks for it, and only on nodes that are known to be installed. A check that a user requests always runs, and reads the
@@ -97,9 +98,12 @@ _LAZY_MODULES: Final = (
 
 @dataclass(frozen=True)
 class _CheckResult:
-    """The result of one SSH check of a node. `inspection` is None if the login failed. Then `is_login_refused` means
-    that the node answered but denied it, `is_port_closed` that it refused the connection, and `is_in_initrd` that its
-    initrd asks for the disk passphrase. `logged_in_at` is in monotonic seconds."""
+    """The result of one SSH check of a node.
+
+    `inspection` is None if the login failed. Then `is_login_refused` means that the node answered but denied it,
+    `is_port_closed` that it refused the connection, and `is_in_initrd` that its initrd asks for the disk passphrase.
+    `logged_in_at` is in monotonic seconds.
+    """
 
     system: NodeSystem
     inspection: SystemInspection | None = None
@@ -176,14 +180,18 @@ class SystemMonitor:
         return self._expects_login(node) or self._may_be_installed(node) or self._may_have_booted_out_of_rescue(node)
 
     def _may_have_booted_out_of_rescue(self, node: str) -> bool:
-        """Whether a node that was booted into the rescue installer may be running its installed system again. Such a
-        node is still checked over SSH: without a console, a login that finds the installed system's host key is the
-        only way to notice this."""
+        """Whether a node that was booted into the rescue installer may be running its installed system again.
+
+        Such a node is still checked over SSH: without a console, a login that finds the installed system's host key is
+        the only way to notice this.
+        """
         return self._store.states[node].in_rescue and self._machine_monitor.has_ever_logged_in(node)
 
     def _on_tick(self, node: str) -> bool:
-        """Update a node's monitoring state, and schedule an early check if it may have changed. Called at every tick of
-        `PeriodicChecks`. Return whether the node should be checked at all."""
+        """Update a node's monitoring state, and schedule an early check if it may have changed.
+
+        Called at every tick of `PeriodicChecks`. Return whether the node should be checked at all.
+        """
         state = self._store.states[node]
         self._machine_monitor.restart_monitor.note_state(state)
         if self._was_login_attempted(node):
@@ -222,15 +230,19 @@ class SystemMonitor:
             self._disconnect_if_unused(host)
 
     def _disconnect_if_unused(self, host: Host) -> None:
-        """Close the connection to `host` unless an operation or a SMART reading shares it. An operation may need the
-        open connection to roll back."""
+        """Close the connection to `host` unless an operation or a SMART reading shares it.
+
+        An operation may need the open connection to roll back.
+        """
         state = self._store.states.get(host.node)
         if (state is None or not state.operation) and not self.disk_monitor.is_reading(host.node):
             host.disconnect_when_idle()
 
     def _may_be_installed(self, name: str) -> bool:
-        """Whether a powered-on, idle node might have an installed system that plasmatui does not know of, so that an
-        SSH login is worth trying."""
+        """Whether a powered-on, idle node might have an installed system that plasmatui does not know of.
+
+        An SSH login is then worth trying.
+        """
         state = self._store.states[name]
         node = self._store.nodes[name]
         is_unknown = state.lifecycle is Lifecycle.ENROLLED and not self._machine_monitor.has_services(name)
@@ -260,8 +272,10 @@ class SystemMonitor:
         )
 
     def _has_booted_since_reading(self, name: str, since: float) -> bool:
-        """Whether a node has finished a boot after both its last reading and the Unix time `since`, so that it may run
-        a different system."""
+        """Whether a node has finished a boot after both its last reading and the Unix time `since`.
+
+        It may then run a different system.
+        """
         state, last_reading = self._store.states[name], self._store.systems.get(name)
         if state.stage is None or state.stage.outcome == "running":
             return False
@@ -295,9 +309,11 @@ class SystemMonitor:
         return state.lifecycle is Lifecycle.ENROLLED and self._is_imported_system(name)
 
     def _is_imported_system(self, name: str) -> bool:
-        """Whether a node's inventory entry looks like one that `import` writes for a running system: it has an SSH
-        address, or only a name. False for a node with services, because their responses already show whether it
-        runs."""
+        """Whether a node's inventory entry looks like one that `import` writes for a running system.
+
+        Such an entry has an SSH address, or only a name. Return False for a node with services, because their responses
+        already show whether it runs.
+        """
         inventory, node = self._inventory(), self._store.nodes[name]
         ssh = inventory.ssh_entries.get(name)
         if self._machine_monitor.has_services(name):
@@ -320,8 +336,10 @@ class SystemMonitor:
         return self._machine_monitor.activity.for_nodes(self._store.nodes)
 
     def _needs_reading(self, node: str) -> bool:
-        """Whether no login to a node was attempted yet, or the node awaits a new reading. A failed login alone does not
-        count, so that it is retried at its own interval, however often a client asks."""
+        """Whether no login to a node was attempted yet, or the node awaits a new reading.
+
+        A failed login alone does not count, so that it is retried at its own interval, however often a client asks.
+        """
         return not self._was_login_attempted(node) or self._store.states[node].signs.awaits_reading
 
     def _was_login_attempted(self, node: str) -> bool:
@@ -331,8 +349,10 @@ class SystemMonitor:
     async def check_machines(
         self, nodes: tuple[str, ...] = (), *, declared: bool = False, running: bool = False
     ) -> None:
-        """Check the hardware, the system and the disks of `nodes` now, or of all nodes if it is empty, and wait for the
-        results. See `wire.LookSystems` for the options."""
+        """Check the hardware, the system and the disks of `nodes` now, and wait for the results.
+
+        Check all nodes if `nodes` is empty. See `wire.LookSystems` for the options.
+        """
 
         async def check(node: str) -> None:
             if node in self._store.states:
@@ -369,8 +389,10 @@ class SystemMonitor:
         await asyncio.to_thread(lambda: [importlib.import_module(name) for name in _LAZY_MODULES])
 
     async def check_node(self, node: str, *, declared: bool = False) -> None:
-        """Read a node's system over SSH now, and publish the result. With `declared`, also evaluate which system the
-        flake declares for it."""
+        """Read a node's system over SSH now, and publish the result.
+
+        With `declared`, also evaluate which system the flake declares for it.
+        """
 
         async def read_and_publish() -> None:
             self._publish_result(await self._try_read_node(node, keep_connected=node in self._open_connections))
@@ -381,8 +403,10 @@ class SystemMonitor:
             await self._add_declared_system(node)
 
     async def _run_shielded(self, node: str, reading: Coroutine[None, None, object]) -> None:
-        """Run `reading` in a task that survives the caller's cancellation, and wait for it. A cancelled reading would
-        leave the node's change probe stopped, because the probe is restarted only at its end."""
+        """Run `reading` in a task that survives the caller's cancellation, and wait for it.
+
+        A cancelled reading would leave the node's change probe stopped, because the probe is restarted only at its end.
+        """
         task = asyncio.create_task(reading, name=f"requested check of {node}")
         self._requested_check_tasks.add(task)
         task.add_done_callback(self._requested_check_tasks.discard)
@@ -402,8 +426,10 @@ class SystemMonitor:
         return result.inspection is not None
 
     async def _try_read_node(self, node: str, *, keep_connected: bool) -> _CheckResult:
-        """Read a node's system over SSH, and return a failure as a result instead of raising it. With `keep_connected`,
-        leave the connection open."""
+        """Read a node's system over SSH, and return a failure as a result instead of raising it.
+
+        With `keep_connected`, leave the connection open.
+        """
         await self._import_lazy_modules()
         from plasmatui.operations.disk_unlock.unattended_unlock import initrd_asks_for_passphrase
         from plasmatui.remote.connection_errors import ConnectError, ConnectFailure, is_locked_out, login_defect
@@ -553,8 +579,10 @@ class SystemMonitor:
             release()
 
     async def _run_check_commands(self, node: str, host: Host, release: Callable[[], None]) -> _CheckResult:
-        """Log in and run the commands of one check. `release` is a callback that closes the connection unless it is
-        still needed."""
+        """Log in and run the commands of one check.
+
+        `release` is a callback that closes the connection unless it is still needed.
+        """
         async with asyncio.timeout(LOGIN_TIMEOUT):
             identity, state = await read_facts(host)
         login = time.monotonic()
@@ -627,8 +655,10 @@ class SystemMonitor:
         return () if before is None else before.unreached
 
     async def _add_declared_system(self, node: str) -> None:
-        """Evaluate the system that the flake declares for a node, and add it to the node's last reading. Do nothing if
-        that reading failed."""
+        """Evaluate the system that the flake declares for a node, and add it to the node's last reading.
+
+        Do nothing if that reading failed.
+        """
         from plasmatui.engine.health.declared_system import evaluate_declared_system
 
         system = self._store.systems.get(node)
@@ -646,33 +676,37 @@ class SystemMonitor:
 
     def _raft_groups_to_join(self, node: str) -> list[str]:
         """Return the raft groups that a systemd unit makes the node join at its first boot."""
-        from plasmatui.cluster.join import UNITS
+        from plasmatui.cluster.join import JOIN_UNIT_BY_GROUP
 
-        return [group for group in UNITS if group in self._services_of(node)]
+        return [group for group in JOIN_UNIT_BY_GROUP if group in self._services_of(node)]
 
 
 def _raft_join_journalctl_argv(groups: list[str]) -> tuple[str, ...]:
-    from plasmatui.cluster.join import UNITS
+    from plasmatui.cluster.join import JOIN_UNIT_BY_GROUP
 
-    units = [f"--unit={UNITS[group]}" for group in groups]
+    units = [f"--unit={JOIN_UNIT_BY_GROUP[group]}" for group in groups]
     return (
         ("journalctl", "--output=json", f"--lines={MAX_JOIN_LOG_LINES}", "--no-pager", *units) if units else ("true",)
     )
 
 
 def _parse_raft_join_logs(groups: list[str], output: str) -> tuple[JoinSeen, ...]:
-    from plasmatui.cluster.join import JoinState, progress
+    from plasmatui.cluster.join import JoinState, join_progress_from_lines
 
-    found = [progress(group, output.splitlines()) for group in groups]
+    found = [join_progress_from_lines(group, output.splitlines()) for group in groups]
     return tuple(
-        JoinSeen(each.group, str(JoinState.JOINED if each.bootstrap else each.state), clean_line(each.message, 200))
+        JoinSeen(
+            each.group, str(JoinState.JOINED if each.is_bootstrap_node else each.state), clean_line(each.message, 200)
+        )
         for each in found
     )
 
 
 def short_system_version(path: str, node: str) -> str:
-    """Shorten a system's store path: "25.11.20251115.abc1234 (k3x9q2)". The hash distinguishes systems of the same
-    version. Return "" for an invalid path."""
+    """Shorten a system's store path: "25.11.20251115.abc1234 (k3x9q2)".
+
+    The hash distinguishes systems of the same version. Return "" for an invalid path.
+    """
     name = path.rpartition("/")[2]
     digest, _, rest = name.partition("-")
     if not path.startswith("/nix/store/") or not rest:
@@ -694,7 +728,9 @@ def describe_drift(state: SystemFacts) -> str:
 
 def _evidence_by_finding(system: NodeSystem, *, is_staged: bool) -> dict[str, tuple[str, ...]]:
     """Return the evidence for the findings about generation drift, unreachable peers and low resources, by finding id.
-    An empty tuple clears the finding."""
+
+    An empty tuple clears the finding.
+    """
     versions = f"runs {system.active}, boots next {system.next}, was booted {system.booted}"
     has_drifted = system.drift and system.active != system.next and not is_staged
     evidence = {

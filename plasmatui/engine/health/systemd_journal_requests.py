@@ -39,7 +39,7 @@ async def read_node_journal(request: wire.AskJournal, inventory: Inventory, host
 
 
 def _units_of_service(request: wire.AskJournal, inventory: Inventory) -> tuple[str, ...]:
-    from plasmatui.cluster.join import UNITS
+    from plasmatui.cluster.join import JOIN_UNIT_BY_GROUP
 
     node = inventory.nodes.get(request.node)
     profile = inventory.profiles.get(node.profile) if node is not None else None
@@ -49,4 +49,4 @@ def _units_of_service(request: wire.AskJournal, inventory: Inventory) -> tuple[s
         raise ProblemError("unsupported", f"{request.node} runs no service {request.service!r}; its services: {known}")
     service = inventory.services.get(request.service)
     unit = service.unit_name if service is not None else f"{request.service}.service"
-    return (unit, UNITS[request.service]) if request.service in UNITS else (unit,)
+    return (unit, JOIN_UNIT_BY_GROUP[request.service]) if request.service in JOIN_UNIT_BY_GROUP else (unit,)

@@ -29,8 +29,10 @@ _OUTPUT_POWER_RE: Final = re.compile(r"out", re.IGNORECASE)
 
 
 def machine_temperature(sensors: Iterable[SensorReading]) -> float | None:
-    """Return the temperature in °C of the hottest processor, or else of the hottest sensor. Processors are preferred
-    because the BMC's own chip is often the hottest."""
+    """Return the temperature in °C of the hottest processor, or else of the hottest sensor.
+
+    Processors are preferred because the BMC's own chip is often the hottest.
+    """
     measured = [
         (sensor.name, sensor.value)
         for sensor in sensors
@@ -43,7 +45,9 @@ def machine_temperature(sensors: Iterable[SensorReading]) -> float | None:
 
 def machine_watts(sensors: Iterable[SensorReading]) -> float | None:
     """Return the machine's power draw in watts: its total power sensor, or else the sum of its power supplies, or None.
-    A sum of other parts would be too low."""
+
+    A sum of other parts would be too low.
+    """
     totals, inputs, outputs = [], [], []
     for sensor in sensors:
         if sensor.units != "W" or sensor.value is None or not 0 < sensor.value < _MAX_WATTS:

@@ -1,5 +1,7 @@
-"""Tracks which nodes a new engine has not read over SSH yet, and publishes that list. On a small site, a client can
-have them read at once."""
+"""Tracks which nodes a new engine has not read over SSH yet, and publishes that list.
+
+On a small site, a client can have them read at once.
+"""
 
 from __future__ import annotations
 
@@ -17,8 +19,10 @@ yet show that it runs a system."""
 
 
 class FirstInspectionTracker:
-    """Tracks the nodes that this engine has not read yet, so that clients do not mistake their lack of findings for
-    health."""
+    """Tracks the nodes that this engine has not read yet.
+
+    This keeps clients from mistaking their lack of findings for health.
+    """
 
     def __init__(self, store: Store) -> None:
         self._store = store
@@ -36,8 +40,10 @@ class FirstInspectionTracker:
             self._urgent_nodes.update(nodes)
 
     def pop_urgent(self, node: str) -> bool:
-        """Return whether the node's first reading is urgent and should start now. Return True only once per node, so
-        that a hanging login is not repeated."""
+        """Return whether the node's first reading is urgent and should start now.
+
+        Return True only once per node, so that a hanging login is not repeated.
+        """
         is_urgent = (
             node in self._nodes_not_yet_inspected and node in self._urgent_nodes and node not in self._already_expedited
         )
@@ -52,8 +58,10 @@ class FirstInspectionTracker:
             self.publish()
 
     def mark_skipped(self, node: str) -> None:
-        """Remove a node that monitoring skips from the list of unread nodes, but only if it is off or
-        `STARTUP_GRACE_PERIOD` has passed."""
+        """Remove a node that monitoring skips from the list of unread nodes.
+
+        It is removed only if it is off or `STARTUP_GRACE_PERIOD` has passed.
+        """
         is_off = self._store.states[node].power.value is Power.OFF
         if is_off or time.monotonic() - self._started_at >= STARTUP_GRACE_PERIOD:
             self.mark_read(node)

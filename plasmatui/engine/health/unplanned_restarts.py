@@ -15,7 +15,7 @@ from plasmatui import units
 from plasmatui.engine.health.expected_state import disrupts_machine, has_disrupted_machine
 from plasmatui.engine.health.restart_causes import PreviousBootEndEvidence, bmc_events_between_boots, find_final_panic
 from plasmatui.engine.state.store import Store
-from plasmatui.journal.memory import Memory
+from plasmatui.journal.memory import JournalKeyValueStore
 from plasmatui.model.health import KEEPS_RESTARTING, RESTARTED
 from plasmatui.model.judgement import boot_fault, judge
 from plasmatui.model.node import NodeState
@@ -95,15 +95,16 @@ async def _no_power_report(node: str) -> PowerReport | None:
 
 
 class RestartMonitor:
-    """Detects unplanned restarts by comparing a node's boot id at each SSH login with the previous one, and collects
-    their cause.
+    """Detects unplanned restarts, and collects their cause.
+
+    It compares a node's boot id at each SSH login with the previous one.
 
     Attributes:
         read_console_until: see `ConsoleHub.read_until`. read_power_report: see `WhyOffMonitor.read_power_report`.
         on_findings_changed: is called when a node's findings have changed between two logins.
     """
 
-    def __init__(self, store: Store, memory: Memory) -> None:
+    def __init__(self, store: Store, memory: JournalKeyValueStore) -> None:
         self._store = store
         self._memory = memory
         self._panic_causes: dict[str, str] = {}
@@ -119,7 +120,9 @@ class RestartMonitor:
         store.on_node_record_changed.append(self._on_node_record_changed)
 
     def _load(self, node: str) -> _RestartRecord:
-        return self._memory.read_one(RESTARTS_KEY_PREFIX + node, _DECODER.decode, _RestartRecord()) or _RestartRecord()
+        return (
+            self._memory.get_decoded(RESTARTS_KEY_PREFIX + node, _DECODER.decode, _RestartRecord()) or _RestartRecord()
+        )
 
     def _save(self, node: str, record: _RestartRecord) -> None:
         self._memory.put(RESTARTS_KEY_PREFIX + node, msgspec.msgpack.encode(record))
@@ -137,8 +140,10 @@ class RestartMonitor:
             self._newly_excused_nodes.discard(row.node)
 
     def note_state(self, state: NodeState) -> None:
-        """Record the kernel panics and outages that a node's state shows between two logins, to explain a later
-        restart."""
+        """Record the kernel panics and outages that a node's state shows between two logins.
+
+        They serve to explain a later restart.
+        """
         was_up = state.name in self._up_nodes
         if state.stage is None or state.stage.outcome == "healthy":
             self._up_nodes.add(state.name)
@@ -161,8 +166,10 @@ class RestartMonitor:
         self._journal_checks_requested.add(node)
 
     def why_unmonitored(self, node: str, ignored: Collection[str]) -> str:
-        """Return why a crash of the node would look like a clean reboot, or "" if it would be detected. `ignored` is
-        the node's `ignore_sensors`."""
+        """Return why a crash of the node would look like a clean reboot, or "" if it would be detected.
+
+        `ignored` is the node's `ignore_sensors`.
+        """
         problem = self._journal_problems.get(node, "")
         if not problem and self._load(node).is_unclear:  # as on a root file system that each boot rolls back
             problem = "its journal does not show how the previous boot ended"
@@ -171,8 +178,10 @@ class RestartMonitor:
         return f"{problem}, so it is unknown whether a restart was a crash"
 
     async def on_login(self, host: Host, boot_id: str, *, should_run: bool) -> None:
-        """Store the node's `boot_id`. If it changed unexpectedly while the node `should_run`, investigate how the
-        previous boot ended."""
+        """Store the node's `boot_id`.
+
+        If it changed unexpectedly while the node `should_run`, investigate how the previous boot ended.
+        """
         node = host.node
         if node in self._journal_checks_requested:
             self._journal_problems[node] = await why_shutdown_is_not_recorded(host)
@@ -198,8 +207,10 @@ class RestartMonitor:
     async def _investigate_restart(
         self, host: Host, record: _RestartRecord, panic: str, *, has_crashed: bool
     ) -> _RestartRecord:
-        """Read how the previous boot ended, and return `record` with this restart counted if it was a crash. For an
-        unclean restart, also start reading the BMC's event log in the background."""
+        """Read how the previous boot ended, and return `record` with this restart counted if it was a crash.
+
+        For an unclean restart, also start reading the BMC's event log in the background.
+        """
         node = host.node
         is_announced = record.is_explained or record.had_outage
         shutdown = await read_shutdown_evidence(host, record.boot_id)
@@ -243,8 +254,10 @@ class RestartMonitor:
     async def _add_bmc_evidence(
         self, node: str, end: PreviousBootEndEvidence, seen_at: float, *, is_counted: bool
     ) -> None:
-        """Add what the BMC has logged to the evidence of a restart. This is a task of its own, because a slow BMC must
-        not hold up the logins to other nodes."""
+        """Add what the BMC has logged to the evidence of a restart.
+
+        This is a task of its own, because a slow BMC must not hold up the logins to other nodes.
+        """
         booted_at = max(seen_at, time.time() - end.traces.uptime)
         report = await self._wait_for_power_report(node)
         del self._event_log_tasks[node]
@@ -262,8 +275,10 @@ class RestartMonitor:
         self.on_findings_changed(node)
 
     async def _wait_for_power_report(self, node: str) -> PowerReport:
-        """Return the BMC's power report, or an empty report after `BMC_TIMEOUT` seconds. Retry while the BMC waits to
-        reconnect, as after it lost power too."""
+        """Return the BMC's power report, or an empty report after `BMC_TIMEOUT` seconds.
+
+        Retry while the BMC waits to reconnect, as after it lost power too.
+        """
         with contextlib.suppress(TimeoutError):
             async with asyncio.timeout(BMC_TIMEOUT):
                 while True:
@@ -274,14 +289,18 @@ class RestartMonitor:
         return PowerReport()
 
     def is_restart_undecided(self, node: str, since: float) -> bool:
-        """Whether it is still unknown if or why the node restarted after the Unix time `since`. True until the next SSH
-        login, and while its BMC's event log is being read."""
+        """Whether it is still unknown if or why the node restarted after the Unix time `since`.
+
+        True until the next SSH login, and while its BMC's event log is being read.
+        """
         record = self._load(node)
         return node in self._event_log_tasks or (bool(record.boot_id) and record.seen_at < since)
 
     async def wait_for_cause(self, node: str) -> None:
-        """Wait until the BMC's event log has been read for the cause of the node's restart. Return at once if no such
-        read is running."""
+        """Wait until the BMC's event log has been read for the cause of the node's restart.
+
+        Return at once if no such read is running.
+        """
         if node in self._event_log_tasks:
             await asyncio.wait([self._event_log_tasks[node]])
 
@@ -290,8 +309,10 @@ class RestartMonitor:
             task.cancel()
 
     def evidence_by_finding(self, node: str) -> dict[str, tuple[str, ...]]:
-        """Return the evidence for the node's restart findings by finding id, with an empty tuple for a finding that
-        does not apply. Return {} while the BMC's event log is being read."""
+        """Return the evidence for the node's restart findings by finding id.
+
+        A finding that does not apply has an empty tuple. Return {} while the BMC's event log is being read.
+        """
         if node in self._event_log_tasks:  # an alert is sent only once, so it waits for the cause
             return {}
         record = self._load(node)

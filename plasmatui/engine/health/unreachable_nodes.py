@@ -28,8 +28,10 @@ SAME_OUTAGE_WINDOW: Final = 90.0
 
 @dataclass
 class _LoginFailure:
-    """A series of failed logins that began at the monotonic time `since`. The last one failed with `problem`, at the
-    Unix time `last_failed_at`."""
+    """A series of failed logins that began at the monotonic time `since`.
+
+    The last one failed with `problem`, at the Unix time `last_failed_at`.
+    """
 
     since: float
     problem: str = ""
@@ -41,7 +43,9 @@ class _LoginFailure:
 
 def describe_unreachable_bmc_or_services(state: NodeState) -> str:
     """Return a line of evidence if the node's BMC or its services are unreachable, to go with a failed SSH login.
-    Otherwise return ""."""
+
+    Otherwise return "".
+    """
     if state.bmc.finding == "bmc-unreachable":
         return "neither its BMC nor its system answers"
     if state.health is Health.UNKNOWN and state.finding("service-silent"):
@@ -77,8 +81,11 @@ class UnreachableNodes:
         self._connection_died_at.setdefault(node, time.monotonic())
 
     def note_successful_login(self, node: str, at: float) -> None:
-        """Clear the node's login failures after a login at the monotonic time `at`. The time of the login is used
-        instead of the current time, because the machine may have died during the commands that followed."""
+        """Clear the node's login failures after a login at the monotonic time `at`.
+
+        The time of the login is used instead of the current time, because the machine may have died during the commands
+        that followed.
+        """
         self._connection_died_at.pop(node, None)
         self._login_failures.pop(node, None)
         if node in self._bmc_or_services_lost_since:
@@ -109,8 +116,10 @@ class UnreachableNodes:
         failure.last_failed_at = time.time()
 
     def update_findings(self, state: NodeState) -> None:
-        """Report a lost login and a machine that is down, once the node's logins have failed for long enough. A machine
-        that shows signs of life is no longer reported as down."""
+        """Report a lost login and a machine that is down, once the node's logins have failed for long enough.
+
+        A machine that shows signs of life is no longer reported as down.
+        """
         failure = self._login_failures.get(state.name)
         if failure is None:
             return

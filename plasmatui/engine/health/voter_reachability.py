@@ -1,5 +1,7 @@
-"""Checks that the remaining voters can reach each other to elect a new leader. Their health does not show this, because
-a voter is healthy as long as it reaches the current leader."""
+"""Checks that the remaining voters can reach each other to elect a new leader.
+
+Their health does not show this, because a voter is healthy as long as it reaches the current leader.
+"""
 
 from __future__ import annotations
 
@@ -12,7 +14,7 @@ from plasmatui.inventory.inventory import Inventory
 from plasmatui.model.command import CommandError
 
 if TYPE_CHECKING:
-    from plasmatui.cluster.quorum import Remark
+    from plasmatui.cluster.quorum import GroupRemark
     from plasmatui.cluster.raft import RaftGroup
     from plasmatui.remote.hosts import Hosts
 
@@ -27,11 +29,13 @@ async def why_no_leader_without(
     away: frozenset[str],
     inventory: Inventory,
     hosts: Callable[[], Hosts],
-) -> Remark | None:
-    """Probe the links between the remaining voters of each group whose leader is in `targets`. Return why they could
-    not elect a new leader, or None if no probe shows that."""
+) -> GroupRemark | None:
+    """Probe the links between the remaining voters of each group whose leader is in `targets`.
+
+    Return why they could not elect a new leader, or None if no probe shows that.
+    """
     from plasmatui.checks.node_to_node_ports import PeerPort, probe_ports
-    from plasmatui.cluster.quorum import Remark
+    from plasmatui.cluster.quorum import GroupRemark
 
     async def unreachable_ports(node: str, ports: list[PeerPort]) -> list[PeerPort]:
         with contextlib.suppress(CommandError, TimeoutError):
@@ -44,12 +48,12 @@ async def why_no_leader_without(
         ports = []
         for member in group.voters:
             host, _, port = member.raft_addr.rpartition("//")[2].rpartition(":")
-            if member.healthy and member.node in inventory.nodes.keys() - targets - away and port.isdecimal():
+            if member.is_healthy and member.node in inventory.nodes.keys() - targets - away and port.isdecimal():
                 ports.append(PeerPort(member.node, host.strip("[]"), int(port[:5])))
         cuts = await asyncio.gather(*(unreachable_ports(each.node, ports) for each in ports))
         if any(cuts) and all(len(ports) - len(cut) <= len(group.voters) // 2 for cut in cuts):
             pairs = ", ".join(
                 f"{each.node} cannot reach {cut[0]}" for each, cut in zip(ports, cuts, strict=True) if cut
             )
-            return Remark(group.name, f"without {group.leader_node} no leader could be elected: {pairs}")
+            return GroupRemark(group.name, f"without {group.leader_node} no leader could be elected: {pairs}")
     return None

@@ -19,7 +19,7 @@ from plasmatui.engine.health import power_off_evidence
 from plasmatui.engine.health.machine_findings import MachineMonitor
 from plasmatui.engine.health.power_off_evidence import PowerHistory
 from plasmatui.engine.state.store import Store
-from plasmatui.journal.memory import Memory
+from plasmatui.journal.memory import JournalKeyValueStore
 from plasmatui.model.event import WhyOffSeen
 from plasmatui.model.expected import Expected
 from plasmatui.model.power_report import ChassisFlag, PowerReport
@@ -50,11 +50,17 @@ _DECODER: Final = msgspec.msgpack.Decoder(PowerHistory)
 
 
 class WhyOffMonitor:
-    """Polls the BMC of each machine that is unexpectedly off, to find out why. Running machines cause no extra
-    requests, because their chassis flags come with the regular polls."""
+    """Polls the BMC of each machine that is unexpectedly off, to find out why.
+
+    Running machines cause no extra requests, because their chassis flags come with the regular polls.
+    """
 
     def __init__(
-        self, store: Store, memory: Memory, machines: MachineMonitor, controller: Callable[[str], Controller]
+        self,
+        store: Store,
+        memory: JournalKeyValueStore,
+        machines: MachineMonitor,
+        controller: Callable[[str], Controller],
     ) -> None:
         self._store = store
         self._memory = memory
@@ -92,13 +98,17 @@ class WhyOffMonitor:
         self._save_history(node, replace(self._load_history(node), hot_at=time.time() if is_too_hot else None))
 
     async def read_now(self, node: str) -> None:
-        """Ask the BMC now why the machine is off, and publish the answer as `NodeState.why_off`. Publish nothing unless
-        the machine is off and stays off."""
+        """Ask the BMC now why the machine is off, and publish the answer as `NodeState.why_off`.
+
+        Publish nothing unless the machine is off and stays off.
+        """
         await self._read_and_publish(node, gives_way=False)
 
     async def read_power_report(self, node: str) -> PowerReport | None:
-        """Return the power report of a node's BMC, whether the machine is on or off, or None if the BMC does not
-        answer. Other calls to the BMC take priority."""
+        """Return the power report of a node's BMC, whether the machine is on or off.
+
+        Return None if the BMC does not answer. Other calls to the BMC take priority.
+        """
         return await self._run_preemptibly(node, partial(self._fetch_power_report, node))
 
     async def run(self) -> None:
@@ -183,7 +193,9 @@ class WhyOffMonitor:
             self._machine_monitor.update_findings(node)
 
     def _load_history(self, node: str) -> PowerHistory:
-        return self._memory.read_one(POWER_HISTORY_KEY_PREFIX + node, _DECODER.decode, PowerHistory()) or PowerHistory()
+        return (
+            self._memory.get_decoded(POWER_HISTORY_KEY_PREFIX + node, _DECODER.decode, PowerHistory()) or PowerHistory()
+        )
 
     def _save_history(self, node: str, history: PowerHistory) -> None:
         if history != self._load_history(node):

@@ -14,7 +14,7 @@ from plasmatui.engine.health.check_crash_guard import CrashGuard
 from plasmatui.engine.state.store import Store
 from plasmatui.model.event import FactsSeen
 from plasmatui.model.facts import WorkloadFacts
-from plasmatui.workloads.registry import Workloads
+from plasmatui.workloads.registry import WorkloadRegistry
 
 INTERVAL_WITH_CLIENTS: Final = 15.0
 INTERVAL_WITHOUT_CLIENTS: Final = 60.0
@@ -37,7 +37,7 @@ class WorkloadMonitor:
         crash_guard: reports a poll that crashes.
     """
 
-    def __init__(self, store: Store, workloads: Workloads, has_clients: Callable[[], bool]) -> None:
+    def __init__(self, store: Store, workloads: WorkloadRegistry, has_clients: Callable[[], bool]) -> None:
         self.on_health_changed: Callable[[], None] = lambda: None
         self.crash_guard = CrashGuard(WORKLOAD_CHECK_NAME, lambda _, __: None)
         self._store = store
@@ -63,18 +63,22 @@ class WorkloadMonitor:
             self._wake.clear()
 
     async def poll(self) -> None:
-        """Poll every workload cluster now. If a poll has only just begun, as when a command starts the engine, wait for
-        that one instead."""
+        """Poll every workload cluster now.
+
+        If a poll has only just begun, as when a command starts the engine, wait for that one instead.
+        """
         fresh = self._poll_lock.locked() and time.monotonic() - self._last_polled_at < TICK_INTERVAL
         async with self._poll_lock:
             if not fresh:
                 self._last_polled_at = time.monotonic()
-                await asyncio.gather(*map(self._workloads.observe, self._workloads.clusters()))
+                await asyncio.gather(*map(self._workloads.read_facts_or_problem, self._workloads.clusters()))
 
     def apply_inventory(self) -> None:
         """Drop the facts of workloads that a node no longer runs according to the inventory, and trigger a new poll."""
         for node, state in self._store.states.items():
-            kept = tuple(each for each in state.facts.workloads if self._workloads.runs(node, each.service))
+            kept = tuple(
+                each for each in state.facts.workloads if self._workloads.node_runs_service(node, each.service)
+            )
             if kept != state.facts.workloads:
                 self._store.apply_event(node, EVENT_SOURCE, FactsSeen(workloads=kept))
         self._last_workload_count_at.clear()

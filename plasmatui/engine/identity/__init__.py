@@ -1,2 +1,4 @@
-"""Tracks which physical machine each node is: reads identities from BMCs and systems, remembers the accepted ones, and
-reports contradictions."""
+"""Tracks which physical machine each node is.
+
+It reads identities from BMCs and systems, remembers the accepted ones, and reports contradictions.
+"""

@@ -38,8 +38,11 @@ class NodeDirectory:
 
 @dataclass(frozen=True)
 class MoveDecision:
-    """The decision for one directory. `moves` maps old to new names for the folders that must still move.
-    `doubtful_names` are the nodes whose folders may belong to another machine."""
+    """The decision for one directory.
+
+    `moves` maps old to new names for the folders that must still move. `doubtful_names` are the nodes whose folders may
+    belong to another machine.
+    """
 
     moves: dict[str, str]
     doubtful_names: frozenset[str]
@@ -48,8 +51,10 @@ class MoveDecision:
 def decide_moves(
     directories: Collection[NodeDirectory], renames: Mapping[str, str], nodes: Collection[str]
 ) -> list[MoveDecision]:
-    """Decide for each directory which of the `renames` its folders still need. `nodes` are the node names in the
-    current inventory."""
+    """Decide for each directory which of the `renames` its folders still need.
+
+    `nodes` are the node names in the current inventory.
+    """
     seen = [_locate_folders(directory, renames, nodes) for directory in directories]
     decisions = []
     for directory, here in zip(directories, seen, strict=True):
@@ -69,8 +74,10 @@ def decide_moves(
 def _locate_folders(
     directory: NodeDirectory, renames: Mapping[str, str], nodes: Collection[str]
 ) -> dict[str, FolderLocation]:
-    """Return whether each renamed machine's folder in `directory` has its old or its new name, keyed by the old name. A
-    machine that has no folder there is omitted."""
+    """Return whether each renamed machine's folder in `directory` has its old or its new name, keyed by the old name.
+
+    A machine that has no folder there is omitted.
+    """
     found = {}
     for old, new in renames.items():
         has_arrived = new in directory.folders and _is_under_new_name(directory, old, new)
@@ -96,8 +103,10 @@ def _is_under_new_name(directory: NodeDirectory, old: str, new: str) -> bool:
 
 
 def _may_have_left_old_name(directory: NodeDirectory, old: str, new: str) -> bool:
-    """Whether a user may have moved a machine's files already: the `old` folder has none of them, or the `new` folder
-    has some."""
+    """Whether a user may have moved a machine's files already.
+
+    That is the case if the `old` folder has none of them, or the `new` folder has some.
+    """
     return directory.has_file_of(old, new) is False or bool(directory.has_file_of(new, new))
 
 
@@ -108,7 +117,9 @@ def _due_moves_in_group(
     witnesses: set[FolderLocation],
 ) -> dict[str, str] | None:
     """Return the moves that a `group` of linked renames still needs in `directory`, or None if that is unclear.
-    `witnesses` are the locations of these machines' folders in all directories."""
+
+    `witnesses` are the locations of these machines' folders in all directories.
+    """
     possible = {old: new for old, new in group.items() if old in directory.folders}
     if all(here[old] is not FolderLocation.UNKNOWN for old in possible):
         return {old: new for old, new in possible.items() if here[old] is FolderLocation.OLD_NAME}
@@ -122,8 +133,10 @@ def _due_moves_in_group(
 
 
 def _linked_renames(renames: Mapping[str, str]) -> Iterator[dict[str, str]]:
-    """Split `renames` into groups that are linked by shared names: a swap, a chain such as a renumbering, or a single
-    rename."""
+    """Split `renames` into groups that are linked by shared names.
+
+    A group is a swap, a chain such as a renumbering, or a single rename.
+    """
     former = {new: old for old, new in renames.items()}
     left = dict(renames)
     while left:

@@ -1,5 +1,7 @@
 """Moves the per-node folders in the generated flake and the secrets directories after nodes are renamed or removed.
-Nothing is deleted or overwritten."""
+
+Nothing is deleted or overwritten.
+"""
 
 from __future__ import annotations
 
@@ -15,9 +17,9 @@ from typing import Final
 
 from plasmatui import units
 from plasmatui.engine.identity.folder_move_decisions import NodeDirectory, decide_moves
-from plasmatui.flake.deployed import has_header, machine_in, text_of
-from plasmatui.flake.git import tell_git_of_moves
-from plasmatui.flake.records import RECORD
+from plasmatui.flake.deployed import has_generated_header, machine_of_configuration, read_text_or_empty
+from plasmatui.flake.git import track_moves_in_git
+from plasmatui.flake.records import RECORD_FILE
 from plasmatui.inventory.inventory import Inventory
 from plasmatui.inventory.renames import Machine, machine_of
 from plasmatui.inventory.secret_paths import node_secrets
@@ -31,8 +33,10 @@ _MAX_FINGERPRINTED_FILES: Final = 64
 
 @dataclass(frozen=True)
 class MachineLookup:
-    """Callbacks that look up a machine's identifiers by its current name. `has_real_name` returns False for the
-    placeholder name of a machine that has left the inventory."""
+    """Callbacks that look up a machine's identifiers by its current name.
+
+    `has_real_name` returns False for the placeholder name of a machine that has left the inventory.
+    """
 
     hardware_ids: Callable[[str], frozenset[str]]
     host_keys: Callable[[str], tuple[str, ...]]
@@ -42,8 +46,11 @@ class MachineLookup:
 
 @dataclass(frozen=True)
 class MoveResult:
-    """The outcome of `move_folders`. `notes` are messages for the user. `doubtful_directories` maps a node to the
-    directories in which its folder may belong to another machine."""
+    """The outcome of `move_folders`.
+
+    `notes` are messages for the user. `doubtful_directories` maps a node to the directories in which its folder may
+    belong to another machine.
+    """
 
     notes: list[str]
     doubtful_directories: dict[str, list[Path]]
@@ -69,8 +76,11 @@ def machines_that_left_the_flake(inventory: Inventory) -> dict[str, Machine]:
 
 
 def replaced_machines_in_flake(inventory: Inventory, nodes: Collection[str]) -> dict[str, Machine]:
-    """Find the `nodes` whose flake folder was generated for a different machine than their inventory entry now
-    describes. Return those earlier machines by node name."""
+    """Find the `nodes` whose flake folder was generated for a different machine.
+
+    That machine differs from the one that their inventory entry now describes. Return those earlier machines by node
+    name.
+    """
     top = inventory.path.resolve().parent / "flake/nodes"
     found = {}
     for name in nodes:
@@ -78,7 +88,7 @@ def replaced_machines_in_flake(inventory: Inventory, nodes: Collection[str]) -> 
         macs = _machine_of_flake_folder(top / name).marks
         if not macs or macs & entry.marks:
             continue
-        layout = text_of(top / name / "disko.nix")
+        layout = read_text_or_empty(top / name / "disko.nix")
         disks = {f"disk={disk}" for disk in re.findall(r'"(/dev/disk/by-id/[^"]+)"', layout)}
         has_other_disks = bool(disks) and disks.isdisjoint(entry.marks)
         # A flake names no BMC, so only the disks can tell another machine from a corrected line `mac`.
@@ -88,9 +98,11 @@ def replaced_machines_in_flake(inventory: Inventory, nodes: Collection[str]) -> 
 
 
 def folder_fingerprints(inventory: Inventory, nodes: Collection[str]) -> dict[str, frozenset[str]]:
-    """Return, by node, the fingerprints of its flake and secrets folders. After a rename, they show which machine a
-    folder belongs to. Editing any file changes a folder's fingerprint, so each secret file gets one too: the unchanged
-    files still identify an edited folder."""
+    """Return, by node, the fingerprints of its flake and secrets folders.
+
+    After a rename, they show which machine a folder belongs to. Editing any file changes a folder's fingerprint, so
+    each secret file gets one too: the unchanged files still identify an edited folder.
+    """
     secrets = node_secrets(inventory)
     tops = list(secrets)
     if inventory.flake_directory is not None:
@@ -106,8 +118,9 @@ def folder_fingerprints(inventory: Inventory, nodes: Collection[str]) -> dict[st
 
 
 def _fingerprint(folder: Path) -> str:
-    """Return a digest of the metadata of a folder's files, or "" if it has none. The digest survives `mv`, and any
-    write changes it.
+    """Return a digest of the metadata of a folder's files, or "" if it has none.
+
+    The digest survives `mv`, and any write changes it.
 
     It covers no content, because the digest of a passphrase would let a reader of the journal test guesses.
     """
@@ -140,19 +153,22 @@ def _folders_in(top: Path) -> frozenset[str]:
         return frozenset()
 
 
-def folders_to_move(inventory: Inventory, moves: Mapping[str, str], owners: MachineLookup) -> list[Path]:
+def folders_to_move(inventory: Inventory, moves: Mapping[str, str], machine_lookup: MachineLookup) -> list[Path]:
     """Return the folders that `move_folders` would move. Raises OSError."""
-    return [place.directory / old for place in _plan_directories(inventory, moves, owners) for old in place.moves]
+    return [
+        place.directory / old for place in _plan_directories(inventory, moves, machine_lookup) for old in place.moves
+    ]
 
 
-def move_folders(inventory: Inventory, moves: Mapping[str, str], owners: MachineLookup) -> MoveResult:
-    """Rename the node folders according to `moves`, from old name to new name. The folder of a machine that has left
-    the inventory goes to a directory for retired folders.
+def move_folders(inventory: Inventory, moves: Mapping[str, str], machine_lookup: MachineLookup) -> MoveResult:
+    """Rename the node folders according to `moves`, from old name to new name.
+
+    The folder of a machine that has left the inventory goes to a directory for retired folders.
 
     Raises:
         OSError: a move failed. All moves were undone, so that a retry cannot swap folders twice.
     """
-    places = _plan_directories(inventory, moves, owners)
+    places = _plan_directories(inventory, moves, machine_lookup)
     doubts: dict[str, list[Path]] = {}
     for place in places:
         for name in place.doubtful_folders:
@@ -163,54 +179,63 @@ def move_folders(inventory: Inventory, moves: Mapping[str, str], owners: Machine
         for place in places:
             make_directory(place.retired_directory)
             cleanup.callback(_remove_if_empty, place.retired_directory)
-            kept = Path(tempfile.mkdtemp(prefix=f"{units.stamp()}-", dir=place.retired_directory))
+            kept = Path(tempfile.mkdtemp(prefix=f"{units.file_timestamp()}-", dir=place.retired_directory))
             cleanup.callback(_remove_if_empty, kept)
             notes += _move_within_directory(place, kept, undo)
         undo.pop_all()
     for place in places:
         if place.is_flake:
             try:
-                tell_git_of_moves(place.directory, place.moves)
+                track_moves_in_git(place.directory, place.moves)
             except OSError as error:
                 notes.append(f"nix sees only files that git tracks, so run `git add` in {place.directory}: {error}")
     return MoveResult(notes, doubts)
 
 
-def _plan_directories(inventory: Inventory, moves: Mapping[str, str], owners: MachineLookup) -> list[_DirectoryPlan]:
-    from plasmatui.flake.generated import is_generated, place_of  # too slow for every start of an engine
+def _plan_directories(
+    inventory: Inventory, moves: Mapping[str, str], machine_lookup: MachineLookup
+) -> list[_DirectoryPlan]:
+    from plasmatui.flake.generated import (  # too slow for every start of an engine
+        generated_flake_directory,
+        uses_generated_flake,
+    )
 
-    flake = place_of(inventory) / "nodes" if is_generated(inventory) else None
-    directories = {top: _secrets_directory(top, owners) for top in node_secrets(inventory)}
+    flake = generated_flake_directory(inventory) / "nodes" if uses_generated_flake(inventory) else None
+    directories = {top: _secrets_directory(top, machine_lookup) for top in node_secrets(inventory)}
     if flake is not None:
-        directories = {flake: _flake_directory(flake, owners), **directories}
+        directories = {flake: _flake_directory(flake, machine_lookup), **directories}
     places = []
     for top, decision in zip(directories, decide_moves(directories.values(), moves, inventory.nodes), strict=True):
-        due = {old: new if owners.has_real_name(new) else "" for old, new in decision.moves.items()}
+        due = {old: new if machine_lookup.has_real_name(new) else "" for old, new in decision.moves.items()}
         aside = top.parent.with_name("flake.retired") if top == flake else top / "_retired"
         places.append(_DirectoryPlan(top, due, decision.doubtful_names, aside, is_flake=top == flake))
     return places
 
 
-def _flake_directory(top: Path, owners: MachineLookup) -> NodeDirectory:
+def _flake_directory(top: Path, machine_lookup: MachineLookup) -> NodeDirectory:
     def belongs_to(folder: str, machine: str) -> bool:
-        if _machine_of_flake_folder(top / folder).marks & owners.hardware_ids(machine):
+        if _machine_of_flake_folder(top / folder).marks & machine_lookup.hardware_ids(machine):
             return True
-        return _fingerprint(top / folder) in owners.folder_fingerprints(machine)
+        return _fingerprint(top / folder) in machine_lookup.folder_fingerprints(machine)
 
     return NodeDirectory(_folders_in(top), belongs_to)
 
 
-def _secrets_directory(top: Path, owners: MachineLookup) -> NodeDirectory:
+def _secrets_directory(top: Path, machine_lookup: MachineLookup) -> NodeDirectory:
     from plasmatui.nix.age_recipients import ssh_public_key_of
     from plasmatui.nix.extra_files import HOST_KEY_FILE
 
     def belongs_to(folder: str, machine: str) -> bool:
-        if ssh_public_key_of(os.fsencode(text_of(top / folder / HOST_KEY_FILE))) in owners.host_keys(machine):
+        if ssh_public_key_of(os.fsencode(read_text_or_empty(top / folder / HOST_KEY_FILE))) in machine_lookup.host_keys(
+            machine
+        ):
             return True
-        return _fingerprint(top / folder) in owners.folder_fingerprints(machine)
+        return _fingerprint(top / folder) in machine_lookup.folder_fingerprints(machine)
 
     def has_file_of(folder: str, machine: str) -> bool | None:
-        known = {each for each in owners.folder_fingerprints(machine) if each.startswith(_FILE_FINGERPRINT_PREFIX)}
+        known = {
+            each for each in machine_lookup.folder_fingerprints(machine) if each.startswith(_FILE_FINGERPRINT_PREFIX)
+        }
         if not known:
             return None
         return not known.isdisjoint(_file_fingerprints(top / folder))
@@ -219,7 +244,7 @@ def _secrets_directory(top: Path, owners: MachineLookup) -> NodeDirectory:
 
 
 def _machine_of_flake_folder(folder: Path) -> Machine:
-    return machine_in(text_of(folder / "configuration.nix"))
+    return machine_of_configuration(read_text_or_empty(folder / "configuration.nix"))
 
 
 def _move_within_directory(plan: _DirectoryPlan, kept: Path, undo: contextlib.ExitStack) -> list[str]:
@@ -238,9 +263,12 @@ def _move_within_directory(plan: _DirectoryPlan, kept: Path, undo: contextlib.Ex
 
 
 def _merge_into(source: Path, target: Path, undo: contextlib.ExitStack, *, replace_generated: bool) -> None:
-    """Move into `target` the files of `source` that it lacks. With `replace_generated`, also replace its generated
-    files. On a name clash, the unused file is left on the `source` side."""
-    if replace_generated and target.is_file() and (has_header(target) or target.name == RECORD):
+    """Move into `target` the files of `source` that it lacks.
+
+    With `replace_generated`, also replace its generated files. On a name clash, the unused file is left on the `source`
+    side.
+    """
+    if replace_generated and target.is_file() and (has_generated_header(target) or target.name == RECORD_FILE):
         _rename_with_undo(target, source.with_name(f"{source.name}.generated"), undo)
     if not os.path.lexists(target):
         _rename_with_undo(source, target, undo)

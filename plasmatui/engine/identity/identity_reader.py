@@ -1,5 +1,6 @@
-"""Reads which physical machine answers at a node's BMC and at its SSH address. See
-`operations.runner.interfaces.Identities`.
+"""Reads which physical machine answers at a node's BMC and at its SSH address.
+
+See `operations.runner.interfaces.Identities`.
 
 Readings run in tasks of their own. A caller waits briefly for a source that may be dead, and to the end for one that
 shows life: a slow answer must not count as unknown. A late answer is still used: when the operation starts, at the
@@ -30,7 +31,7 @@ from plasmatui.model.words import Health, Power
 from plasmatui.operations.runner.interfaces import BmcAccess, IdentityCheckDepth
 from plasmatui.operations.runner.node_in_use import read_answering_services
 from plasmatui.remote.system_facts import read_facts
-from plasmatui.trace.unexpected_answers import check_skipped
+from plasmatui.trace.unexpected_answers import report_skipped_check
 
 if TYPE_CHECKING:
     from plasmatui.remote.host import Host
@@ -143,13 +144,15 @@ class IdentityReader:
             task = self._get_or_start_task(node, "bmc False", lambda: self._read_bmc(node, full=False))
             await _wait_at_most(SLOW_SOURCE_TIMEOUT, [task])
             if not task.done():
-                check_skipped(node, _BMC_CHECK_NAME, f"no answer within {SLOW_SOURCE_TIMEOUT:g} s")
+                report_skipped_check(node, _BMC_CHECK_NAME, f"no answer within {SLOW_SOURCE_TIMEOUT:g} s")
                 return
 
     def _start_voter_identity_checks(self, depth: IdentityCheckDepth) -> list[asyncio.Task[None]]:
         """Start reading the identities of the voters whose BMC is unconfirmed, and return the task to wait for, if any.
+
         A large operation logs in only to these voters, to make sure that none of the BMCs it will use belongs to a
-        voter's machine. All nodes of the operation share one task."""
+        voter's machine. All nodes of the operation share one task.
+        """
 
         async def ask() -> None:
             voters = [
@@ -167,8 +170,10 @@ class IdentityReader:
         return [self._get_or_start_task("", "voters", ask)]
 
     async def _find_real_owners_of_bmcs(self, doubtful: list[str], asked: set[str], depth: IdentityCheckDepth) -> None:
-        """Read the identities of other nodes, to find out whether the BMCs of the `doubtful` nodes belong to their
-        machines."""
+        """Read the identities of other nodes, to find the real owners of the BMCs of the `doubtful` nodes.
+
+        This shows whether those BMCs belong to the machines of the other nodes.
+        """
         unreachable = [node for node in doubtful if not self._has_system_answered(node)]
         for node in doubtful:
             self._known_machines.note_unreachable_while_on(
@@ -240,8 +245,10 @@ class IdentityReader:
         await _wait_at_most(None, [task for task in tasks if task is not None])
 
     async def check_all_nodes(self) -> dict[str, tuple[Contradiction, ...] | None]:
-        """Read the identities of all nodes, and return each node's contradictions. The value is None if a node has none
-        but its BMC is not confirmed either."""
+        """Read the identities of all nodes, and return each node's contradictions.
+
+        The value is None if a node has none but its BMC is not confirmed either.
+        """
         with contextlib.suppress(TimeoutError):
             async with asyncio.timeout(FULL_CHECK_TIMEOUT):
                 await self.read_all(tuple(self._store.nodes))
@@ -251,8 +258,10 @@ class IdentityReader:
         }
 
     def on_facts(self, node: str) -> None:
-        """Update a node's identity evidence from its new facts. If they include an SSH reading, start reading its BMC
-        for comparison."""
+        """Update a node's identity evidence from its new facts.
+
+        If they include an SSH reading, start reading its BMC for comparison.
+        """
         self._known_machines.update(node)
         if (reading := self._store.states[node].facts.identity("ssh")) is not None and reading.at:
             self._start_reading_bmc_identity(node)
@@ -289,8 +298,10 @@ class IdentityReader:
     # --- whom to ask ----------------------------------------------------------------------------------------------
 
     def _is_bmc_in_doubt(self, node: str) -> bool:
-        """Whether an SSH login to the node could confirm or contradict that its BMC is the right one. For a BMC without
-        a UUID, such as a PDU outlet, a login only shows whether the node runs."""
+        """Whether an SSH login to the node could confirm or contradict that its BMC is the right one.
+
+        For a BMC without a UUID, such as a PDU outlet, a login only shows whether the node runs.
+        """
         if self._is_off(node) and self._has_answering_service(node):
             return True
         evidence = self._known_machines.identity_evidence.nodes.get(node)
@@ -310,9 +321,11 @@ class IdentityReader:
         return not self._has_system_answered(node) or bool(marks["bmc"] and marks["ssh"])
 
     def _bmc_owner_candidates(self, asked: set[str], *, only_off: bool) -> list[str]:
-        """Return the nodes that may be the real owner of a doubtful BMC: those that were never read over SSH or are not
-        known to be on. Nodes with answering services come first, then voters. With `only_off`, skip the nodes that are
-        known to be on."""
+        """Return the nodes that may be the real owner of a doubtful BMC.
+
+        These are the nodes that were never read over SSH or are not known to be on. Nodes with answering services come
+        first, then voters. With `only_off`, skip the nodes that are known to be on.
+        """
         states, nodes = self._store.states, self._store.nodes
         found = (
             node
@@ -351,8 +364,10 @@ class IdentityReader:
     async def _read_due_ssh_identities(
         self, nodes: list[str], depth: IdentityCheckDepth, *, needs_fresh: bool, wait_for_off: bool = False
     ) -> None:
-        """Read the identities of the `nodes` that are due over SSH, and wait for them for a limited time. With
-        `needs_fresh`, the operation depends on the answers, so they are reused for a shorter time."""
+        """Read the identities of the `nodes` that are due over SSH, and wait for them for a limited time.
+
+        With `needs_fresh`, the operation depends on the answers, so they are reused for a shorter time.
+        """
 
         def is_due(node: str) -> bool:
             if (
@@ -394,8 +409,10 @@ class IdentityReader:
             )
 
     def _shows_signs_of_life(self, node: str) -> bool:
-        """Whether a node whose identity is being read is worth a longer wait: its sshd answers, or its services answer
-        although its BMC reports it as off."""
+        """Whether a node whose identity is being read is worth a longer wait.
+
+        It is if its sshd answers, or if its services answer although its BMC reports it as off.
+        """
         if (node, "ssh") not in self._reading_tasks or node not in self._last_logins:
             return False
         host = self._connecting_hosts.get(node)
@@ -404,8 +421,11 @@ class IdentityReader:
         )
 
     def _start_reading_ssh_identity(self, node: str, *, keep_connected: bool = False) -> asyncio.Task[None] | None:
-        """Start reading a node's identity over SSH, and return the task, or None if the node has no address and shows
-        no life. With `keep_connected`, leave the connection open for the operation."""
+        """Start reading a node's identity over SSH, and return the task.
+
+        Return None if the node has no address and shows no life. With `keep_connected`, leave the connection open for
+        the operation.
+        """
         if not (
             self._route_to(node)
             or self._has_answering_service(node)
@@ -447,7 +467,7 @@ class IdentityReader:
                     host.disconnect_when_idle()
         except CommandError as error:
             if not self._is_off(node):
-                check_skipped(node, "which machine answers on SSH", error.fault)
+                report_skipped_check(node, "which machine answers on SSH", error.fault)
             return False
         if route == self._route_to(node):
             self._store.apply_event(node, "ssh", seen)
@@ -460,9 +480,11 @@ class IdentityReader:
             return Power.UNKNOWN
 
     def _start_reading_bmc_identity(self, node: str, *, full: bool = False) -> asyncio.Task[None] | None:
-        """Start reading a BMC's identity, and return the task, or None if no reading is needed or possible. A BMC is
-        read once per session, and again while its identity contradicts other evidence. With `full`, also read serial
-        number and model, which takes more IPMI requests."""
+        """Start reading a BMC's identity, and return the task, or None if no reading is needed or possible.
+
+        A BMC is read once per session, and again while its identity contradicts other evidence. With `full`, also read
+        serial number and model, which takes more IPMI requests.
+        """
         if (running := self._reading_tasks.get((node, f"bmc {full}"))) is not None:
             return running
         session = self._bmc_session_key(node)
@@ -479,8 +501,11 @@ class IdentityReader:
         return self._route_to(node, "bmc"), state.bmc.since if state is not None else 0.0
 
     async def _read_bmc(self, node: str, *, full: bool) -> None:
-        """Read a BMC's identity. If it now reports the same UUID as another node's BMC, read that one again, because
-        the two may have swapped addresses."""
+        """Read a BMC's identity.
+
+        If it now reports the same UUID as another node's BMC, read that one again, because the two may have swapped
+        addresses.
+        """
         before = self.uuids(node)[0]
         await self._read_one_bmc(node, full=full)
         uuid = self.uuids(node)[0]
@@ -498,7 +523,7 @@ class IdentityReader:
         try:
             reading = await self._bmcs.controller(node).identity(full=full)
         except BmcError as error:
-            check_skipped(node, _BMC_CHECK_NAME, error.message)
+            report_skipped_check(node, _BMC_CHECK_NAME, error.message)
             session, lost = (*self._bmc_session_key(node), full), error.id in ("timeout", "bmc-reset")
             if error.id in ("unsupported", "rejected") or (
                 lost and self._bmc_timed_out_in_session.get(node) == session

@@ -1,5 +1,7 @@
-"""Keeps the identity evidence of each node (see `model.identity`), remembers its accepted identity, and raises a
-finding when the evidence contradicts it."""
+"""Keeps the identity evidence of each node (see `model.identity`).
+
+It remembers the node's accepted identity, and raises a finding when the evidence contradicts it.
+"""
 
 from __future__ import annotations
 
@@ -18,7 +20,7 @@ from plasmatui.base.host_nics import hardware_macs
 from plasmatui.engine.health.finding_publisher import RaisedFindings
 from plasmatui.engine.state.store import Store
 from plasmatui.inventory.inventory import Inventory, SshEntry
-from plasmatui.journal.memory import Memory
+from plasmatui.journal.memory import JournalKeyValueStore
 from plasmatui.model import identity
 from plasmatui.model.boot import Signal
 from plasmatui.model.event import FactsSeen
@@ -43,8 +45,10 @@ _decode_accepted = msgspec.msgpack.Decoder(Accepted).decode
 
 
 def read_own_host_identity() -> Identity:
-    """Return the DMI UUID and the MAC addresses of the engine's own host. The UUID is empty unless the engine runs as
-    root."""
+    """Return the DMI UUID and the MAC addresses of the engine's own host.
+
+    The UUID is empty unless the engine runs as root.
+    """
     uuid = ""
     with contextlib.suppress(OSError):
         uuid = Path("/sys/class/dmi/id/product_uuid").read_text().strip()
@@ -54,7 +58,7 @@ def read_own_host_identity() -> Identity:
 class KnownMachines:
     """Holds the evidence about which physical machine each node is. The evidence is built on first use."""
 
-    def __init__(self, store: Store, inventory: Callable[[], Inventory], memory: Memory) -> None:
+    def __init__(self, store: Store, inventory: Callable[[], Inventory], memory: JournalKeyValueStore) -> None:
         self._store = store
         self._inventory = inventory
         self._memory = memory
@@ -91,8 +95,11 @@ class KnownMachines:
         return identity.contradictions(node, self.identity_evidence, system)
 
     def publish_contradictions(self, node: str, system: str = "") -> tuple[Contradiction, ...]:
-        """Return the contradictions in the node's identity evidence, and update its finding at once instead of in the
-        next batch. So if they make plasmatui refuse a command, the very next command already shows the finding."""
+        """Return the contradictions in the node's identity evidence, and update its finding at once.
+
+        The update does not wait for the next batch. So if the contradictions make plasmatui refuse a command, the very
+        next command already shows the finding.
+        """
         found = self.contradictions(node, system)
         if (found or node in self._nodes_with_finding) and node in self._store.nodes:
             self._update_finding(node)
@@ -110,8 +117,10 @@ class KnownMachines:
     # --- new evidence ---------------------------------------------------------------------------------------------
 
     def update(self, node: str) -> None:
-        """Refresh a node's evidence from its current facts, and accept its identity if nothing contradicts it. Schedule
-        an update of the findings."""
+        """Refresh a node's evidence from its current facts, and accept its identity if nothing contradicts it.
+
+        Schedule an update of the findings.
+        """
         if self._is_clearing_identity_readings:
             return
         self.identity_evidence.put(self._evidence_of(node))
@@ -121,8 +130,10 @@ class KnownMachines:
             self._update_timer = asyncio.get_running_loop().call_later(FINDING_UPDATE_DELAY, self._update_all_findings)
 
     def on_signal(self, node: str, signal: Signal, received_at: float) -> None:
-        """Record identity evidence from a boot signal: a MAC address on the node's console, or the UUID in its DHCP
-        request."""
+        """Record identity evidence from a boot signal.
+
+        The evidence is a MAC address on the node's console, or the UUID in its DHCP request.
+        """
         if not (signal.mac if signal.node else signal.uuid) or node not in self._store.nodes:
             return
         source = "console" if signal.node else "dhcp"
@@ -135,8 +146,10 @@ class KnownMachines:
             self._publish_reading(node, Identity(source, received_at, signal.uuid.lower(), macs=(signal.mac,)))
 
     def note_alive_while_off(self, node: str, what: str) -> None:
-        """Record that the node's address answers although its BMC reports it as off. `what` describes the answer, and
-        "" clears the record."""
+        """Record that the node's address answers although its BMC reports it as off.
+
+        `what` describes the answer, and "" clears the record.
+        """
         before = self._alive_while_off.pop(node, None)
         if what:
             self._alive_while_off[node] = what, self._power_state_since(node, Power.OFF)
@@ -156,8 +169,10 @@ class KnownMachines:
         return tuple(self._alive_while_off)
 
     def apply_inventory(self) -> None:
-        """Switch to a new inventory, and drop the identity readings that were taken at addresses which a node no longer
-        has."""
+        """Switch to a new inventory.
+
+        Drop the identity readings that were taken at addresses which a node no longer has.
+        """
         self._findings.forget_removed_nodes()
         if self._identity_evidence is None:
             return
@@ -197,8 +212,10 @@ class KnownMachines:
         self.update(node)
 
     def accept(self, node: str, before: Accepted) -> None:
-        """Accept the machine that is seen now as the node's identity. If that machine is proven to be another node,
-        restore the previously accepted identity, `before`, instead."""
+        """Accept the machine that is seen now as the node's identity.
+
+        If that machine is proven to be another node, restore the previously accepted identity, `before`, instead.
+        """
         if any(each.proven for each in self.contradictions(node)):
             self._save_accepted(node, before)
             return
@@ -212,7 +229,7 @@ class KnownMachines:
     # --- inside ---------------------------------------------------------------------------------------------------
 
     def _evidence_of(self, node: str) -> Evidence:
-        accepted = self._memory.read_one(ACCEPTED_KEY_PREFIX + node, _decode_accepted, Accepted()) or Accepted()
+        accepted = self._memory.get_decoded(ACCEPTED_KEY_PREFIX + node, _decode_accepted, Accepted()) or Accepted()
         alive = self._alive_while_off.get(node, ("",))[0]
         facts, routes = self._store.states[node].facts, self._addresses_by_identity_source(node)
         return Evidence(self._store.nodes[node], facts, accepted, routes, alive, node in self._unreachable_while_on)

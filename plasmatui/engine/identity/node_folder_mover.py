@@ -1,5 +1,7 @@
-"""Moves the flake and secrets folders of renamed and retired nodes when a command may write, and tells the user what
-has moved."""
+"""Moves the flake and secrets folders of renamed and retired nodes when a command may write.
+
+It also tells the user what has moved.
+"""
 
 from __future__ import annotations
 
@@ -19,11 +21,11 @@ from plasmatui.engine.identity.rename_tracker import (
 )
 from plasmatui.engine.interfaces import ProblemError
 from plasmatui.engine.state.store import Store
-from plasmatui.flake.deployed import source_of
+from plasmatui.flake.deployed import source_inventory_name
 from plasmatui.inventory.copies import original_of
 from plasmatui.inventory.inventory import Inventory
 from plasmatui.inventory.ranges import fold
-from plasmatui.journal.memory import Memory
+from plasmatui.journal.memory import JournalKeyValueStore
 from plasmatui.model.command import CommandError
 from plasmatui.operations.runner.pending_renames_record import (
     PENDING_MOVES_KEY,
@@ -31,17 +33,19 @@ from plasmatui.operations.runner.pending_renames_record import (
     old_and_new_names,
 )
 from plasmatui.remote.installed_host_keys import HostKeyFile
-from plasmatui.units import first_few
+from plasmatui.units import join_first_few
 
 
 class NodeFolderMover:
-    """Moves the folders of renamed and retired nodes, and saves the site's host keys. `reload_lock` keeps folders from
-    moving while an inventory is applied, because that may add further moves."""
+    """Moves the folders of renamed and retired nodes, and saves the site's host keys.
+
+    `reload_lock` keeps folders from moving while an inventory is applied, because that may add further moves.
+    """
 
     def __init__(
         self,
         store: Store,
-        memory: Memory,
+        memory: JournalKeyValueStore,
         keys: HostKeyFile,
         machine_lookup: MachineLookup,
         inventory: Callable[[], Inventory],
@@ -58,11 +62,13 @@ class NodeFolderMover:
     async def original_inventory_path(self) -> Path | None:
         """Return the path of the site's original inventory if this engine runs on a copy of it, else None."""
         inventory = self._inventory()
-        return await asyncio.to_thread(lambda: original_of(inventory, source_of(inventory.flake_directory)))
+        return await asyncio.to_thread(lambda: original_of(inventory, source_inventory_name(inventory.flake_directory)))
 
     async def move_due_folders(self, only: Collection[str] = ()) -> list[str]:
-        """Carry out the pending folder moves, and return messages that describe them. With `only`, just move aside the
-        folders of those retired nodes."""
+        """Carry out the pending folder moves, and return messages that describe them.
+
+        With `only`, just move aside the folders of those retired nodes.
+        """
         if not self._due_moves():
             return []
         # A cancelled plan must not forget that folders have moved.
@@ -75,8 +81,10 @@ class NodeFolderMover:
                 await self._host_keys.sync_files()
 
     async def warnings(self, nodes: Collection[str]) -> list[str]:
-        """Return warnings about `nodes` whose folders have not moved yet, or whose machine or folder may not be the
-        expected one."""
+        """Return warnings about `nodes` whose folders have not moved yet.
+
+        Also warn about those whose machine or folder may not be the expected one.
+        """
         return [
             *await self._unmoved_folder_warnings(nodes),
             *self._uncertain_machine_warnings(nodes),
@@ -84,17 +92,21 @@ class NodeFolderMover:
         ]
 
     async def require_folders_moved(self, nodes: Collection[str]) -> None:
-        """Raise `ProblemError` if a folder of one of `nodes` has not moved yet, so that the node would be built without
-        its files or with another node's."""
+        """Raise `ProblemError` if a folder of one of `nodes` has not moved yet.
+
+        That node would be built without its files, or with another node's.
+        """
         unmoved = await self._unmoved_folder_warnings(nodes)
         if unmoved:
             raise ProblemError("refused", " ".join(unmoved))
 
     def clear_rename_warnings(self, nodes: Collection[str]) -> None:
-        """Forget the warnings that the machines or folders of `nodes` may not be the expected ones. Call this when a
-        plan that showed these warnings is confirmed."""
+        """Forget the warnings that the machines or folders of `nodes` may not be the expected ones.
+
+        Call this when a plan that showed these warnings is confirmed.
+        """
         for prefix in (MACHINE_DOUBT_KEY_PREFIX, FOLDER_DOUBT_KEY_PREFIX):
-            for name in self._memory.under(prefix).keys() & nodes:
+            for name in self._memory.get_by_prefix(prefix).keys() & nodes:
                 self._memory.put(prefix + name, b"")
 
     def _due_moves(self) -> dict[str, str]:
@@ -142,13 +154,14 @@ class NodeFolderMover:
             way = self._move_problem or "They move with the next operation, or with `plasmatui engine reload`."
         lacking = fold(old_and_new_names(due).intersection(nodes))
         return [
-            f"{first_few(list(map(str, folders)))}: not moved yet, so the files of {lacking} are not in place. {way}"
+            f"{join_first_few(list(map(str, folders)))}: not moved yet, "
+            f"so the files of {lacking} are not in place. {way}"
         ]
 
     def _uncertain_machine_warnings(self, nodes: Collection[str]) -> list[str]:
         doubts = {
             name: old.decode()
-            for name, old in self._memory.under(MACHINE_DOUBT_KEY_PREFIX).items()
+            for name, old in self._memory.get_by_prefix(MACHINE_DOUBT_KEY_PREFIX).items()
             if old and name in nodes
         }
         sentences = []
@@ -161,14 +174,15 @@ class NodeFolderMover:
         pairs = [f"{name} is the former {old}" for name, old in sorted(doubts.items()) if old != name]
         if pairs:
             sentences.append(
-                f"The inventory does not prove that {first_few(pairs)}, so no folder, secrets, host key or notes have "
+                f"The inventory does not prove that {join_first_few(pairs)}, "
+                "so no folder, secrets, host key or notes have "
                 "moved. If it is so, see `plasmatui help second-day rename-a-node`."
             )
         return sentences
 
     def _uncertain_folder_owner_warnings(self, nodes: Collection[str]) -> list[str]:
         names_by_place: dict[bytes, list[str]] = {}
-        for name, place in self._memory.under(FOLDER_DOUBT_KEY_PREFIX).items():
+        for name, place in self._memory.get_by_prefix(FOLDER_DOUBT_KEY_PREFIX).items():
             if place and name in nodes:
                 names_by_place.setdefault(place, []).append(name)
         return [

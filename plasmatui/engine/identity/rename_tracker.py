@@ -44,7 +44,7 @@ from plasmatui.engine.state.notes_and_locks import LOCK_KEY_PREFIX, NOTES_KEY_PR
 from plasmatui.engine.state.store import Store
 from plasmatui.inventory.inventory import Inventory
 from plasmatui.inventory.renames import HARDWARE, Machine, identify, machine_of, machines_of
-from plasmatui.journal.memory import Memory
+from plasmatui.journal.memory import JournalKeyValueStore
 from plasmatui.model.command import CommandError
 from plasmatui.model.event import LifecycleChanged, LockChanged, NotesChanged
 from plasmatui.model.health import ANSWERED
@@ -124,7 +124,7 @@ def is_placeholder_name(name: str) -> bool:
 class RenameTracker:
     """Recognises renamed, replaced and retired machines in a new inventory, and moves their stored state."""
 
-    def __init__(self, store: Store, memory: Memory, keys: HostKeyFile) -> None:
+    def __init__(self, store: Store, memory: JournalKeyValueStore, keys: HostKeyFile) -> None:
         self._store = store
         self._memory = memory
         self._host_keys = keys
@@ -132,8 +132,10 @@ class RenameTracker:
 
     async def apply_renames(self, inventory: Inventory, in_use: Inventory) -> bool:
         """Detect the renames in a newly read `inventory`, and move the machines' stored state to their new names.
+
         `in_use` still has the old entries of busy nodes. Return whether any state has moved, so that the caller must
-        restore it from the journal."""
+        restore it from the journal.
+        """
         before = await self._previously_known_machines(inventory)
         now = machines_of(inventory)
         moves, doubts = self._find_proven_and_unsure_renames(before, now, in_use)
@@ -148,7 +150,7 @@ class RenameTracker:
             await self._host_keys.apply_renames(moves, now)
         self._rename_journal_keys(moves)
         self._record_machines(before, now, moves)
-        for name in self._memory.under(MACHINE_DOUBT_KEY_PREFIX).keys() & old_and_new_names(moves):
+        for name in self._memory.get_by_prefix(MACHINE_DOUBT_KEY_PREFIX).keys() & old_and_new_names(moves):
             self._memory.put(MACHINE_DOUBT_KEY_PREFIX + name, b"")  # a move is proven
         for name, old in doubts.items():
             self._memory.put(MACHINE_DOUBT_KEY_PREFIX + name, old.encode())
@@ -170,16 +172,20 @@ class RenameTracker:
         return self._machines_by_name.get(node, Machine()).of(*HARDWARE)
 
     def local_name_of(self, name: str, marks: frozenset[str]) -> str:
-        """Return this engine's name for the machine that another engine calls `name`, identified by its hardware ids
-        `marks`. That engine may have an older inventory."""
+        """Return this engine's name for the machine that another engine calls `name`.
+
+        The machine is identified by its hardware ids `marks`. The other engine may have an older inventory.
+        """
         if not marks or marks == self.hardware_ids_of(name):
             return name
         return identify({name: Machine(marks)}, self._machines_by_name).renamed.get(name, name)
 
     async def _previously_known_machines(self, inventory: Inventory) -> dict[str, Machine]:
-        """Return the machine that each node name stood for before this inventory. Machines that the journal does not
-        know are taken from the flake and the host key file."""
-        known = self._memory.read(MACHINE_KEY_PREFIX, _MACHINE_DECODER, Machine())
+        """Return the machine that each node name stood for before this inventory.
+
+        Machines that the journal does not know are taken from the flake and the host key file.
+        """
+        known = self._memory.decode_by_prefix(MACHINE_KEY_PREFIX, _MACHINE_DECODER, Machine())
         in_files = list((await asyncio.to_thread(machines_that_left_the_flake, inventory)).items())
         with contextlib.suppress(CommandError):  # each login to a node reports it
             in_files += [(name, Machine(marks)) for name, marks in self._host_keys.hardware_ids_by_name().items()]
@@ -197,9 +203,11 @@ class RenameTracker:
     def _find_proven_and_unsure_renames(
         self, before: Mapping[str, Machine], now: Mapping[str, Machine], in_use: Inventory
     ) -> tuple[dict[str, str], dict[str, str]]:
-        """Return two mappings: the new or placeholder name of each machine that has lost its old name, and the unproven
-        renames (see `Identified.doubts`)."""
-        lifecycles = self._memory.read(LIFECYCLE_KEY_PREFIX, _LIFECYCLE_DECODER, _INITIAL_LIFECYCLE)
+        """Return two mappings: the proven renames, and the unproven ones (see `Identified.doubts`).
+
+        The first has the new or placeholder name of each machine that has lost its old name.
+        """
+        lifecycles = self._memory.decode_by_prefix(LIFECYCLE_KEY_PREFIX, _LIFECYCLE_DECODER, _INITIAL_LIFECYCLE)
         gone = lifecycles.keys() - now.keys() - in_use.nodes.keys()
         retired = {name for name in gone if lifecycles[name].lifecycle is Lifecycle.RETIRED}
         may_return = {name: each for name, each in before.items() if name not in retired and _RETIRED_INFIX not in name}
@@ -217,7 +225,7 @@ class RenameTracker:
         for old, new in moves.items():
             keys[MACHINE_KEY_PREFIX + old] = MACHINE_KEY_PREFIX + new
             keys |= {_journal_key(prefix, old): _journal_key(prefix, new) for prefix in _PER_MACHINE_KEY_PREFIXES}
-        self._memory.rename(keys)
+        self._memory.rename_keys(keys)
         due = combine_moves(decode_pending_moves(self._memory.get(PENDING_MOVES_KEY)), moves)
         self._memory.put(PENDING_MOVES_KEY, msgspec.msgpack.encode(due))
 
@@ -240,30 +248,40 @@ class RenameTracker:
         """Store the folder fingerprints of the `nodes` that have no pending move."""
         settled = nodes - old_and_new_names(decode_pending_moves(self._memory.get(PENDING_MOVES_KEY)))
         found = await asyncio.to_thread(folder_fingerprints, inventory, settled)
-        owners = {each: name for name in self._memory.under(FOLDERS_KEY_PREFIX) for each in self._fingerprints_of(name)}
+        owners = {
+            each: name
+            for name in self._memory.get_by_prefix(FOLDERS_KEY_PREFIX)
+            for each in self._fingerprints_of(name)
+        }
         for name, prints in found.items():
             # A person may move the folders first, and edit the inventory later.
             if all(owners.get(each, name) == name for each in prints):
                 self._memory.put(FOLDERS_KEY_PREFIX + name, " ".join(sorted(prints)).encode())
 
     def _reset_states(self, nodes: set[str]) -> None:
-        """Clear the published notes and locks of `nodes`, and republish their stored lifecycles, because these names
-        now stand for other machines."""
-        lifecycles = self._memory.read(LIFECYCLE_KEY_PREFIX, _LIFECYCLE_DECODER, _INITIAL_LIFECYCLE)
+        """Clear the published notes and locks of `nodes`, and republish their stored lifecycles.
+
+        The reason is that these names now stand for other machines.
+        """
+        lifecycles = self._memory.decode_by_prefix(LIFECYCLE_KEY_PREFIX, _LIFECYCLE_DECODER, _INITIAL_LIFECYCLE)
         for name in nodes:
             for payload in (NotesChanged(()), LockChanged(None), lifecycles.get(name, _INITIAL_LIFECYCLE)):
                 self._store.apply_event(name, "journal", payload)
 
 
 def _journal_key(prefix: str, name: str) -> str:
-    """Return the journal key for `prefix` and `name`. A placeholder name also gets "aside:" in front, so that a scan of
-    `prefix` finds only real nodes."""
+    """Return the journal key for `prefix` and `name`.
+
+    A placeholder name also gets "aside:" in front, so that a scan of `prefix` finds only real nodes.
+    """
     return f"aside:{prefix}{name}" if is_placeholder_name(name) else prefix + name
 
 
 def _names_still_in_use(moves: Mapping[str, str], now: Mapping[str, Machine], in_use: Inventory) -> set[str]:
-    """Return the names whose rename must wait: those that an operation still uses for their old machines, and the names
-    linked to them by `moves`."""
+    """Return the names whose rename must wait.
+
+    These are the names that an operation still uses for their old machines, and the names linked to them by `moves`.
+    """
     waiting = {name for name in in_use.nodes if machine_of(name, in_use) != now.get(name)}
     while True:
         linked = old_and_new_names({old: new for old, new in moves.items() if old in waiting or new in waiting})

@@ -10,7 +10,7 @@ from msgspec.structs import replace
 from plasmatui.engine.interfaces import ProblemError
 from plasmatui.engine.server.session import Session
 from plasmatui.engine.state.store import Store
-from plasmatui.journal.memory import Memory
+from plasmatui.journal.memory import JournalKeyValueStore
 from plasmatui.model import wire
 from plasmatui.model.evidence import is_cordoned
 from plasmatui.model.failed import FailedOperation
@@ -28,20 +28,24 @@ _DECODER = msgspec.msgpack.Decoder(tuple[FailedOperation, ...])
 
 
 class FailedOperations:
-    """Maintains the list of failed operations that were not yet retried, superseded or dismissed, in the store and in
-    the journal."""
+    """Maintains the list of failed operations that were not yet retried, superseded or dismissed.
 
-    def __init__(self, store: Store, memory: Memory) -> None:
+    The list is kept in the store and in the journal.
+    """
+
+    def __init__(self, store: Store, memory: JournalKeyValueStore) -> None:
         self._store = store
         self._memory = memory
         store.on_operation_header = self._on_operation_changed
 
     def restore(self) -> None:
-        self._store.set_failed_operations(self._memory.read_one(JOURNAL_KEY, _DECODER.decode, ()) or ())
+        self._store.set_failed_operations(self._memory.get_decoded(JOURNAL_KEY, _DECODER.decode, ()) or ())
 
     def _on_operation_changed(self, header: OperationRecord) -> None:
-        """Update the list when an operation begins, changes or ends: drop the failures that it retries or supersedes,
-        and add its own."""
+        """Update the list when an operation begins, changes or ends.
+
+        Drop the failures that it retries or supersedes, and add its own.
+        """
         kept = [each for each in self._store.failed_operations if each.number not in (header.retry_of, header.number)]
         if header.state.ended:
             record = self._store.operations[header.number]
@@ -103,15 +107,20 @@ def _has_phase_in_state(row: NodeRecord, phase: Phase, state: PhaseState) -> boo
 
 
 def _matters_after_skipped_reboot(failure: FailedOperation, state: NodeState | None) -> bool:
-    """Whether `failure` stays in the list after a `reboot --if-needed` that only checked the node and did not reboot
-    it."""
+    """Whether `failure` stays in the list after a `reboot --if-needed` that did not reboot the node.
+
+    Such an operation has only checked the node.
+    """
     is_out_of_service = state is not None and is_cordoned(state)
     return failure.kind != "reboot" or failure.runs_command or is_out_of_service
 
 
 def _can_supersede(row: NodeRecord, failure: FailedOperation) -> bool:
-    """Whether a later operation got far enough on a node to replace `failure`. One that has only read the node replaces
-    no failure that has disrupted it, because the node is still as that failure left it."""
+    """Whether a later operation got far enough on a node to replace `failure`.
+
+    One that has only read the node replaces no failure that has disrupted it, because the node is still as that failure
+    left it.
+    """
     if row.state is not OperationState.FAILED:
         return row.state is OperationState.DONE
     has_changed = any(step.effect.changes and step.result is not StepResult.SKIPPED for step in row.steps)

@@ -33,8 +33,9 @@ class FrozenEntries:
         return bool(self._frozen_nodes) and not self._frozen_nodes <= self._busy_nodes().keys()
 
     def with_frozen_entries(self, read: Inventory, used: Inventory, changed: frozenset[str]) -> Inventory:
-        """Return the newly `read` inventory, but with the entries of busy nodes taken from the `used` one. Also record
-        these nodes as frozen, and publish a notice about them.
+        """Return the newly `read` inventory, but with the entries of busy nodes taken from the `used` one.
+
+        Also record these nodes as frozen, and publish a notice about them.
 
         Args:
             changed: nodes that an operation has just changed itself.

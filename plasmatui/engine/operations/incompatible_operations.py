@@ -1,5 +1,7 @@
-"""Holds the unfinished operations of another plasmatui version that this version cannot resume. They are shown, and
-left unchanged."""
+"""Holds the unfinished operations of another plasmatui version that this version cannot resume.
+
+They are shown, and left unchanged.
+"""
 
 from __future__ import annotations
 
@@ -13,8 +15,10 @@ from plasmatui.operations.runner.interfaces import Guard, NodeLocks
 
 
 class IncompatibleOperations:
-    """Handles the unfinished operations that this plasmatui version cannot resume. Their nodes stay locked until a user
-    cancels the operation. The journal records stay unchanged, so that the version that wrote them can still continue.
+    """Handles the unfinished operations that this plasmatui version cannot resume.
+
+    Their nodes stay locked until a user cancels the operation. The journal records stay unchanged, so that the version
+    that wrote them can still continue.
 
     Args:
         on_released: called when nodes were released that other operations may wait for.
@@ -39,8 +43,10 @@ class IncompatibleOperations:
         return tuple(f"operation {number}: {record.held}" for number, record in self._records.items())
 
     def hold(self, record: OperationRecord) -> None:
-        """Lock the unfinished nodes of an operation, and publish a notice. The quorum guard counts the nodes on which
-        it had started as lost, because their state is unknown."""
+        """Lock the unfinished nodes of an operation, and publish a notice.
+
+        The quorum guard counts the nodes on which it had started as lost, because their state is unknown.
+        """
         self._records[record.number] = record
         unended = [node for node in record.nodes if not node.state.ended]
         self._locks.acquire([node.node for node in unended], record.number)
@@ -55,7 +61,7 @@ class IncompatibleOperations:
         """Cancel a held operation and unlock its nodes, without changing anything on the machines."""
         held = self._records.pop(number)
         text = f"cancelled by {by}. The changes that plasmatui {held.program} had made were not undone"
-        record = await self._journal.cancel(number, text)
+        record = await self._journal.cancel_foreign_operation(number, text)
         self._store.update_operation(record)
         self._store.set_notice(_notice_key(number), "")
         self._store.audit(by, "", f"cancel operation {number}", "done", origin=origin, operation=number)

@@ -1,5 +1,7 @@
-"""Moves a node out of a transitional lifecycle, such as deploying or joining, when its operation ends for any
-reason."""
+"""Moves a node out of a transitional lifecycle when its operation ends for any reason.
+
+Examples of such lifecycles are deploying and joining.
+"""
 
 from __future__ import annotations
 
@@ -7,7 +9,7 @@ import time
 from collections.abc import Callable, Collection
 
 from plasmatui.engine.state.store import Store
-from plasmatui.journal.memory import Memory
+from plasmatui.journal.memory import JournalKeyValueStore
 from plasmatui.model.event import LifecycleChanged
 from plasmatui.model.node import NodeState
 from plasmatui.model.operation import NodeRecord, OperationRecord
@@ -22,8 +24,10 @@ installed."""
 
 
 def lifecycle_after_operation(state: NodeState) -> LifecycleChanged:
-    """Return the lifecycle for a node whose operation has left it in a transitional one (`Lifecycle.at_work`). A cordon
-    always stays, because only `undrain` or a later operation returns the node to service."""
+    """Return the lifecycle for a node whose operation has left it in a transitional one (`Lifecycle.at_work`).
+
+    A cordon always stays, because only `undrain` or a later operation returns the node to service.
+    """
     if state.lifecycle is Lifecycle.DEPLOYING:
         return LifecycleChanged(Lifecycle.READY)
     if state.lifecycle is Lifecycle.JOINING:
@@ -37,23 +41,29 @@ def lifecycle_after_operation(state: NodeState) -> LifecycleChanged:
 
 class LifecycleTracker:
     """Ends a node's transitional lifecycle when its operation ends, and adopts nodes that are already installed.
-    `held_elsewhere` returns a true value for a node that another host's engine works on."""
 
-    def __init__(self, store: Store, held_elsewhere: Callable[[str], object], memory: Memory) -> None:
+    `held_elsewhere` returns a true value for a node that another host's engine works on.
+    """
+
+    def __init__(self, store: Store, held_elsewhere: Callable[[str], object], memory: JournalKeyValueStore) -> None:
         self._memory = memory
         self._store = store
         self._is_held_by_other_engine = held_elsewhere
         store.on_node_record_changed.append(self._on_node_record_changed)
 
     def end_stale_lifecycles(self) -> None:
-        """End the transitional lifecycles that an earlier engine left on idle nodes. Call this after its unfinished
-        operations have been resumed."""
+        """End the transitional lifecycles that an earlier engine left on idle nodes.
+
+        Call this after its unfinished operations have been resumed.
+        """
         for node in self._store.nodes:
             self._end_lifecycle_if_idle(node)
 
     def adopt_installed_nodes(self, installed: Collection[str]) -> None:
-        """Mark the `installed` nodes as active if the journal has no record of their installation, as after a move or a
-        rename."""
+        """Mark the `installed` nodes as active if the journal has no record of their installation.
+
+        That happens, for example, after a move or a rename.
+        """
         for node, state in list(self._store.states.items()):
             if node in installed and state.lifecycle in NEVER_INSTALLED_STATES:
                 self._store.apply_event(node, EVENT_SOURCE, LifecycleChanged(Lifecycle.ACTIVE))
@@ -79,8 +89,10 @@ class LifecycleTracker:
         self._store.apply_event(node, EVENT_SOURCE, lifecycle_after_operation(state))
 
     def _has_active_operation(self, node: str) -> bool:
-        """Whether an operation has begun on a node and has not ended. A waiting node counts if it already has steps, as
-        in an operation that was resumed after an engine restart."""
+        """Whether an operation has begun on a node and has not ended.
+
+        A waiting node counts if it already has steps, as in an operation that was resumed after an engine restart.
+        """
         operations = self._store.operations
         rows = (operations.row(number, node) for number in operations)
         unended = (row for row in rows if row is not None and not row.state.ended)

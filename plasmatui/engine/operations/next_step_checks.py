@@ -1,5 +1,7 @@
-"""Checks in the background whether each command that plasmatui would suggest as a next step would be refused, and
-publishes the results."""
+"""Checks whether each command that plasmatui would suggest as a next step would be refused.
+
+It does so in the background, and publishes the results.
+"""
 
 from __future__ import annotations
 
@@ -14,7 +16,7 @@ from msgspec.structs import replace
 
 from plasmatui.base.background import log_crash
 from plasmatui.engine.state.store import Store
-from plasmatui.journal.journal import Journal
+from plasmatui.journal.journal import JournalStore
 from plasmatui.model.busy import Blocker
 from plasmatui.model.consequences import GuardName, GuardRefusal
 from plasmatui.model.event import PlansChecked
@@ -47,8 +49,10 @@ BlockerFinder = Callable[[str], Awaitable[tuple[Blocker, ...]]]
 
 @dataclass
 class _LastCheck:
-    """The latest check of a suggested command. `inputs` is the state that its result depends on. `started_at` is in
-    monotonic seconds."""
+    """The latest check of a suggested command.
+
+    `inputs` is the state that its result depends on. `started_at` is in monotonic seconds.
+    """
 
     inputs: object
     started_at: float
@@ -64,8 +68,9 @@ def make_next_step_advisor(store: Store, cluster: str) -> NextStepAdvisor:
 
 
 class PlanChecks:
-    """Maintains `NodeState.plan_checks`: whether the planner would refuse each command that is suggested for the node,
-    and why.
+    """Maintains `NodeState.plan_checks`.
+
+    These say whether the planner would refuse each command that is suggested for the node, and why.
 
     Args:
         objections: see `Runner.find_refusals`. cluster: returns the cluster's name. has_listeners: whether a client or
@@ -76,7 +81,7 @@ class PlanChecks:
     def __init__(
         self,
         store: Store,
-        journal: Journal,
+        journal: JournalStore,
         objections: RefusalFinder,
         cluster: Callable[[], str],
         has_listeners: Callable[[], bool],
@@ -167,9 +172,11 @@ class PlanChecks:
                 )
 
     async def _blockers_of_refused_nodes(self, step: Run) -> dict[str, tuple[Blocker, ...]]:
-        """Read the reboot blockers of the nodes that the retried operation had refused or skipped. Other suggested
-        commands need none, because they never reboot a running node. The operation's other nodes may be thousands, so
-        they are checked only when the retry reaches them."""
+        """Read the reboot blockers of the nodes that the retried operation had refused or skipped.
+
+        Other suggested commands need none, because they never reboot a running node. The operation's other nodes may be
+        thousands, so they are checked only when the retry reaches them.
+        """
         if self._find_blockers is None:
             return {}
         failures = (each for each in self._store.failed_operations if each.number == step.retry_of)
@@ -181,7 +188,7 @@ class PlanChecks:
         operations = self._store.operations
         if number in operations:
             return order_again(operations.header(number))
-        records = await self._journal.summaries(1, number, 0)
+        records = await self._journal.read_operation_summaries(1, number, 0)
         return order_again(records[0]) if records else f"the journal no longer has operation {number}"
 
     def _to_plan_check(self, command: str, node: str, objection: Problem | GuardRefusal | None) -> PlanCheck:

@@ -1,5 +1,7 @@
-"""Keeps plans that are computed in the background, detached from the client that asked for them, until a user confirms
-or cancels them. A plan changes no machine, so they are kept in memory only."""
+"""Keeps plans that are computed in the background until a user confirms or cancels them.
+
+They are detached from the client that asked for them. A plan changes no machine, so they are kept in memory only.
+"""
 
 from __future__ import annotations
 
@@ -13,7 +15,7 @@ from typing import Any
 
 from msgspec.structs import replace
 
-from plasmatui.base.shared_tasks import result_of
+from plasmatui.base.shared_tasks import await_without_cancelling
 from plasmatui.bmc.controller import BmcError
 from plasmatui.engine.interfaces import ProblemError
 from plasmatui.engine.server.session import Session
@@ -60,8 +62,10 @@ class _PlanningJob:
 
 
 class PendingPlans:
-    """Runs the planning of all operations, and publishes in the store the plans that clients have detached to confirm
-    later."""
+    """Runs the planning of all operations.
+
+    It publishes in the store the plans that clients have detached to confirm later.
+    """
 
     def __init__(self, store: Store) -> None:
         self._store = store
@@ -73,13 +77,16 @@ class PendingPlans:
     async def make_plan(
         self, session: Session, request: wire.PlanOrder, planner: Planner, show_progress: TextCallback
     ) -> Plan:
-        """Run `planner` and return its plan. Cancelling the request cancels the planning, unless it was kept as a
-        pending plan. If the user intends to start the plan, first drop that user's pending plans that it supersedes."""
+        """Run `planner` and return its plan.
+
+        Cancelling the request cancels the planning, unless it was kept as a pending plan. If the user intends to start
+        the plan, first drop that user's pending plans that it supersedes.
+        """
         if _is_plan_meant_to_be_started(session, request):
             self.drop_superseded(request.order, request.nodes, by=session.id.user)
         planning = self._newest_by_client[session.id.number] = _PlanningJob(request, planner, show_progress)
         try:
-            return await result_of(planning.task)
+            return await await_without_cancelling(planning.task)
         finally:
             if self._newest_by_client.get(session.id.number) is planning:
                 del self._newest_by_client[session.id.number]
@@ -107,8 +114,10 @@ class PendingPlans:
         return wire.PlanKept(pending)
 
     def drop_superseded(self, order: Order | UnknownOrder, nodes: Collection[str], *, by: str | None = None) -> None:
-        """Drop the pending plans for the same operation as `order` whose nodes are all among `nodes`. With `by`, drop
-        only that user's plans."""
+        """Drop the pending plans for the same operation as `order` whose nodes are all among `nodes`.
+
+        With `by`, drop only that user's plans.
+        """
         for pending in self._store.pending_plans:
             is_covered = set(pending.request.nodes).issubset(nodes)
             if is_covered and by in (None, pending.by) and _is_same_operation(pending.request.order, order):
@@ -177,15 +186,19 @@ class PendingPlans:
 
 
 def _is_plan_meant_to_be_started(session: Session, request: wire.PlanOrder) -> bool:
-    """Whether a client requests a plan in order to confirm and start it. A plan that is only viewed must change
-    nothing."""
+    """Whether a client requests a plan in order to confirm and start it.
+
+    A plan that is only viewed must change nothing.
+    """
     may_start = not session.read_only and session.role.covers(role_of_order(request.order))
     return may_start and (request.to_start or session.client_kind == "tui")
 
 
 def _is_same_operation(first: Order, second: Order | UnknownOrder) -> bool:
-    """Whether two requests are for the same operation. Their options may differ, but their arguments may not: `power
-    on` and `power off` are two operations."""
+    """Whether two requests are for the same operation.
+
+    Their options may differ, but their arguments may not: `power on` and `power off` are two operations.
+    """
     if not isinstance(second, BaseOrder) or type(first) is not type(second):
         return False
     arguments = (each for each in settings(type(first)) if not each.options[0].flags)

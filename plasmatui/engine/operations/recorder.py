@@ -11,7 +11,7 @@ from msgspec.structs import replace
 
 from plasmatui.engine.operations.step_logs import StepLogs
 from plasmatui.engine.state.store import Store
-from plasmatui.journal.journal import Journal
+from plasmatui.journal.journal import JournalStore
 from plasmatui.model.event import OperationTouched, Payload
 from plasmatui.model.operation import NodeRecord, OperationRecord, Origin
 
@@ -33,7 +33,7 @@ class JournalRecorder:
     def __init__(
         self,
         store: Store,
-        journal: Journal,
+        journal: JournalStore,
         logs: StepLogs,
         on_busy_nodes_changed: Callable[[], None],
         on_node_record_changed: Callable[[int, NodeRecord], None] = lambda *_: None,
@@ -54,7 +54,7 @@ class JournalRecorder:
     async def why_unwritable(self) -> str:
         try:
             async with asyncio.timeout(FLUSH_TIMEOUT):
-                return "" if await self._journal.flush() else self._journal.problem
+                return "" if await self._journal.flush() else self._journal.write_problem
         except TimeoutError:
             return f"the journal was not written within {FLUSH_TIMEOUT:g} s"
 
@@ -65,7 +65,7 @@ class JournalRecorder:
             self._typical_duration_cache.clear()
 
     def save_node_record(self, number: int, index: int, row: NodeRecord) -> None:
-        self._journal.put_row(number, index, row)
+        self._journal.put_node_record(number, index, row)
         self._step_logs.on_node_record_changed(number, row)
         self._on_node_record_changed(number, row)
         self._store.update_row(number, row)

@@ -17,7 +17,7 @@ from plasmatui.engine.operations.step_logs import StepLogs
 from plasmatui.engine.server.session import Session
 from plasmatui.engine.state.notes_and_locks import NotesAndLocks
 from plasmatui.engine.state.store import Store
-from plasmatui.journal.journal import Journal
+from plasmatui.journal.journal import JournalStore
 from plasmatui.model import wire
 from plasmatui.model.access import role_of_order
 from plasmatui.model.hazards import HazardKind
@@ -67,18 +67,18 @@ class OperationRequests:
         store: Store,
         runner: Runner,
         incompatible: IncompatibleOperations,
-        journal: Journal,
+        journal: JournalStore,
         logs: StepLogs,
         notes_and_locks: NotesAndLocks,
         cluster: Callable[[], str],
         refresh: Callable[[], Awaitable[bool]],
         pending: PendingPlans,
         failed: FailedOperations,
-        files: NodeFolderMover,
+        mover: NodeFolderMover,
         note_skipped: Callable[[OperationRecord, tuple[str, ...]], None],
     ) -> None:
         self._note_skipped = note_skipped
-        self._node_files = files
+        self._node_files = mover
         self._pending_plans = pending
         self._store = store
         self._runner = runner
@@ -106,8 +106,10 @@ class OperationRequests:
         }
 
     def on_disconnect(self, session: Session) -> None:
-        """Cancel the nodes of a disconnected client's attached operations that are still queued behind other
-        operations."""
+        """Cancel the queued nodes of a disconnected client's attached operations.
+
+        These are the nodes that are still queued behind other operations.
+        """
         for number in self._operations_by_client.pop(session.id.number, ()):
             self._runner.cancel_queued_nodes(number, session.id.user, session.id.origin)
 
@@ -211,8 +213,10 @@ class OperationRequests:
         pace: Pace | None,
         failed: tuple[NodeRecord, ...] = (),
     ) -> wire.PlanChanged | None:
-        """Return None if the plan that the user confirmed is still valid. Otherwise audit the refusal, and return a new
-        plan with the differences."""
+        """Return None if the plan that the user confirmed is still valid.
+
+        Otherwise audit the refusal, and return a new plan with the differences.
+        """
         bases = {node: body.bases[node] for node in nodes if node in body.bases} if body.bases else {}
         differences = await self._runner.plan_differences(order, bases, failed)
         if not differences:
@@ -328,9 +332,9 @@ class OperationRequests:
     async def _list_operations(self, _: Session, __: int, body: wire.ListOperations) -> wire.ReplyBody:
         limit = max(1, min(body.limit, MAX_LISTED_OPERATIONS))
         if body.summaries:
-            kept = await self._journal.summaries(limit, body.number, body.before)
+            kept = await self._journal.read_operation_summaries(limit, body.number, body.before)
         else:
-            kept = await self._journal.operations(limit, body.number, body.before)
+            kept = await self._journal.read_operations(limit, body.number, body.before)
         records = {record.number: record for record in kept}
         for number in self._store.operations:
             if number == body.number or (not body.number and number < (body.before or 1 << 62)):
@@ -350,12 +354,12 @@ class OperationRequests:
         while missing := {n for n in self._store.operations if self._store.operations.header(n).state.ended} - asked:
             asked |= missing
             for number in missing:
-                found |= {record.number: record for record in await self._journal.operations(1, number)}
+                found |= {record.number: record for record in await self._journal.read_operations(1, number)}
         return found
 
     async def _read_step_log(self, _: Session, __: int, body: wire.AskOperationLog) -> wire.ReplyBody:
         if self._store.operations.row(body.number, body.node) is None:
-            found = await self._journal.operations(1, body.number, nodes=(body.node,))
+            found = await self._journal.read_operations(1, body.number, nodes=(body.node,))
             if not any(record.nodes for record in found):
                 await self._load_record(body.number)
                 raise ProblemError("unknown-node", f"operation {body.number} has no node {body.node}")
@@ -364,7 +368,7 @@ class OperationRequests:
     async def _load_record(self, number: int) -> OperationRecord:
         record = self._store.operations.get(number)
         if record is None or record.partial:
-            record = next(iter(await self._journal.operations(1, number)), None)
+            record = next(iter(await self._journal.read_operations(1, number)), None)
         if record is None:
             raise ProblemError("refused", f"there is no operation {number}. `plasmatui ops list` shows the operations.")
         return record
@@ -375,8 +379,10 @@ class OperationRequests:
         return ProblemError("refused", f"operation {number} is not running. `plasmatui ops list` shows which are.")
 
     def _validate_overrides(self, body: wire.StartOrder | wire.RetryOperation) -> bool:
-        """Raise `ProblemError` if a request's `--override` or `--override-quorum` has a wrong name. Return whether it
-        overrides all guards."""
+        """Raise `ProblemError` if a request's `--override` or `--override-quorum` has a wrong name.
+
+        Return whether it overrides all guards.
+        """
         known = self._runner.guarded_workloads()
         if strange := [name for name in body.override if name not in (*known, HazardKind.BUSY)]:
             names = ", ".join(known) or "this inventory has none"

@@ -60,8 +60,9 @@ class _LogTail:
 
 
 class StepLogs:
-    """Writes the step output of operations to one log file per operation and node, below `directory`. `start` begins
-    writing.
+    """Writes the step output of operations to one log file per operation and node, below `directory`.
+
+    `start` begins writing.
 
     Lines are `SECONDS TEXT`, Unix seconds with milliseconds. If the disk is full or slow, log lines are lost, but the
     operation continues. Files only grow, so that readers can follow them by offset: the end of a full log is held in
@@ -132,8 +133,10 @@ class StepLogs:
         self._has_new_lines.set()
 
     async def read(self, number: int, node: str, offset: int) -> tuple[int, str]:
-        """Read a page of whole lines from byte `offset` of a node's log, and return the next offset and the text. An
-        `offset` of -1 reads the last page."""
+        """Read a page of whole lines from byte `offset` of a node's log, and return the next offset and the text.
+
+        An `offset` of -1 reads the last page.
+        """
         await self._flush()
         return await asyncio.to_thread(read_page, output_file(self._directory, number, node), offset)
 
@@ -167,7 +170,9 @@ def prune_by_count(directory: Path, unfinished: frozenset[int], kept: int = MAX_
 
 def prune_by_bytes(directory: Path, unfinished: frozenset[int]) -> None:
     """Remove the directories of old operations until the rest fit into `MAX_KEPT_BYTES`, except the `unfinished` ones.
-    This stats every file, so it does not run at engine start."""
+
+    This stats every file, so it does not run at engine start.
+    """
     total = kept = 0
     for number in reversed(_operation_numbers_in(directory)[-MAX_KEPT_OPERATIONS:]):
         for folder, _, names in os.walk(directory / str(number)):
@@ -187,8 +192,10 @@ def _operation_numbers_in(directory: Path) -> list[int]:
 
 
 async def prune_periodically(directories: Iterable[Path], unfinished: Callable[[], Iterable[int]]) -> None:
-    """Call `prune_by_bytes` for these directories periodically, until cancelled. `unfinished` returns the numbers of
-    running operations."""
+    """Call `prune_by_bytes` for these directories periodically, until cancelled.
+
+    `unfinished` returns the numbers of running operations.
+    """
     while True:
         await asyncio.sleep(PRUNE_INTERVAL)
         for directory in directories:

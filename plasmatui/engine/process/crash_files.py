@@ -19,11 +19,13 @@ log = logging.getLogger(__name__)
 
 
 def write_crash_file(error: BaseException, where: str) -> Path | None:
-    """Write a crash file with the stack frames. Local variables and the error text are omitted, because they may
-    contain secrets."""
+    """Write a crash file with the stack frames.
+
+    Local variables and the error text are omitted, because they may contain secrets.
+    """
     try:
         make_private(crash_dir())
-        path = crash_dir() / f"engine-{units.stamp()}-{os.getpid()}-{time.monotonic_ns() % 10**6:06d}.txt"
+        path = crash_dir() / f"engine-{units.file_timestamp()}-{os.getpid()}-{time.monotonic_ns() % 10**6:06d}.txt"
         fd = os.open(path, os.O_WRONLY | os.O_CREAT | os.O_EXCL | os.O_CLOEXEC, 0o600)
     except (OSError, UnsafeDirectoryError):
         return None

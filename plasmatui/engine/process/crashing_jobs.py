@@ -1,5 +1,8 @@
-"""Shows the crashes of the engine's background tasks: as a notice at once, and as a fault of the nodes that a task
-fails to monitor, if it keeps crashing."""
+"""Shows the crashes of the engine's background tasks.
+
+A crash is shown at once as a notice. If a task keeps crashing, that is also shown as a fault of the nodes that it fails
+to monitor.
+"""
 
 from __future__ import annotations
 
@@ -36,17 +39,21 @@ class CrashingJobs:
             self._first_report.cancel()
 
     def _on_change(self, job: BackgroundJob) -> None:
-        error = next((error for each, error in self._tracker.crashing.items() if each.name == job.name), "")
+        error = next(
+            (error for each, error in self._tracker.error_type_by_crashed_job.items() if each.name == job.name), ""
+        )
         notice = f"The engine's task `{job.name}` has crashed with {error}, and is being retried. {SEE_THE_LOG}."
         self._store.set_notice(f"crash of {job.name}", notice if error else "")
         if job.is_monitoring:
             self._report_nodes((job.node,) if job.node else self._store.nodes)
 
     def _report_nodes(self, nodes: Iterable[str]) -> None:
-        monitors = {job.node: job for job in self._tracker.crashing if job.is_monitoring}
+        monitors = {job.node: job for job in self._tracker.error_type_by_crashed_job if job.is_monitoring}
         for node in nodes:
             job = monitors.get(node) or monitors.get("")
             if job is None:
                 self._guard.record_success((node,))
             else:
-                self._guard.record_problem((node,), f"`{job.name}` crashes with {self._tracker.crashing[job]}")
+                self._guard.record_problem(
+                    (node,), f"`{job.name}` crashes with {self._tracker.error_type_by_crashed_job[job]}"
+                )

@@ -17,7 +17,7 @@ from plasmatui.engine.process.idleness import IdleTimer
 from plasmatui.engine.process.loop_meter import LoopMeter
 from plasmatui.engine.process.lost_journal import NOTICE_KEY
 from plasmatui.engine.server.server import Server
-from plasmatui.engine.server.shared_socket import SharedSocket
+from plasmatui.engine.server.shared_socket import MultiUserSocket
 from plasmatui.engine.state.store import Store
 from plasmatui.engine.team.operation_summaries import summarize_newest_operations
 from plasmatui.inventory.inventory import Inventory
@@ -44,7 +44,7 @@ class EngineDescription:
     store: Store
     journal: SqliteJournal
     server: Server
-    shared_socket: SharedSocket
+    shared_socket: MultiUserSocket
     runner: Runner
     incompatible_operations: IncompatibleOperations
     consoles: ConsoleHub
@@ -55,7 +55,7 @@ class EngineDescription:
 
     def status(self) -> wire.EngineStatus:
         counts = Counter(str(state.bmc.status) for state in self.store.states.values())
-        lost = f"; {self.journal.lost} lines were lost" if self.journal.lost else ""
+        lost = f"; {self.journal.lost_row_count} lines were lost" if self.journal.lost_row_count else ""
         return wire.EngineStatus(
             version=__version__,
             pid=os.getpid(),
@@ -76,13 +76,18 @@ class EngineDescription:
             lag_p99_ms=self.loop_meter.lag_p99_ms,
             cpu_percent=self.loop_meter.cpu_percent,
             journal=(
-                (self.journal.problem or self.journal.late or self.store.notices.get(NOTICE_KEY, "")) + lost
+                (
+                    self.journal.write_problem
+                    or self.journal.slow_write_warning
+                    or self.store.notices.get(NOTICE_KEY, "")
+                )
+                + lost
             ).removeprefix("; "),
             idle_exit=self.idle_timer.timeout,
             held=self.incompatible_operations.descriptions,
             other_engine=self.other_engine_warning(),
-            engines=self.coordinator.engines,
-            shared=self.coordinator.problem,
+            engines=self.coordinator.other_engines,
+            shared=self.coordinator.store_problem,
         )
 
     def make_welcome(self, client: int, read_only: bool, role: Role) -> wire.Welcome:

@@ -13,12 +13,16 @@ log = logging.getLogger(__name__)
 
 
 class InventoryLock:
-    """Ensures that only one engine runs per inventory, with two file locks: one in the state directory, and one in the
-    runtime directory for programs that only look there."""
+    """Ensures that only one engine runs per inventory, with two file locks.
+
+    One is in the state directory, and one is in the runtime directory for programs that only look there.
+    """
 
     def __init__(self, paths: EnginePaths) -> None:
-        """Take the locks. Raises `EngineAlreadyRunningError` if another engine runs, `OSError` if no lock can be
-        created."""
+        """Take the locks.
+
+        Raises `EngineAlreadyRunningError` if another engine runs, `OSError` if no lock can be created.
+        """
         self.problem = ""
         self._locks: list[EngineLock] = []
         try:

@@ -15,8 +15,10 @@ NOTICE_KEY = "journal lost"
 
 
 def describe_missing_journal(paths: EnginePaths) -> str:
-    """Return a message if an engine has run here before but its journal is missing or empty, else "". Call this before
-    the journal is opened."""
+    """Return a message if an engine has run here before but its journal is missing or empty, else "".
+
+    Call this before the journal is opened.
+    """
     files = paths.journal, paths.journal.with_name(f"{paths.journal.name}-wal")
     if not _size_or_zero(paths.engine_id) or any(map(_size_or_zero, files)):
         return ""
@@ -24,8 +26,9 @@ def describe_missing_journal(paths: EnginePaths) -> str:
 
 
 class LostJournalNotice:
-    """The notice that the journal was lost. It is stored in a separate file, because the next journal may be lost as
-    well.
+    """The notice that the journal was lost.
+
+    It is stored in a separate file, because the next journal may be lost as well.
 
     Attributes:
         text: "" if there is none.
@@ -40,7 +43,8 @@ class LostJournalNotice:
 
     def record_loss(self, what: str) -> None:
         self._publish(
-            f"{units.dated(time.time(), seconds=False)}: {what}. Locks, drains, unfinished operations and the audit "
+            f"{units.date_and_time(time.time(), seconds=False)}: {what}. "
+            "Locks, drains, unfinished operations and the audit "
             "may be lost: lock and drain such nodes again, then run plasmatui engine acknowledge"
         )
         with contextlib.suppress(OSError):  # on a full disk it is shown while this engine runs

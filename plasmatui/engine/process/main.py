@@ -103,8 +103,10 @@ async def run_engine(paths: EnginePaths, *, idle: float | None = None) -> int:
 
 
 async def import_remaining_modules(after: float = LATE_IMPORT_DELAY) -> None:
-    """Wait `after` seconds, then import the modules that were skipped for a quick start. If plasmatui is upgraded
-    later, running operations still finish with the version that began them."""
+    """Wait `after` seconds, then import the modules that were skipped for a quick start.
+
+    If plasmatui is upgraded later, running operations still finish with the version that began them.
+    """
     await asyncio.sleep(after)
     for name in LATE_IMPORTS:
         await asyncio.to_thread(importlib.import_module, name)

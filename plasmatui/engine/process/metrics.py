@@ -105,8 +105,11 @@ class EngineMetrics:
         return generate_latest(self._registry)
 
     def _create_zero_series(self) -> None:
-        """Initialize the counters to 0, because Prometheus sees no increase in a series that first appears with a
-        positive value (its instrumentation guide, "Avoid missing metrics")."""
+        """Initialize the counters to 0.
+
+        Prometheus sees no increase in a series that first appears with a positive value (its instrumentation guide,
+        "Avoid missing metrics").
+        """
         known = (*FINDINGS, *FAILURES, OTHER_LABEL)
         for finding in known:
             self._findings_raised_counter.labels(finding)
@@ -118,8 +121,10 @@ class EngineMetrics:
                 self._operation_node_counter.labels(kind, state)
 
     def _create_profile_series(self) -> None:
-        """Initialize the counters of new inventory profiles to 0. Only the stage that alerts use gets a histogram,
-        because each stage has fifteen series."""
+        """Initialize the counters of new inventory profiles to 0.
+
+        Only the stage that alerts use gets a histogram, because each stage has fifteen series.
+        """
         for profile in {node.profile for node in self._store.nodes.values()} - self._profiles_with_zero_series:
             self._profiles_with_zero_series.add(profile)
             self._boots_begun_counter.labels(profile)
@@ -149,8 +154,10 @@ class EngineMetrics:
         self._last_bmc_findings[state.name] = state.bmc.finding
 
     def _count_boot(self, timeline: BootTimeline) -> None:
-        """Count each stage and each outcome of a boot once, when first seen. A timeline that has only
-        `RUNNING_SYSTEM_STAGES` is not counted, because that system was already up."""
+        """Count each stage and each outcome of a boot once, when first seen.
+
+        A timeline that has only `RUNNING_SYSTEM_STAGES` is not counted, because that system was already up.
+        """
         number, seen = self._counted_boot_events.get(timeline.node, (0, set()))
         if timeline.number < number:
             return
@@ -174,8 +181,10 @@ class EngineMetrics:
             self._boot_outcome_counter.labels(profile, timeline.outcome).inc()
 
     def _is_uncounted_boot_event(self, seen: set[str], what: str, at: float | None) -> bool:
-        """Add `what` to `seen`. Return whether it is new and its time `at` is after the start of this engine
-        process."""
+        """Add `what` to `seen`.
+
+        Return whether it is new and its time `at` is after the start of this engine process.
+        """
         if what in seen:
             return False
         seen.add(what)
@@ -327,8 +336,11 @@ class _GaugeCollector(Collector):
         yield _labelled_gauge("plasmatui_workload_items", "Pods, jobs or VMs, summed over the nodes.", "service", work)
 
     def _log_source_gauges(self) -> Iterator[Metric]:
-        """Yield the gauges of the log sources by kind and format: the worst lag, and the failed sources and dropped
-        lines. Source names are not used as labels, because they contain paths."""
+        """Yield the gauges of the log sources by kind and format.
+
+        They give the worst lag, and the failed sources and dropped lines. Source names are not used as labels, because
+        they contain paths.
+        """
         labels = ("kind", "format")
         lag = GaugeMetricFamily("plasmatui_log_lag_seconds", "How far the reading of a log lags behind.", labels=labels)
         stuck = GaugeMetricFamily("plasmatui_log_sources_failed", "Log sources that cannot be read.", labels=labels)
@@ -345,8 +357,10 @@ class _GaugeCollector(Collector):
 def _labelled_gauge(
     name: str, text: str, label: str, counts: Count[str] | dict[str, int], all_values: type | None = None
 ) -> GaugeMetricFamily:
-    """Return a gauge with one label and a sample for each entry of `counts`. `all_values` is an enum of all label
-    values, so that missing ones are reported as 0."""
+    """Return a gauge with one label and a sample for each entry of `counts`.
+
+    `all_values` is an enum of all label values, so that missing ones are reported as 0.
+    """
     family = GaugeMetricFamily(name, text, labels=(label,))
     values = [str(word) for word in all_values] if all_values is not None else []  # type: ignore[attr-defined]
     for value in dict.fromkeys((*values, *sorted(counts))):

@@ -42,8 +42,10 @@ class MetricsPort:
         return self._address if self._server is not None else ""
 
     async def listen_on(self, address: str) -> None:
-        """Serve the metrics on `address` (`HOST:PORT`), or stop serving if it is empty. A failure is published as a
-        notice and not raised."""
+        """Serve the metrics on `address` (`HOST:PORT`), or stop serving if it is empty.
+
+        A failure is published as a notice and not raised.
+        """
         if address == self._address and (self._server is not None or not address):
             return
         await self._stop_server()
@@ -70,8 +72,10 @@ class MetricsPort:
         await self._stop_server()
 
     def _get_or_create_metrics(self) -> EngineMetrics:
-        """Return the `EngineMetrics`, and create them on first use. They keep their counters when the address
-        changes."""
+        """Return the `EngineMetrics`, and create them on first use.
+
+        They keep their counters when the address changes.
+        """
         from plasmatui.engine.process.metrics import EngineMetrics
 
         if self._metrics is None:
@@ -79,8 +83,11 @@ class MetricsPort:
         return self._metrics
 
     def _start_server(self, host: str, port: int, loop: asyncio.AbstractEventLoop) -> WSGIServer:
-        """Start the HTTP server in a thread, and return it. Each request waits in its own thread while the metrics are
-        rendered on the engine's event loop, which owns the state."""
+        """Start the HTTP server in a thread, and return it.
+
+        Each request waits in its own thread while the metrics are rendered on the engine's event loop, which owns the
+        state.
+        """
         import threading
         from wsgiref.simple_server import WSGIRequestHandler, make_server
 

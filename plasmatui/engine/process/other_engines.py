@@ -1,5 +1,7 @@
-"""Detects a second, uncoordinated engine on the same nodes, and gives each engine an id that keeps their systemd unit
-names apart."""
+"""Detects a second, uncoordinated engine on the same nodes.
+
+It also gives each engine an id that keeps their systemd unit names apart.
+"""
 
 from __future__ import annotations
 

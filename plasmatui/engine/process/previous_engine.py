@@ -22,8 +22,8 @@ from plasmatui.engine.interfaces import ClientId
 from plasmatui.engine.operations.incompatible_operations import IncompatibleOperations
 from plasmatui.engine.operations.step_logs import prune_by_count
 from plasmatui.engine.state.store import Store
-from plasmatui.journal.journal import Journal
-from plasmatui.journal.memory import Memory
+from plasmatui.journal.journal import JournalStore
+from plasmatui.journal.memory import JournalKeyValueStore
 from plasmatui.model.event import LifecycleChanged
 from plasmatui.model.facts import BOOT_ID
 from plasmatui.model.node import ConsoleState
@@ -92,10 +92,10 @@ class PreviousEngine:
 
     def __init__(
         self,
-        memory: Memory,
+        memory: JournalKeyValueStore,
         consoles: ConsoleHub,
         store: Store,
-        journal: Journal,
+        journal: JournalStore,
         spawn: Callable[[Coroutine[Any, Any, None], str], None],
     ) -> None:
         self.downtime_seconds = 0.0
@@ -109,14 +109,16 @@ class PreviousEngine:
         self._alive_saved_at = 0.0
 
     def restore(self) -> None:
-        """Restore the downtime, the leftover consoles and the nodes' lifecycles. Call this after the journal is
-        loaded."""
+        """Restore the downtime, the leftover consoles and the nodes' lifecycles.
+
+        Call this after the journal is loaded.
+        """
         self.downtime_seconds = self._measure_downtime()
-        held = self._memory.read_one(OPEN_CONSOLES_KEY, _NAMES_DECODER.decode, list[str]())
+        held = self._memory.get_decoded(OPEN_CONSOLES_KEY, _NAMES_DECODER.decode, list[str]())
         if held and self.downtime_seconds < MAX_BMC_SESSION_LIFETIME:
             self._leftover_consoles = set(held)
             self._leftover_consoles_expire_at = time.monotonic() + MAX_BMC_SESSION_LIFETIME
-        for node, payload in self._memory.read(LIFECYCLE_KEY_PREFIX, _LIFECYCLE_DECODER, None).items():
+        for node, payload in self._memory.decode_by_prefix(LIFECYCLE_KEY_PREFIX, _LIFECYCLE_DECODER, None).items():
             if payload is None:
                 self._store.publish_note(
                     "another version of plasmatui stored a state that this version does not know", node
@@ -125,9 +127,9 @@ class PreviousEngine:
                 self._store.apply_event(node, "journal", payload)
 
     def _measure_downtime(self) -> float:
-        last = self._memory.read_one(LAST_ALIVE_KEY, _TIMESTAMP_DECODER.decode, UNKNOWN_LAST_RUN_TIME)
+        last = self._memory.get_decoded(LAST_ALIVE_KEY, _TIMESTAMP_DECODER.decode, UNKNOWN_LAST_RUN_TIME)
         by_wall_clock = time.time() - last if last else 0.0
-        then, now = self._memory.read_one(LAST_ALIVE_UPTIME_KEY, _UPTIME_DECODER.decode, _Uptime()), _read_uptime()
+        then, now = self._memory.get_decoded(LAST_ALIVE_UPTIME_KEY, _UPTIME_DECODER.decode, _Uptime()), _read_uptime()
         if then is not None and now.boot_id and then.boot_id == now.boot_id and then.seconds <= now.seconds:
             # The uptime of a virtual machine stands still while it is saved. Only the wall clock shows that time.
             return max(by_wall_clock, now.seconds - then.seconds)
@@ -152,7 +154,7 @@ class PreviousEngine:
         Args:
             directories: directories with files named by operation number. Old ones are removed.
         """
-        unfinished = await self._journal.unfinished()
+        unfinished = await self._journal.read_unfinished_operations()
         numbers = frozenset(record.number for record in unfinished)
         for directory in directories:
             await asyncio.to_thread(prune_by_count, directory, numbers)
@@ -176,8 +178,10 @@ class PreviousEngine:
             self._store.publish_note(f"operation {record.number} was not finished by the previous engine: {record.cli}")
 
     def save_heartbeat(self) -> None:
-        """Store which consoles this engine holds and, every `ALIVE_WRITE_INTERVAL` seconds, that it is alive. Called
-        about once a second."""
+        """Store which consoles this engine holds and, every `ALIVE_WRITE_INTERVAL` seconds, that it is alive.
+
+        Called about once a second.
+        """
         self._memory.put(
             OPEN_CONSOLES_KEY, msgspec.msgpack.encode(sorted(self._consoles.open_nodes | self._leftover_consoles))
         )
@@ -198,8 +202,10 @@ class PreviousEngine:
         )
 
     def on_console_state(self, node: str, state: ConsoleState) -> None:
-        """Start a takeover of a console if the BMC still holds it for the previous engine. This is tried only once per
-        console."""
+        """Start a takeover of a console if the BMC still holds it for the previous engine.
+
+        This is tried only once per console.
+        """
         if node not in self._leftover_consoles:
             return
         if state.status is ConsoleStatus.OPEN or time.monotonic() > self._leftover_consoles_expire_at:

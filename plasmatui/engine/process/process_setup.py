@@ -58,8 +58,10 @@ class EngineLock:
     """
 
     def __init__(self, path: Path, record: Holder | None = None) -> None:
-        """Take the lock. Raises `EngineAlreadyRunningError` if another engine holds the lock, `OSError` if the file
-        cannot be created."""
+        """Take the lock.
+
+        Raises `EngineAlreadyRunningError` if another engine holds the lock, `OSError` if the file cannot be created.
+        """
         self._path = path
         self._fd = _open_lock_file(path)
         try:
@@ -82,8 +84,10 @@ class EngineLock:
             raise
 
     def _try_acquire(self) -> bool:
-        """Try to take the lock for up to `LOCK_PROBE_TIMEOUT` seconds, and return whether that worked. Also return True
-        if the file system does not support locks."""
+        """Try to take the lock for up to `LOCK_PROBE_TIMEOUT` seconds, and return whether that worked.
+
+        Also return True if the file system does not support locks.
+        """
         deadline = time.monotonic() + LOCK_PROBE_TIMEOUT
         while True:
             try:
@@ -127,8 +131,11 @@ def _open_lock_file(path: Path) -> int:
 
 
 def _is_touched_by_other_host(path: Path, former: Holder) -> bool:
-    """Return whether an engine on another host keeps updating the lock file's timestamp, although this process got the
-    lock. Some file systems keep locks per host (NFS with nolock, some of FUSE) and would let two engines run."""
+    """Return whether an engine on another host keeps updating the lock file's timestamp.
+
+    This can happen although this process got the lock. Some file systems keep locks per host (NFS with nolock, some of
+    FUSE) and would let two engines run.
+    """
     if former.here or former.host == socket.gethostname():  # this host was rebooted
         return False
     first = _touched_at(path)
@@ -159,8 +166,10 @@ def make_directories(paths: EnginePaths) -> None:
 
 
 class _PrivateLogHandler(RotatingFileHandler):
-    """A rotating log file that only this user can read. On a fatal signal, faulthandler writes the stacks of all
-    threads to it."""
+    """A rotating log file that only this user can read.
+
+    On a fatal signal, faulthandler writes the stacks of all threads to it.
+    """
 
     def _open(self) -> object:  # type: ignore[override]
         fd = os.open(self.baseFilename, os.O_WRONLY | os.O_CREAT | os.O_APPEND | os.O_CLOEXEC, 0o600)
@@ -199,8 +208,11 @@ def raise_file_limit() -> None:
 
 
 def use_separate_dns_threads(loop: asyncio.AbstractEventLoop) -> None:
-    """Run DNS lookups in a separate thread pool. With a dead name server each lookup takes many seconds, and would
-    block asyncio's few default threads, which also read files and passwords."""
+    """Run DNS lookups in a separate thread pool.
+
+    With a dead name server each lookup takes many seconds, and would block asyncio's few default threads, which also
+    read files and passwords.
+    """
     threads = ThreadPoolExecutor(MAX_PARALLEL_DNS_LOOKUPS, thread_name_prefix="lookup")
 
     async def getaddrinfo(host: str, port: int, **hints: int) -> object:
@@ -222,8 +234,10 @@ def notify_systemd(state: str) -> None:
 
 
 def watchdog_interval() -> float:
-    """Return the seconds between two watchdog notifications to systemd, which is half of WatchdogSec=, or 0 if no
-    watchdog is set."""
+    """Return the seconds between two watchdog notifications to systemd, or 0 if no watchdog is set.
+
+    The interval is half of WatchdogSec=.
+    """
     if os.environ.get("WATCHDOG_PID", str(os.getpid())) != str(os.getpid()):
         return 0.0
     try:

@@ -20,9 +20,10 @@ MAX_REMEMBERED_SUSPENSIONS = 100
 
 
 class SuspensionDetector:
-    """Detects that the host or process was suspended, from jumps of two clocks between checks. CLOCK_BOOTTIME
-    (clock_gettime(2)) keeps counting while a host is suspended. In a paused virtual machine that clock stops too, but
-    the wall clock jumps forward later.
+    """Detects that the host or process was suspended, from jumps of two clocks between checks.
+
+    CLOCK_BOOTTIME (clock_gettime(2)) keeps counting while a host is suspended. In a paused virtual machine that clock
+    stops too, but the wall clock jumps forward later.
 
     Args:
         on_suspension: called with the length of each suspension in seconds.

@@ -20,8 +20,8 @@ import msgspec
 
 from plasmatui.engine.state.store import Store
 from plasmatui.inventory.inventory import Inventory, LogServer
-from plasmatui.journal.forwarding import Batch, Position, written_after
-from plasmatui.journal.memory import Memory
+from plasmatui.journal.forwarding import ForwardingBatch, ForwardingPosition, read_batch_after
+from plasmatui.journal.memory import JournalKeyValueStore
 from plasmatui.journal.sqlite import SqliteJournal
 from plasmatui.model.event import AuditLine, Event, FindingCleared, FindingRaised
 from plasmatui.model.words import Severity
@@ -50,24 +50,28 @@ _LEVEL_BY_SEVERITY: Final = {Severity.ERROR: 3, Severity.WARNING: 4, Severity.IN
 
 
 class SyslogForwarder:
-    """Forwards the journal's audit lines and findings to a syslog server. Call `set_server` after each inventory load,
-    keep `run` running as a task, and call `close` after cancelling it."""
+    """Forwards the journal's audit lines and findings to a syslog server.
+
+    Call `set_server` after each inventory load, keep `run` running as a task, and call `close` after cancelling it.
+    """
 
     def __init__(
-        self, store: Store, journal: SqliteJournal, memory: Memory, inventory: Callable[[], Inventory]
+        self, store: Store, journal: SqliteJournal, memory: JournalKeyValueStore, inventory: Callable[[], Inventory]
     ) -> None:
         self._store = store
         self._journal = journal
         self._memory = memory
         self._inventory = inventory
         self._server: LogServer | None = None
-        self._journal_position: Position | None = None
+        self._journal_position: ForwardingPosition | None = None
         self._is_enabled = asyncio.Event()
         self._is_server_unreachable = False
 
     async def set_server(self, server: LogServer | None) -> None:
-        """Send to `server` from now on, or stop sending if it is None. Lines that are written while no server is set
-        are never sent."""
+        """Send to `server` from now on, or stop sending if it is None.
+
+        Lines that are written while no server is set are never sent.
+        """
         self._server = server
         if server is None:
             self._is_enabled.clear()
@@ -77,9 +81,11 @@ class SyslogForwarder:
                 self._memory.put(SYSLOG_KEY, b"")
             return
         if self._journal_position is None:
-            numbers = await self._journal.last_numbers()
-            now = Position(numbers.audit, numbers.event)
-            self._save_position(self._memory.read_one(SYSLOG_KEY, msgspec.msgpack.Decoder(Position).decode, now) or now)
+            numbers = await self._journal.read_last_numbers()
+            now = ForwardingPosition(numbers.last_audit_line, numbers.last_event)
+            self._save_position(
+                self._memory.get_decoded(SYSLOG_KEY, msgspec.msgpack.Decoder(ForwardingPosition).decode, now) or now
+            )
         self._is_enabled.set()
 
     async def run(self) -> None:
@@ -89,8 +95,10 @@ class SyslogForwarder:
             await asyncio.sleep(RETRY_DELAY if self._is_server_unreachable else POLL_INTERVAL)
 
     async def close(self) -> None:
-        """Try to send the remaining lines within `SHUTDOWN_TIMEOUT` seconds. The next engine sends any that are
-        left."""
+        """Try to send the remaining lines within `SHUTDOWN_TIMEOUT` seconds.
+
+        The next engine sends any that are left.
+        """
         if not self._is_server_unreachable:
             with contextlib.suppress(TimeoutError):
                 async with asyncio.timeout(SHUTDOWN_TIMEOUT):
@@ -98,7 +106,7 @@ class SyslogForwarder:
 
     async def _send_all(self) -> None:
         while (server := self._server) is not None and (position := self._journal_position) is not None:
-            batch = await written_after(self._journal, position)
+            batch = await read_batch_after(self._journal, position)
             lines = to_syslog_messages(batch, self._inventory().cluster)
             problem = await _deliver(server, lines) if lines else ""
             if (server, position) != (self._server, self._journal_position):  # the inventory has changed meanwhile
@@ -112,12 +120,12 @@ class SyslogForwarder:
                 return
             self._save_position(batch.end)
 
-    def _save_position(self, position: Position) -> None:
+    def _save_position(self, position: ForwardingPosition) -> None:
         self._journal_position = position
         self._memory.put(SYSLOG_KEY, msgspec.msgpack.encode(position))
 
 
-def to_syslog_messages(batch: Batch, cluster: str) -> list[bytes]:
+def to_syslog_messages(batch: ForwardingBatch, cluster: str) -> list[bytes]:
     """Return a batch as syslog messages, oldest first."""
     timed = [(line.wall, _audit_message(line, cluster)) for line in batch.audit]
     timed += [(event.wall, _finding_message(event, cluster)) for event in batch.findings]
@@ -176,8 +184,11 @@ async def _deliver(server: LogServer, lines: Sequence[bytes]) -> str:
 
 
 async def _send_over_tcp(server: LogServer, lines: Sequence[bytes]) -> None:
-    """Send one batch over TCP. Syslog has no acknowledgement, and lines written to a connection that has died unnoticed
-    are lost. So each batch has a connection of its own: a server that closes it in order has read everything."""
+    """Send one batch over TCP.
+
+    Syslog has no acknowledgement, and lines written to a connection that has died unnoticed are lost. So each batch has
+    a connection of its own: a server that closes it in order has read everything.
+    """
     async with asyncio.timeout(SEND_TIMEOUT):
         reader, writer = await asyncio.open_connection(server.host, server.port)
     try:
@@ -196,8 +207,10 @@ async def _send_over_tcp(server: LogServer, lines: Sequence[bytes]) -> None:
 
 
 def _has_unacknowledged_bytes(writer: asyncio.StreamWriter) -> bool:
-    """Whether the peer has yet to acknowledge some of the sent data (tcp(7), SIOCOUTQ). One byte is tolerated, because
-    the FIN counts as one."""
+    """Whether the peer has yet to acknowledge some of the sent data (tcp(7), SIOCOUTQ).
+
+    One byte is tolerated, because the FIN counts as one.
+    """
     queued = fcntl.ioctl(writer.get_extra_info("socket").fileno(), termios.TIOCOUTQ, bytes(4))
     return bool(writer.transport.get_write_buffer_size()) or int.from_bytes(queued, sys.byteorder) > 1
 

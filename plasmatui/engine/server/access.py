@@ -79,8 +79,9 @@ class Gatekeeper:
         self._lookup_threads.shutdown(wait=False, cancel_futures=True)
 
     async def admit(self, peer: Peer) -> GrantedAccess:
-        """Return the role of `peer`. The engine's user and root may do everything, since they control the process
-        anyway.
+        """Return the role of `peer`.
+
+        The engine's user and root may do everything, since they control the process anyway.
 
         Raises:
             AccessRefusedError: the peer may not connect.

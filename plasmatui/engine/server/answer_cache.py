@@ -7,7 +7,7 @@ import time
 from collections.abc import Awaitable, Callable
 from typing import Generic, TypeVar
 
-from plasmatui.base.shared_tasks import result_of
+from plasmatui.base.shared_tasks import await_without_cancelling
 from plasmatui.engine.interfaces import ProblemError
 
 T = TypeVar("T")
@@ -31,8 +31,9 @@ class CachedAnswer(Generic[T]):
         self._computed_at = float("-inf")
 
     async def get(self, *, fresh: bool = False) -> T:
-        """Return the cached answer, and compute it first if it is missing or too old, or if `fresh` is set. A running
-        computation is shared.
+        """Return the cached answer, and compute it first if it is missing or too old, or if `fresh` is set.
+
+        A running computation is shared.
 
         Raises:
             ProblemError: the time limit is exceeded, or raised by `work`.
@@ -42,7 +43,7 @@ class CachedAnswer(Generic[T]):
             task = self._task = asyncio.create_task(self._compute_and_note_time(), name=self._name)
         try:
             async with asyncio.timeout(self._timeout):
-                return await result_of(task)
+                return await await_without_cancelling(task)
         except TimeoutError:
             text = f"{self._name} was not checked within {self._timeout:g} s. The check continues, so ask again later."
             raise ProblemError("timeout", text) from None

@@ -1,5 +1,7 @@
-"""Handles clients' requests about boot timelines, boot server logs, incident bundles, and enrolling unknown
-machines."""
+"""Handles clients' requests about boot timelines, boot server logs and incident bundles.
+
+It also handles requests about enrolling unknown machines.
+"""
 
 from __future__ import annotations
 
@@ -19,9 +21,9 @@ from plasmatui.engine.interfaces import ProblemError
 from plasmatui.engine.server.session import Session
 from plasmatui.engine.state.store import Store
 from plasmatui.inventory.text.edit import EditError, Editor
-from plasmatui.journal.journal import Journal
+from plasmatui.journal.journal import JournalStore
 from plasmatui.model import wire
-from plasmatui.watch.lines.store import Order
+from plasmatui.watch.lines.store import LineOrder
 
 MAX_PAGE_LINES = 2000
 
@@ -38,27 +40,29 @@ Handler = Callable[[Session, int, Any], Awaitable[wire.ReplyBody]]
 class InventoryReloader(Protocol):
     """Reads the inventory again."""
 
-    async def reload(self) -> None:
+    async def reload_inventory(self) -> None:
         """Read the inventory again. Raises `ProblemError` "inventory" if it is invalid."""
 
 
 class BootWatchRequests:
-    """Answers the requests about boot timelines, logs, bundles and enrolment. A lock keeps two enrolments from editing
-    the inventory at once."""
+    """Answers the requests about boot timelines, logs, bundles and enrolment.
+
+    A lock keeps two enrolments from editing the inventory at once.
+    """
 
     def __init__(
         self,
         store: Store,
         boot_watch: BootWatchHub,
-        journal: Journal,
+        journal: JournalStore,
         evidence: EvidenceCollector,
-        control: InventoryReloader,
+        reloader: InventoryReloader,
     ) -> None:
         self._journal = journal
         self._evidence_collector = evidence
         self._store = store
         self._boot_watch = boot_watch
-        self._reloader = control
+        self._reloader = reloader
         self._enrol_lock = asyncio.Lock()
         self.handlers: dict[type, Handler] = {
             wire.AskTimeline: self._list_timelines,
@@ -79,16 +83,16 @@ class BootWatchRequests:
         lines, wanted = self._boot_watch.lines, to_store_filter(body.filter)
         limit = max(1, min(body.limit, MAX_PAGE_LINES))
         if body.forward:
-            found = await lines.after(body.seq, limit + 1, wanted, Order.TIME)
+            found = await lines.lines_after(body.seq, limit + 1, wanted, LineOrder.TIME)
             page = found[:limit]
         elif body.seq:
-            found = await lines.before(body.seq, limit + 1, wanted, Order.TIME)
+            found = await lines.lines_before(body.seq, limit + 1, wanted, LineOrder.TIME)
             page = found[-limit:]
         else:
-            found = await lines.tail(limit + 1, wanted, Order.TIME)
+            found = await lines.tail(limit + 1, wanted, LineOrder.TIME)
             page = found[-limit:]
         client_lines = tuple(to_client_line(line, self._boot_watch.kind_of_source(line.source)) for line in page)
-        return wire.LogPage(client_lines, len(found) > limit, lines.ruler(SCROLLBAR_SEGMENTS))
+        return wire.LogPage(client_lines, len(found) > limit, lines.quantile_times(SCROLLBAR_SEGMENTS))
 
     async def _list_old_logs(self, _: Session, __: int, body: wire.ListOldLogs) -> wire.ReplyBody:
         return wire.OldLogs(
@@ -98,8 +102,8 @@ class BootWatchRequests:
     async def _search_logs(self, _: Session, __: int, body: wire.SearchLogs) -> wire.ReplyBody:
         lines, wanted = self._boot_watch.lines, to_store_filter(body.filter, body.pattern)
         limit = max(1, min(body.limit, MAX_SEARCH_HITS))
-        found = await lines.after(0, limit, wanted, Order.TIME)
-        total = len(found) if len(found) < limit else (await lines.count(wanted)).total
+        found = await lines.lines_after(0, limit, wanted, LineOrder.TIME)
+        total = len(found) if len(found) < limit else (await lines.count_matches(wanted)).total
         return wire.LogHits(tuple(line.seq for line in found), tuple(line.wall for line in found), total)
 
     async def _follow_logs(self, session: Session, _: int, body: wire.FollowLogs) -> wire.ReplyBody:
@@ -118,7 +122,7 @@ class BootWatchRequests:
         if unknown := [node for node in names if node not in self._store.nodes]:
             raise ProblemError("unknown-node", f"the inventory has no node {', '.join(unknown[:5])}")
         if body.operation:
-            record = next(iter(await self._journal.operations(1, body.operation)), None)
+            record = next(iter(await self._journal.read_operations(1, body.operation)), None)
             if record is None:
                 raise ProblemError("no-such-operation", f"there is no operation {body.operation}")
             names = names or tuple(each.node for each in record.nodes)  # also those that it has removed
@@ -175,13 +179,15 @@ class BootWatchRequests:
                     before="without this MAC" if known else "not in the inventory",
                     after=" / ".join(line for line in edit.diff().splitlines() if line.startswith("+ "))[:500],
                 )
-                await self._reloader.reload()
+                await self._reloader.reload_inventory()
         return wire.EnrolReply(edit.diff(), body.apply)
 
 
 def _add_nic_to_node(editor: Editor, name: str, values: dict[str, Any]) -> None:
-    """Add the NIC in `values` to an existing node of the inventory, and set its profile and BMC address if they are
-    given."""
+    """Add the NIC in `values` to an existing node of the inventory.
+
+    Also set the node's profile and BMC address if they are given.
+    """
     editor.add_card(name, values["mac"], values.get("provisioning_ip", ""))
     if "profile" in values:
         editor.set_field(name, "profile", values["profile"])

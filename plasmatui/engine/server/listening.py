@@ -34,8 +34,10 @@ class Listener:
         self._inode = 0
 
     async def listen(self) -> None:
-        """Listen, if not listening yet or if the socket file is gone (`/run/user/UID` is removed with the user's
-        last session). The caller must hold the engine's lock, so that an existing file is stale.
+        """Listen, if not listening yet or if the socket file is gone.
+
+        The file can disappear because `/run/user/UID` is removed with the user's last session. The caller must hold the
+        engine's lock, so that an existing file is stale.
 
         Raises:
             UnsafeDirectoryError: other users may write to its directory.
@@ -97,8 +99,10 @@ def _bind(path: Path) -> socket.socket:
 
 
 def _bind_shared(path: Path) -> socket.socket:
-    """Create a socket at `path` that members of its directory's group can open too. Raises the same errors as
-    `Listener.listen`."""
+    """Create a socket at `path` that members of its directory's group can open too.
+
+    Raises the same errors as `Listener.listen`.
+    """
     group = check_shared(path.parent)
     listener = _bind(path)
     try:

@@ -1,5 +1,7 @@
-"""Outgoing messages of one client. A slow client only affects itself: its changes are merged and console bytes
-dropped."""
+"""Outgoing messages of one client.
+
+A slow client only affects itself: its changes are merged and console bytes dropped.
+"""
 
 from __future__ import annotations
 
@@ -73,8 +75,10 @@ class OutboundQueue:
             self.queue_message(frame)
 
     def queue_console_data(self, _: wire.ConsoleData, frame: bytes) -> None:
-        """Queue console bytes, or drop them while the client is slow. The client detects the gap from the offset of the
-        next chunk."""
+        """Queue console bytes, or drop them while the client is slow.
+
+        The client detects the gap from the offset of the next chunk.
+        """
         if not self.is_client_slow:
             self.queue_message(frame)
 

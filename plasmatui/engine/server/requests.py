@@ -33,7 +33,7 @@ from plasmatui.engine.state.past_state_requests import PastRequests
 from plasmatui.engine.state.store import Store
 from plasmatui.engine.trace.recent_exchanges import RecentExchanges
 from plasmatui.engine.trace.requests import TraceRequests
-from plasmatui.journal.journal import Journal
+from plasmatui.journal.journal import JournalStore
 from plasmatui.model import wire
 from plasmatui.model.access import role_of_request
 from plasmatui.model.operation import Origin
@@ -112,11 +112,11 @@ class EngineControl(Protocol):
     def on_clients_changed(self) -> None:
         """Publish the list of clients again, for example after a client has opened another view."""
 
-    async def reload(self) -> None:
+    async def reload_inventory(self) -> None:
         """Read the inventory again. If it is invalid, keep the old one and raise `ProblemError` "inventory"."""
 
     async def reload_if_changed(self) -> bool:
-        """Call `reload` if the inventory file has changed, and return whether it had changed."""
+        """Call `reload_inventory` if the inventory file has changed, and return whether it had changed."""
 
 
 class RequestHandler:
@@ -130,11 +130,11 @@ class RequestHandler:
         runner: Runner,
         incompatible: IncompatibleOperations,
         consoles: ConsoleHub,
-        journal: Journal,
+        journal: JournalStore,
         boot_watch: BootWatchHub,
         control: EngineControl,
         logs: StepLogs,
-        trace: RecentExchanges,
+        exchanges: RecentExchanges,
         systems: SystemQueries,
         cluster: Callable[[], str],
         checks: ChecklistRequests,
@@ -157,12 +157,12 @@ class RequestHandler:
         self._engine_control = control
         self._systems = systems
         self._notes_and_locks = notes_and_locks
-        self._trace_requests = TraceRequests(trace, store)
+        self._trace_requests = TraceRequests(exchanges, store)
         self._boot_watch_requests = BootWatchRequests(
             store,
             boot_watch,
             journal,
-            EvidenceCollector(boot_watch, consoles, store, journal, logs, trace, bmcs.query),
+            EvidenceCollector(boot_watch, consoles, store, journal, logs, exchanges, bmcs.query),
             control,
         )
         self._operation_requests = OperationRequests(
@@ -213,8 +213,10 @@ class RequestHandler:
         }
 
     async def answer(self, session: Session, number: int, body: wire.RequestBody) -> wire.ReplyBody:
-        """Check the client's role and read-only mode, and pass its request to the matching handler. Implements
-        `session.Handler`."""
+        """Check the client's role and read-only mode, and pass its request to the matching handler.
+
+        Implements `session.Handler`.
+        """
         self._check_role(session, body)
         if session.read_only and isinstance(body, _MUTATING_REQUESTS):
             raise ProblemError("read-only", "this client was started with --read-only, so it cannot change anything")
@@ -240,8 +242,10 @@ class RequestHandler:
         raise ProblemError("role", f"{what}: needs the role {needed}, and {session.id.user} is {session.role} here")
 
     def on_disconnect(self, session: Session) -> None:
-        """Release a disconnected client's consoles and subscriptions, and cancel its queued nodes. Operations that have
-        begun continue. Implements `session.Handler`."""
+        """Release a disconnected client's consoles and subscriptions, and cancel its queued nodes.
+
+        Operations that have begun continue. Implements `session.Handler`.
+        """
         self._consoles.remove_client(session.id.number)
         self._boot_watch_requests.on_disconnect(session)
         self._trace_requests.on_disconnect(session)
@@ -279,12 +283,12 @@ class RequestHandler:
         return wire.Done()
 
     async def _list_events(self, _: Session, __: int, body: wire.ListEvents) -> wire.ReplyBody:
-        return wire.Events(await self._journal.events(body.node, body.before, _clamp_line_limit(body.limit)))
+        return wire.Events(await self._journal.read_events(body.node, body.before, _clamp_line_limit(body.limit)))
 
     async def _list_audit(self, _: Session, __: int, body: wire.ListAudit) -> wire.ReplyBody:
         # Nodes that are no longer in the inventory still have audit entries.
         limit = _clamp_line_limit(body.limit)
-        return wire.Audit(await self._journal.audit(limit, body.nodes, body.since, body.user, body.until))
+        return wire.Audit(await self._journal.read_audit(limit, body.nodes, body.since, body.user, body.until))
 
     # --- consoles -------------------------------------------------------------------------------------------------
 
@@ -345,7 +349,7 @@ class RequestHandler:
 
     async def _reload_inventory(self, session: Session, _: int, __: wire.Reload) -> wire.ReplyBody:
         self._store.audit(session.id.user, "", "read the inventory again", "begun", origin=session.id.origin)
-        await self._engine_control.reload()
+        await self._engine_control.reload_inventory()
         files = self._engine_control.node_files
         moved = await files.move_due_folders()
         await files.save_host_keys()

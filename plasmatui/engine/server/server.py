@@ -42,8 +42,9 @@ class _AdmittedClient:
 
 
 class Server:
-    """Accepts clients on the engine's private Unix sockets. If the inventory has `policy.access`, it also listens on a
-    shared socket for other Unix users.
+    """Accepts clients on the engine's private Unix sockets.
+
+    If the inventory has `policy.access`, it also listens on a shared socket for other Unix users.
 
     Args:
         paths: the paths of the private sockets. The server starts if at least one of them can be created.
@@ -97,8 +98,9 @@ class Server:
         return failed
 
     async def open_shared_socket(self, path: Path) -> None:
-        """Also listen for other users. The group of the directory can open the socket; the gatekeeper checks their
-        roles.
+        """Also listen for other users.
+
+        The group of the directory can open the socket; the gatekeeper checks their roles.
 
         Raises:
             UnsafeDirectoryError: see `check_shared`.
@@ -172,8 +174,10 @@ class Server:
             self._close_connection(writer)
 
     async def _handshake(self, reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> _AdmittedClient | None:
-        """Read a client's greeting and check its access. Return the admitted client, or None after sending a refusal or
-        answering a version-independent request."""
+        """Read a client's greeting and check its access.
+
+        Return the admitted client, or None after sending a refusal or answering a version-independent request.
+        """
         # Read before anything is refused: what lies unread when we close would cost the other side our answer.
         frame = b""
         try:
@@ -250,8 +254,10 @@ def _parse_hello(frame: bytes) -> tuple[wire.Goodbye | None, wire.Hello | None]:
 
 
 def _parse_version_neutral_request(frame: bytes) -> greeting.Who | greeting.End | None:
-    """Parse `frame` as a version query or a stop request, which every protocol version understands. Return None for any
-    other frame."""
+    """Parse `frame` as a version query or a stop request, which every protocol version understands.
+
+    Return None for any other frame.
+    """
     try:
         return greeting.ASKED.decode(frame)
     except wire.UNREADABLE:

@@ -115,8 +115,10 @@ class Session:
         self._should_close.set()
 
     async def run(self) -> None:
-        """Serve until the client leaves, breaks the protocol, stops reading, or `send_goodbye` is called. Does not
-        raise in these cases."""
+        """Serve until the client leaves, breaks the protocol, stops reading, or `send_goodbye` is called.
+
+        Does not raise in these cases.
+        """
         name = f"client {self.id.number}"
         reading = asyncio.create_task(self._read_requests(), name=f"{name} reader")
         writing = asyncio.create_task(self.outbound.run(), name=f"{name} writer")
@@ -143,8 +145,10 @@ class Session:
                 raise result
 
     def _report_protocol_error(self, reading: asyncio.Task[None]) -> bool:
-        """If the task `reading` ended with a protocol error, queue a goodbye that explains it. Return whether one was
-        queued."""
+        """If the task `reading` ended with a protocol error, queue a goodbye that explains it.
+
+        Return whether one was queued.
+        """
         if reading.done() and not reading.cancelled():
             error = reading.exception()
             if isinstance(error, ProtocolError):

@@ -15,9 +15,11 @@ SOCKET_CHECK_INTERVAL = 2.0
 """Seconds between two checks that the engine's sockets exist."""
 
 
-class SharedSocket:
-    """Opens and closes the socket for other Unix users. A lock file ensures that only one engine on this host owns
-    it."""
+class MultiUserSocket:
+    """Opens and closes the socket for other Unix users.
+
+    A lock file ensures that only one engine on this host owns it.
+    """
 
     def __init__(self, paths: EnginePaths, server: Server) -> None:
         self._paths = paths
@@ -54,8 +56,10 @@ class SharedSocket:
             ) from None
 
     def _publish_inventory_symlinks(self) -> None:
-        """Publish the inventory's symlink record beside the shared socket, because other users cannot derive the
-        socket's name from a symlink that has been redirected."""
+        """Publish the inventory's symlink record beside the shared socket.
+
+        Other users cannot derive the socket's name from a symlink that has been redirected.
+        """
         if (linked := self._paths.linked()) is not None:
             symlinks.write(linked, self._paths.shared.parent, 0o644)
 
@@ -75,8 +79,10 @@ class SharedSocket:
                     lost = False
 
     def release_lock(self) -> None:
-        """Release the lock on the shared socket, so that another engine can take it. The socket itself is closed by the
-        server."""
+        """Release the lock on the shared socket, so that another engine can take it.
+
+        The socket itself is closed by the server.
+        """
         if self._lock is not None:
             self._lock.release()
             self._lock = None

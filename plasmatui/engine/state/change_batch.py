@@ -19,8 +19,9 @@ MAX_KEPT_EVENTS = 500
 
 @dataclass
 class ChangeBatch:
-    """Collects the state changes that are not sent to clients yet: the latest value of each item, and a limited number
-    of event and audit lines.
+    """Collects the state changes that are not sent to clients yet.
+
+    It keeps the latest value of each item, and a limited number of event and audit lines.
 
     A slow client has its own batch, into which later change sets are merged.
     """

@@ -42,8 +42,10 @@ from plasmatui.text import clean_line
 
 
 def describe_event(before: NodeState, event: Event) -> str:
-    """Return a sanitised line of text for `event`, given the node's state `before` it. Return "" if the event is not
-    worth showing."""
+    """Return a sanitised line of text for `event`, given the node's state `before` it.
+
+    Return "" if the event is not worth showing.
+    """
     payload = event.payload
     match payload:
         case PowerSeen():
@@ -128,8 +130,10 @@ def describe_boot_override(boot: BootDevice | None) -> str:
 
 
 def _describe_operation_state(number: int, record: NodeRecord) -> str:
-    """Describe one node's state in an operation: "done in operation 7: off -> on". The operation may still run on other
-    nodes."""
+    """Describe one node's state in an operation: "done in operation 7: off -> on".
+
+    The operation may still run on other nodes.
+    """
     if not record.state.ended:
         return f"operation {number} started"
     change = f"{record.before} -> {record.after}" if record.before and record.after else record.after
@@ -139,8 +143,10 @@ def _describe_operation_state(number: int, record: NodeRecord) -> str:
 
 
 def _describe_bmc_change(before: BmcState, after: BmcState) -> str:
-    """Describe a change of a BMC's connection, such as reached, lost or refused. Return "" for retries and other minor
-    changes."""
+    """Describe a change of a BMC's connection, such as reached, lost or refused.
+
+    Return "" for retries and other minor changes.
+    """
     same = before.status == after.status and before.finding == after.finding
     if same or after.status in (BmcStatus.UNKNOWN, BmcStatus.NONE, BmcStatus.CONNECTING):
         return ""
@@ -207,7 +213,9 @@ def _describe_cordon_change(state: NodeState, after: WorkloadFacts) -> str:
 
 
 def _finding_signature(finding: Finding) -> tuple[object, ...]:
-    """Return the values whose change makes a finding worth a new event line: its id, its parts and their severity
-    levels."""
+    """Return the values whose change makes a finding worth a new event line.
+
+    These are its id, its parts and their severity levels.
+    """
     levels = [part.level for part in finding.subjects] if finding.parts else []
     return finding.id, finding.parts, levels

@@ -13,7 +13,7 @@ import msgspec
 
 from plasmatui.engine.health.expected_state import LOGGED_IN_KEY_PREFIX
 from plasmatui.engine.state.store import Store
-from plasmatui.journal.memory import Memory
+from plasmatui.journal.memory import JournalKeyValueStore
 from plasmatui.model.event import SystemHeld
 from plasmatui.model.facts import SystemFacts
 from plasmatui.model.health import ANSWERED
@@ -37,7 +37,11 @@ class InstalledSystems:
     """
 
     def __init__(
-        self, store: Store, memory: Memory, is_in_doubt: Callable[[str], bool], share: Callable[[str, bytes], None]
+        self,
+        store: Store,
+        memory: JournalKeyValueStore,
+        is_in_doubt: Callable[[str], bool],
+        share: Callable[[str, bytes], None],
     ) -> None:
         self._store = store
         self._memory = memory
@@ -48,17 +52,21 @@ class InstalledSystems:
         store.on_holds_system_changed = self._save_and_share
 
     def restore(self) -> None:
-        """Restore each node's `holds_system` from the journal. Called at engine start, after the lifecycles are
-        restored, and when the inventory has changed."""
-        stored = self._memory.read(HOLDS_SYSTEM_KEY_PREFIX, _DECODER, SystemHeld(holds=True))
+        """Restore each node's `holds_system` from the journal.
+
+        Called at engine start, after the lifecycles are restored, and when the inventory has changed.
+        """
+        stored = self._memory.decode_by_prefix(HOLDS_SYSTEM_KEY_PREFIX, _DECODER, SystemHeld(holds=True))
         for node, state in list(self._store.states.items()):
             fact = stored.get(node, SystemHeld(self._has_legacy_record_of_system(state)))
             self._store.apply_event(node, "journal", fact)
 
     def _has_legacy_record_of_system(self, state: NodeState) -> bool:
-        """Whether the records of versions up to 0.7.0 show a login or a service answer for a node that plasmatui never
-        installed. A wipe does not remove those records, so the lifecycle must also show that the node was never
-        wiped."""
+        """Whether the records of versions up to 0.7.0 show a system on a node that plasmatui never installed.
+
+        They show it by a login or a service answer. A wipe does not remove those records, so the lifecycle must also
+        show that the node was never wiped.
+        """
         has_answered = any(self._memory.get(prefix + state.name) for prefix in (LOGGED_IN_KEY_PREFIX, ANSWERED))
         return has_answered and state.lifecycle in NEVER_INSTALLED_STATES
 

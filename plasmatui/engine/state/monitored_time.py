@@ -1,5 +1,7 @@
-"""Records the periods in which the nodes were monitored, so that a time without faults can be told from a time without
-monitoring."""
+"""Records the periods in which the nodes were monitored.
+
+With them, a time without faults can be distinguished from a time without monitoring.
+"""
 
 from __future__ import annotations
 
@@ -10,7 +12,7 @@ from typing import Final
 
 import msgspec
 
-from plasmatui.journal.memory import Memory
+from plasmatui.journal.memory import JournalKeyValueStore
 
 MONITORED_PERIODS_KEY: Final = "monitored-periods"
 
@@ -30,14 +32,14 @@ _DECODER: Final = msgspec.msgpack.Decoder(list[_Period])
 
 
 class MonitoredTime:
-    def __init__(self, memory: Memory, is_monitoring: Callable[[], bool]) -> None:
+    def __init__(self, memory: JournalKeyValueStore, is_monitoring: Callable[[], bool]) -> None:
         self._memory = memory
         self._is_monitoring = is_monitoring
         self._periods: list[_Period] = []
 
     async def run(self) -> None:
         """Record the periods of monitoring and save them to the journal, until cancelled."""
-        self._periods = self._memory.read_one(MONITORED_PERIODS_KEY, _DECODER.decode, list[_Period]()) or []
+        self._periods = self._memory.get_decoded(MONITORED_PERIODS_KEY, _DECODER.decode, list[_Period]()) or []
         self._extend_current_period()
         saved_at = time.monotonic()
         try:
@@ -52,8 +54,10 @@ class MonitoredTime:
             self._save()
 
     def unmonitored_seconds_since(self, since: float) -> float:
-        """Return the seconds without monitoring since the Unix time `since`. Time before the oldest recorded period is
-        not counted."""
+        """Return the seconds without monitoring since the Unix time `since`.
+
+        Time before the oldest recorded period is not counted.
+        """
         if not self._periods:
             return 0.0
         now = time.time()

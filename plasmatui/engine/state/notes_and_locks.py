@@ -12,12 +12,12 @@ import msgspec
 
 from plasmatui import units
 from plasmatui.base.background import BackgroundJob, CatchCrashes
-from plasmatui.coordination.coordinator import Alone, CoordinationError, Coordinator
+from plasmatui.coordination.coordinator import CoordinationError, Coordinator, SingleEngineCoordinator
 from plasmatui.engine.interfaces import ProblemError, require_known_nodes
 from plasmatui.engine.server.session import Session
 from plasmatui.engine.state.store import Store
 from plasmatui.inventory.nodesets import fold
-from plasmatui.journal.memory import Memory, decoded
+from plasmatui.journal.memory import JournalKeyValueStore, decode_or_fallback
 from plasmatui.model import wire
 from plasmatui.model.command import CommandError
 from plasmatui.model.event import LockChanged, NotesChanged
@@ -25,7 +25,7 @@ from plasmatui.model.node import NodeLock, NodeNote
 from plasmatui.model.operation import Origin, Plan
 from plasmatui.model.words import Role
 from plasmatui.text import clean_line
-from plasmatui.units import first_few
+from plasmatui.units import join_first_few
 
 LOCK_KEY_PREFIX = "lock:"
 NOTES_KEY_PREFIX = "notes:"
@@ -53,8 +53,8 @@ class NotesAndLocks:
         operations_on_nodes: see `Runner.operations_on`.
     """
 
-    def __init__(self, store: Store, memory: Memory) -> None:
-        self.coordinator: Coordinator = Alone()
+    def __init__(self, store: Store, memory: JournalKeyValueStore) -> None:
+        self.coordinator: Coordinator = SingleEngineCoordinator()
         self.fence_node: Callable[[str, int], Awaitable[None]] | None = None
         self.operations_on_nodes: Callable[[tuple[str, ...]], dict[tuple[int, str, bool], list[str]]] = lambda _: {}
         self._store = store
@@ -69,26 +69,28 @@ class NotesAndLocks:
     def restore(self) -> None:
         """Restore notes and locks from the journal, also for nodes that were added since."""
         strange = NodeLock("another version", -1, "this version of plasmatui cannot read the lock", time.time())
-        for node, lock in self._memory.read(LOCK_KEY_PREFIX, _LOCK_DECODER, strange).items():
+        for node, lock in self._memory.decode_by_prefix(LOCK_KEY_PREFIX, _LOCK_DECODER, strange).items():
             if node in self._store.states and lock is not None:
                 self._store.apply_event(node, "journal", LockChanged(lock))
         odd = NodeNote("another version", 0.0, "this version of plasmatui cannot read the note")
-        for node, notes in self._memory.read(NOTES_KEY_PREFIX, _NOTES_DECODER, (msgspec.Raw(),)).items():
+        for node, notes in self._memory.decode_by_prefix(NOTES_KEY_PREFIX, _NOTES_DECODER, (msgspec.Raw(),)).items():
             if node in self._store.states:
-                restored = tuple(decoded(bytes(note), _NOTE_DECODER.decode, odd) for note in notes)
+                restored = tuple(decode_or_fallback(bytes(note), _NOTE_DECODER.decode, odd) for note in notes)
                 self._store.apply_event(node, "journal", NotesChanged(restored))
         self._expire_locks()
 
     def resend_unshared_locks(self) -> None:
-        """Queue the lock changes that the previous engine could not write to the shared store. Call this before other
-        engines' locks are read."""
-        for node, changed in self._memory.under(UNSHARED_LOCK_KEY_PREFIX).items():
+        """Queue the lock changes that the previous engine could not write to the shared store.
+
+        Call this before other engines' locks are read.
+        """
+        for node, changed in self._memory.get_by_prefix(UNSHARED_LOCK_KEY_PREFIX).items():
             if changed:
-                self.coordinator.facts.tell(f"lock/{node}", changed)
+                self.coordinator.facts.queue_fact(f"lock/{node}", changed)
 
     def clear_unshared_lock_markers(self) -> None:
         """Remove the journal's markers of the lock changes that have now reached the shared store."""
-        for node in self._memory.under(UNSHARED_LOCK_KEY_PREFIX):
+        for node in self._memory.get_by_prefix(UNSHARED_LOCK_KEY_PREFIX):
             if not self._is_lock_unshared(node):
                 self._memory.put(UNSHARED_LOCK_KEY_PREFIX + node, b"")
 
@@ -106,13 +108,17 @@ class NotesAndLocks:
         return lock if lock is not None and (not lock.until or lock.until > time.time()) else None
 
     def describe_foreign_locks(self, nodes: Iterable[str], origin: Origin) -> str:
-        """Describe the locks that users other than `origin` hold on `nodes`, with owner and reason. Return "" if there
-        are none."""
+        """Describe the locks that users other than `origin` hold on `nodes`, with owner and reason.
+
+        Return "" if there are none.
+        """
         return self._describe_locks(nodes, lambda lock: not is_own_lock(lock, origin))
 
     def add_locks_to_plan(self, plan: Plan, session: Session, *, to_start: bool) -> Plan:
-        """Return `plan` with a description of the locks on its nodes. With `to_start`, also audit a refusal if another
-        user holds one (see `PlanOrder`)."""
+        """Return `plan` with a description of the locks on its nodes.
+
+        With `to_start`, also audit a refusal if another user holds one (see `PlanOrder`).
+        """
         nodes, origin = tuple(node.node for node in plan.nodes), session.id.origin
         locked = self.describe_foreign_locks(nodes, origin)
         if locked and to_start:
@@ -122,7 +128,7 @@ class NotesAndLocks:
 
     def _describe_locks(self, nodes: Iterable[str], wanted: Callable[[NodeLock], bool]) -> str:
         found = [describe_locked_node(node, lock) for node in nodes if (lock := self.lock_of(node)) and wanted(lock)]
-        return first_few(found, separator="; ")
+        return join_first_few(found, separator="; ")
 
     def _audit_refusal(self, session: Session, nodes: tuple[str, ...], text: str, locked: str) -> None:
         for node in nodes:
@@ -145,21 +151,24 @@ class NotesAndLocks:
             raise ProblemError("locked", f"{locked}. Whoever locked it can run `plasmatui unlock`. {may}")
 
     async def refresh_from_other_engines(self) -> None:
-        """Read other engines' current locks and notes from the shared store. If it is unreachable, the known ones stay
-        in effect."""
-        if not self.coordinator.problem:
+        """Read other engines' current locks and notes from the shared store.
+
+        If it is unreachable, the known ones stay in effect.
+        """
+        if not self.coordinator.store_problem:
             with contextlib.suppress(CoordinationError):
                 await self.coordinator.refresh()
 
     async def _share_change(self, kind: str, node: str, payload: LockChanged | NotesChanged) -> bool:
-        """Write a lock or notes change to the shared store, before it is applied locally. Return False if another
-        engine changed the same entry at the same time.
+        """Write a lock or notes change to the shared store, before it is applied locally.
+
+        Return False if another engine changed the same entry at the same time.
 
         Raises:
             ProblemError: "refused": the other engines cannot be reached.
         """
         try:
-            return await self.coordinator.facts.put(f"{kind}/{node}", _encode(payload))
+            return await self.coordinator.facts.put_if_unchanged(f"{kind}/{node}", _encode(payload))
         except CoordinationError as error:
             raise ProblemError("refused", f"{node}: nothing was changed: {error}") from None
 
@@ -218,7 +227,7 @@ class NotesAndLocks:
             for operation, names in self.operations_on_nodes(nodes).items()
         ]
         if unshared := [node for node in nodes if self._is_lock_unshared(node)]:
-            why = self.coordinator.problem or "the shared store did not answer"
+            why = self.coordinator.store_problem or "the shared store did not answer"
             notes.append(
                 f"{fold(unshared)}: the lock applies only on this host until the shared store can be reached: {why}"
             )
@@ -252,17 +261,19 @@ class NotesAndLocks:
                 notes.append(f"; {node} could not be notified: {error.message}")
 
         try:
-            taken = await self.coordinator.give_up(node, refuse_older)
+            taken = await self.coordinator.break_reservation(node, refuse_older)
         except CoordinationError as error:
             raise ProblemError("refused", str(error)) from None
         if taken:
             self._audit(session, node, f"take the node from {taken}{''.join(notes)}", "held", "free")
 
     async def _set_and_share_lock(self, node: str, lock: NodeLock | None, by: str) -> None:
-        """Set a node's lock, or remove it if `lock` is None, locally and in the shared store. If the store is
-        unreachable, a new lock is shared later, but removing an already shared lock fails."""
+        """Set a node's lock, or remove it if `lock` is None, locally and in the shared store.
+
+        If the store is unreachable, a new lock is shared later, but removing an already shared lock fails.
+        """
         changed = LockChanged(lock, by)
-        later = self._is_lock_unshared(node) or (lock is not None and bool(self.coordinator.problem))
+        later = self._is_lock_unshared(node) or (lock is not None and bool(self.coordinator.store_problem))
         try:
             first = later or await self._share_change("lock", node, changed)
         except ProblemError:
@@ -276,7 +287,7 @@ class NotesAndLocks:
                 f"{node} was locked or unlocked on another host at this moment. Check its state, and try again.",
             )
         if later:
-            self.coordinator.facts.tell(f"lock/{node}", _encode(changed))
+            self.coordinator.facts.queue_fact(f"lock/{node}", _encode(changed))
             self._memory.put(UNSHARED_LOCK_KEY_PREFIX + node, _encode(changed))
         self._set_lock_locally(node, lock, by)
 
@@ -321,8 +332,10 @@ def _describe_running_operation(number: int, order: str, finishes: bool, nodes: 
 
 
 def is_own_lock(lock: NodeLock, origin: Origin) -> bool:
-    """Whether `origin` is the user who set `lock`: the same account, and the same login behind sudo if both logins are
-    known."""
+    """Whether `origin` is the user who set `lock`.
+
+    The account must be the same, and so must the login behind sudo if both logins are known.
+    """
     return lock.uid == origin.uid and (lock.login == origin.login or None in (lock.login, origin.login))
 
 
@@ -332,8 +345,8 @@ def describe_lock(lock: NodeLock | None) -> str:
 
 
 def describe_locked_node(node: str, lock: NodeLock) -> str:
-    clock = units.dated(lock.since, seconds=False)
-    until = f" until {units.dated(lock.until, seconds=False)}" if lock.until else ""
+    clock = units.date_and_time(lock.since, seconds=False)
+    until = f" until {units.date_and_time(lock.until, seconds=False)}" if lock.until else ""
     return f"{node} is locked by {lock.who} since {clock}{until}: {lock.reason}"
 
 

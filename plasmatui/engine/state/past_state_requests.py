@@ -20,7 +20,7 @@ from plasmatui.engine.state.monitored_time import MonitoredTime
 from plasmatui.engine.state.records_as_of import boots_at, operations_at
 from plasmatui.engine.state.reducer import reduce
 from plasmatui.engine.state.store import Store
-from plasmatui.journal.past import PastJournal
+from plasmatui.journal.past import PastStateReader
 from plasmatui.model import wire
 from plasmatui.model.event import Event, GroupsSeen, NodesKnown, ServicesSeen
 from plasmatui.model.health import GroupState, NodeServices
@@ -43,32 +43,34 @@ class ReplayedState:
     raft_groups: tuple[GroupState, ...] = ()
 
 
-def replay_events(known: ReplayedState, events: tuple[tuple[int, Event | None], ...]) -> None:
-    """Apply the journal's `events`, given oldest first, to `known` in place."""
+def replay_events(replayed: ReplayedState, events: tuple[tuple[int, Event | None], ...]) -> None:
+    """Apply the journal's `events`, given oldest first, to `replayed` in place."""
     for _, event in events:
         if event is None:
             continue
         match event.payload:
             case NodesKnown(states=states, services=services, groups=groups):
-                known.states = {state.name: state for state in states}
-                known.services = {each.node: each for each in services}
-                known.raft_groups = groups
+                replayed.states = {state.name: state for state in states}
+                replayed.services = {each.node: each for each in services}
+                replayed.raft_groups = groups
             case ServicesSeen(services=seen):
-                known.services[seen.node] = seen
+                replayed.services[seen.node] = seen
             case GroupsSeen(groups=groups):
-                known.raft_groups = groups
+                replayed.raft_groups = groups
             case _ if event.node:
-                known.states[event.node] = reduce(known.states.get(event.node) or NodeState(event.node), event)
+                replayed.states[event.node] = reduce(replayed.states.get(event.node) or NodeState(event.node), event)
             case _:
                 continue
 
 
 class PastRequests:
-    """Answers clients' requests about an earlier time: `AskPast`, `AskFaultHistory`, `ConsoleAt` and
-    `AskTimelineAt`."""
+    """Answers clients' requests about an earlier time.
+
+    These are `AskPast`, `AskFaultHistory`, `ConsoleAt` and `AskTimelineAt`.
+    """
 
     def __init__(
-        self, store: Store, journal: PastJournal, boots: BootTracker, consoles: ConsoleHub, monitored: MonitoredTime
+        self, store: Store, journal: PastStateReader, boots: BootTracker, consoles: ConsoleHub, monitored: MonitoredTime
     ) -> None:
         self._monitored_time = monitored
         self._store = store
@@ -83,7 +85,7 @@ class PastRequests:
         }
 
     async def _fault_history(self, _: Session, __: int, body: wire.AskFaultHistory) -> wire.ReplyBody:
-        events = await self._journal.findings(body.since)
+        events = await self._journal.read_finding_events(body.since)
         faults = past_faults_from_events(event for event in events if event.node in self._store.nodes)
         return wire.FaultHistory(faults, self._monitored_time.unmonitored_seconds_since(body.since))
 
@@ -95,20 +97,20 @@ class PastRequests:
             raise ProblemError("timeout", f"that moment could not be loaded within {LOAD_TIMEOUT:g} s") from None
 
     async def _load_past_state(self, body: wire.AskPast) -> wire.Past:
-        at, oldest = body.at, await self._journal.oldest()
+        at, oldest = body.at, await self._journal.oldest_state_time()
         if body.step:
-            at = await self._journal.neighbour(at, body.step)
+            at = await self._journal.adjacent_event_time(at, body.step)
             if not at:
                 raise ProblemError("no-past", f"there is no event {'before' if body.step < 0 else 'after'} that")
-        place = await self._journal.place(at)
+        place = await self._journal.position_at(at)
         if place is None:
             raise ProblemError(
-                "no-past", f"No data before {units.moment(oldest)}" if oldest else "No data of the past yet"
+                "no-past", f"No data before {units.time_or_date(oldest)}" if oldest else "No data of the past yet"
             )
         known = ReplayedState()
         first = place.first
         while first <= place.last:
-            events = await self._journal.events(first, place.last)
+            events = await self._journal.read_events(first, place.last)
             if not events:
                 break
             await asyncio.to_thread(replay_events, known, events)
@@ -119,8 +121,10 @@ class PastRequests:
             place.heard if place.over else 0.0,
             place.last,
             tuple(_without_live_console_state(known.states.get(name) or NodeState(name)) for name in self._store.nodes),
-            operations_at(await self._journal.operations(at, KEPT_OPERATIONS, summaries=body.summaries), at),
-            await self._journal.lines(place.last, MAX_KEPT_EVENTS),
+            operations_at(
+                await self._journal.operations_begun_by(at, KEPT_OPERATIONS, as_summaries=body.summaries), at
+            ),
+            await self._journal.read_event_lines(place.last, MAX_KEPT_EVENTS),
             tuple(each for name, each in known.services.items() if name in self._store.nodes),
             known.raft_groups,
         )

@@ -18,8 +18,10 @@ def boots_at(boots: tuple[BootTimeline, ...], at: float) -> tuple[BootTimeline, 
 
 
 def boot_at(boot: BootTimeline, at: float) -> BootTimeline:
-    """Return `boot` as it was at the Unix time `at`, without later stages and findings. A running stage has no bytes or
-    percentage, because those are not stored."""
+    """Return `boot` as it was at the Unix time `at`, without later stages and findings.
+
+    A running stage has no bytes or percentage, because those are not stored.
+    """
     known = [place for place, span in enumerate(boot.stages) if span.begin is not None and span.begin <= at]
     spans = boot.stages[: known[-1] + 1] if known else ()
     stages = tuple(_stage_as_of(span, at) for span in spans if span.begin is None or span.begin <= at)
@@ -39,8 +41,10 @@ def _begin_time_of(boot: BootTimeline) -> float | None:
 
 
 def _was_outcome_known(boot: BootTimeline, at: float) -> bool:
-    """Return whether the reason why a boot stopped was already known. A stalled boot is reported as stopped only
-    later."""
+    """Return whether the reason why a boot stopped was already known.
+
+    A stalled boot is reported as stopped only later.
+    """
     return boot.outcome != "stopped" or not boot.findings or any(finding.since <= at for finding in boot.findings)
 
 
@@ -58,8 +62,10 @@ def operations_at(records: tuple[OperationRecord, ...], at: float) -> tuple[Oper
 
 
 def operation_at(record: OperationRecord, at: float) -> OperationRecord:
-    """Return an operation as it was at the Unix time `at`, without later steps. Wait reasons and progress are missing,
-    because they are not stored."""
+    """Return an operation as it was at the Unix time `at`, without later steps.
+
+    Wait reasons and progress are missing, because they are not stored.
+    """
     if record.state.ended and record.end and record.end <= at:
         return record
     nodes = tuple(_node_record_at(node, at) for node in record.nodes)
@@ -67,8 +73,10 @@ def operation_at(record: OperationRecord, at: float) -> OperationRecord:
 
 
 def _node_record_at(node: NodeRecord, at: float) -> NodeRecord:
-    """Return one node's record in an operation as it was at the Unix time `at`. The node counts as ended once its last
-    step had ended, and as waiting if no step had begun."""
+    """Return one node's record in an operation as it was at the Unix time `at`.
+
+    The node counts as ended once its last step had ended, and as waiting if no step had begun.
+    """
     steps = tuple(_step_at(step, at) for step in node.steps if step.begin <= at)
     later = len(steps) < len(node.steps) or any(step.end == 0.0 or step.end > at for step in node.steps)
     if steps and not later:

@@ -69,9 +69,11 @@ def reduce(state: NodeState, event: Event) -> NodeState:
 
 
 def persistent_node_state(state: NodeState) -> tuple[object, ...]:
-    """Return the values of a node's state whose change is written to the journal. Counts, percentages, retry times and
-    connection attempts are omitted, because they change all the time. Replaying the journal relies on this rule: two
-    states that agree in these values still agree after the same event."""
+    """Return the values of a node's state whose change is written to the journal.
+
+    Counts, percentages, retry times and connection attempts are omitted, because they change all the time. Replaying
+    the journal relies on this rule: two states that agree in these values still agree after the same event.
+    """
     bmc, console, stage = state.bmc, state.console, state.stage
     return (
         state.power,
@@ -172,8 +174,10 @@ def _replace_if_changed(state: NodeState, **fields: object) -> NodeState:
 
 
 def _apply_lifecycle(state: NodeState, payload: LifecycleChanged) -> NodeState:
-    """Update the lifecycle and its flags. The lifecycle `deploying` clears `holds_system`, because an installed machine
-    enters it only when its wipe begins."""
+    """Update the lifecycle and its flags.
+
+    The lifecycle `deploying` clears `holds_system`, because an installed machine enters it only when its wipe begins.
+    """
     flags = (*payload.flags, *((LOCKED_FLAG,) if state.lock is not None else ()))
     keeps_system = state.holds_system and payload.lifecycle is not Lifecycle.DEPLOYING
     holds_system = keeps_system or payload.lifecycle in WITH_SYSTEM
@@ -224,8 +228,10 @@ def _apply_console_state(state: NodeState, payload: ConsoleChanged, event: Event
 def _replace_connection_finding(
     findings: tuple[Finding, ...], old: str, new: str, message: str, timestamp: float
 ) -> tuple[Finding, ...]:
-    """Return `findings` with the `old` finding about a BMC's or console's status replaced by the `new` one. Both are
-    finding ids, or empty."""
+    """Return `findings` with the `old` finding about a BMC's or console's status replaced by the `new` one.
+
+    Both are finding ids, or empty.
+    """
     if old and old != new:
         findings = _without_finding(findings, old)
     kind = FINDINGS.get(new)
@@ -236,8 +242,11 @@ def _replace_connection_finding(
 
 
 def _with_finding(findings: tuple[Finding, ...], finding: Finding) -> tuple[Finding, ...]:
-    """Return `findings` with `finding` added. If it replaces one with the same id, it keeps that one's start time. The
-    result is sorted by id, for a stable order on the screen."""
+    """Return `findings` with `finding` added.
+
+    If it replaces one with the same id, it keeps that one's start time. The result is sorted by id, for a stable order
+    on the screen.
+    """
     for earlier in findings:
         if earlier.id == finding.id:
             finding = msgspec.structs.replace(finding, since=earlier.since)
@@ -249,8 +258,10 @@ def _without_finding(findings: tuple[Finding, ...], id_: str) -> tuple[Finding, 
 
 
 def _apply_boot_override(state: NodeState, payload: BootDeviceSeen) -> NodeState:
-    """Update the boot override. If it was only polled and has not changed, keep the state, including whether the
-    override was verified."""
+    """Update the boot override.
+
+    If it was only polled and has not changed, keep the state, including whether the override was verified.
+    """
     if payload.verified is None and payload.boot == state.boot:
         return state
     return _replace_if_changed(state, boot=payload.boot, boot_verified=payload.verified)

@@ -1,5 +1,7 @@
-"""The engine's central state store. All state changes go through it as events, and it sends them to clients as change
-sets, at most ten per second."""
+"""The engine's central state store.
+
+All state changes go through it as events, and it sends them to clients as change sets, at most ten per second.
+"""
 
 from __future__ import annotations
 
@@ -153,8 +155,10 @@ class Store:
         self.apply_event(node, "engine", Note(text))
 
     def apply(self, event: Event) -> None:
-        """Apply an event to its node's state, write it to the journal if needed, and queue it for clients. An event for
-        a node outside the inventory changes no state."""
+        """Apply an event to its node's state, write it to the journal if needed, and queue it for clients.
+
+        An event for a node outside the inventory changes no state.
+        """
         before = self.states.get(event.node)
         if before is not None:
             self.on_event(before, event)
@@ -227,8 +231,10 @@ class Store:
         return line
 
     def update_operation(self, record: OperationRecord) -> OperationRecord:
-        """Add an operation, or update its header and the node rows in `record`. Return the header, which includes the
-        tally of results once the operation has ended."""
+        """Add an operation, or update its header and the node rows in `record`.
+
+        Return the header, which includes the tally of results once the operation has ended.
+        """
         number = record.number
         record = replace(record, size=record.size or len(record.nodes))
         self.operations.put(header := replace(record, nodes=()))
@@ -291,8 +297,10 @@ class Store:
         self._schedule_flush()
 
     def set_notice(self, key: str, text: str) -> None:
-        """Show `text` to all clients as a standing notice under `key`, such as "journal" or "inventory 3". An empty
-        `text` removes the notice."""
+        """Show `text` to all clients as a standing notice under `key`, such as "journal" or "inventory 3".
+
+        An empty `text` removes the notice.
+        """
         text = clean_line(text, own=True)
         if self.notices.get(key, "") == text:
             return
@@ -354,8 +362,10 @@ class Store:
             self._schedule_flush()
 
     def set_health_check_state(self, look: HealthLook) -> None:
-        """Publish the status of the service checks: whether they are active, their last time, their interval and their
-        trends."""
+        """Publish the status of the service checks.
+
+        It says whether they are active, and gives their last time, their interval and their trends.
+        """
         self._set_check_state(replace(look, unread=self.health_check_state.unread))
 
     def set_nodes_not_yet_inspected(self, nodes: tuple[str, ...]) -> None:

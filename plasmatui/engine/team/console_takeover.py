@@ -1,5 +1,7 @@
-"""Decides which engine gets a node's console, because a BMC allows only one console session. The engine with an
-operation on the node has priority, then an engine with a reader."""
+"""Decides which engine gets a node's console, because a BMC allows only one console session.
+
+The engine with an operation on the node has priority, then an engine with a reader.
+"""
 
 from __future__ import annotations
 
@@ -42,14 +44,20 @@ class ConsoleTakeoverBetweenEngines:
         self._last_tried_at: dict[str, float] = {}
 
     def take_needed_consoles(self) -> None:
-        """Start taking over the consoles that this engine needs and another engine holds. Called about once a
-        second."""
-        others = self._coordinator.engines
-        if not others or self._coordinator.problem:
+        """Start taking over the consoles that this engine needs and another engine holds.
+
+        Called about once a second.
+        """
+        others = self._coordinator.other_engines
+        if not others or self._coordinator.store_problem:
             return
         read_there = {node for engine in others for node in engine.consoles}
         needed = set(self._busy_nodes())
-        needed |= {node for node in self._consoles.nodes_with_readers - read_there if not self._coordinator.held(node)}
+        needed |= {
+            node
+            for node in self._consoles.nodes_with_readers - read_there
+            if not self._coordinator.describe_other_holder(node)
+        }
         now = time.monotonic()
         for node in needed:
             state = self._store.states.get(node)

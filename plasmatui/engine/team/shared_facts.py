@@ -4,11 +4,11 @@ from __future__ import annotations
 
 import msgspec
 
-from plasmatui.coordination.coordinator import Facts
-from plasmatui.coordination.facts import Listener
+from plasmatui.coordination.coordinator import FactSharing
+from plasmatui.coordination.facts import FactListener
 from plasmatui.engine.identity.rename_tracker import RenameTracker
 from plasmatui.engine.state.store import Store
-from plasmatui.journal.memory import Memory
+from plasmatui.journal.memory import JournalKeyValueStore
 from plasmatui.model.event import AuditLine, LifecycleChanged, LockChanged, NotesChanged, StageSeen, SystemHeld
 from plasmatui.model.words import ConsoleStatus
 
@@ -26,14 +26,14 @@ PAYLOAD_TYPE_BY_KIND: dict[str, type[LockChanged | NotesChanged | LifecycleChang
 """The payload type of each kind of fact that engines share. The journal stores a fact as `KIND:NODE`."""
 
 
-class SharedFacts(Listener):
+class SharedFacts(FactListener):
     """Applies the facts that other engines share, and shares this engine's.
 
     Attributes:
         is_applying_remote_fact: True while a fact from another engine is applied, so that it is not sent back.
     """
 
-    def __init__(self, store: Store, memory: Memory, rename_tracker: RenameTracker) -> None:
+    def __init__(self, store: Store, memory: JournalKeyValueStore, rename_tracker: RenameTracker) -> None:
         self.is_applying_remote_fact = False
         self._store = store
         self._last_shared_stages: dict[str, tuple[str, ...]] = {}
@@ -43,10 +43,10 @@ class SharedFacts(Listener):
     def marks_of(self, node: str) -> frozenset[str]:
         return self._rename_tracker.hardware_ids_of(node)
 
-    def name_here(self, node: str, marks: frozenset[str]) -> str:
+    def local_name_of(self, node: str, marks: frozenset[str]) -> str:
         return self._rename_tracker.local_name_of(node, marks)
 
-    def fact(self, kind: str, node: str, host: str, value: bytes) -> None:
+    def on_fact(self, kind: str, node: str, host: str, value: bytes) -> None:
         if kind not in PAYLOAD_TYPE_BY_KIND or node not in self._store.states:
             return
         try:
@@ -68,9 +68,11 @@ class SharedFacts(Listener):
         finally:
             self.is_applying_remote_fact = False
 
-    def share_stage(self, node: str, payload: StageSeen, facts: Facts) -> None:
-        """Share a node's changed boot stage with the other engines, but only if this engine has its console and
-        therefore sees most stages."""
+    def share_stage(self, node: str, payload: StageSeen, facts: FactSharing) -> None:
+        """Share a node's changed boot stage with the other engines.
+
+        This is done only if this engine has the node's console, and therefore sees most stages.
+        """
         stage = payload.stage
         known = () if stage is None else (stage.stage, stage.state, stage.outcome)
         if (
@@ -79,15 +81,17 @@ class SharedFacts(Listener):
             and self._last_shared_stages.get(node, ()) != known
         ):
             self._last_shared_stages[node] = known
-            facts.tell(f"stage/{node}", msgspec.msgpack.encode(payload))
+            facts.queue_fact(f"stage/{node}", msgspec.msgpack.encode(payload))
 
     def _has_console(self, node: str) -> bool:
         """Return whether this engine has the node's console."""
         return self._store.states[node].console.status is ConsoleStatus.OPEN
 
-    def upload_facts_missing_from_store(self, facts: Facts) -> None:
-        """Share the locks, notes, lifecycles and installed systems that the shared store does not have yet, as after
-        this engine ran alone."""
+    def upload_facts_missing_from_store(self, facts: FactSharing) -> None:
+        """Share the locks, notes, lifecycles and installed systems that the shared store does not have yet.
+
+        They are missing, for example, after this engine ran alone.
+        """
         for node, state in self._store.states.items():
             known: dict[str, LockChanged | NotesChanged] = {"lock": LockChanged(state.lock)} if state.lock else {}
             if state.notes:
@@ -98,13 +102,13 @@ class SharedFacts(Listener):
             if state.holds_system:
                 found["system"] = msgspec.msgpack.encode(SystemHeld(holds=True))
             for kind, value in found.items():
-                if not facts.knows(f"{kind}/{node}"):
-                    facts.tell(f"{kind}/{node}", value)
+                if not facts.is_published(f"{kind}/{node}"):
+                    facts.queue_fact(f"{kind}/{node}", value)
 
-    def line(self, host: str, line: AuditLine) -> None:
+    def on_audit_line(self, host: str, line: AuditLine) -> None:
         engine, _, name = host.partition(" ")
         self._memory.put(LAST_AUDIT_LINE_KEY_PREFIX + engine, str(line.number).encode())
         self._store.add_foreign_audit_line(msgspec.structs.replace(line, client=f"{line.client or 'engine'} on {name}"))
 
-    def heard(self, engine: str) -> int:
+    def last_audit_number(self, engine: str) -> int:
         return int(self._memory.get(LAST_AUDIT_LINE_KEY_PREFIX + engine) or b"0")

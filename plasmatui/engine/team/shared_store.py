@@ -18,9 +18,9 @@ async def open_shared_store(inventory: Inventory) -> EtcdClient | None:
     shared = inventory.policy.shared
     if shared is None:
         return None
-    from plasmatui.coordination.etcdsession import open_store
+    from plasmatui.coordination.etcdsession import make_store_client
 
     try:
-        return await asyncio.to_thread(open_store, shared)
+        return await asyncio.to_thread(make_store_client, shared)
     except (OSError, SecretError) as error:  # ssl.SSLError is an OSError
         raise EngineStartError(f"policy.shared: {error}") from None

@@ -1,2 +1,4 @@
-"""Keeps the trace of requests to nodes, BMCs and programs with their answers ("exchanges"), and serves it with secrets
-masked."""
+"""Keeps the trace of requests to nodes, BMCs and programs with their answers ("exchanges").
+
+It serves the trace with secrets masked.
+"""

@@ -6,7 +6,7 @@ from collections import defaultdict
 from collections.abc import Iterable
 from typing import Final
 
-from plasmatui.trace.recording import Record
+from plasmatui.trace.recording import TraceRecord
 
 MAX_ANSWERS_PER_REQUEST: Final = 3
 """Most different answers that are kept for one repeated request."""
@@ -20,16 +20,18 @@ _RequestKey = tuple[str, str, bytes, int, str]
 
 
 class ExchangeBuffer:
-    """Keeps recent traced exchanges in at most `capacity` bytes. A repeated request with the same answer only
-    increments a counter."""
+    """Keeps recent traced exchanges in at most `capacity` bytes.
+
+    A repeated request with the same answer only increments a counter.
+    """
 
     def __init__(self, capacity: int) -> None:
         self.total_bytes = 0
         self._capacity = capacity
-        self._records_by_node: defaultdict[str, dict[_RequestKey, list[Record]]] = defaultdict(dict)
+        self._records_by_node: defaultdict[str, dict[_RequestKey, list[TraceRecord]]] = defaultdict(dict)
         self._bytes_by_node: defaultdict[str, int] = defaultdict(int)
 
-    def add(self, record: Record) -> None:
+    def add(self, record: TraceRecord) -> None:
         cause = record.cause
         owner = cause.node or record.node  # a step also asks other nodes
         requests = self._records_by_node[owner]
@@ -48,14 +50,16 @@ class ExchangeBuffer:
         if self.total_bytes > self._capacity:
             self._make_room()
 
-    def records(self, nodes: Iterable[str] | None = None) -> list[Record]:
+    def records(self, nodes: Iterable[str] | None = None) -> list[TraceRecord]:
         """Return the records of these nodes, or of all."""
         chosen = (self._records_by_node.get(node, {}) for node in (self._records_by_node if nodes is None else nodes))
         return [record for requests in chosen for answers in requests.values() for record in answers]
 
     def _make_room(self) -> None:
-        """Drop the oldest records of the nodes that use the most memory, down to a common size. A tenth of the capacity
-        is freed at once, so that this rarely runs."""
+        """Drop the oldest records of the nodes that use the most memory, down to a common size.
+
+        A tenth of the capacity is freed at once, so that this rarely runs.
+        """
         room = self._capacity * 9 // 10
         nodes = sorted(self._bytes_by_node, key=self._bytes_by_node.__getitem__)
         for index, node in enumerate(nodes):
@@ -75,7 +79,7 @@ class ExchangeBuffer:
         self.total_bytes += size
 
 
-def estimate_bytes(record: Record) -> int:
+def estimate_bytes(record: TraceRecord) -> int:
     texts = len(record.request) + len(record.body) + len(record.problem)
     texts += sum(map(len, record.stages))
     for name, value in (*record.headers, *record.request_headers):
@@ -83,7 +87,7 @@ def estimate_bytes(record: Record) -> int:
     return _RECORD_OVERHEAD_BYTES + texts + len(record.output) + len(record.errors)
 
 
-def _is_same_answer(one: Record, other: Record) -> bool:
+def _is_same_answer(one: TraceRecord, other: TraceRecord) -> bool:
     return (
         one.output == other.output
         and one.status == other.status

@@ -1,5 +1,7 @@
-"""Masks the secrets in traced exchanges before they are shown or stored. JSON stays valid, so that a test can replay
-it."""
+"""Masks the secrets in traced exchanges before they are shown or stored.
+
+JSON stays valid, so that a test can replay it.
+"""
 
 from __future__ import annotations
 
@@ -13,8 +15,8 @@ from plasmatui.base import masking
 from plasmatui.engine.bundle.redact import Redactor
 from plasmatui.model.exchange import Exchange
 from plasmatui.text import decode
-from plasmatui.trace.private import SECRET_NAME, withhold
-from plasmatui.trace.recording import MAX_ERRORS, MAX_OUTPUT, Record
+from plasmatui.trace.private import SECRET_NAME_RE, withhold_private_text
+from plasmatui.trace.recording import MAX_OUTPUT_BYTES, MAX_STDERR_BYTES, TraceRecord
 
 _TRUNCATION_MARGIN_CHARS: Final = 512
 """Characters that are dropped next to the point where output was truncated, because a partial secret there would not be
@@ -29,7 +31,7 @@ _COLOUR_RE: Final = re.compile(r"\x1b\[[\d;]{0,40}m")
 _PATTERN_ONLY_REDACTOR: Final = Redactor(None)
 
 
-def to_masked_exchange(record: Record) -> Exchange:
+def to_masked_exchange(record: TraceRecord) -> Exchange:
     exchange = Exchange(
         begin=record.begin,
         end=record.end,
@@ -54,13 +56,13 @@ def to_masked_exchange(record: Record) -> Exchange:
     if record.is_cut:
         exchange = replace(exchange, output=_mask_truncated_secret(exchange.output))
     exchange = mask_exchange(exchange, _PATTERN_ONLY_REDACTOR)
-    if len(record.output) == MAX_OUTPUT:
+    if len(record.output) == MAX_OUTPUT_BYTES:
         exchange = replace(
             exchange,
             output=exchange.output[:-_TRUNCATION_MARGIN_CHARS],
             omitted=exchange.omitted + _TRUNCATION_MARGIN_CHARS,
         )
-    if len(record.errors) == MAX_ERRORS:
+    if len(record.errors) == MAX_STDERR_BYTES:
         exchange = replace(exchange, errors=exchange.errors[_TRUNCATION_MARGIN_CHARS:])
     return exchange
 
@@ -82,15 +84,17 @@ def mask_exchange(exchange: Exchange, redactor: Redactor) -> Exchange:
 
 def _mask_truncated_secret(text: str) -> str:
     """Mask the end of an answer that was cut off inside a known secret."""
-    forms = masking.forms()
-    begun = (size for form in forms for size in range(masking.SHORTEST, len(form)) if text.endswith(form[:size]))
+    forms = masking.masked_texts()
+    begun = (
+        size for form in forms for size in range(masking.MIN_SECRET_CHARS, len(form)) if text.endswith(form[:size])
+    )
     size = max(begun, default=0)
-    return text[:-size] + masking.STARS if size else text
+    return text[:-size] + masking.MASK_TEXT if size else text
 
 
 def _mask_text(text: str, redactor: Redactor) -> str:
     valid = text.encode(errors="replace").decode()  # JSON and file names can hold lone surrogates
-    return text and redactor.redact_text(masking.mask(withhold(valid)))
+    return text and redactor.redact_text(masking.mask_secrets(withhold_private_text(valid)))
 
 
 def _mask_coloured_text(text: str, redactor: Redactor) -> str:
@@ -102,7 +106,7 @@ def _mask_coloured_text(text: str, redactor: Redactor) -> str:
 
 
 def _mask_hex_dump(text: str, redactor: Redactor) -> str:
-    known = masking.mask(bytes.fromhex(text).decode(errors="surrogateescape"))
+    known = masking.mask_secrets(bytes.fromhex(text).decode(errors="surrogateescape"))
     return redactor.redact_bytes(known.encode(errors="surrogateescape")).hex(" ")
 
 
@@ -111,7 +115,7 @@ def _mask_json_or_text(text: str, redactor: Redactor) -> str:
         return _mask_lines(text, redactor)
     try:
         value = json.loads(text, strict=False)
-        return masking.mask(json.dumps(_mask_json_value(value, redactor, is_secret=False), ensure_ascii=False))
+        return masking.mask_secrets(json.dumps(_mask_json_value(value, redactor, is_secret=False), ensure_ascii=False))
     except (ValueError, RecursionError):
         return _mask_lines(_JSON_PROPERTY_RE.sub(_mask_property_match, text), redactor)
 
@@ -136,18 +140,18 @@ def _mask_json_line(line: str, redactor: Redactor) -> str:
 
 
 def _mask_property_match(found: re.Match[str]) -> str:
-    return found[1] + masking.STARS if SECRET_NAME.search(found[2]) else found[0]
+    return found[1] + masking.MASK_TEXT if SECRET_NAME_RE.search(found[2]) else found[0]
 
 
 def _mask_json_value(value: object, redactor: Redactor, *, is_secret: bool) -> object:
     if isinstance(value, str):
-        return masking.STARS if is_secret and value else _mask_coloured_text(value, redactor)
+        return masking.MASK_TEXT if is_secret and value else _mask_coloured_text(value, redactor)
     if isinstance(value, list):
         return [_mask_json_value(each, redactor, is_secret=is_secret) for each in value]
     if isinstance(value, dict):
         return {
             _mask_text(name, redactor): _mask_json_value(
-                each, redactor, is_secret=is_secret or bool(SECRET_NAME.search(name))
+                each, redactor, is_secret=is_secret or bool(SECRET_NAME_RE.search(name))
             )
             for name, each in value.items()
         }

@@ -1,5 +1,7 @@
-"""Saves and loads the private texts that `trace/private.py` withholds from traces and bundles, such as the user's own
-commands. Known secrets are masked in the file, as in the journal."""
+"""Saves and loads the private texts that `trace/private.py` withholds from traces and bundles.
+
+The user's own commands are an example. Known secrets are masked in the file, as in the journal.
+"""
 
 from __future__ import annotations
 
@@ -10,38 +12,43 @@ from typing import Final
 import msgspec
 
 from plasmatui.base.files import write_atomic
-from plasmatui.base.masking import mask
+from plasmatui.base.masking import mask_secrets
 from plasmatui.trace import private
-from plasmatui.trace.private import Quotation
+from plasmatui.trace.private import PrivateQuotation
 
 PRIVATE_TEXTS_FILE: Final = "withheld.json"
 
 
 class _StoredPrivateTexts(msgspec.Struct, frozen=True):
     since: float
-    quotations: tuple[Quotation, ...]
+    quotations: tuple[PrivateQuotation, ...]
 
 
 _DECODER: Final = msgspec.json.Decoder(_StoredPrivateTexts)
 
 
 def load_private_texts(state: Path) -> float:
-    """Load the saved private texts, and register them to be withheld. Return the Unix time since which the list is
-    complete, or the current time if there is no readable file."""
+    """Load the saved private texts, and register them to be withheld.
+
+    Return the Unix time since which the list is complete, or the current time if there is no readable file.
+    """
     try:
         stored = _DECODER.decode((state / PRIVATE_TEXTS_FILE).read_bytes())
     except (OSError, msgspec.MsgspecError, UnicodeError):
         return time.time()
-    private.remember(stored.quotations)
+    private.remember_quotations(stored.quotations)
     return stored.since
 
 
 def save_private_texts(state: Path, since: float) -> None:
-    """Write the private texts to their file. On failure, remove the file and raise OSError, because a stale file would
-    claim to be complete."""
+    """Write the private texts to their file.
+
+    On failure, remove the file and raise OSError, because a stale file would claim to be complete.
+    """
     path = state / PRIVATE_TEXTS_FILE
     stored = tuple(
-        Quotation(_masked_for_storage(each.before), _masked_for_storage(each.text)) for each in private.quotations()
+        PrivateQuotation(_masked_for_storage(each.before), _masked_for_storage(each.text))
+        for each in private.known_quotations()
     )
     try:
         write_atomic(path, msgspec.json.encode(_StoredPrivateTexts(since, stored)), durable=False)
@@ -51,4 +58,4 @@ def save_private_texts(state: Path, since: float) -> None:
 
 
 def _masked_for_storage(text: str) -> str:
-    return mask(text).encode(errors="replace").decode()  # arguments can hold lone surrogates
+    return mask_secrets(text).encode(errors="replace").decode()  # arguments can hold lone surrogates

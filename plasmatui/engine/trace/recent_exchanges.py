@@ -18,7 +18,7 @@ from plasmatui.model.words import OperationState, StepResult
 from plasmatui.paths import EnginePaths
 from plasmatui.text import clean_line
 from plasmatui.trace import files, private, recording
-from plasmatui.trace.recording import MONITORING, Record
+from plasmatui.trace.recording import MONITORING_CAUSE, TraceRecord
 
 log = logging.getLogger(__name__)
 
@@ -74,8 +74,10 @@ class RecentExchanges:
         self._save_private_texts()
 
     async def close(self) -> None:
-        """Stop recording, and save the buffered exchanges except routine polls to disk. They are saved because an idle
-        engine often stops before anybody makes a bundle."""
+        """Stop recording, and save the buffered exchanges except routine polls to disk.
+
+        They are saved because an idle engine often stops before anybody makes a bundle.
+        """
         recording.unsubscribe(self._on_record)
         private.unsubscribe(self._on_private_texts_changed)
         await asyncio.sleep(0)  # lets a save begin that `_on_private_texts_changed` has asked for
@@ -88,14 +90,14 @@ class RecentExchanges:
         self._save_records(self.paths.state / files.TRACE_FILE, _sorted_by_time(kept))
         await self.flush()
 
-    def records(self, nodes: Collection[str]) -> list[Record]:
+    def records(self, nodes: Collection[str]) -> list[TraceRecord]:
         """Return the buffered exchanges of `nodes`, oldest first."""
         buffers = (self._poll_buffer, self._rejected_poll_buffer, self._command_buffer, self._problem_buffer)
         # An answer that was not understood is also there without that remark.
         unique = {(each.node, each.request, each.begin): each for one in buffers for each in one.records(nodes)}
         return _sorted_by_time(unique.values())
 
-    def last_attempt(self, node: str, protocols: Collection[str]) -> list[Record]:
+    def last_attempt(self, node: str, protocols: Collection[str]) -> list[TraceRecord]:
         """Return the newest exchange with a node over these protocols, and those that led up to it."""
         found = sorted(
             (each for each in self.records((node,)) if each.node == node and each.protocol in protocols),
@@ -104,8 +106,10 @@ class RecentExchanges:
         return [each for each in found[-MAX_ATTEMPT_RECORDS:] if each.end >= found[-1].end - MAX_ATTEMPT_SECONDS]
 
     def on_node_record_changed(self, number: int, row: NodeRecord) -> None:
-        """If the node's step has just failed, save its exchanges to disk in the background. They include monitoring
-        polls, since many steps wait for one."""
+        """If the node's step has just failed, save its exchanges to disk in the background.
+
+        They include monitoring polls, since many steps wait for one.
+        """
         key = (number, row.node)
         step = row.steps[-1] if row.steps else None
         stored_until = self._stored_until.get(key, 0.0)
@@ -115,23 +119,23 @@ class RecentExchanges:
             causes = (number, 0) if step else (number,)
             found = [each for each in self.records((row.node,)) if each.end > since and each.cause.operation in causes]
             self._stored_until[key] = max((each.end for each in found), default=stored_until)
-            self._save_records(files.step_file(self.paths.operations, number, row.node), found)
+            self._save_records(files.step_trace_path(self.paths.operations, number, row.node), found)
         if row.state.ended:
             self._stored_until.pop(key, None)
             self._warned_requests.pop(key, None)
 
     async def read_failed_step_exchanges(self, number: int) -> tuple[Exchange, ...]:
         await self.flush()
-        return await asyncio.to_thread(files.read_operation, self.paths.operations, number)
+        return await asyncio.to_thread(files.read_operation_exchanges, self.paths.operations, number)
 
     async def flush(self) -> None:
         if self._write_tasks:
             await asyncio.wait(self._write_tasks)
 
-    def _on_record(self, record: Record) -> None:
+    def _on_record(self, record: TraceRecord) -> None:
         if record.problem:
             self._problem_buffer.add(record)
-        elif record.cause is not MONITORING:
+        elif record.cause is not MONITORING_CAUSE:
             self._command_buffer.add(record)
         elif record.status in (0, 200, None) and not record.is_cancelled:
             self._poll_buffer.add(record)
@@ -140,7 +144,7 @@ class RecentExchanges:
         if record.is_warning and record.cause.operation:
             self._warn_once(record)
 
-    def _warn_once(self, record: Record) -> None:
+    def _warn_once(self, record: TraceRecord) -> None:
         key = (record.cause.operation, record.cause.node)
         warned = self._warned_requests.setdefault(key, set())
         if record.request not in warned:
@@ -162,9 +166,9 @@ class RecentExchanges:
             self._is_save_scheduled = True
             self._write_soon(self.paths.state / private_texts.PRIVATE_TEXTS_FILE, save)
 
-    def _save_records(self, path: Path, records: list[Record]) -> None:
+    def _save_records(self, path: Path, records: list[TraceRecord]) -> None:
         if records:
-            self._write_soon(path, lambda: files.append(path, map(to_masked_exchange, records)))
+            self._write_soon(path, lambda: files.append_exchanges(path, map(to_masked_exchange, records)))
 
     def _write_soon(self, path: Path, write: Callable[[], None]) -> None:
         task = asyncio.create_task(self._write(path, write), name=f"write {path.name}")
@@ -179,5 +183,5 @@ class RecentExchanges:
                 log.warning("%s is not written: %s", path, error.strerror)
 
 
-def _sorted_by_time(records: Iterable[Record]) -> list[Record]:
+def _sorted_by_time(records: Iterable[TraceRecord]) -> list[TraceRecord]:
     return sorted(records, key=lambda record: record.begin)

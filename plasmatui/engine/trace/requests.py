@@ -1,5 +1,7 @@
-"""Implements `-v`: sends a client the traced exchanges that its requests cause, and the earlier exchanges that explain
-failures reported to it."""
+"""Implements `-v`, which sends a client the traced exchanges that its requests cause.
+
+The client also gets the earlier exchanges that explain failures reported to it.
+"""
 
 from __future__ import annotations
 
@@ -16,7 +18,7 @@ from plasmatui.model import wire
 from plasmatui.model.checks import AskChecks
 from plasmatui.model.exchange import AskTrace, Exchanges, FollowTrace
 from plasmatui.trace import recording
-from plasmatui.trace.recording import MONITORING, Cause, Keep, Record
+from plasmatui.trace.recording import MONITORING_CAUSE, RecordingLevel, RequestCause, TraceRecord
 
 _MONITORING_REQUESTS: Final = (wire.LookHealth, wire.LookSystems)
 """These requests only start a round of monitoring, and wait for it."""
@@ -42,18 +44,20 @@ class _TraceFollower:
         self._is_skipping = False
         self._sent_node_protocols: set[tuple[str, str]] = set()  # nodes and protocols
 
-    def __call__(self, record: Record) -> None:
+    def __call__(self, record: TraceRecord) -> None:
         if self._is_caused_by_client(record.cause):
             self._send(record, is_earlier=False)
 
-    def send_earlier_attempt(self, records: list[Record]) -> None:
-        """Send the exchanges of an earlier failed attempt, unless the client has already received an exchange for the
-        same node and protocol."""
+    def send_earlier_attempt(self, records: list[TraceRecord]) -> None:
+        """Send the exchanges of an earlier failed attempt.
+
+        Nothing is sent if the client has already received an exchange for the same node and protocol.
+        """
         if not any((each.node, each.protocol) in self._sent_node_protocols for each in records):
             for record in records:
                 self._send(record, is_earlier=True)
 
-    def _send(self, record: Record, *, is_earlier: bool) -> None:
+    def _send(self, record: TraceRecord, *, is_earlier: bool) -> None:
         self._sent_node_protocols.add((record.node, record.protocol))
         outbound = self._session.outbound
         was_skipping, self._is_skipping = self._is_skipping, outbound.is_full
@@ -61,11 +65,11 @@ class _TraceFollower:
             if was_skipping:
                 return
             notice = "(exchanges are skipped here, because the output is read too slowly)"
-            record = Record("local", "", notice, Keep.ALL, begin=record.end, end=record.end)
+            record = TraceRecord("local", "", notice, RecordingLevel.ALL, begin=record.end, end=record.end)
         outbound.queue_message(wire.encode(replace(to_masked_exchange(record), is_earlier=is_earlier)))
 
-    def _is_caused_by_client(self, cause: Cause) -> bool:
-        if cause is MONITORING:
+    def _is_caused_by_client(self, cause: RequestCause) -> bool:
+        if cause is MONITORING_CAUSE:
             return self.awaited_monitoring_rounds > 0
         return cause.client == self._session.id.number or cause.operation in self.followed_operations
 
@@ -84,8 +88,10 @@ class TraceRequests:
         self, session: Session, body: wire.RequestBody, answer: Awaitable[wire.ReplyBody]
     ) -> wire.ReplyBody:
         """Await `answer`, the handler of a client's request, and attribute the exchanges that it causes to that client.
-        A client that follows the trace also gets the earlier failures that the answer repeats."""
-        with recording.caused_by(Cause(client=session.id.number)):
+
+        A client that follows the trace also gets the earlier failures that the answer repeats.
+        """
+        with recording.caused_by(RequestCause(client=session.id.number)):
             follower = self._followers.get(session.id.number)
             if follower is None:
                 return await answer
@@ -103,8 +109,10 @@ class TraceRequests:
         return reply
 
     def _send_earlier_failures(self, follower: _TraceFollower, body: wire.RequestBody) -> None:
-        """Send the buffered exchanges behind the failures that the answer to `body` repeats. Nothing is retried for
-        this, because another login with a refused password could lock the account."""
+        """Send the buffered exchanges behind the failures that the answer to `body` repeats.
+
+        Nothing is retried for this, because another login with a refused password could lock the account.
+        """
         if not isinstance(body, _REQUESTS_INVOLVING_BMCS):
             return
         states = self._store.states
@@ -117,7 +125,7 @@ class TraceRequests:
                     [each for each in self._last_exchange_if_failed(node, _SYSTEM_PROTOCOLS) if each.problem]
                 )
 
-    def _last_exchange_if_failed(self, node: str, protocols: frozenset[str]) -> list[Record]:
+    def _last_exchange_if_failed(self, node: str, protocols: frozenset[str]) -> list[TraceRecord]:
         last = self._recent_exchanges.last_attempt(node, protocols)[-1:]
         return [each for each in last if each.problem or each.has_error_status]
 

@@ -9,23 +9,23 @@ from functools import cached_property
 from typing import Final
 
 from plasmatui.importing import values
-from plasmatui.importing.join import machine_behind
-from plasmatui.importing.machine import Notes
-from plasmatui.importing.tables.layout import UUID, Block
-from plasmatui.importing.tables.text_tables import Row
-from plasmatui.importing.title_words import concepts, is_title, plain
+from plasmatui.importing.join import machine_name_of_bmc
+from plasmatui.importing.machine import ImportNotes
+from plasmatui.importing.tables.layout import UUID_RE, TableBlock
+from plasmatui.importing.tables.text_tables import SheetRow
+from plasmatui.importing.title_words import concepts_in, is_title, normalise_text
 
-ROLES: Final = (
+COLUMN_ROLES: Final = (
     "name", "mac", "bmc", "ip", "provisioning_ip", "production_ip", "rack", "unit", "user", "password",
 )  # fmt: skip
 """Roles that a column can be selected for."""
 
-_NAMES: Final = {
+_LABEL_BY_ROLE: Final = {
     "name": "name", "mac": "MAC address", "bmc": "BMC", "ip": "IP address", "provisioning_ip": "provisioning address",
     "production_ip": "production address", "rack": "rack", "unit": "rack unit", "user": "user of the BMC",
     "password": "password of the BMC",
 }  # fmt: skip
-_PROMISES: Final = {
+_EXPECTATION_BY_CONCEPTS: Final = {
     frozenset({"bmc"}): ("bmc", "addresses"),
     frozenset({"bmc", "ip"}): ("bmc", "addresses"),
     frozenset({"ip"}): ("ip", "addresses"),
@@ -34,288 +34,364 @@ _PROMISES: Final = {
 """The role and the content of a column, by the meaning of a title that leaves no doubt."""
 
 
-class Column:
+class TableColumn:
     """A column: its number from 0, its title, and its cells."""
 
     def __init__(self, index: int, title: str, cells: Sequence[str]) -> None:
         self.index = index
         self.title = title
-        self.cells = [cell for cell in map(values.given, cells) if cell]
-        self.means = concepts(title)
+        self.cells = [cell for cell in map(values.without_placeholder, cells) if cell]
+        self.title_concepts = concepts_in(title)
 
     @property
     def label(self) -> str:
         return f'"{self.title}"' if self.title else f"column {self.index + 1}"
 
-    def share(self, test: Callable[[str], object]) -> float:
+    def fraction_matching(self, test: Callable[[str], object]) -> float:
         """Return the share of non-empty cells that pass a test."""
         sample = self.cells[:500]
         return sum(bool(test(cell)) for cell in sample) / len(sample) if sample else 0.0
 
     @property
-    def distinct(self) -> bool:
+    def has_distinct_cells(self) -> bool:
         """Whether nearly all cells are different."""
         return bool(self.cells) and len({cell.lower() for cell in self.cells}) * 10 >= len(self.cells) * 9
 
     @cached_property
-    def both(self) -> bool:
+    def has_rack_and_unit(self) -> bool:
         """Whether the cells contain rack and unit, such as `4/12` below `Rack/U`."""
-        joined = {"rack", "unit"} <= self.means and re.search("[/,&+]", self.title) is not None
-        return joined and self.share(lambda cell: values.place_in_rack(cell, both=True)[1]) >= 0.5
+        joined = {"rack", "unit"} <= self.title_concepts and re.search("[/,&+]", self.title) is not None
+        return (
+            joined
+            and self.fraction_matching(lambda cell: values.parse_rack_and_unit(cell, ends_with_unit=True)[1]) >= 0.5
+        )
 
     @property
-    def counted(self) -> bool:
+    def has_numbered_cells(self) -> bool:
         """Whether most cells differ from others only in their numbers, like `web01` and `web02`."""
         heads = Counter(re.sub("[0-9]+", "0", cell.lower()) for cell in self.cells)
         return sum(count for count in heads.values() if count > 1) * 2 > len(self.cells)
 
 
-Roles = dict[str, list[Column]]
+ColumnsByRole = dict[str, list[TableColumn]]
 """Columns by role, the preferred one first."""
 
 
-def name_columns(roles: Roles) -> str:
+def describe_column_roles(roles: ColumnsByRole) -> str:
     """Describe which column is used for which role."""
     return ", ".join(
         f"{what} from {(' and ' if role == 'mac' else ' or ').join(column.label for column in roles[role])}"
-        for role, what in _NAMES.items()
+        for role, what in _LABEL_BY_ROLE.items()
         if role in roles
     )
 
 
-def roles_of(columns: Sequence[Column], block: Block, notes: Notes, *, named: bool) -> Roles:
+def assign_column_roles(
+    columns: Sequence[TableColumn], block: TableBlock, notes: ImportNotes, *, first_column_is_name: bool
+) -> ColumnsByRole:
     """Return the roles of a table's columns, and report what is unclear.
 
     Args:
-        named: the first column contains the names, and the order of the others has no meaning.
+        first_column_is_name: the first column contains the names, and the order of the others has no meaning.
     """
     place, rows = block.place, block.rows
-    found: Roles = {}
-    asked = len(notes.open)
-    chosen = _chosen(columns, notes)
-    if named and columns:
+    columns_by_role: ColumnsByRole = {}
+    question_count = len(notes.open_questions)
+    chosen = _user_chosen_columns(columns, notes)
+    if first_column_is_name and columns:
         chosen["name"] = columns[0]
     for column in columns:
-        role = next((role for role, taken in chosen.items() if taken is column), "") or _role(column)
+        role = next((role for role, taken in chosen.items() if taken is column), "") or _guess_role(column)
         if role in chosen and chosen[role] is not column:
             continue
-        if named and role == "interface" and re.search(r" [0-9]+ ", column.title):
+        if first_column_is_name and role == "interface" and re.search(r" [0-9]+ ", column.title):
             continue  # one of several cards in a record; the others of the row are not about it
         if role:
-            found.setdefault(role, []).append(column)
-    _settle_bmc_names(found, chosen, notes, place)
+            columns_by_role.setdefault(role, []).append(column)
+    _resolve_bmc_name_columns(columns_by_role, chosen, notes, place)
     # Beside BMC_IP, ADMIN_IP is the system's address. Then ADMIN_MAC is the system's, too.
-    manages_system = "bmc_mac" in found or ("management" in found and "bmc" in found)
-    _settle_bmc(found, rows, notes, place, decided="bmc" in chosen)
-    _settle_name(found, columns)
-    _settle_login(found, chosen, notes, place, ordered=not named)
-    for role in ("ip", "provisioning_ip", "production_ip") if named else ():
+    manages_system = "bmc_mac" in columns_by_role or ("management" in columns_by_role and "bmc" in columns_by_role)
+    _select_bmc_columns(columns_by_role, rows, notes, place, is_chosen_by_user="bmc" in chosen)
+    _select_name_columns(columns_by_role, columns)
+    _select_login_columns(columns_by_role, chosen, notes, place, order_matters=not first_column_is_name)
+    for role in ("ip", "provisioning_ip", "production_ip") if first_column_is_name else ():
         # Each row is one machine here, so an address that many have is a setting of their group.
-        if kept := [column for column in found.get(role, ()) if len(set(column.cells)) * 2 > len(column.cells)]:
-            found[role] = kept
-    _settle_addresses(found, notes, place)
-    if own := found.pop("management_mac", None):
-        found.setdefault("mac" if manages_system and "mac" not in found else "bmc_mac", []).extend(own)
+        if kept := [
+            column for column in columns_by_role.get(role, ()) if len(set(column.cells)) * 2 > len(column.cells)
+        ]:
+            columns_by_role[role] = kept
+    _drop_ambiguous_ip_columns(columns_by_role, notes, place)
+    if own := columns_by_role.pop("management_mac", None):
+        columns_by_role.setdefault("mac" if manages_system and "mac" not in columns_by_role else "bmc_mac", []).extend(
+            own
+        )
     if "mac" not in chosen:
-        _settle_macs(found, notes, place)
-    found.get("mac", []).sort(key=lambda column: "provisioning" not in column.means)
-    if "name" not in found and rows:
-        _ask_for_names(columns, found, notes, place)
-    elif len(notes.open) == asked:
-        _ask_for_unused(columns, found, notes, place)
-    return found
+        _drop_ambiguous_mac_column(columns_by_role, notes, place)
+    columns_by_role.get("mac", []).sort(key=lambda column: "provisioning" not in column.title_concepts)
+    if "name" not in columns_by_role and rows:
+        _report_missing_name_column(columns, columns_by_role, notes, place)
+    elif len(notes.open_questions) == question_count:
+        _report_unused_columns(columns, columns_by_role, notes, place)
+    return columns_by_role
 
 
-def _ask_for_unused(columns: Sequence[Column], found: Roles, notes: Notes, place: str) -> None:
+def _report_unused_columns(
+    columns: Sequence[TableColumn], columns_by_role: ColumnsByRole, notes: ImportNotes, place: str
+) -> None:
     """Report a column whose title promises BMCs, addresses or rack units, if the table gives none."""
-    taken = {id(column) for group in found.values() for column in group}
+    taken = {id(column) for group in columns_by_role.values() for column in group}
     for column in columns:
-        role, expected = _PROMISES.get(column.means, ("", ""))
-        unused = role and role not in found and id(column) not in taken and is_title(column.title.lower())
-        if unused and column.cells and not column.share(values.is_ipv6):
-            notes.ask(place, f"{column.label} is skipped: found other text in it, expected {expected}")
+        role, expected = _EXPECTATION_BY_CONCEPTS.get(column.title_concepts, ("", ""))
+        unused = role and role not in columns_by_role and id(column) not in taken and is_title(column.title.lower())
+        if unused and column.cells and not column.fraction_matching(values.is_ipv6):
+            notes.add_question(place, f"{column.label} is skipped: found other text in it, expected {expected}")
 
 
-def _how(role: str, title: str) -> str:
+def _column_option_hint(role: str, title: str) -> str:
     return f"say it with --column {role}={title}"
 
 
-def _chosen(columns: Sequence[Column], notes: Notes) -> dict[str, Column]:
+def _user_chosen_columns(columns: Sequence[TableColumn], notes: ImportNotes) -> dict[str, TableColumn]:
     """Return the columns that the user selected, by title or number."""
-    chosen: dict[str, Column] = {}
-    for role, wanted in notes.chosen.items():
+    chosen: dict[str, TableColumn] = {}
+    for role, wanted in notes.chosen_column_by_role.items():
         for column in columns:
-            if plain(column.title) == plain(wanted) or (wanted == str(column.index + 1) and role not in chosen):
+            if normalise_text(column.title) == normalise_text(wanted) or (
+                wanted == str(column.index + 1) and role not in chosen
+            ):
                 chosen[role] = column
-                notes.used.add(role)
+                notes.matched_roles.add(role)
     return chosen
 
 
-def _role(column: Column) -> str:
+def _guess_role(column: TableColumn) -> str:
     """Return a column's role, judging by this column alone."""
-    means = column.means
+    title_concepts = column.title_concepts
     if not column.cells:
         return ""
-    if "password" in means:
+    if "password" in title_concepts:
         return "password"
-    behind = bool(means & {"bmc", "management"})
-    macs = column.share(values.macs_in)
-    if column.share(lambda cell: re.match(r"(?:he|u|ru)[ .]?[0-9]{1,2}\b", cell, re.I) and values.unit(cell)) >= 0.5:
+    is_bmc_or_management = bool(title_concepts & {"bmc", "management"})
+    macs = column.fraction_matching(values.macs_in)
+    if (
+        column.fraction_matching(
+            lambda cell: re.match(r"(?:he|u|ru)[ .]?[0-9]{1,2}\b", cell, re.I) and values.parse_rack_unit(cell)
+        )
+        >= 0.5
+    ):
         return "unit"
-    if "other" in means:
+    if "other" in title_concepts:
         return ""
-    if macs >= 0.5 or ("mac" in means and "ip" not in means and not column.share(values.address)):
-        return "bmc_mac" if "bmc" in means else "management_mac" if behind else "mac"
-    if column.share(values.is_bmc_url) >= 0.5:
+    if macs >= 0.5 or (
+        "mac" in title_concepts and "ip" not in title_concepts and not column.fraction_matching(values.parse_ipv4)
+    ):
+        return "bmc_mac" if "bmc" in title_concepts else "management_mac" if is_bmc_or_management else "mac"
+    if column.fraction_matching(values.is_bmc_url) >= 0.5:
         return "bmc"
-    if column.share(lambda cell: values.first_address(cell) or "://" in cell) >= 0.5:
-        return _address_role(means)
-    if "bmc" in means and not means & {"user", "port", "kind", "status"} and column.share(_is_bmc_address):
+    if column.fraction_matching(lambda cell: values.first_ipv4_in(cell) or "://" in cell) >= 0.5:
+        return _address_role(title_concepts)
+    if (
+        "bmc" in title_concepts
+        and not title_concepts & {"user", "port", "kind", "status"}
+        and column.fraction_matching(_is_bmc_address)
+    ):
         return "bmc"  # the other cells hold host names, or words such as "pending"
-    if column.share(values.is_ipv6) >= 0.5:
-        return _address_role(means) if behind else ""
-    if "user" in means:
+    if column.fraction_matching(values.is_ipv6) >= 0.5:
+        return _address_role(title_concepts) if is_bmc_or_management else ""
+    if "user" in title_concepts:
         return "user"
-    if means & {"driver", "kind"} and column.share(values.driver) >= (0.5 if "driver" in means else 0.9):
+    if title_concepts & {"driver", "kind"} and column.fraction_matching(values.parse_driver) >= (
+        0.5 if "driver" in title_concepts else 0.9
+    ):
         return "driver"
-    if "bmc" in means:
-        if "port" in means:
+    if "bmc" in title_concepts:
+        if "port" in title_concepts:
             return "port"
-        named = not means & {"kind", "status"} and column.distinct and column.share(values.is_host) >= 0.5
+        named = (
+            not title_concepts & {"kind", "status"}
+            and column.has_distinct_cells
+            and column.fraction_matching(values.is_host_name) >= 0.5
+        )
         return "bmc_host" if named else ""
-    if "management" in means:
+    if "management" in title_concepts:
         return ""
-    if column.both:
+    if column.has_rack_and_unit:
         return "rack"
-    if "unit" in means and column.share(values.unit) >= 0.5:
+    if "unit" in title_concepts and column.fraction_matching(values.parse_rack_unit) >= 0.5:
         return "unit"
-    if "place" in means and "rack" not in means:
-        share = column.share(lambda cell: values.place_in_rack(cell)[1] or "rack" in concepts(cell))
+    if "place" in title_concepts and "rack" not in title_concepts:
+        share = column.fraction_matching(
+            lambda cell: values.parse_rack_and_unit(cell)[1] or "rack" in concepts_in(cell)
+        )
         return "rack" if share >= 0.5 else ""
-    if "port" in means and any("bmc" in concepts(cell) for cell in column.cells[:500]):
+    if "port" in title_concepts and any("bmc" in concepts_in(cell) for cell in column.cells[:500]):
         return "interface"
     for role in ("rack", "status", "kind", "interface"):
-        if role in means:
+        if role in title_concepts:
             return role
-    if means & {"host", "name"}:
+    if title_concepts & {"host", "name"}:
         return "name"
     return ""
 
 
 def _is_bmc_address(cell: str) -> bool:
     """Whether a cell is an address, or HOST:PORT."""
-    return bool(values.address(cell) or ((found := values.bmc(cell)) and found.port))
+    return bool(values.parse_ipv4(cell) or ((bmc := values.parse_bmc(cell)) and bmc.port))
 
 
-def _address_role(means: frozenset[str]) -> str:
+def _address_role(title_concepts: frozenset[str]) -> str:
     for concept, role in (
         ("bmc", "bmc"),
         ("management", "management"),
         ("provisioning", "provisioning_ip"),
         ("production", "production_ip"),
     ):
-        if concept in means:
+        if concept in title_concepts:
             return role
     return "ip"
 
 
-def _settle_bmc_names(found: Roles, chosen: Mapping[str, Column], notes: Notes, place: str) -> None:
+def _resolve_bmc_name_columns(
+    columns_by_role: ColumnsByRole, chosen: Mapping[str, TableColumn], notes: ImportNotes, place: str
+) -> None:
     """Find a column with the names of BMCs beside that of the machines. The only address is then the BMC's, too."""
-    names = found.get("name", [])
-    behind = [column for column in names if column.share(lambda cell: machine_behind(cell) != cell.lower()) >= 0.9]
-    if not behind or len(behind) == len(names) or "name" in chosen:
+    names = columns_by_role.get("name", [])
+    bmc_name_columns = [
+        column
+        for column in names
+        if column.fraction_matching(lambda cell: machine_name_of_bmc(cell) != cell.lower()) >= 0.9
+    ]
+    if not bmc_name_columns or len(bmc_name_columns) == len(names) or "name" in chosen:
         return
-    found["name"] = [column for column in names if column not in behind]
-    if "bmc" in found or "management" in found or len(found.get("ip", [])) != 1:
-        found.setdefault("bmc_host", []).extend(behind)
+    columns_by_role["name"] = [column for column in names if column not in bmc_name_columns]
+    if "bmc" in columns_by_role or "management" in columns_by_role or len(columns_by_role.get("ip", [])) != 1:
+        columns_by_role.setdefault("bmc_host", []).extend(bmc_name_columns)
     else:
-        found["bmc"] = found.pop("ip")
-        notes.took(f"{place}: {found['bmc'][0].label} is taken for the BMC, since {behind[0].label} names BMCs")
+        columns_by_role["bmc"] = columns_by_role.pop("ip")
+        notes.add_remark(
+            f"{place}: {columns_by_role['bmc'][0].label} is taken for the BMC, "
+            f"since {bmc_name_columns[0].label} names BMCs"
+        )
 
 
-def _settle_bmc(found: Roles, rows: Sequence[Row], notes: Notes, place: str, *, decided: bool) -> None:
-    """Select the column with the BMCs. If two are possible, neither is used: with the wrong one, power commands would
-    reach other devices."""
-    weak, hosts = found.pop("management", []), found.pop("bmc_host", [])
-    candidates = found.get("bmc") or hosts or weak
-    links = [column for column in candidates if column.share(lambda cell: re.search("https?://", cell)) >= 0.5]
+def _select_bmc_columns(
+    columns_by_role: ColumnsByRole, rows: Sequence[SheetRow], notes: ImportNotes, place: str, *, is_chosen_by_user: bool
+) -> None:
+    """Select the column with the BMCs.
+
+    If two are possible, neither is used: with the wrong one, power commands would reach other devices.
+    """
+    management_columns, hosts = columns_by_role.pop("management", []), columns_by_role.pop("bmc_host", [])
+    candidates = columns_by_role.get("bmc") or hosts or management_columns
+    links = [
+        column for column in candidates if column.fraction_matching(lambda cell: re.search("https?://", cell)) >= 0.5
+    ]
     addresses = [column for column in candidates if column not in links]
-    if weak and found.get("bmc") and "ip" not in found and not decided:
-        found["ip"] = weak  # the system's own address in the network for administration
-    if not candidates or decided:
+    if management_columns and columns_by_role.get("bmc") and "ip" not in columns_by_role and not is_chosen_by_user:
+        columns_by_role["ip"] = management_columns  # the system's own address in the network for administration
+    if not candidates or is_chosen_by_user:
         return
-    if any(_differ(row, addresses or links, links) for row in rows):
+    if any(_names_two_bmcs(row, addresses or links, links) for row in rows):
         titles = " and ".join(column.label for column in candidates)
         example = candidates[0].title or str(candidates[0].index + 1)
-        notes.ask(place, f"{titles} may both be the BMC, so none is taken; {_how('bmc', repr(example))}")
-        found.pop("bmc", None)
+        notes.add_question(
+            place, f"{titles} may both be the BMC, so none is taken; {_column_option_hint('bmc', repr(example))}"
+        )
+        columns_by_role.pop("bmc", None)
         return
-    found["bmc"] = [*addresses, *links]
+    columns_by_role["bmc"] = [*addresses, *links]
 
 
-def _differ(row: Row, columns: Sequence[Column], links: Sequence[Column]) -> bool:
+def _names_two_bmcs(row: SheetRow, columns: Sequence[TableColumn], links: Sequence[TableColumn]) -> bool:
     """Whether a row names two BMCs. The host name in a link to the web page may be that of the address beside it."""
 
-    def named(column: Column) -> str:
+    def bmc_address_in(column: TableColumn) -> str:
         cell = row.cells[column.index] if column.index < len(row.cells) else ""
-        found = values.bmc(cell)
-        return found.address if found else values.given(cell)
+        bmc = values.parse_bmc(cell)
+        return bmc.address if bmc else values.without_placeholder(cell)
 
-    told = {named(column) for column in columns}
-    linked = {address for column in links if values.is_address(address := named(column))}
-    return len((told | linked) - {""}) > 1
+    listed = {bmc_address_in(column) for column in columns}
+    linked = {address for column in links if values.is_ip_address(address := bmc_address_in(column))}
+    return len((listed | linked) - {""}) > 1
 
 
-def _settle_addresses(found: Roles, notes: Notes, place: str) -> None:
+def _drop_ambiguous_ip_columns(columns_by_role: ColumnsByRole, notes: ImportNotes, place: str) -> None:
     """Use no address column if several have no clear title, since one of them may be the BMC's."""
-    listed = found.get("ip", [])
-    if len(listed) > 1 and "bmc" not in found and len({plain(column.title) for column in listed}) == 1:
-        places = " and ".join(f"column {column.index + 1}" for column in found.pop("ip"))
-        notes.ask(place, f"{places} are addresses, and no title says which is the BMC's; {_how('bmc', 'N')}")
+    listed = columns_by_role.get("ip", [])
+    if (
+        len(listed) > 1
+        and "bmc" not in columns_by_role
+        and len({normalise_text(column.title) for column in listed}) == 1
+    ):
+        places = " and ".join(f"column {column.index + 1}" for column in columns_by_role.pop("ip"))
+        notes.add_question(
+            place, f"{places} are addresses, and no title says which is the BMC's; {_column_option_hint('bmc', 'N')}"
+        )
 
 
-def _settle_macs(found: Roles, notes: Notes, place: str) -> None:
-    """Leave out one of several columns of MAC addresses if it has no title and follows the BMC's title, which may be
-    meant for both."""
-    macs, bmcs = found.get("mac", []), {column.index for column in found.get("bmc", ()) if column.title}
+def _drop_ambiguous_mac_column(columns_by_role: ColumnsByRole, notes: ImportNotes, place: str) -> None:
+    """Skip one of several columns of MAC addresses if it has no title and follows the BMC's title.
+
+    That title may be meant for both.
+    """
+    macs, bmcs = (
+        columns_by_role.get("mac", []),
+        {column.index for column in columns_by_role.get("bmc", ()) if column.title},
+    )
     unclear = next((column for column in macs if not column.title and column.index - 1 in bmcs), None)
     if unclear is not None and len(macs) > 1:
         macs.remove(unclear)
-        how = _how("mac", str(unclear.index + 1))
-        notes.ask(place, f"{unclear.label} is skipped: it may hold the BMCs' MAC addresses; if not, {how}")
+        how = _column_option_hint("mac", str(unclear.index + 1))
+        notes.add_question(place, f"{unclear.label} is skipped: it may hold the BMCs' MAC addresses; if not, {how}")
 
 
-def _settle_name(found: Roles, columns: Sequence[Column]) -> None:
-    """Select the column with machine names: by its title, else the only one whose cells look like names and not like
-    numbers."""
+def _select_name_columns(columns_by_role: ColumnsByRole, columns: Sequence[TableColumn]) -> None:
+    """Select the column with machine names.
 
-    def worth(column: Column) -> tuple[float, ...]:
-        hosts = column.share(lambda cell: values.is_host(cell) or "[" in cell)
-        return hosts >= 0.5, column.distinct, "host" in column.means, "name" in column.means, hosts
+    It is found by its title, else it is the only one whose cells look like names and not like numbers.
+    """
 
-    names = [column for column in found.pop("name", []) if column.share(lambda cell: "=" in cell) < 0.5]
+    def score(column: TableColumn) -> tuple[float, ...]:
+        hosts = column.fraction_matching(lambda cell: values.is_host_name(cell) or "[" in cell)
+        return (
+            hosts >= 0.5,
+            column.has_distinct_cells,
+            "host" in column.title_concepts,
+            "name" in column.title_concepts,
+            hosts,
+        )
+
+    names = [
+        column for column in columns_by_role.pop("name", []) if column.fraction_matching(lambda cell: "=" in cell) < 0.5
+    ]
     if not names:
-        taken = {id(column) for group in found.values() for column in group}
+        taken = {id(column) for group in columns_by_role.values() for column in group}
         names = [
             column
             for column in columns
             if id(column) not in taken
-            and not column.means
-            and column.distinct
-            and column.share(values.is_host) >= 0.9
-            and column.share(lambda cell: re.search("[a-z]", cell) and not UUID.fullmatch(cell)) >= 0.9
-            and (column.index == 0 or column.counted)  # others may be passwords
+            and not column.title_concepts
+            and column.has_distinct_cells
+            and column.fraction_matching(values.is_host_name) >= 0.9
+            and column.fraction_matching(lambda cell: re.search("[a-z]", cell) and not UUID_RE.fullmatch(cell)) >= 0.9
+            and (column.index == 0 or column.has_numbered_cells)  # others may be passwords
         ]
         names = names if len(names) == 1 else []
     if names:
-        first, *others = sorted(names, key=worth, reverse=True)
-        found["name"] = [
+        first, *others = sorted(names, key=score, reverse=True)
+        columns_by_role["name"] = [
             first,
-            *(column for column in others if column.distinct and column.share(values.is_host) >= 0.9),
+            *(
+                column
+                for column in others
+                if column.has_distinct_cells and column.fraction_matching(values.is_host_name) >= 0.9
+            ),
         ]
 
 
-def _ask_for_names(columns: Sequence[Column], roles: Roles, notes: Notes, place: str) -> None:
+def _report_missing_name_column(
+    columns: Sequence[TableColumn], roles: ColumnsByRole, notes: ImportNotes, place: str
+) -> None:
     """Report that machines without names are left out, and which columns may contain names."""
     if not {"mac", "bmc", "ip"} & roles.keys():
         return
@@ -323,27 +399,45 @@ def _ask_for_names(columns: Sequence[Column], roles: Roles, notes: Notes, place:
     free = [
         column
         for column in columns
-        if id(column) not in taken and column.distinct and column.share(values.is_host) > 0.5
+        if id(column) not in taken and column.has_distinct_cells and column.fraction_matching(values.is_host_name) > 0.5
     ]
     maybe = f"; {' or '.join(column.label for column in free[:5])} could be one" if free else ""
     example = (free[0].title or str(free[0].index + 1)) if free else "TITLE"
-    notes.ask(place, f"no column has the machines' names{maybe}: {_how('name', repr(example))}")
+    notes.add_question(place, f"no column has the machines' names{maybe}: {_column_option_hint('name', repr(example))}")
 
 
-def _settle_login(found: Roles, chosen: Mapping[str, Column], notes: Notes, place: str, *, ordered: bool) -> None:
-    """Select user and password of the BMC. Other logins are for the operating system, unless they directly follow
-    the BMC's column or the user chose them."""
-    bmcs = {column.index for column in found.get("bmc", ())}
+def _select_login_columns(
+    columns_by_role: ColumnsByRole,
+    chosen: Mapping[str, TableColumn],
+    notes: ImportNotes,
+    place: str,
+    *,
+    order_matters: bool,
+) -> None:
+    """Select user and password of the BMC.
+
+    Other logins are for the operating system, unless they directly follow the BMC's column or the user chose them.
+    """
+    bmcs = {column.index for column in columns_by_role.get("bmc", ())}
     for role in ("user", "password"):
-        own = [column for column in found.get(role, ()) if column.means & {"bmc", "management"}]
+        bmc_columns = [
+            column for column in columns_by_role.get(role, ()) if column.title_concepts & {"bmc", "management"}
+        ]
         if role in chosen:
-            own = [chosen[role]]
-        if not own and ordered:
-            own = [column for column in found.get(role, ()) if column.index - 1 in bmcs and "other" not in column.means]
-        others = found.pop(role, [])
-        if others and not own and bmcs:
+            bmc_columns = [chosen[role]]
+        if not bmc_columns and order_matters:
+            bmc_columns = [
+                column
+                for column in columns_by_role.get(role, ())
+                if column.index - 1 in bmcs and "other" not in column.title_concepts
+            ]
+        others = columns_by_role.pop(role, [])
+        if others and not bmc_columns and bmcs:
             title = others[0].title or str(others[0].index + 1)
-            notes.took(f"{place}: {others[0].label} is not taken for the BMC; if it is, {_how(role, repr(title))}")
-        if own:
-            found[role] = own[:1]
-            bmcs.add(own[0].index)
+            notes.add_remark(
+                f"{place}: {others[0].label} is not taken for the BMC; "
+                f"if it is, {_column_option_hint(role, repr(title))}"
+            )
+        if bmc_columns:
+            columns_by_role[role] = bmc_columns[:1]
+            bmcs.add(bmc_columns[0].index)

@@ -1,5 +1,7 @@
-"""Read Ansible inventories: INI, YAML, and the output of `ansible-inventory --list`. Variable names are not
-standardised, so they are interpreted like column titles of a table."""
+"""Read Ansible inventories: INI, YAML, and the output of `ansible-inventory --list`.
+
+Variable names are not standardised, so they are interpreted like column titles of a table.
+"""
 
 from __future__ import annotations
 
@@ -13,35 +15,43 @@ from ipaddress import IPv4Address
 from typing import Final
 
 from plasmatui.importing import values
-from plasmatui.importing.documents import Fields, Item, Items, Word, fields, items, word
-from plasmatui.importing.files import Source
-from plasmatui.importing.join import names_a_bmc
-from plasmatui.importing.machine import Machine, Notes
+from plasmatui.importing.documents import (
+    DocumentValue,
+    ListValue,
+    MappingValue,
+    ScalarValue,
+    list_at,
+    mapping_at,
+    scalar_at,
+)
+from plasmatui.importing.files import SourceFile
+from plasmatui.importing.join import is_bmc_name
+from plasmatui.importing.machine import ImportNotes, ListedMachine
 from plasmatui.importing.ranges import expand_names
-from plasmatui.importing.records import machines_of_records, name_in
-from plasmatui.importing.title_words import OTHER_KINDS, concepts
+from plasmatui.importing.records import machine_name_in, machines_of_records
+from plasmatui.importing.title_words import NON_MACHINE_KIND_RE, concepts_in
 from plasmatui.inventory.ranges import fold
 
-_SECTION: Final = re.compile(r"\[([^\[\]:]+)(?::(vars|children|hosts))?\]\s*(?:[#;].*)?")
-_PAIR: Final = re.compile(r"[A-Za-z_]\w*=")
-_TEMPLATE: Final = re.compile(r"\{\{\s*(?:hostvars\[inventory_hostname\]\.)?([A-Za-z_]\w*)\s*\}\}")
+_SECTION_HEADER_RE: Final = re.compile(r"\[([^\[\]:]+)(?::(vars|children|hosts))?\]\s*(?:[#;].*)?")
+_ASSIGNMENT_RE: Final = re.compile(r"[A-Za-z_]\w*=")
+_VARIABLE_REFERENCE_RE: Final = re.compile(r"\{\{\s*(?:hostvars\[inventory_hostname\]\.)?([A-Za-z_]\w*)\s*\}\}")
 _GROUP_KEYS: Final = frozenset(("hosts", "vars", "children"))
-_LETTERS: Final = re.compile(r"(.*)\[([a-z]):([a-z])\](.*)")
-_KEPT: Final = "ansible_host"
+_LETTER_RANGE_RE: Final = re.compile(r"(.*)\[([a-z]):([a-z])\](.*)")
+_HOST_ADDRESS_VARIABLE: Final = "ansible_host"
 """The only variable of Ansible itself that describes the machine. `ansible_ssh_host` is its old name."""
 
 
 @dataclass
-class _Group:
-    hosts: dict[str, Fields] = field(default_factory=dict)
-    variables: dict[str, Item] = field(default_factory=dict)
+class _AnsibleGroup:
+    hosts: dict[str, MappingValue] = field(default_factory=dict)
+    variables: dict[str, DocumentValue] = field(default_factory=dict)
     children: list[str] = field(default_factory=list)
 
 
-_Groups = dict[str, _Group]
+_GroupsByName = dict[str, _AnsibleGroup]
 
 
-def is_ini(source: Source) -> bool:
+def is_ini_inventory(source: SourceFile) -> bool:
     """Whether a text contains groups of hosts, or hosts with variables, one per line."""
     hosts = groups = others = pairs = 0
     section = ""
@@ -49,59 +59,61 @@ def is_ini(source: Source) -> bool:
         text = line.strip()
         if not text or text[0] in "#;":
             continue
-        if header := _SECTION.fullmatch(text):
+        if header := _SECTION_HEADER_RE.fullmatch(text):
             groups += 1
             section = header[2] or "hosts"
         elif section == "vars":
             others += "=" not in text
         else:
             host, _, rest = text.partition(" ")
-            known = values.is_host(host.partition(":")[0]) or "[" in host or values.address(host)
+            known = values.is_host_name(host.partition(":")[0]) or "[" in host or values.parse_ipv4(host)
             plain = bool(known) and (
-                not rest.strip() or rest.strip()[0] in "#;" or _PAIR.match(rest.strip()) is not None
+                not rest.strip() or rest.strip()[0] in "#;" or _ASSIGNMENT_RE.match(rest.strip()) is not None
             )
             hosts += plain
-            pairs += plain and _PAIR.match(rest.strip()) is not None
+            pairs += plain and _ASSIGNMENT_RE.match(rest.strip()) is not None
             others += not plain
     return hosts > 0 and others * 10 <= hosts and (groups > 0 or pairs * 2 > hosts)
 
 
-def read_ini(source: Source, notes: Notes) -> list[Machine]:
+def read_ini_inventory(source: SourceFile, notes: ImportNotes) -> list[ListedMachine]:
     """Read the hosts of an INI inventory."""
-    groups: _Groups = defaultdict(_Group)
+    groups: _GroupsByName = defaultdict(_AnsibleGroup)
     name, kind = "ungrouped", "hosts"
     for number, line in enumerate(source.text.split("\n"), 1):
         text = line.strip()
         if not text or text[0] in "#;":
             continue
-        if header := _SECTION.fullmatch(text):
+        if header := _SECTION_HEADER_RE.fullmatch(text):
             name, kind = header[1].strip(), header[2] or "hosts"
             groups[name]
         elif kind == "vars":
             key, _, value = text.partition("=")
-            groups[name].variables[key.strip()] = Word(_literal(value.strip()), number)
+            groups[name].variables[key.strip()] = ScalarValue(_unquote_python_string(value.strip()), number)
         elif kind == "children":
             groups[name].children.append(text.partition("#")[0].strip())
         else:
             _add_host(groups[name], text, number, source, notes)
-    return _machines(source, groups, notes)
+    return _machines_of_groups(source, groups, notes)
 
 
-def _add_host(group: _Group, text: str, number: int, source: Source, notes: Notes) -> None:
+def _add_host(group: _AnsibleGroup, text: str, number: int, source: SourceFile, notes: ImportNotes) -> None:
     try:
         host, *pairs = shlex.split(text, comments=True)
     except ValueError:
-        notes.ask(source.at(number), "found a quotation mark that nothing closes; the line is skipped")
+        notes.add_question(
+            source.place_of_line(number), "found a quotation mark that nothing closes; the line is skipped"
+        )
         return
-    given = group.hosts.setdefault(host, Fields())
+    given = group.hosts.setdefault(host, MappingValue())
     given.line = given.line or number
     for pair in pairs:
         key, equals, value = pair.partition("=")
         if equals:
-            given[key] = Word(_literal(value), number)
+            given[key] = ScalarValue(_unquote_python_string(value), number)
 
 
-def _literal(text: str) -> str:
+def _unquote_python_string(text: str) -> str:
     """Remove Python quotes around a value."""
     if text[:1] in ("'", '"') and len(text) < 10_000:
         try:
@@ -111,52 +123,52 @@ def _literal(text: str) -> str:
     return text
 
 
-def is_yaml(source: Source) -> bool:
+def is_yaml_inventory(source: SourceFile) -> bool:
     """Whether a file contains groups with `hosts`, as YAML or in the form of `ansible-inventory --list`."""
-    return any("hostvars" in fields(each, "_meta") or _has_hosts(each, 0) for each in source.documents)
+    return any("hostvars" in mapping_at(each, "_meta") or _has_hosts(each, 0) for each in source.documents)
 
 
-def _has_hosts(item: Item, depth: int) -> bool:
-    groups = [group for group in fields(item).values() if isinstance(group, Fields)]
+def _has_hosts(item: DocumentValue, depth: int) -> bool:
+    groups = [group for group in mapping_at(item).values() if isinstance(group, MappingValue)]
     plain = [group for group in groups if group.keys() <= _GROUP_KEYS and group]
-    if depth > 8 or not plain or len(plain) * 2 < len(fields(item)):
+    if depth > 8 or not plain or len(plain) * 2 < len(mapping_at(item)):
         return False
     return any(
-        isinstance(group.get("hosts"), Fields | Items) or _has_hosts(fields(group, "children"), depth + 1)
+        isinstance(group.get("hosts"), MappingValue | ListValue) or _has_hosts(mapping_at(group, "children"), depth + 1)
         for group in plain
     )
 
 
-def read_yaml(source: Source, notes: Notes) -> list[Machine]:
+def read_yaml_inventory(source: SourceFile, notes: ImportNotes) -> list[ListedMachine]:
     """Read the hosts of a YAML or JSON inventory."""
-    groups: _Groups = defaultdict(_Group)
+    groups: _GroupsByName = defaultdict(_AnsibleGroup)
     for document in source.documents:
-        meta = fields(document, "_meta", "hostvars")
+        meta = mapping_at(document, "_meta", "hostvars")
         for host, given in meta.items():
-            groups["all"].hosts[host] = _copied(given)
-        waiting = [(name, group, 0) for name, group in fields(document).items() if name != "_meta"]
+            groups["all"].hosts[host] = _copy_mapping(given)
+        waiting = [(name, group, 0) for name, group in mapping_at(document).items() if name != "_meta"]
         while waiting:
             name, group, depth = waiting.pop(0)
             _add_group(groups[name], group)
             if depth < 20:
-                children = fields(group, "children")
+                children = mapping_at(group, "children")
                 waiting += [(child, inner, depth + 1) for child, inner in children.items()]
-    return _machines(source, groups, notes)
+    return _machines_of_groups(source, groups, notes)
 
 
-def _add_group(group: _Group, given: Item) -> None:
-    for host, own in fields(given, "hosts").items():
-        group.hosts.setdefault(host, Fields()).update(_copied(own))
+def _add_group(group: _AnsibleGroup, given: DocumentValue) -> None:
+    for host, own in mapping_at(given, "hosts").items():
+        group.hosts.setdefault(host, MappingValue()).update(_copy_mapping(own))
         group.hosts[host].line = group.hosts[host].line or own.line
-    for listed in items(given, "hosts"):
-        if isinstance(listed, Word):
-            group.hosts.setdefault(listed, Fields()).line = listed.line
-    group.variables |= fields(given, "vars")
-    group.children += [*fields(given, "children"), *(str(each) for each in items(given, "children"))]
+    for listed in list_at(given, "hosts"):
+        if isinstance(listed, ScalarValue):
+            group.hosts.setdefault(listed, MappingValue()).line = listed.line
+    group.variables |= mapping_at(given, "vars")
+    group.children += [*mapping_at(given, "children"), *(str(each) for each in list_at(given, "children"))]
 
 
-def _copied(item: Item) -> Fields:
-    copy = Fields(fields(item))
+def _copy_mapping(item: DocumentValue) -> MappingValue:
+    copy = MappingValue(mapping_at(item))
     copy.line = item.line
     return copy
 
@@ -164,45 +176,54 @@ def _copied(item: Item) -> Fields:
 # --- hosts with all their variables -----------------------------------------------------------------------------------
 
 
-def _machines(source: Source, groups: _Groups, notes: Notes) -> list[Machine]:
+def _machines_of_groups(source: SourceFile, groups: _GroupsByName, notes: ImportNotes) -> list[ListedMachine]:
     """Return all hosts as records, each with the variables of its groups."""
-    member_of = _memberships(groups)
-    records: dict[str, Fields] = {}
+    member_of = _groups_by_host(groups)
+    records: dict[str, MappingValue] = {}
     for group in groups.values():
         for pattern, own in group.hosts.items():
-            hosts = _expanded(pattern)
+            hosts = _expand_host_pattern(pattern)
             for index, host in enumerate(hosts):
-                given = records.setdefault(host, Fields())
-                given.line = given.line or own.line
+                host_variables = records.setdefault(host, MappingValue())
+                host_variables.line = host_variables.line or own.line
                 for key, value in own.items():
-                    given[key] = _counted(source, pattern, key, value, index, len(hosts), notes)
+                    host_variables[key] = _value_for_host_in_range(
+                        source, pattern, key, value, index, len(hosts), notes
+                    )
     host_names = {host.lower().partition(".")[0] for host in records}
     templates: dict[tuple[str, int], list[str]] = defaultdict(list)
-    for host, given in records.items():
+    for host, host_variables in records.items():
         for name in member_of[host]:
             for key, value in groups[name].variables.items():
-                given.setdefault(key, value)
-        if word(given, "ansible_network_os"):
-            notes.set_aside(host, source.at(given.line), "it has ansible_network_os")
-        elif word(given, "ansible_connection") == "local" and not names_a_bmc(host, host_names):
-            notes.set_aside(host, source.at(given.line), "it has ansible_connection=local")
-        if values.is_address(host):
-            given.setdefault(_KEPT, Word(host, given.line))
-        for unresolved in _fill_in(host, given):
+                host_variables.setdefault(key, value)
+        if scalar_at(host_variables, "ansible_network_os"):
+            notes.skip_non_machine(host, source.place_of_line(host_variables.line), "it has ansible_network_os")
+        elif scalar_at(host_variables, "ansible_connection") == "local" and not is_bmc_name(host, host_names):
+            notes.skip_non_machine(host, source.place_of_line(host_variables.line), "it has ansible_connection=local")
+        if values.is_ip_address(host):
+            host_variables.setdefault(_HOST_ADDRESS_VARIABLE, ScalarValue(host, host_variables.line))
+        for unresolved in _resolve_templates(host, host_variables):
             templates[unresolved].append(host)
     for (key, line), hosts in templates.items():
-        notes.ask(source.at(line), f"{fold(hosts)}: {key} is a template that is not worked out here")
+        notes.add_question(
+            source.place_of_line(line), f"{fold(hosts)}: {key} is a template that is not worked out here"
+        )
     for host, names in member_of.items():
         own_groups = [name for name in names if name not in ("all", "ungrouped")]
-        if own_groups and host.lower() not in notes.others and all(OTHER_KINDS.search(name) for name in own_groups):
-            notes.set_aside(host, source.at(records[host].line), f"group {own_groups[0]}")
+        if (
+            own_groups
+            and host.lower() not in notes.non_machine_names
+            and all(NON_MACHINE_KIND_RE.search(name) for name in own_groups)
+        ):
+            notes.skip_non_machine(host, source.place_of_line(records[host].line), f"group {own_groups[0]}")
     named = [
-        (host if not values.is_address(host) else name_in(given) or host, given) for host, given in records.items()
+        (host if not values.is_ip_address(host) else machine_name_in(host_variables) or host, host_variables)
+        for host, host_variables in records.items()
     ]
     return machines_of_records(source, named, notes)
 
 
-def _memberships(groups: _Groups) -> dict[str, list[str]]:
+def _groups_by_host(groups: _GroupsByName) -> dict[str, list[str]]:
     """Return each host's groups, the most specific first."""
     parents: dict[str, list[str]] = defaultdict(list)
     for name, group in groups.items():
@@ -217,7 +238,7 @@ def _memberships(groups: _Groups) -> dict[str, list[str]]:
                     above.append(parent)
                     waiting.append(parent)
         for pattern in group.hosts:
-            for host in _expanded(pattern):
+            for host in _expand_host_pattern(pattern):
                 found[host] += [each for each in above if each not in found[host]]
     for names in found.values():
         if "all" in groups:
@@ -225,10 +246,10 @@ def _memberships(groups: _Groups) -> dict[str, list[str]]:
     return found
 
 
-def _expanded(pattern: str) -> list[str]:
+def _expand_host_pattern(pattern: str) -> list[str]:
     """Expand `web[01:10]` or `db-[a:c]` to hosts, without a port."""
     pattern = re.sub(r"(?<=[^:\]]):[0-9]+$", "", pattern) if pattern.count(":") == 1 and "[" not in pattern else pattern
-    if letters := _LETTERS.fullmatch(pattern):
+    if letters := _LETTER_RANGE_RE.fullmatch(pattern):
         return [f"{letters[1]}{chr(code)}{letters[4]}" for code in range(ord(letters[2]), ord(letters[3]) + 1)]
     try:
         return expand_names(pattern)
@@ -236,34 +257,50 @@ def _expanded(pattern: str) -> list[str]:
         return [pattern]
 
 
-def _counted(source: Source, pattern: str, key: str, value: Item, index: int, count: int, notes: Notes) -> Item:
-    """Return a variable's value for a host. In a range, a single BMC address counts up, since no two machines share
-    one."""
-    if count == 1 or not isinstance(value, Word) or not (first := values.address(value)):
+def _value_for_host_in_range(
+    source: SourceFile, pattern: str, key: str, value: DocumentValue, index: int, count: int, notes: ImportNotes
+) -> DocumentValue:
+    """Return a variable's value for a host.
+
+    In a range, a single BMC address counts up, since no two machines share one.
+    """
+    if count == 1 or not isinstance(value, ScalarValue) or not (first := values.parse_ipv4(value)):
         return value
-    means = concepts(key)
-    if "other" in means or not (means & {"bmc", "management", "ip"} or key.startswith(_KEPT)):
+    means = concepts_in(key)
+    if "other" in means or not (means & {"bmc", "management", "ip"} or key.startswith(_HOST_ADDRESS_VARIABLE)):
         return value
     if index == 0:
         last = IPv4Address(first) + count - 1
-        notes.took(f"{source.at(value.line)}: {pattern} has one {key}, {first}: it counts up to {last}")
-    return Word(str(IPv4Address(first) + index), value.line)
+        notes.add_remark(
+            f"{source.place_of_line(value.line)}: {pattern} has one {key}, {first}: it counts up to {last}"
+        )
+    return ScalarValue(str(IPv4Address(first) + index), value.line)
 
 
-def _fill_in(host: str, given: Fields) -> Iterator[tuple[str, int]]:
-    """Resolve templates that refer to other variables, and remove Ansible's own variables. Return the addresses that
-    cannot be resolved: key and line."""
-    known = {**given, "inventory_hostname": Word(host), "inventory_hostname_short": Word(host.partition(".")[0])}
-    for key, value in list(given.items()):
-        if key.startswith("ansible_") and key not in (_KEPT, "ansible_ssh_host"):
-            del given[key]
-        elif isinstance(value, Word) and "{{" in value:
+def _resolve_templates(host: str, host_variables: MappingValue) -> Iterator[tuple[str, int]]:
+    """Resolve templates that refer to other variables, and remove Ansible's own variables.
+
+    Return the addresses that cannot be resolved: key and line.
+    """
+    known = {
+        **host_variables,
+        "inventory_hostname": ScalarValue(host),
+        "inventory_hostname_short": ScalarValue(host.partition(".")[0]),
+    }
+    for key, value in list(host_variables.items()):
+        if key.startswith("ansible_") and key not in (_HOST_ADDRESS_VARIABLE, "ansible_ssh_host"):
+            del host_variables[key]
+        elif isinstance(value, ScalarValue) and "{{" in value:
             text = value[:1000]
             for _ in range(5):
-                text = _TEMPLATE.sub(lambda match: str(word(Fields(known), match[1])) or match[0], text)[:1000]
+                text = _VARIABLE_REFERENCE_RE.sub(
+                    lambda match: str(scalar_at(MappingValue(known), match[1])) or match[0], text
+                )[:1000]
             if "{{" in text:
-                if key.startswith("ansible_") or (concepts(key) & {"bmc", "mac"} and "password" not in concepts(key)):
+                if key.startswith("ansible_") or (
+                    concepts_in(key) & {"bmc", "mac"} and "password" not in concepts_in(key)
+                ):
                     yield key, value.line
-                del given[key]
+                del host_variables[key]
             else:
-                given[key] = Word(text, value.line)
+                host_variables[key] = ScalarValue(text, value.line)

@@ -8,21 +8,21 @@ from collections.abc import Iterable, Iterator, Mapping
 from typing import Final
 
 from plasmatui.importing import values
-from plasmatui.importing.documents import Fields, Item, fields, first_word, items, word
-from plasmatui.importing.files import Source
-from plasmatui.importing.machine import Bmc, Machine, Notes
-from plasmatui.importing.nics import Card, with_cards
-from plasmatui.importing.ranges import names_of
+from plasmatui.importing.documents import DocumentValue, MappingValue, first_scalar_of, list_at, mapping_at, scalar_at
+from plasmatui.importing.files import SourceFile
+from plasmatui.importing.machine import ImportNotes, ListedBmc, ListedMachine
+from plasmatui.importing.nics import ListedNic, with_nics
+from plasmatui.importing.ranges import expand_if_range
 
 # --- Confluent: nodeattrib(8), and the dump of confluentdbutil(8) ---------------------------------------------------
 
 
-_ATTRIB: Final = re.compile(r"([\w.-]+): +([a-z][\w-]*(?:\.[\w-]+)*): *(.*)")
-_ORIGIN: Final = re.compile(r"\s+\((?:inherited from|derived from) .*\)$")
-_MANAGER: Final = "hardwaremanagement.manager"
+_NODEATTRIB_LINE_RE: Final = re.compile(r"([\w.-]+): +([a-z][\w-]*(?:\.[\w-]+)*): *(.*)")
+_INHERITED_SUFFIX_RE: Final = re.compile(r"\s+\((?:inherited from|derived from) .*\)$")
+_CONFLUENT_BMC_ATTRIBUTE: Final = "hardwaremanagement.manager"
 
 
-def is_nodeattrib(source: Source) -> bool:
+def is_nodeattrib(source: SourceFile) -> bool:
     """Whether a text is the output of nodeattrib."""
     return (
         re.search(r"(?m)^[\w.-]+: +(?:hardwaremanagement|net|location|console|id|secret)\.[\w.-]+:", source.text)
@@ -30,39 +30,41 @@ def is_nodeattrib(source: Source) -> bool:
     )
 
 
-def read_nodeattrib(source: Source, notes: Notes) -> Iterator[Machine]:
+def read_nodeattrib(source: SourceFile, notes: ImportNotes) -> Iterator[ListedMachine]:
     """Read the nodes and their attributes, one attribute per line."""
     nodes: dict[str, dict[str, str]] = defaultdict(dict)
     lines: dict[str, int] = {}
     for number, line in enumerate(source.text.split("\n"), 1):
-        if match := _ATTRIB.fullmatch(line.strip()):
+        if match := _NODEATTRIB_LINE_RE.fullmatch(line.strip()):
             lines.setdefault(match[1], number)
-            nodes[match[1]][match[2].lower()] = _ORIGIN.sub("", match[3]).strip()
+            nodes[match[1]][match[2].lower()] = _INHERITED_SUFFIX_RE.sub("", match[3]).strip()
     for name, given in nodes.items():
-        yield from confluent_node(name, source.at(lines[name]), given, notes)
+        yield from confluent_node_machines(name, source.place_of_line(lines[name]), given, notes)
 
 
-def is_confluent_dump(source: Source) -> bool:
+def is_confluent_dump(source: SourceFile) -> bool:
     """Whether a file is `main.json` of a confluentdbutil dump."""
-    return any("nodegroups" in fields(each) and "nodes" in fields(each) for each in source.documents)
+    return any("nodegroups" in mapping_at(each) and "nodes" in mapping_at(each) for each in source.documents)
 
 
-def read_confluent_dump(source: Source, notes: Notes) -> Iterator[Machine]:
+def read_confluent_dump(source: SourceFile, notes: ImportNotes) -> Iterator[ListedMachine]:
     """Read the nodes with their own attributes and those of their groups. Expressions are evaluated."""
     for document in source.documents:
-        groups = fields(document, "nodegroups")
-        for name, node in fields(document, "nodes").items():
+        groups = mapping_at(document, "nodegroups")
+        for name, node in mapping_at(document, "nodes").items():
             given: dict[str, str] = {}
-            own = [str(each) for each in items(node, "groups")]
-            for part in (node, *(fields(groups, group) for group in [*own, "everything"])):
-                for key, value in fields(part).items():
-                    text = word(value, "value") or _worked_out(word(value, "expression"), name)
+            own = [str(each) for each in list_at(node, "groups")]
+            for part in (node, *(mapping_at(groups, group) for group in [*own, "everything"])):
+                for key, value in mapping_at(part).items():
+                    text = scalar_at(value, "value") or _evaluate_expression(scalar_at(value, "expression"), name)
                     if text:
                         given.setdefault(key.lower(), text)
-            yield from confluent_node(name, source.at(node.line if isinstance(node, Fields) else 1), given, notes)
+            yield from confluent_node_machines(
+                name, source.place_of_line(node.line if isinstance(node, MappingValue) else 1), given, notes
+            )
 
 
-def _worked_out(expression: str, name: str) -> str:
+def _evaluate_expression(expression: str, name: str) -> str:
     """Evaluate an expression such as `{node}-bmc` or `10.1.0.{n1+100}` for a node. Return "" if it is not supported."""
     numbers = re.findall("[0-9]+", name)
 
@@ -79,71 +81,77 @@ def _worked_out(expression: str, name: str) -> str:
     return "" if "{" in text else text
 
 
-def confluent_node(name: str, place: str, given: Mapping[str, str], notes: Notes) -> Iterator[Machine]:
+def confluent_node_machines(
+    name: str, place: str, attributes: Mapping[str, str], notes: ImportNotes
+) -> Iterator[ListedMachine]:
     """Return the machine with these attributes of Confluent, if it is one."""
-    if given.get("type") == "switch":
-        notes.set_aside(name, place, f"type {given['type']}")
+    if attributes.get("type") == "switch":
+        notes.skip_non_machine(name, place, f"type {attributes['type']}")
         return
-    method = given.get("hardwaremanagement.method", "")
+    method = attributes.get("hardwaremanagement.method", "")
     if method in ("geist", "affluent", "cnos", "nxapi", "enos", "vcenter", "proxmox", "deltapdu", "eatonpdu"):
-        notes.set_aside(name, place, f"managed by {method}")
+        notes.skip_non_machine(name, place, f"managed by {method}")
         return
-    bmc = Bmc(driver=values.driver(method), username=given.get("secret.hardwaremanagementuser", "").strip("*"))
-    password = given.get("secret.hardwaremanagementpassword", "").strip("*")
-    cards: dict[str, dict[str, str]] = defaultdict(dict)
-    for key, value in given.items():
+    bmc = ListedBmc(
+        driver=values.parse_driver(method), username=attributes.get("secret.hardwaremanagementuser", "").strip("*")
+    )
+    password = attributes.get("secret.hardwaremanagementpassword", "").strip("*")
+    nics: dict[str, dict[str, str]] = defaultdict(dict)
+    for key, value in attributes.items():
         if key.startswith("net."):
-            card, _, attribute = key.removeprefix("net.").rpartition(".")
-            cards[card][attribute] = value
-    machine = Machine(
+            nic, _, attribute = key.removeprefix("net.").rpartition(".")
+            nics[nic][attribute] = value
+    machine = ListedMachine(
         name=name,
         place=place,
-        bmc=values.bmc(given.get(_MANAGER, ""), values.with_password(bmc, password)),
-        rack=given.get("location.rack", ""),
-        unit=values.unit(given.get("location.u", "")),
+        bmc=values.parse_bmc(attributes.get(_CONFLUENT_BMC_ATTRIBUTE, ""), values.with_password(bmc, password)),
+        rack=attributes.get("location.rack", ""),
+        unit=values.parse_rack_unit(attributes.get("location.u", "")),
     )
-    yield with_cards(
+    yield with_nics(
         machine,
         (
-            Card(
-                card.get("hwaddr", ""),
-                card.get("ipv4_address", ""),
-                boots=card.get("bootable", "").lower() in ("true", "1", "yes") or not key,
+            ListedNic(
+                nic.get("hwaddr", ""),
+                nic.get("ipv4_address", ""),
+                is_boot_nic=nic.get("bootable", "").lower() in ("true", "1", "yes") or not key,
             )
-            for key, card in cards.items()
+            for key, nic in nics.items()
         ),
     )
 
 
 # --- Warewulf 3: wwsh node print --------------------------------------------------------------------------------------
 
-_WWSH: Final = re.compile(r"\s*([\w.-]+): +(?:(\w+)\.)?(\w+) += (.*)")
+_WWSH_LINE_RE: Final = re.compile(r"\s*([\w.-]+): +(?:(\w+)\.)?(\w+) += (.*)")
 
 
-def is_wwsh(source: Source) -> bool:
+def is_wwsh(source: SourceFile) -> bool:
     """Whether a text is the output of `wwsh node print`."""
     return re.search(r"(?m)^[ \t]*[\w.-]+: +\w+\.HWADDR +=", source.text) is not None
 
 
-def read_wwsh(source: Source, _: Notes) -> Iterator[Machine]:
+def read_wwsh(source: SourceFile, _: ImportNotes) -> Iterator[ListedMachine]:
     """Read the nodes, one attribute per line."""
     nodes: dict[str, dict[str, dict[str, str]]] = defaultdict(lambda: defaultdict(dict))
     lines: dict[str, int] = {}
     for number, line in enumerate(source.text.split("\n"), 1):
-        if match := _WWSH.fullmatch(line.rstrip()):
+        if match := _WWSH_LINE_RE.fullmatch(line.rstrip()):
             lines.setdefault(match[1], number)
             nodes[match[1]][match[2] or ""][match[3]] = "" if match[4] == "UNDEF" else match[4].strip()
-    for name, cards in nodes.items():
-        own = cards.pop("", {})
-        login = Bmc(driver="ipmi", username=own.get("IPMI_USERNAME", ""))
-        bmc = values.bmc(own.get("IPMI_IPADDR", ""), values.with_password(login, own.get("IPMI_PASSWORD", "")))
-        found = (Card(card.get("HWADDR", ""), card.get("IPADDR", "")) for key, card in cards.items() if key[:2] != "ib")
-        yield with_cards(Machine(name, source.at(lines[name]), bmc=bmc), found)
+    for name, nics in nodes.items():
+        own = nics.pop("", {})
+        login = ListedBmc(driver="ipmi", username=own.get("IPMI_USERNAME", ""))
+        bmc = values.parse_bmc(own.get("IPMI_IPADDR", ""), values.with_password(login, own.get("IPMI_PASSWORD", "")))
+        found = (
+            ListedNic(nic.get("HWADDR", ""), nic.get("IPADDR", "")) for key, nic in nics.items() if key[:2] != "ib"
+        )
+        yield with_nics(ListedMachine(name, source.place_of_line(lines[name]), bmc=bmc), found)
 
 
 # --- Warewulf: nodes.conf -------------------------------------------------------------------------------------------
 
-_OLD_IPMI: Final = {
+_OLD_IPMI_KEY_BY_NEW: Final = {
     "ipaddr": "ipmi ipaddr",
     "username": "ipmi username",
     "password": "ipmi password",
@@ -151,69 +159,81 @@ _OLD_IPMI: Final = {
 }
 
 
-_WAREWULF: Final = frozenset(
+_WAREWULF_ONLY_KEYS: Final = frozenset(
     ("network devices", "ipmi ipaddr", "container name", "image name", "runtime overlay", "system overlay")
 )
 """Keys that only Warewulf nodes have."""
 
 
-def is_warewulf(source: Source) -> bool:
+def is_warewulf(source: SourceFile) -> bool:
     """Whether a file is nodes.conf of Warewulf 4, or the output of `wwctl node export`."""
     return any(True for document in source.documents for _ in _warewulf_nodes(document))
 
 
-def _warewulf_nodes(document: Item) -> Iterable[tuple[str, Item]]:
-    if "nodeprofiles" in fields(document) or "WW_INTERNAL" in fields(document):
-        return fields(document, "nodes").items()
-    for nodes in (fields(document, "nodes"), fields(document)):
-        if any(_WAREWULF & fields(node).keys() or "ipaddr" in fields(node, "ipmi") for node in nodes.values()):
+def _warewulf_nodes(document: DocumentValue) -> Iterable[tuple[str, DocumentValue]]:
+    if "nodeprofiles" in mapping_at(document) or "WW_INTERNAL" in mapping_at(document):
+        return mapping_at(document, "nodes").items()
+    for nodes in (mapping_at(document, "nodes"), mapping_at(document)):
+        if any(
+            _WAREWULF_ONLY_KEYS & mapping_at(node).keys() or "ipaddr" in mapping_at(node, "ipmi")
+            for node in nodes.values()
+        ):
             return nodes.items()
     return ()
 
 
-def read_warewulf(source: Source, _: Notes) -> Iterator[Machine]:
+def read_warewulf(source: SourceFile, _: ImportNotes) -> Iterator[ListedMachine]:
     """Read the nodes with the values of their profiles."""
     for document in source.documents:
-        profiles = fields(document, "nodeprofiles")
+        profiles = mapping_at(document, "nodeprofiles")
         for pattern, node in _warewulf_nodes(document):
-            layers = [node, *_profiles(node, profiles)]
-            place = source.at(node.line if isinstance(node, Fields) else 1)
-            for name in names_of(pattern):
-                yield _warewulf_node(name, place, layers)
+            layers = [node, *_warewulf_profiles_of(node, profiles)]
+            place = source.place_of_line(node.line if isinstance(node, MappingValue) else 1)
+            for name in expand_if_range(pattern):
+                yield _warewulf_machine(name, place, layers)
 
 
-def _profiles(node: Item, profiles: Fields) -> list[Item]:
-    """Return a node's profiles and the profiles that they include. The last one has priority. The default is
-    `default`."""
-    found: dict[str, Item] = {}
-    waiting = [str(each) for each in items(node, "profiles")] or ["default"]
+def _warewulf_profiles_of(node: DocumentValue, profiles: MappingValue) -> list[DocumentValue]:
+    """Return a node's profiles and the profiles that they include.
+
+    The last one has priority. The default is `default`.
+    """
+    found: dict[str, DocumentValue] = {}
+    waiting = [str(each) for each in list_at(node, "profiles")] or ["default"]
     while waiting and len(found) < 100:
         name = waiting.pop()
         if name not in found and name in profiles:
             found[name] = profiles[name]
-            waiting += [str(each) for each in items(profiles, name, "profiles")]
+            waiting += [str(each) for each in list_at(profiles, name, "profiles")]
     return list(found.values())
 
 
-def _warewulf_node(name: str, place: str, layers: list[Item]) -> Machine:
+def _warewulf_machine(name: str, place: str, layers: list[DocumentValue]) -> ListedMachine:
     def ipmi(key: str) -> str:
-        return next((text for each in layers if (text := word(each, "ipmi", key) or word(each, _OLD_IPMI[key]))), "")
+        return next(
+            (
+                text
+                for each in layers
+                if (text := scalar_at(each, "ipmi", key) or scalar_at(each, _OLD_IPMI_KEY_BY_NEW[key]))
+            ),
+            "",
+        )
 
     base = values.with_password(
-        Bmc(driver="ipmi", username=ipmi("username"), port=values.port(ipmi("port"))), ipmi("password")
+        ListedBmc(driver="ipmi", username=ipmi("username"), port=values.parse_port(ipmi("port"))), ipmi("password")
     )
-    primary = next((text for each in layers if (text := word(each, "primary network"))), "")
-    devices: dict[str, list[Item]] = defaultdict(list)
+    primary = next((text for each in layers if (text := scalar_at(each, "primary network"))), "")
+    devices: dict[str, list[DocumentValue]] = defaultdict(list)
     for layer in layers:
-        for key, device in fields(layer, "network devices").items():
+        for key, device in mapping_at(layer, "network devices").items():
             devices[key].append(device)
-    cards = []
+    nics = []
     for key, given in devices.items():
         kind, mac, ip, main = (
-            next((text for each in given if (text := first_word(each, *names))), "")
+            next((text for each in given if (text := first_scalar_of(each, *names))), "")
             for names in (("type",), ("hwaddr",), ("ipaddr",), ("primary", "default"))
         )
         if "infiniband" not in kind.lower():
             boots = key == primary or (not primary and (key == "default" or main.lower() == "true"))
-            cards.append(Card(mac, ip, boots=boots))
-    return with_cards(Machine(name=name, place=place, bmc=values.bmc(ipmi("ipaddr"), base)), cards)
+            nics.append(ListedNic(mac, ip, is_boot_nic=boots))
+    return with_nics(ListedMachine(name=name, place=place, bmc=values.parse_bmc(ipmi("ipaddr"), base)), nics)

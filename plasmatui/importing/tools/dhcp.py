@@ -8,19 +8,19 @@ from dataclasses import dataclass, field
 from typing import Final
 
 from plasmatui.importing import values
-from plasmatui.importing.documents import Fields, Word, items, mappings, mappings_below, word
-from plasmatui.importing.files import Source
-from plasmatui.importing.machine import Machine, Notes, UnreadableError
-from plasmatui.importing.title_words import concepts
+from plasmatui.importing.documents import MappingValue, ScalarValue, list_at, mappings_at, scalar_at, walk_mappings
+from plasmatui.importing.files import SourceFile
+from plasmatui.importing.machine import ImportNotes, ListedMachine, UnreadableListError
+from plasmatui.importing.title_words import concepts_in
 
-_TOKEN: Final = re.compile(r'\s+|\#[^\n]*|"((?:[^"\\]|\\.)*)"|([{};,])|([^\s{};,"#]+)|(.)', re.S)
-_DEEPEST: Final = 32
+_DHCPD_TOKEN_RE: Final = re.compile(r'\s+|\#[^\n]*|"((?:[^"\\]|\\.)*)"|([{};,])|([^\s{};,"#]+)|(.)', re.S)
+_MAX_NESTING_DEPTH: Final = 32
 
 # --- ISC dhcpd --------------------------------------------------------------------------------------------------------
 
 
 @dataclass
-class _Host:
+class _DhcpdHost:
     """A `host` declaration."""
 
     name: str
@@ -29,14 +29,14 @@ class _Host:
     statements: list[list[str]] = field(default_factory=list)
 
 
-def is_dhcpd(source: Source) -> bool:
+def is_dhcpd(source: SourceFile) -> bool:
     """Whether a text declares hosts in the form of dhcpd.conf(5)."""
     return re.search(r"(?m)^[^#\n]*?\bhost\s+[^\s{}]+\s*\{[^{}]*\bhardware\s+\w+\s", source.text) is not None
 
 
-def read_dhcpd(source: Source, notes: Notes) -> Iterator[Machine]:
+def read_dhcpd(source: SourceFile, notes: ImportNotes) -> Iterator[ListedMachine]:
     """Read the hosts of a dhcpd.conf with their MAC addresses and IP addresses."""
-    for host in _hosts(source):
+    for host in _parse_dhcpd_hosts(source):
         macs: tuple[str, ...] = ()
         ip = name = ""
         for words in host.statements:
@@ -44,39 +44,47 @@ def read_dhcpd(source: Source, notes: Notes) -> Iterator[Machine]:
                 case ["hardware", "ethernet"]:
                     macs = values.macs_in(re.sub(r"\b[0-9a-fA-F]\b", r"0\g<0>", " ".join(words[2:])))
                 case ["fixed-address", _]:
-                    ip = next((found for word in words[1:] if (found := values.address(word))), "")
+                    ip = next((found for word in words[1:] if (found := values.parse_ipv4(word))), "")
                     if not ip:
-                        notes.took(
-                            f"{source.at(host.line)}: the address of {words[1]} is in DNS or /etc/hosts, not here"
+                        notes.add_remark(
+                            f"{source.place_of_line(host.line)}: "
+                            f"the address of {words[1]} is in DNS or /etc/hosts, not here"
                         )
                 case ["option", "host-name"] if len(words) > 2:
                     name = words[2]
         if macs or ip:
-            yield Machine(name=_name(host.name, name), place=source.at(host.line), macs=macs, provisioning_ip=ip)
+            yield ListedMachine(
+                name=_choose_host_name(host.name, name),
+                place=source.place_of_line(host.line),
+                macs=macs,
+                provisioning_ip=ip,
+            )
 
 
-def _name(declared: str, sent: str) -> str:
+def _choose_host_name(declared: str, sent: str) -> str:
     """Return the host name that the server sends, except for a BMC: it often gets the name of its machine."""
-    return sent if values.is_host(sent) and not concepts(declared) & {"bmc", "management"} else declared
+    return sent if values.is_host_name(sent) and not concepts_in(declared) & {"bmc", "management"} else declared
 
 
-def _hosts(source: Source) -> Iterator[_Host]:
+def _parse_dhcpd_hosts(source: SourceFile) -> Iterator[_DhcpdHost]:
     """Parse the text. Statements are words up to a semicolon; blocks can be nested."""
     words: list[str] = []
     depth, line = 0, 1
-    host: _Host | None = None
-    for token in _TOKEN.finditer(source.text):
+    host: _DhcpdHost | None = None
+    for token in _DHCPD_TOKEN_RE.finditer(source.text):
         if token[4]:
-            raise UnreadableError(f"{source.at(line)}: found a quotation mark that nothing closes")
+            raise UnreadableListError(f"{source.place_of_line(line)}: found a quotation mark that nothing closes")
         text, mark = token[1] if token[1] is not None else token[3], token[2]
         if text is not None:
             words.append(text)
         elif mark == "{":
             depth += 1
-            if depth > _DEEPEST:
-                raise UnreadableError(f"{source.at(line)}: found more than {_DEEPEST} levels of braces")
+            if depth > _MAX_NESTING_DEPTH:
+                raise UnreadableListError(
+                    f"{source.place_of_line(line)}: found more than {_MAX_NESTING_DEPTH} levels of braces"
+                )
             if len(words) > 1 and words[0].lower() == "host":
-                host = _Host(words[1], line, depth)
+                host = _DhcpdHost(words[1], line, depth)
             words = []
         elif mark in (";", "}"):
             if host is not None and words:
@@ -95,90 +103,92 @@ def _hosts(source: Source) -> Iterator[_Host]:
 # --- Kea --------------------------------------------------------------------------------------------------------------
 
 
-def is_kea(source: Source) -> bool:
+def is_kea(source: SourceFile) -> bool:
     """Whether a file contains reservations in the form of Kea's configuration."""
-    return any("reservations" in item or "hw-address" in item for _, item in mappings_below(source.documents))
+    return any("reservations" in item or "hw-address" in item for _, item in walk_mappings(source.documents))
 
 
-def read_kea(source: Source, _: Notes) -> Iterator[Machine]:
+def read_kea(source: SourceFile, _: ImportNotes) -> Iterator[ListedMachine]:
     """Read the reservations: global ones, and those of shared networks and subnets."""
-    for _key, item in mappings_below(source.documents):
+    for _key, item in walk_mappings(source.documents):
         if "hw-address" not in item and not ("ip-address" in item and "hostname" in item):
             continue
-        options = {word(option, "name"): word(option, "data") for option in mappings(item, "option-data")}
-        yield Machine(
-            name=word(item, "hostname") or options.get(Word("host-name"), Word()),
-            place=source.at(item.line),
-            macs=values.macs_in(word(item, "hw-address")) or _of_identifier(word(item, "client-id")),
-            provisioning_ip=values.address(word(item, "ip-address"))
-            or values.first_address(_first(item, "ip-addresses")),
+        options = {scalar_at(option, "name"): scalar_at(option, "data") for option in mappings_at(item, "option-data")}
+        yield ListedMachine(
+            name=scalar_at(item, "hostname") or options.get(ScalarValue("host-name"), ScalarValue()),
+            place=source.place_of_line(item.line),
+            macs=values.macs_in(scalar_at(item, "hw-address")) or _macs_of_client_id(scalar_at(item, "client-id")),
+            provisioning_ip=values.parse_ipv4(scalar_at(item, "ip-address"))
+            or values.first_ipv4_in(_first_scalar_in_list(item, "ip-addresses")),
         )
 
 
-def _of_identifier(text: str) -> tuple[str, ...]:
+def _macs_of_client_id(text: str) -> tuple[str, ...]:
     """Return the MAC address in a client identifier of the usual kind: hardware type 1 and the address."""
     return values.macs_in(re.sub(r"^0?1[:-]?(?=(?:[0-9a-f]{2}[:-]?){6}$)", "", text.strip(), flags=re.I))
 
 
-def _first(item: Fields, key: str) -> str:
-    return next((each for each in items(item, key) if isinstance(each, Word)), "")
+def _first_scalar_in_list(item: MappingValue, key: str) -> str:
+    return next((each for each in list_at(item, key) if isinstance(each, ScalarValue)), "")
 
 
 # --- hosts(5) ---------------------------------------------------------------------------------------------------------
 
-_NAMED: Final = re.compile(r"\s*([0-9a-fA-F.:]+(?:%\w+)?)\s+([A-Za-z0-9][\w.-]*(?:\s+[\w.-]+)*)\s*(?:#.*)?")
+_HOSTS_LINE_RE: Final = re.compile(r"\s*([0-9a-fA-F.:]+(?:%\w+)?)\s+([A-Za-z0-9][\w.-]*(?:\s+[\w.-]+)*)\s*(?:#.*)?")
 
 
-def is_hosts(source: Source) -> bool:
+def is_hosts_file(source: SourceFile) -> bool:
     """Whether a text contains only addresses with their names."""
     lines = [line for line in source.text.split("\n")[:2000] if line.strip() and not line.lstrip().startswith("#")]
-    named = [match for line in lines if (match := _NAMED.fullmatch(line)) and values.is_address(match[1])]
+    named = [match for line in lines if (match := _HOSTS_LINE_RE.fullmatch(line)) and values.is_ip_address(match[1])]
     return len(named) > 0 and len(named) * 10 >= len(lines) * 9
 
 
-def read_hosts(source: Source, _: Notes) -> Iterator[Machine]:
-    """Read the names with their addresses. Together with other lists they only add addresses, since not every name
-    is a machine."""
+def read_hosts_file(source: SourceFile, _: ImportNotes) -> Iterator[ListedMachine]:
+    """Read the names with their addresses.
+
+    Together with other lists they only add addresses, since not every name is a machine.
+    """
     for number, line in enumerate(source.text.split("\n"), 1):
-        match = _NAMED.fullmatch(line)
-        if match and values.address(match[1]) and not match[1].startswith("127."):
+        match = _HOSTS_LINE_RE.fullmatch(line)
+        if match and values.parse_ipv4(match[1]) and not match[1].startswith("127."):
             names = sorted(match[2].split(), key=lambda name: "." not in name)
-            yield Machine(names[0], source.at(number), ip=match[1], described=False)
+            yield ListedMachine(names[0], source.place_of_line(number), ip=match[1], proves_existence=False)
 
 
-_RECORD: Final = re.compile(
+_A_RECORD_RE: Final = re.compile(
     r"(?i)([\w.-]+)\.?\s+(?:[0-9]+[smhdw]?\s+)?IN\s+(?:[0-9]+[smhdw]?\s+)?A\s+([0-9.]+)\s*(?:;.*)?"
 )
 
 
-def is_zone(source: Source) -> bool:
+def is_zone_file(source: SourceFile) -> bool:
     """Whether a text is a zone file of a DNS server with addresses."""
-    return any(map(_RECORD.fullmatch, source.text.split("\n")[:5000]))
+    return any(map(_A_RECORD_RE.fullmatch, source.text.split("\n")[:5000]))
 
 
-def read_zone(source: Source, _: Notes) -> Iterator[Machine]:
+def read_zone_file(source: SourceFile, _: ImportNotes) -> Iterator[ListedMachine]:
     """Read the names with their addresses, as from a hosts file."""
     for number, line in enumerate(source.text.split("\n"), 1):
-        match = _RECORD.fullmatch(line)
-        if match and values.address(match[2]) and not re.match(r"(?i)(?:ns[0-9]*|localhost)(?:\.|$)", match[1]):
-            yield Machine(match[1], source.at(number), ip=match[2], described=False)
+        match = _A_RECORD_RE.fullmatch(line)
+        if match and values.parse_ipv4(match[2]) and not re.match(r"(?i)(?:ns[0-9]*|localhost)(?:\.|$)", match[1]):
+            yield ListedMachine(match[1], source.place_of_line(number), ip=match[2], proves_existence=False)
 
 
 # --- dnsmasq ----------------------------------------------------------------------------------------------------------
 
-_HOST: Final = re.compile(r"\s*(?:--)?(dhcp-host|host-record|address)\s*=\s*([^#]*)")
-_LEASE: Final = re.compile(r"[0-9]+[smhdw]?|infinite|deprecated", re.I)
+_DNSMASQ_HOST_RE: Final = re.compile(r"\s*(?:--)?(dhcp-host|host-record|address)\s*=\s*([^#]*)")
+_LEASE_TIME_RE: Final = re.compile(r"[0-9]+[smhdw]?|infinite|deprecated", re.I)
 
 
-def is_dnsmasq(source: Source) -> bool:
+def is_dnsmasq(source: SourceFile) -> bool:
     """Whether a text contains hosts in the form of dnsmasq(8)."""
     return re.search(r"(?m)^[ \t]*(?:--)?dhcp-host\s*=", source.text) is not None
 
 
-def read_dnsmasq(source: Source, _: Notes) -> Iterator[Machine]:
+def read_dnsmasq(source: SourceFile, _: ImportNotes) -> Iterator[ListedMachine]:
     """Read the hosts with a reservation, and their addresses in DNS."""
     for number, line in enumerate(source.text.split("\n"), 1):
-        match = _HOST.match(line)
+        match = _DNSMASQ_HOST_RE.match(line)
         if match is None:
             continue
         kind, rest = match[1], match[2].strip()
@@ -189,7 +199,7 @@ def read_dnsmasq(source: Source, _: Notes) -> Iterator[Machine]:
             mac
             for part in parts
             for mac in (
-                _of_identifier(part[3:])
+                _macs_of_client_id(part[3:])
                 if part.startswith("id:")
                 else values.macs_in(re.sub(r"^[0-9]{1,2}-(?=..:)", "", part))
             )
@@ -197,13 +207,16 @@ def read_dnsmasq(source: Source, _: Notes) -> Iterator[Machine]:
         names = [
             part
             for part in parts
-            if values.is_host(part) and not _LEASE.fullmatch(part) and not values.macs_in(part) and part != "ignore"
+            if values.is_host_name(part)
+            and not _LEASE_TIME_RE.fullmatch(part)
+            and not values.macs_in(part)
+            and part != "ignore"
         ]
-        ip = next((found for part in parts if (found := values.address(part))), "")
-        yield Machine(
+        ip = next((found for part in parts if (found := values.parse_ipv4(part))), "")
+        yield ListedMachine(
             name=names[0] if names else "",
-            place=source.at(number),
+            place=source.place_of_line(number),
             macs=macs,
             provisioning_ip=ip,
-            described=kind == "dhcp-host",
+            proves_existence=kind == "dhcp-host",
         )

@@ -8,158 +8,179 @@ from collections.abc import Iterator
 from dataclasses import replace
 
 from plasmatui.importing import values
-from plasmatui.importing.documents import Fields, Item, fields, first_word, items, mappings, mappings_below, word
-from plasmatui.importing.files import Source
-from plasmatui.importing.machine import Bmc, Machine, Notes
-from plasmatui.importing.nics import Card, with_cards
+from plasmatui.importing.documents import (
+    DocumentValue,
+    MappingValue,
+    first_scalar_of,
+    list_at,
+    mapping_at,
+    mappings_at,
+    scalar_at,
+    walk_mappings,
+)
+from plasmatui.importing.files import SourceFile
+from plasmatui.importing.machine import ImportNotes, ListedBmc, ListedMachine
+from plasmatui.importing.nics import ListedNic, with_nics
 
-_Logins = dict[str, tuple[str, str]]
+_LoginsBySecret = dict[str, tuple[str, str]]
 """User and password by the name of the secret."""
 
 
-def _kinds(source: Source) -> Iterator[tuple[str, Fields]]:
+def _resources_with_kinds(source: SourceFile) -> Iterator[tuple[str, MappingValue]]:
     """Return the resources with their kinds. Lists are split into their items."""
-    for _, item in mappings_below(source.documents, deepest=3):
-        if "apiVersion" in item and "kind" in item and word(item, "kind") != "List":
-            yield word(item, "kind"), item
+    for _, item in walk_mappings(source.documents, max_depth=3):
+        if "apiVersion" in item and "kind" in item and scalar_at(item, "kind") != "List":
+            yield scalar_at(item, "kind"), item
 
 
-def _logins(source: Source) -> _Logins:
-    found: _Logins = {}
-    for kind, item in _kinds(source):
+def _read_login_secrets(source: SourceFile) -> _LoginsBySecret:
+    found: _LoginsBySecret = {}
+    for kind, item in _resources_with_kinds(source):
         if kind == "Secret":
             pair = [
-                word(item, "stringData", key) or _decoded(word(item, "data", key)) for key in ("username", "password")
+                scalar_at(item, "stringData", key) or _decode_base64(scalar_at(item, "data", key))
+                for key in ("username", "password")
             ]
-            found[word(item, "metadata", "name")] = pair[0], pair[1]
+            found[scalar_at(item, "metadata", "name")] = pair[0], pair[1]
     return found
 
 
-def _decoded(text: str) -> str:
+def _decode_base64(text: str) -> str:
     try:
         return base64.b64decode(text, validate=True).decode().strip("\n")
     except (binascii.Error, UnicodeDecodeError, ValueError):
         return ""
 
 
-def _with_login(bmc: Bmc, secret: str, logins: _Logins) -> Bmc:
+def _with_login(bmc: ListedBmc, secret: str, logins: _LoginsBySecret) -> ListedBmc:
     username, password = logins.get(secret, ("", ""))
     return values.with_password(replace(bmc, username=username), password)
 
 
-def _insecure(text: str) -> bool:
+def _is_true(text: str) -> bool:
     return text.lower() in ("true", "yes")
 
 
 # --- metal3, and OpenShift's install-config, agent-config and SiteConfig ----------------------------------------------
 
 
-def is_metal3(source: Source) -> bool:
+def is_metal3(source: SourceFile) -> bool:
     """Whether a file contains BareMetalHosts, or hosts in the form of OpenShift's installers."""
-    return any(_is_host(item) for _, item in mappings_below(source.documents, deepest=10))
+    return any(_is_metal3_host(item) for _, item in walk_mappings(source.documents, max_depth=10))
 
 
-def _is_host(item: Fields) -> bool:
+def _is_metal3_host(item: MappingValue) -> bool:
     return (
-        word(item, "kind") == "BareMetalHost"
+        scalar_at(item, "kind") == "BareMetalHost"
         or "bootMACAddress" in item
         or "bmcAddress" in item
-        or ("hostname" in item and any("macAddress" in each for each in mappings(item, "interfaces")))
+        or ("hostname" in item and any("macAddress" in each for each in mappings_at(item, "interfaces")))
     )
 
 
-def read_metal3(source: Source, _: Notes) -> Iterator[Machine]:
+def read_metal3(source: SourceFile, _: ImportNotes) -> Iterator[ListedMachine]:
     """Read the hosts with their BMCs."""
-    logins = _logins(source)
+    logins = _read_login_secrets(source)
     specs: set[int] = set()
-    for _key, item in mappings_below(source.documents, deepest=10):
-        if not _is_host(item) or id(item) in specs:
+    for _key, item in walk_mappings(source.documents, max_depth=10):
+        if not _is_metal3_host(item) or id(item) in specs:
             continue
-        spec = fields(item, "spec") if word(item, "kind") == "BareMetalHost" else item
+        spec = mapping_at(item, "spec") if scalar_at(item, "kind") == "BareMetalHost" else item
         specs.add(id(spec))
-        bmc = fields(spec, "bmc")
-        secret = word(bmc, "credentialsName") or word(spec, "bmcCredentialsName", "name")
-        base = _with_login(Bmc(driver="ipmi", username=word(bmc, "username")), secret, logins)
+        bmc = mapping_at(spec, "bmc")
+        secret = scalar_at(bmc, "credentialsName") or scalar_at(spec, "bmcCredentialsName", "name")
+        base = _with_login(ListedBmc(driver="ipmi", username=scalar_at(bmc, "username")), secret, logins)
         if not base.username:
-            base = values.with_password(replace(base, username=word(bmc, "username")), word(bmc, "password"))
-        base = replace(base, verify_tls=not _insecure(word(bmc, "disableCertificateVerification")))
-        machine = Machine(
-            name=word(item, "metadata", "name") or first_word(spec, "name", "hostname", "hostName"),
-            place=source.at(item.line),
-            bmc=values.bmc(word(bmc, "address") or word(spec, "bmcAddress"), base),
+            base = values.with_password(replace(base, username=scalar_at(bmc, "username")), scalar_at(bmc, "password"))
+        base = replace(base, verify_tls=not _is_true(scalar_at(bmc, "disableCertificateVerification")))
+        machine = ListedMachine(
+            name=scalar_at(item, "metadata", "name") or first_scalar_of(spec, "name", "hostname", "hostName"),
+            place=source.place_of_line(item.line),
+            bmc=values.parse_bmc(scalar_at(bmc, "address") or scalar_at(spec, "bmcAddress"), base),
         )
-        yield with_cards(machine, _metal3_cards(item, spec))
+        yield with_nics(machine, _metal3_nics(item, spec))
 
 
-def _metal3_cards(item: Fields, spec: Fields) -> Iterator[Card]:
-    boot = word(spec, "bootMACAddress")
+def _metal3_nics(item: MappingValue, spec: MappingValue) -> Iterator[ListedNic]:
+    boot = scalar_at(spec, "bootMACAddress")
     if boot:
-        yield Card(boot, boots=True)
-    for card in mappings(item, "status", "hardware", "nics"):
-        if _insecure(word(card, "pxe")) or word(card, "mac") == boot:
-            yield Card(word(card, "mac"), word(card, "ip"), boots=word(card, "mac") == boot)
-    for card in mappings(spec, "interfaces"):
-        yield Card(word(card, "macAddress"))
-    network = fields(spec, "networkConfig") or fields(spec, "nodeNetwork", "config")
-    for card in mappings(network, "interfaces"):
-        for address in mappings(card, "ipv4", "address"):
-            yield Card(ip=word(address, "ip"))
+        yield ListedNic(boot, is_boot_nic=True)
+    for nic in mappings_at(item, "status", "hardware", "nics"):
+        if _is_true(scalar_at(nic, "pxe")) or scalar_at(nic, "mac") == boot:
+            yield ListedNic(scalar_at(nic, "mac"), scalar_at(nic, "ip"), is_boot_nic=scalar_at(nic, "mac") == boot)
+    for nic in mappings_at(spec, "interfaces"):
+        yield ListedNic(scalar_at(nic, "macAddress"))
+    network = mapping_at(spec, "networkConfig") or mapping_at(spec, "nodeNetwork", "config")
+    for nic in mappings_at(network, "interfaces"):
+        for address in mappings_at(nic, "ipv4", "address"):
+            yield ListedNic(ip=scalar_at(address, "ip"))
 
 
 # --- Tinkerbell -------------------------------------------------------------------------------------------------------
 
 
-def is_tinkerbell(source: Source) -> bool:
+def is_tinkerbell(source: SourceFile) -> bool:
     """Whether a file contains Hardware or Machines of Tinkerbell, or hardware in the format of its older versions."""
-    return any("tinkerbell.org" in word(item, "apiVersion") for _, item in _kinds(source)) or any(
-        _is_old_hardware(item) for _, item in mappings_below(source.documents)
+    return any("tinkerbell.org" in scalar_at(item, "apiVersion") for _, item in _resources_with_kinds(source)) or any(
+        _is_old_hardware(item) for _, item in walk_mappings(source.documents)
     )
 
 
-def _is_old_hardware(item: Fields) -> bool:
-    return any("dhcp" in card for card in mappings(item, "network", "interfaces"))
+def _is_old_hardware(item: MappingValue) -> bool:
+    return any("dhcp" in nic for nic in mappings_at(item, "network", "interfaces"))
 
 
-def read_tinkerbell(source: Source, _: Notes) -> Iterator[Machine]:
+def read_tinkerbell(source: SourceFile, _: ImportNotes) -> Iterator[ListedMachine]:
     """Read the hardware, each with the BMC that it refers to."""
-    logins = _logins(source)
+    logins = _read_login_secrets(source)
     bmcs = {
-        word(item, "metadata", "name"): (_connection(fields(item, "spec", "connection"), logins), item.line)
-        for kind, item in _kinds(source)
-        if kind in ("Machine", "BaseboardManagement") and "tinkerbell.org" in word(item, "apiVersion")
+        scalar_at(item, "metadata", "name"): (
+            _bmc_of_connection(mapping_at(item, "spec", "connection"), logins),
+            item.line,
+        )
+        for kind, item in _resources_with_kinds(source)
+        if kind in ("Machine", "BaseboardManagement") and "tinkerbell.org" in scalar_at(item, "apiVersion")
     }
-    for kind, item in _kinds(source):
+    for kind, item in _resources_with_kinds(source):
         if kind == "Hardware":
-            spec = fields(item, "spec")
-            reference = word(spec, "bmcRef", "name")
+            spec = mapping_at(item, "spec")
+            reference = scalar_at(spec, "bmcRef", "name")
             bmc, _line = bmcs.pop(reference, (None, 0))
-            yield _hardware(source, item, spec, word(item, "metadata", "name"), bmc)
-    for _key, item in mappings_below(source.documents):
+            yield _machine_of_hardware(source, item, spec, scalar_at(item, "metadata", "name"), bmc)
+    for _key, item in walk_mappings(source.documents):
         if _is_old_hardware(item):
-            yield _hardware(source, item, fields(item, "network"), word(item, "id"), None)
+            yield _machine_of_hardware(source, item, mapping_at(item, "network"), scalar_at(item, "id"), None)
     for name, (bmc, line) in bmcs.items():
-        yield Machine(name.removeprefix("bmc-").removesuffix("-bmc"), source.at(line), bmc=bmc)
+        yield ListedMachine(name.removeprefix("bmc-").removesuffix("-bmc"), source.place_of_line(line), bmc=bmc)
 
 
-def _hardware(source: Source, item: Fields, spec: Fields, name: str, bmc: Bmc | None) -> Machine:
-    cards = [fields(card, "dhcp") for card in mappings(spec, "interfaces")]
-    host = next((text for card in cards if (text := word(card, "hostname"))), "")
-    hostname = word(item, "spec", "metadata", "instance", "hostname") or word(item, "metadata", "instance", "hostname")
-    machine = Machine(name=hostname or host or name, place=source.at(item.line), bmc=bmc)
-    return with_cards(machine, (Card(word(card, "mac"), word(card, "ip", "address")) for card in cards))
+def _machine_of_hardware(
+    source: SourceFile, item: MappingValue, spec: MappingValue, name: str, bmc: ListedBmc | None
+) -> ListedMachine:
+    nics = [mapping_at(nic, "dhcp") for nic in mappings_at(spec, "interfaces")]
+    host = next((text for nic in nics if (text := scalar_at(nic, "hostname"))), "")
+    hostname = scalar_at(item, "spec", "metadata", "instance", "hostname") or scalar_at(
+        item, "metadata", "instance", "hostname"
+    )
+    machine = ListedMachine(name=hostname or host or name, place=source.place_of_line(item.line), bmc=bmc)
+    return with_nics(machine, (ListedNic(scalar_at(nic, "mac"), scalar_at(nic, "ip", "address")) for nic in nics))
 
 
-def _connection(given: Fields, logins: _Logins) -> Bmc | None:
-    """Return the BMC of a Machine. The protocol is the first that Tinkerbell would try, else it is derived from the
-    port."""
-    options = fields(given, "providerOptions")
-    tried: list[Item] = [*items(options, "preferredOrder")]
+def _bmc_of_connection(connection: MappingValue, logins: _LoginsBySecret) -> ListedBmc | None:
+    """Return the BMC of a Machine.
+
+    The protocol is the first that Tinkerbell would try, else it is derived from the port.
+    """
+    options = mapping_at(connection, "providerOptions")
+    tried: list[DocumentValue] = [*list_at(options, "preferredOrder")]
     first = str(tried[0]) if tried else next(iter(options), "")
-    port = values.port(word(given, "port"))
-    driver = {"gofish": "redfish", "ipmitool": "ipmi"}.get(first) or values.driver(first)
+    port = values.parse_port(scalar_at(connection, "port"))
+    driver = {"gofish": "redfish", "ipmitool": "ipmi"}.get(first) or values.parse_driver(first)
     if not driver:
-        driver = "redfish" if port in (443, 8443, 8000) or word(given, "host").startswith("http") else "ipmi"
+        driver = "redfish" if port in (443, 8443, 8000) or scalar_at(connection, "host").startswith("http") else "ipmi"
     if driver == "redfish" and port == 623:
-        port = values.port(word(options, "redfish", "port"))
-    base = Bmc(driver=driver, port=port, verify_tls=not _insecure(word(given, "insecureTLS")))
-    return values.bmc(word(given, "host"), _with_login(base, word(given, "authSecretRef", "name"), logins))
+        port = values.parse_port(scalar_at(options, "redfish", "port"))
+    base = ListedBmc(driver=driver, port=port, verify_tls=not _is_true(scalar_at(connection, "insecureTLS")))
+    return values.parse_bmc(
+        scalar_at(connection, "host"), _with_login(base, scalar_at(connection, "authSecretRef", "name"), logins)
+    )

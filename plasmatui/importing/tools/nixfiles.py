@@ -1,4 +1,4 @@
-"""Tell flakes and colmena's hives from other files. `importing/flakes.py` evaluates them."""
+"""Recognise flakes and colmena's hives. `importing/flakes.py` evaluates them."""
 
 from __future__ import annotations
 
@@ -6,24 +6,24 @@ import os
 import re
 from typing import Final
 
-from plasmatui.importing.files import Source
+from plasmatui.importing.files import SourceFile
 from plasmatui.importing.tools.plain_hives import is_nix, read_nix
 
 __all__ = ["flake_at", "is_nix", "may_be_hive", "read_nix"]
 
-_REFERENCE: Final = re.compile(r"(?:path|github|gitlab|sourcehut|flake|git|(?:git|hg|tarball)\+\w+):")
+_FLAKE_REFERENCE_RE: Final = re.compile(r"(?:path|github|gitlab|sourcehut|flake|git|(?:git|hg|tarball)\+\w+):")
 """nix manual, "Flake references"."""
 
-_BLANK: Final = re.compile(r"\s+|#[^\n]*|/\*.*?\*/", re.S)
-_NIX_BEGINS: Final = re.compile(r"[{(]|(?:let|with|rec)\b|[\w'-]++\s*+[:@]")
-_OF_A_HIVE: Final = re.compile(r"\b(?:deployment|meta|defaults|colmena|network)(?:\.[\w-]++){0,4}\s*+=(?!=)")
-_ASSIGNMENT_ENDS: Final = re.compile(r";\s*+\}")
+_BLANK_OR_COMMENT_RE: Final = re.compile(r"\s+|#[^\n]*|/\*.*?\*/", re.S)
+_NIX_START_RE: Final = re.compile(r"[{(]|(?:let|with|rec)\b|[\w'-]++\s*+[:@]")
+_HIVE_ASSIGNMENT_RE: Final = re.compile(r"\b(?:deployment|meta|defaults|colmena|network)(?:\.[\w-]++){0,4}\s*+=(?!=)")
+_ASSIGNMENT_END_RE: Final = re.compile(r";\s*+\}")
 
 
 def flake_at(place: str) -> str:
     """Return the reference if an argument names a flake, or a directory with a `default.nix`; else ""."""
     if not os.path.lexists(place):
-        if _REFERENCE.match(place):
+        if _FLAKE_REFERENCE_RE.match(place):
             return place.partition("#")[0]
         path, _, query = place.partition("#")[0].partition("?")  # such as `.?submodules=1`
         directory = flake_at(path) if path != place else ""
@@ -34,11 +34,11 @@ def flake_at(place: str) -> str:
     return os.path.abspath(place) if has_entry else ""
 
 
-def may_be_hive(source: Source) -> bool:
+def may_be_hive(source: SourceFile) -> bool:
     """Whether a text looks like Nix that sets something which hives set."""
     text = source.text
-    sets = _OF_A_HIVE.search(text) and _ASSIGNMENT_ENDS.search(text)
+    sets = _HIVE_ASSIGNMENT_RE.search(text) and _ASSIGNMENT_END_RE.search(text)
     start = 0
-    while blank := _BLANK.match(text, start):
+    while blank := _BLANK_OR_COMMENT_RE.match(text, start):
         start = blank.end()
-    return bool(_NIX_BEGINS.match(text, start) and (sets or text.rstrip().endswith(".colmena")))
+    return bool(_NIX_START_RE.match(text, start) and (sets or text.rstrip().endswith(".colmena")))

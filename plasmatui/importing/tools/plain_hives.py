@@ -1,4 +1,4 @@
-"""Read the names and addresses that stand as text in a hive of colmena or in the nodes of deploy-rs.
+"""Read the names and addresses that are written literally in a colmena hive or in the nodes of deploy-rs.
 
 This is only for hosts on which nix is missing or cannot evaluate the file. It follows no function and no path.
 """
@@ -12,74 +12,77 @@ from collections.abc import Iterator
 from typing import Final
 
 from plasmatui.importing import values
-from plasmatui.importing.files import Source
-from plasmatui.importing.machine import Machine, Notes
+from plasmatui.importing.files import SourceFile
+from plasmatui.importing.machine import ImportNotes, ListedMachine
 
-_NAME: Final = r"""(?:[A-Za-z_][\w'-]*|"(?:[^"\\]|\\.)*")"""
-_TOKEN: Final = re.compile(
-    rf"""\s+|\#[^\n]*|/\*.*?\*/|''.*?''(?![$'\\])|([{{}}\[\]();=])|({_NAME}(?:\.{_NAME})*)|.""", re.S
+_ATTRIBUTE_NAME_PATTERN: Final = r"""(?:[A-Za-z_][\w'-]*|"(?:[^"\\]|\\.)*")"""
+_NIX_TOKEN_RE: Final = re.compile(
+    rf"""\s+|\#[^\n]*|/\*.*?\*/|''.*?''(?![$'\\])|([{{}}\[\]();=])|({_ATTRIBUTE_NAME_PATTERN}(?:\.{_ATTRIBUTE_NAME_PATTERN})*)|.""",
+    re.S,
 )
-_KNOWN: Final = re.compile(r"\bcolmena(?:Hive)?\b|\bdeploy\.nodes\b|\bdeployment\b")
-_LET, _ARGUMENT = "let", "("
+_DEPLOYMENT_KEYWORD_RE: Final = re.compile(r"\bcolmena(?:Hive)?\b|\bdeploy\.nodes\b|\bdeployment\b")
+_LET_MARKER, _ARGUMENT_MARKER = "let", "("
 """Parts of a path: what follows is bound by `let`, or stands in parentheses as an argument of a function."""
-_NO_HOSTS: Final = ("meta", "defaults", "default", "network", "deployment", _LET, _ARGUMENT)
-_NODES: Final = ("deploy", "nodes")
+_NON_HOST_KEYS: Final = ("meta", "defaults", "default", "network", "deployment", _LET_MARKER, _ARGUMENT_MARKER)
+_DEPLOY_NODES_PATH: Final = ("deploy", "nodes")
 
 
-def is_nix(source: Source) -> bool:
+def is_nix(source: SourceFile) -> bool:
     """Whether a text is Nix with machines to deploy."""
-    return _KNOWN.search(source.text) is not None and any(
-        _host(path, source.text) for path, _, _ in _texts(source.text)
+    return _DEPLOYMENT_KEYWORD_RE.search(source.text) is not None and any(
+        _host_of_path(path, source.text) for path, _, _ in _scan_assignments(source.text)
     )
 
 
-def read_nix(source: Source, notes: Notes) -> Iterator[Machine]:
+def read_nix(source: SourceFile, notes: ImportNotes) -> Iterator[ListedMachine]:
     """Read the machines with their addresses."""
-    found: dict[str, Machine] = {}
-    for path, text, line in _texts(source.text):
-        name = _host(path, source.text)
+    found: dict[str, ListedMachine] = {}
+    for path, text, line in _scan_assignments(source.text):
+        name = _host_of_path(path, source.text)
         if not name:
             continue
-        machine = found.setdefault(name, Machine(name, source.at(line)))
+        machine = found.setdefault(name, ListedMachine(name, source.place_of_line(line)))
         if path[-1] in ("targetHost", "hostname") and text and "${" not in text and not machine.ip:
-            address = values.address(text)
+            address = values.parse_ipv4(text)
             if not address and text.partition(".")[0] != name:
-                notes.took(f"{source.at(line)}: the address of {name} is in DNS or /etc/hosts, as {text}")
-            found[name] = Machine(text if text.startswith(f"{name}.") else name, machine.place, ip=address)
+                notes.add_remark(
+                    f"{source.place_of_line(line)}: the address of {name} is in DNS or /etc/hosts, as {text}"
+                )
+            found[name] = ListedMachine(text if text.startswith(f"{name}.") else name, machine.place, ip=address)
     yield from found.values()
 
 
-def _host(path: tuple[str, ...], text: str) -> str:
+def _host_of_path(path: tuple[str, ...], text: str) -> str:
     """Return the machine that a value belongs to, or ""."""
     if "inputs" in path:
         return ""
     for index, (part, following) in enumerate(itertools.pairwise(path)):
-        nodes = part in ("colmena", "colmenaHive") or (*path[:index][-1:], part) == _NODES
+        nodes = part in ("colmena", "colmenaHive") or (*path[:index][-1:], part) == _DEPLOY_NODES_PATH
         if nodes:
-            return "" if following in _NO_HOSTS else following
+            return "" if following in _NON_HOST_KEYS else following
         if following == "deployment":
-            is_helper = path[:index][-1:] == (_LET,) and part not in _inherited(text)
-            return "" if part in _NO_HOSTS or is_helper else part
+            is_helper = path[:index][-1:] == (_LET_MARKER,) and part not in _inherited_names(text)
+            return "" if part in _NON_HOST_KEYS or is_helper else part
     return ""
 
 
 @functools.lru_cache(1)
-def _inherited(text: str) -> frozenset[str]:
+def _inherited_names(text: str) -> frozenset[str]:
     return frozenset(name for names in re.findall(r"\binherit\s([\w\s'-]*+)", text) for name in names.split())
 
 
-def _texts(text: str) -> Iterator[tuple[tuple[str, ...], str, int]]:
+def _scan_assignments(text: str) -> Iterator[tuple[tuple[str, ...], str, int]]:
     """Return each assignment with its whole path, its text ("" for anything else), and its line."""
     line = 1
     above: list[tuple[str, ...]] = [()]
     path: tuple[str, ...] = ()
     last = ""
     opening = False  # after `with` or `assert`, whose semicolon ends no assignment
-    for token in _TOKEN.finditer(text):
+    for token in _NIX_TOKEN_RE.finditer(text):
         mark, word = token[1], token[2]
         if word in ("let", "in"):
             if word == "let":
-                above += [path, (_LET,)]
+                above += [path, (_LET_MARKER,)]
             elif len(above) > 2:
                 path = (above.pop(), above.pop())[1]
             last = ""
@@ -89,7 +92,7 @@ def _texts(text: str) -> Iterator[tuple[tuple[str, ...], str, int]]:
                 yield path, word.strip('"'), line
             last = word
         elif mark == "=" and last:
-            names = re.findall(_NAME, last)
+            names = re.findall(_ATTRIBUTE_NAME_PATTERN, last)
             path = (*above[-1], *(name.strip('"') for name in names))
             yield path, "", line
             last = ""
@@ -98,15 +101,15 @@ def _texts(text: str) -> Iterator[tuple[tuple[str, ...], str, int]]:
             last = ""
         elif mark is not None:
             applied = mark == "(" and last and not last.endswith("makeHive")
-            path = _nested(above, (*path, _ARGUMENT) if applied else path, mark in "{[(")
+            path = _enter_or_leave_scope(above, (*path, _ARGUMENT_MARKER) if applied else path, mark in "{[(")
             last = ""
         line += token[0].count("\n")
 
 
-def _nested(above: list[tuple[str, ...]], path: tuple[str, ...], deeper: bool) -> tuple[str, ...]:
+def _enter_or_leave_scope(scopes: list[tuple[str, ...]], path: tuple[str, ...], is_entering: bool) -> tuple[str, ...]:
     """Go one level deeper or back, and return the path there."""
-    if deeper:
-        above.append(path)
+    if is_entering:
+        scopes.append(path)
         return path
-    left = above.pop() if len(above) > 1 else ()
-    return left[:-1] if left[-1:] == (_ARGUMENT,) else left
+    left = scopes.pop() if len(scopes) > 1 else ()
+    return left[:-1] if left[-1:] == (_ARGUMENT_MARKER,) else left

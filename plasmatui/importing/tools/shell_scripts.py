@@ -8,17 +8,17 @@ from collections.abc import Iterator
 from typing import Final
 
 from plasmatui.importing import values
-from plasmatui.importing.documents import Fields, Word
-from plasmatui.importing.files import Source
-from plasmatui.importing.join import machine_behind
-from plasmatui.importing.machine import Bmc, Machine, Notes
+from plasmatui.importing.documents import MappingValue, ScalarValue
+from plasmatui.importing.files import SourceFile
+from plasmatui.importing.join import machine_name_of_bmc
+from plasmatui.importing.machine import ImportNotes, ListedBmc, ListedMachine
 from plasmatui.importing.records import machines_of_records
-from plasmatui.importing.tables.layout import UUID
-from plasmatui.importing.tools.cluster_managers import confluent_node
-from plasmatui.importing.tools.ironic import ironic_node
-from plasmatui.importing.tools.xcat import xcat_node
+from plasmatui.importing.tables.layout import UUID_RE
+from plasmatui.importing.tools.cluster_managers import confluent_node_machines
+from plasmatui.importing.tools.ironic import ironic_node_machines
+from plasmatui.importing.tools.xcat import xcat_node_machines
 
-_TOOLS: Final = {
+_COMMAND_PATTERN_BY_TOOL: Final = {
     "cobbler": r"cobbler\s+system\s+(?:add|edit)",
     "ironic": r"(?:openstack\s+)?baremetal\s+(?:node|port)\s+(?:create|set)|ironic\s+(?:node|port)-create",
     "xcat": r"mkdef|chdef",
@@ -29,77 +29,88 @@ _TOOLS: Final = {
     "ipmitool": r"ipmitool",
 }
 """Commands by tool."""
-_COMMAND: Final = re.compile(
-    r"(?:^|[\s;&|(`/])(?:" + "|".join(f"(?P<{tool}>{form})" for tool, form in _TOOLS.items()) + r")\s+(?P<rest>\S.*)"
+_COMMAND_RE: Final = re.compile(
+    r"(?:^|[\s;&|(`/])(?:"
+    + "|".join(f"(?P<{tool}>{form})" for tool, form in _COMMAND_PATTERN_BY_TOOL.items())
+    + r")\s+(?P<rest>\S.*)"
 )
-_PAIRS: Final = ("driver-info", "property", "extra", "i", "p")
+_KEY_VALUE_OPTIONS: Final = ("driver-info", "property", "extra", "i", "p")
 """Options whose values are `KEY=VALUE`."""
-_NAMES: Final = ("name", "hostname", "host", "node", "n", "o")
-_VARIABLE: Final = re.compile(r"\$(?:\{(\w+)\}|(\w+))")
-_ASSIGNED: Final = re.compile(
+_NAME_OPTIONS: Final = ("name", "hostname", "host", "node", "n", "o")
+_VARIABLE_RE: Final = re.compile(r"\$(?:\{(\w+)\}|(\w+))")
+_ASSIGNMENT_RE: Final = re.compile(
     r"\s*(?:export\s+|local\s+|readonly\s+)?([A-Za-z_]\w*)=(\"[^\"$`]*\"|'[^']*'|[^\s;$`'\"]*)\s*;?"
 )
-_REMARK: Final = re.compile(r"\s#\s*([\w.-]+)\s*$")
+_TRAILING_COMMENT_RE: Final = re.compile(r"\s#\s*([\w.-]+)\s*$")
 
 
-def is_script(source: Source) -> bool:
+def is_script(source: SourceFile) -> bool:
     """Whether a text has commands that register machines, or that reach BMCs."""
-    return any((_COMMAND.search(line) and " -" in line) or _is_xcat(line) for line in source.text.split("\n")[:5000])
+    return any(
+        (_COMMAND_RE.search(line) and " -" in line) or _is_xcat_style_command(line)
+        for line in source.text.split("\n")[:5000]
+    )
 
 
-def _is_xcat(line: str) -> bool:
+def _is_xcat_style_command(line: str) -> bool:
     return re.match(r"\s*(?:mkdef|chdef|nodedefine|nodeattrib)\s+\S+.*\s[\w.]+=", line) is not None
 
 
-def read_script(source: Source, notes: Notes) -> Iterator[Machine]:
+def read_script(source: SourceFile, notes: ImportNotes) -> Iterator[ListedMachine]:
     """Read the machines of all commands. Simple variables are replaced by their values."""
     variables: dict[str, str] = {}
-    records: list[tuple[str, Fields]] = []
-    for number, line in _lines(source.text):
-        if assigned := _ASSIGNED.fullmatch(line):
+    records: list[tuple[str, MappingValue]] = []
+    for number, line in _logical_lines(source.text):
+        if assigned := _ASSIGNMENT_RE.fullmatch(line):
             variables[assigned[1]] = assigned[2].strip("\"'")
-        command = None if line.lstrip().startswith("#") else _COMMAND.search(line)
+        command = None if line.lstrip().startswith("#") else _COMMAND_RE.search(line)
         if command is None:
             continue
-        tool, place = next(tool for tool in _TOOLS if command[tool]), source.at(number)
+        tool, place = next(tool for tool in _COMMAND_PATTERN_BY_TOOL if command[tool]), source.place_of_line(number)
         try:
-            words = [_replaced(word, variables) for word in _words(command["rest"])]
+            words = [_expand_variables(word, variables) for word in _split_command(command["rest"])]
         except ValueError:
-            notes.ask(place, "found a quotation mark that nothing closes; the command is skipped")
+            notes.add_question(place, "found a quotation mark that nothing closes; the command is skipped")
             continue
-        given, others = _options(words, number)
+        options, others = _parse_options(words, number)
         if tool == "ipmitool":
-            remark = _REMARK.search(line)
-            yield from _reached(place, given, remark[1] if remark else "", notes)
+            remark = _TRAILING_COMMENT_RE.search(line)
+            yield from _machine_of_ipmitool_command(place, options, remark[1] if remark else "", notes)
             continue
-        name = _name(tool, given, others)
-        if not name or "$" in name or (tool == "xcat" and given.get("t", "node") != "node"):
+        name = _pop_machine_name(tool, options, others)
+        if not name or "$" in name or (tool == "xcat" and options.get("t", "node") != "node"):
             if "$" in name:
-                notes.ask(place, f"the name {name} is worked out by the script; the command is skipped")
+                notes.add_question(place, f"the name {name} is worked out by the script; the command is skipped")
             continue
-        if UUID.fullmatch(name):
-            notes.ask(place, f"node {name} is known only by its id; the command is skipped")
+        if UUID_RE.fullmatch(name):
+            notes.add_question(place, f"node {name} is known only by its id; the command is skipped")
             continue
-        given = Fields({key: value for key, value in given.items() if "$" not in str(value)})
-        given.line = number
+        options = MappingValue({key: value for key, value in options.items() if "$" not in str(value)})
+        options.line = number
         match tool:
             case "xcat":
-                yield from xcat_node(name, place, {key.lower(): str(value) for key, value in given.items()}, notes)
+                yield from xcat_node_machines(
+                    name, place, {key.lower(): str(value) for key, value in options.items()}, notes
+                )
             case "confluent":
-                yield from confluent_node(name, place, {key: str(value) for key, value in given.items()}, notes)
+                yield from confluent_node_machines(
+                    name, place, {key: str(value) for key, value in options.items()}, notes
+                )
             case "ironic":
-                item = Fields(name=Word(name, number), driver=given.get("driver", given.get("d", Word())))
-                item["driver_info"] = given
-                item["macs"] = Word(" ".join(mac for word in others for mac in values.macs_in(word)))
+                item = MappingValue(
+                    name=ScalarValue(name, number), driver=options.get("driver", options.get("d", ScalarValue()))
+                )
+                item["driver_info"] = options
+                item["macs"] = ScalarValue(" ".join(mac for word in others for mac in values.macs_in(word)))
                 item.line = number
-                yield from ironic_node(source, "", item, notes)
+                yield from ironic_node_machines(source, "", item, notes)
             case _:
-                records.append((name, given))
+                records.append((name, options))
     if records:
         yield from machines_of_records(source, records, notes)
 
 
-def _lines(text: str) -> Iterator[tuple[int, str]]:
+def _logical_lines(text: str) -> Iterator[tuple[int, str]]:
     """Return the lines with their numbers. Lines that end with a backslash are joined with the next."""
     number, joined = 1, ""
     for place, line in enumerate(text.split("\n"), 1):
@@ -111,7 +122,7 @@ def _lines(text: str) -> Iterator[tuple[int, str]]:
         number, joined = place + 1, ""
 
 
-def _words(text: str) -> list[str]:
+def _split_command(text: str) -> list[str]:
     """Split a command as a shell does, up to its end.
 
     Raises:
@@ -128,13 +139,13 @@ def _words(text: str) -> list[str]:
     return words
 
 
-def _replaced(word: str, variables: dict[str, str]) -> str:
-    return _VARIABLE.sub(lambda match: variables.get(match[1] or match[2], match[0]), word)[:1000]
+def _expand_variables(word: str, variables: dict[str, str]) -> str:
+    return _VARIABLE_RE.sub(lambda match: variables.get(match[1] or match[2], match[0]), word)[:1000]
 
 
-def _options(words: list[str], line: int) -> tuple[Fields, list[str]]:
+def _parse_options(words: list[str], line: int) -> tuple[MappingValue, list[str]]:
     """Return options and `KEY=VALUE` words, and all other words."""
-    given, others = Fields(), []
+    options, others = MappingValue(), []
     waiting = list(reversed(words))
     while waiting:
         word = waiting.pop()
@@ -142,34 +153,44 @@ def _options(words: list[str], line: int) -> tuple[Fields, list[str]]:
             key, equals, value = word.lstrip("-").partition("=")
             if not equals and waiting and not waiting[-1].startswith("-"):
                 value = waiting.pop()
-            if key in _PAIRS and "=" in value:
+            if key in _KEY_VALUE_OPTIONS and "=" in value:
                 key, _, value = value.partition("=")
-            given[key] = Word(value, line)
+            options[key] = ScalarValue(value, line)
         elif pair := re.fullmatch(r"([A-Za-z][\w.]*)=(.*)", word, re.S):
-            given[pair[1]] = Word(pair[2], line)
+            options[pair[1]] = ScalarValue(pair[2], line)
         else:
             others.append(word)
-    return given, others
+    return options, others
 
 
-def _name(tool: str, given: Fields, others: list[str]) -> str:
+def _pop_machine_name(tool: str, options: MappingValue, others: list[str]) -> str:
     """Return the machine's name, without its option."""
     first = next((word for word in others if not values.macs_in(word)), "")
     if tool in ("warewulf", "confluent") and first:
         return first
-    key = next((key for key in _NAMES if key in given), "")
-    return str(given.pop(key)) if key else first
+    key = next((key for key in _NAME_OPTIONS if key in options), "")
+    return str(options.pop(key)) if key else first
 
 
-def _reached(place: str, given: Fields, remark: str, notes: Notes) -> Iterator[Machine]:
+def _machine_of_ipmitool_command(
+    place: str, options: MappingValue, remark: str, notes: ImportNotes
+) -> Iterator[ListedMachine]:
     """Return the BMC that an ipmitool command reaches. Its machine is named in a remark behind it, if at all."""
-    address = str(given.get("H", ""))
+    address = str(options.get("H", ""))
     if "$" in address:
-        notes.ask(place, f"the BMC's address {address} is worked out by the script; it is skipped")
+        notes.add_question(place, f"the BMC's address {address} is worked out by the script; it is skipped")
         return
-    user, password = (str(given.get(key, "")) for key in ("U", "P"))
-    login = Bmc(driver="ipmi", username="" if "$" in user else user, port=values.port(str(given.get("p", ""))))
-    bmc = values.bmc(address, values.with_password(login, "" if "$" in password else password))
+    user, password = (str(options.get(key, "")) for key in ("U", "P"))
+    login = ListedBmc(
+        driver="ipmi", username="" if "$" in user else user, port=values.parse_port(str(options.get("p", "")))
+    )
+    bmc = values.parse_bmc(address, values.with_password(login, "" if "$" in password else password))
     if bmc is not None:
-        name = remark if values.is_host(remark) else "" if values.is_address(address) else machine_behind(address)
-        yield Machine(name, place, bmc=bmc)
+        name = (
+            remark
+            if values.is_host_name(remark)
+            else ""
+            if values.is_ip_address(address)
+            else machine_name_of_bmc(address)
+        )
+        yield ListedMachine(name, place, bmc=bmc)

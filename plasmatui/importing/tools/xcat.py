@@ -9,21 +9,21 @@ from itertools import dropwhile
 from typing import Final
 
 from plasmatui.importing import values
-from plasmatui.importing.documents import Fields, Items, fields, word
-from plasmatui.importing.files import Source
-from plasmatui.importing.machine import Bmc, Machine, Notes
+from plasmatui.importing.documents import ListValue, MappingValue, mapping_at, scalar_at
+from plasmatui.importing.files import SourceFile
+from plasmatui.importing.machine import ImportNotes, ListedBmc, ListedMachine
 from plasmatui.importing.tables.text_tables import read_table
 
-_HEADER: Final = re.compile(r"\s*(?:Object name: *(\S+)|([^\s:=#]+):)\s*")
-_ATTRIBUTE: Final = re.compile(r"\s*([A-Za-z][\w.-]*)\s*=\s*(.*)")
-_VIRTUAL: Final = ("kvm", "esx", "rhevm", "vm", "xen", "hyperv", "docker", "zvm")
-_DEVICES: Final = ("switch", "pdu", "rack", "hmc")
-_OTHERS: Final = frozenset(("grouptype", "members", "imagetype", "mask"))
+_OBJECT_HEADER_RE: Final = re.compile(r"\s*(?:Object name: *(\S+)|([^\s:=#]+):)\s*")
+_ATTRIBUTE_RE: Final = re.compile(r"\s*([A-Za-z][\w.-]*)\s*=\s*(.*)")
+_VIRTUAL_MGT_METHODS: Final = ("kvm", "esx", "rhevm", "vm", "xen", "hyperv", "docker", "zvm")
+_NON_MACHINE_TYPES: Final = ("switch", "pdu", "rack", "hmc")
+_NON_NODE_ATTRIBUTES: Final = frozenset(("grouptype", "members", "imagetype", "mask"))
 """Attributes that groups, images and networks have, and nodes do not. `lsdef` prints no object type."""
 
 
 @dataclass
-class _Object:
+class _XcatObject:
     """An xCAT object with its attributes."""
 
     name: str
@@ -33,12 +33,12 @@ class _Object:
     @property
     def kind(self) -> str:
         """The type: `node`, `group` or another one."""
-        told = {"grouptype", "members"} & self.attributes.keys()
-        usual = "group" if told else "other" if _OTHERS & self.attributes.keys() else "node"
+        group_attributes = {"grouptype", "members"} & self.attributes.keys()
+        usual = "group" if group_attributes else "other" if _NON_NODE_ATTRIBUTES & self.attributes.keys() else "node"
         return self.attributes.get("objtype", usual)
 
 
-def is_stanza(source: Source) -> bool:
+def is_stanza(source: SourceFile) -> bool:
     """Whether a text contains objects in the form of xcatstanzafile(5), or of lsdef's output."""
     return (
         re.search(r"(?m)^[ \t]*objtype\s*=\s*\w", source.text) is not None
@@ -46,11 +46,11 @@ def is_stanza(source: Source) -> bool:
     )
 
 
-def read_stanza(source: Source, notes: Notes) -> Iterator[Machine]:
+def read_stanza(source: SourceFile, notes: ImportNotes) -> Iterator[ListedMachine]:
     """Read the nodes, with the attributes of `default-node` stanzas and groups."""
     defaults: dict[str, str] = {}
-    objects: list[_Object] = []
-    for found in _objects(source):
+    objects: list[_XcatObject] = []
+    for found in _parse_objects(source):
         if found.name.startswith("default-"):
             defaults |= found.attributes
             continue
@@ -59,25 +59,27 @@ def read_stanza(source: Source, notes: Notes) -> Iterator[Machine]:
     groups = {each.name: each.attributes for each in objects if each.kind == "group"}
     for each in objects:
         if each.kind == "node":
-            yield from xcat_node(each.name, source.at(each.line), _inherited(each.attributes, groups), notes)
+            yield from xcat_node_machines(
+                each.name, source.place_of_line(each.line), _with_group_attributes(each.attributes, groups), notes
+            )
 
 
-def _objects(source: Source) -> Iterator[_Object]:
-    current: _Object | None = None
+def _parse_objects(source: SourceFile) -> Iterator[_XcatObject]:
+    current: _XcatObject | None = None
     for number, line in enumerate(source.text.split("\n"), 1):
         if line.lstrip().startswith("#"):
             continue
-        if header := _HEADER.fullmatch(line):
+        if header := _OBJECT_HEADER_RE.fullmatch(line):
             if current is not None:
                 yield current
-            current = _Object(header[1] or header[2], number)
-        elif current is not None and (pair := _ATTRIBUTE.fullmatch(line)):
+            current = _XcatObject(header[1] or header[2], number)
+        elif current is not None and (pair := _ATTRIBUTE_RE.fullmatch(line)):
             current.attributes[pair[1].lower()] = pair[2].strip()
     if current is not None:
         yield current
 
 
-def _inherited(own: Mapping[str, str], groups: Mapping[str, Mapping[str, str]]) -> dict[str, str]:
+def _with_group_attributes(own: Mapping[str, str], groups: Mapping[str, Mapping[str, str]]) -> dict[str, str]:
     """Return a node's attributes. Missing ones are taken from its groups; the first group has priority."""
     found = {key: value for key, value in own.items() if value}
     for group in own.get("groups", "").split(","):
@@ -86,15 +88,15 @@ def _inherited(own: Mapping[str, str], groups: Mapping[str, Mapping[str, str]]) 
     return found
 
 
-def is_dump(source: Source) -> bool:
+def is_tabdump(source: SourceFile) -> bool:
     """Whether a text is the output of tabdump(8) for a table of nodes."""
     return re.search(r"(?m)^#node,.*\bdisable\b", source.text[:10_000]) is not None
 
 
-_COLUMNS: Final = {"username": "bmcusername", "password": "bmcpassword", "u": "unit"}
+_ATTRIBUTE_BY_COLUMN: Final = {"username": "bmcusername", "password": "bmcpassword", "u": "unit"}
 
 
-def read_dump(source: Source, notes: Notes) -> Iterator[Machine]:
+def read_tabdump(source: SourceFile, notes: ImportNotes) -> Iterator[ListedMachine]:
     """Read the rows. Rows of groups apply to their nodes, which another table (`nodelist`) lists."""
     sheet = read_table(source)
     table = list(dropwhile(lambda row: row.cells[:1] != ("#node",), sheet.rows if sheet else ()))
@@ -104,32 +106,38 @@ def read_dump(source: Source, notes: Notes) -> Iterator[Machine]:
     if "groups" in titles:
         for row, given in rows:
             for group in given.get("groups", "").split(","):
-                notes.groups.setdefault(group.strip(), []).append(given["node"])
-            yield Machine(given["node"], row.place)
+                notes.members_by_group.setdefault(group.strip(), []).append(given["node"])
+            yield ListedMachine(given["node"], row.place)
         return
 
-    def read() -> Iterator[Machine]:
+    def read() -> Iterator[ListedMachine]:
         for row, given in rows:
-            for node in notes.groups.get(given["node"], [given["node"]]):
-                own = {_COLUMNS.get(key, key): _of_pattern(value, node) for key, value in given.items() if value}
-                for machine in xcat_node(node, row.place, own, notes):
-                    yield replace(machine, described=not notes.groups)
+            for node in notes.members_by_group.get(given["node"], [given["node"]]):
+                own = {
+                    _ATTRIBUTE_BY_COLUMN.get(key, key): _expand_pattern_for_node(value, node)
+                    for key, value in given.items()
+                    if value
+                }
+                for machine in xcat_node_machines(node, row.place, own, notes):
+                    yield replace(machine, proves_existence=not notes.members_by_group)
 
-    notes.later.append(read)
+    notes.deferred_readers.append(read)
 
 
-_SEARCH: Final = re.compile(r"(?:[\w^$.-]|\\[dDwWzZ]|\(|\)(?![+*?{])|(?<=[dDwW.])[+*])*")
+_SAFE_SEARCH_PATTERN_RE: Final = re.compile(r"(?:[\w^$.-]|\\[dDwWzZ]|\(|\)(?![+*?{])|(?<=[dDwW.])[+*])*")
 """Regular expressions that are fast for any name."""
 
 
-def _of_pattern(text: str, node: str) -> str:
-    """Return a value for a node. Values in xCAT's tables may be `|SEARCH|REPLACEMENT|`, with calculations in the
-    replacement."""
+def _expand_pattern_for_node(text: str, node: str) -> str:
+    """Return a value for a node.
+
+    Values in xCAT's tables may be `|SEARCH|REPLACEMENT|`, with calculations in the replacement.
+    """
     mark = text[:1]
     parts = text[1:-1].split(mark) if mark in ("|", "/") and len(text) > 2 and text.endswith(mark) else []
     if len(parts) == 1:
         parts = [r"\D*(\d+).*", parts[0]]
-    if len(parts) != 2 or len(parts[0]) > 80 or not _SEARCH.fullmatch(parts[0]):
+    if len(parts) != 2 or len(parts[0]) > 80 or not _SAFE_SEARCH_PATTERN_RE.fullmatch(parts[0]):
         return text
     try:
         found = re.search(parts[0].replace(r"\z", r"\Z"), node)
@@ -143,16 +151,16 @@ def _of_pattern(text: str, node: str) -> str:
         parts[1],
     )
     for _ in range(5):
-        made = re.sub(r"\(([0-9+*/% -]{1,40})\)", lambda match: _sum(match[1]), made)
+        made = re.sub(r"\(([0-9+*/% -]{1,40})\)", lambda match: _evaluate_arithmetic(match[1]), made)
     return node[: found.start()] + made + node[found.end() :]
 
 
-_SUM = re.compile(r"[0-9]{1,12}(?:[-+*/%][0-9]{1,12})*")
+_ARITHMETIC_RE = re.compile(r"[0-9]{1,12}(?:[-+*/%][0-9]{1,12})*")
 
 
-def _sum(text: str) -> str:
+def _evaluate_arithmetic(text: str) -> str:
     """Calculate with whole numbers from left to right; `*`, `/` and `%` come first. Anything else stays as it is."""
-    if not _SUM.fullmatch(text.replace(" ", "")):
+    if not _ARITHMETIC_RE.fullmatch(text.replace(" ", "")):
         return text
     numbers = re.findall(r"[0-9]{1,12}|[-+*/%]", text)
     for signs in ("*/%", "+-"):
@@ -169,56 +177,63 @@ def _sum(text: str) -> str:
     return "".join(numbers)
 
 
-def xcat_node(name: str, place: str, given: Mapping[str, str], notes: Notes) -> Iterator[Machine]:
+def xcat_node_machines(
+    name: str, place: str, attributes: Mapping[str, str], notes: ImportNotes
+) -> Iterator[ListedMachine]:
     """Return the machine with these attributes of xCAT, if it is one."""
-    method = given.get("mgt", "").lower()
-    kind = given.get("nodetype", "").lower()
-    if method in (*_VIRTUAL, *_DEVICES) or kind in _DEVICES or given.get("vmhost"):
-        notes.set_aside(name, place, f"mgt={method}" if method else f"nodetype={kind}")
+    method = attributes.get("mgt", "").lower()
+    kind = attributes.get("nodetype", "").lower()
+    if method in (*_VIRTUAL_MGT_METHODS, *_NON_MACHINE_TYPES) or kind in _NON_MACHINE_TYPES or attributes.get("vmhost"):
+        notes.skip_non_machine(name, place, f"mgt={method}" if method else f"nodetype={kind}")
         return
-    bmc = Bmc(username=given.get("bmcusername", ""), driver="redfish" if method in ("openbmc", "redfish") else "ipmi")
-    yield Machine(
+    bmc = ListedBmc(
+        username=attributes.get("bmcusername", ""), driver="redfish" if method in ("openbmc", "redfish") else "ipmi"
+    )
+    yield ListedMachine(
         name=name,
         place=place,
-        macs=tuple(mac for part in given.get("mac", "").split("|") for mac in values.macs_in(part.partition("!")[0])),
-        bmc=values.bmc(given.get("bmc", ""), values.with_password(bmc, given.get("bmcpassword", ""))),
-        provisioning_ip=values.address(given.get("ip", "")),
-        rack=given.get("rack", ""),
-        unit=values.unit(given.get("unit", "")),
+        macs=tuple(
+            mac for part in attributes.get("mac", "").split("|") for mac in values.macs_in(part.partition("!")[0])
+        ),
+        bmc=values.parse_bmc(attributes.get("bmc", ""), values.with_password(bmc, attributes.get("bmcpassword", ""))),
+        provisioning_ip=values.parse_ipv4(attributes.get("ip", "")),
+        rack=attributes.get("rack", ""),
+        unit=values.parse_rack_unit(attributes.get("unit", "")),
     )
 
 
-def is_inventory(source: Source) -> bool:
+def is_xcat_inventory(source: SourceFile) -> bool:
     """Whether a file is an export of xcat-inventory(1)."""
-    nodes = [node for document in source.documents for node in fields(document, "node").values()]
+    nodes = [node for document in source.documents for node in mapping_at(document, "node").values()]
     return any(
-        "network_info" in fields(node) or "engines" in fields(node) or "obj_type" in fields(node) for node in nodes
+        "network_info" in mapping_at(node) or "engines" in mapping_at(node) or "obj_type" in mapping_at(node)
+        for node in nodes
     )
 
 
-def read_inventory(source: Source, notes: Notes) -> Iterator[Machine]:
+def read_xcat_inventory(source: SourceFile, notes: ImportNotes) -> Iterator[ListedMachine]:
     """Read the nodes, with the attributes of their groups."""
     given: dict[str, tuple[int, dict[str, str]]] = {}
     for document in source.documents:
-        for name, node in fields(document, "node").items():
-            engine = fields(node, "engines", "hardware_mgt_engine")
-            mac = fields(node, "network_info", "primarynic").get("mac", "")
+        for name, node in mapping_at(document, "node").items():
+            engine = mapping_at(node, "engines", "hardware_mgt_engine")
+            mac = mapping_at(node, "network_info", "primarynic").get("mac", "")
             found = {
-                "objtype": word(node, "obj_type") or "node",
-                "groups": word(node, "obj_info", "groups"),
-                "nodetype": word(node, "device_type"),
-                "mgt": word(engine, "engine_type"),
-                "ip": word(node, "network_info", "primarynic", "ip"),
-                "mac": "|".join(str(each) for each in mac) if isinstance(mac, Items) else str(mac),
-                "rack": word(node, "position_info", "rack"),
-                "unit": word(node, "position_info", "unit"),
-                **{key: str(value) for key, value in fields(engine, "engine_info").items()},
+                "objtype": scalar_at(node, "obj_type") or "node",
+                "groups": scalar_at(node, "obj_info", "groups"),
+                "nodetype": scalar_at(node, "device_type"),
+                "mgt": scalar_at(engine, "engine_type"),
+                "ip": scalar_at(node, "network_info", "primarynic", "ip"),
+                "mac": "|".join(str(each) for each in mac) if isinstance(mac, ListValue) else str(mac),
+                "rack": scalar_at(node, "position_info", "rack"),
+                "unit": scalar_at(node, "position_info", "unit"),
+                **{key: str(value) for key, value in mapping_at(engine, "engine_info").items()},
             }
             given[name] = (
-                node.line if isinstance(node, Fields) else 0,
+                node.line if isinstance(node, MappingValue) else 0,
                 {key: text for key, text in found.items() if text},
             )
     groups = {name: each for name, (_, each) in given.items() if each.get("objtype") == "group"}
     for name, (line, each) in given.items():
         if name not in groups:
-            yield from xcat_node(name, source.at(line), _inherited(each, groups), notes)
+            yield from xcat_node_machines(name, source.place_of_line(line), _with_group_attributes(each, groups), notes)

@@ -1,1 +1,1 @@
-"""Read one section of an inventory each."""
+"""Readers for the sections of an inventory, one in each module."""

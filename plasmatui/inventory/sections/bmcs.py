@@ -34,19 +34,20 @@ BMC_KEYS = (
 DEFAULT_KEYS = (*BMC_KEYS, "power")
 """Keys of `bmc_defaults`. `power` is one of them here; a node has it beside its `bmc`."""
 GROUP_KEYS = ("profiles", "racks", "tags")
-"""Keys of `bmc_defaults` that apply to some nodes only. If several set the same value, the last of these keys wins."""
+"""Keys of `bmc_defaults` that apply to some nodes only. If several set the same value, the last of these keys
+wins."""
 LEGACY = "legacy"
 SSH_JUMP = "ssh.jump"
 """Value of `jump` that stands for the jump host of the nodes."""
 CIPHER_SUITES = (3, 17)
 """IPMI cipher suites that the driver supports (IPMI 2.0, table 22-20)."""
 
-_URL = re.compile(r"([A-Za-z][A-Za-z0-9+-]*)://([^/?#]*)([^?#]*).*")
-_SYSTEM = re.compile(r"/redfish/v1/Systems/([^/]+)/?")
+_URL_RE = re.compile(r"([A-Za-z][A-Za-z0-9+-]*)://([^/?#]*)([^?#]*).*")
+_REDFISH_SYSTEM_PATH_RE = re.compile(r"/redfish/v1/Systems/([^/]+)/?")
 
 
 @dataclass(frozen=True)
-class _Login:
+class _DefaultLogin:
     driver: str = "ipmi"
     port: int | None = None
     username: str = ""
@@ -54,7 +55,7 @@ class _Login:
 
 
 @dataclass(frozen=True)
-class BmcDefaults(BmcOptions, _Login):
+class BmcDefaults(BmcOptions, _DefaultLogin):
     """Settings from `bmc_defaults`. A node's own `bmc` may override them."""
 
     power: PowerCommands | None = None
@@ -66,26 +67,26 @@ class BmcDefaults(BmcOptions, _Login):
 
 def read_bmc_settings(section: Section, base: BmcDefaults, directory: Path) -> BmcDefaults:
     """Read the keys that `bmc_defaults` and a node's `bmc` share."""
-    driver, fallback = section.get("driver", _drivers, (base.driver, base.fallback))
+    driver, fallback = section.get("driver", _read_drivers, (base.driver, base.fallback))
     return BmcDefaults(
         driver=driver,
         # The default port belongs to the default driver.
         port=section.get("port", fields.integer(1, 65535), base.port if driver == base.driver else None),
         username=section.get("username", text, base.username),
-        password=_secret(section, "password", base.password, directory),
-        cipher_suite=section.get("cipher_suite", _cipher_suite, base.cipher_suite),
+        password=_read_optional_secret(section, "password", base.password, directory),
+        cipher_suite=section.get("cipher_suite", _read_cipher_suite, base.cipher_suite),
         verify_tls=section.get("verify_tls", tls_reader(directory), base.verify_tls),
         system=section.get("system", text, base.system),
-        tls=section.get("tls", _tls, base.tls),
+        tls=section.get("tls", _read_tls, base.tls),
         firmware=section.get("firmware", fields.one_of(FIRMWARE_MODES), base.firmware),
         fallback=fallback,
         privilege=section.get("privilege", fields.one_of(PRIVILEGES), base.privilege),
-        kg=_secret(section, "kg", base.kg, directory),
+        kg=_read_optional_secret(section, "kg", base.kg, directory),
         console=read_console(section.at("console"), section.path("console"), section.problems, base.console, directory),
         keep_session=section.get("keep_session", fields.boolean, base.keep_session),
         timeout=section.get("timeout", fields.integer(1, LONGEST_BMC_TIMEOUT), base.timeout),
-        jump=section.get("jump", _jump, base.jump),
-        quirks=_quirks(section, base.quirks),
+        jump=section.get("jump", _read_jump_host, base.jump),
+        quirks=_read_quirks(section, base.quirks),
         power=read_power(section.at("power"), section.path("power"), section.problems, base.power),
     )
 
@@ -96,52 +97,52 @@ class GroupDefaults:
     def __init__(self, section: Section, directory: Path) -> None:
         self._problems = section.problems
         self._directory = directory
-        self._groups: dict[tuple[str, str], Section] = {}
-        self._read: dict[tuple[BmcDefaults, tuple[tuple[str, str], ...]], BmcDefaults] = {}
-        self._passwords: dict[int, Node] = {}
-        self._used: set[tuple[str, str]] = set()
+        self._section_by_group: dict[tuple[str, str], Section] = {}
+        self._defaults_cache: dict[tuple[BmcDefaults, tuple[tuple[str, str], ...]], BmcDefaults] = {}
+        self._password_node_by_id: dict[int, Node] = {}
+        self._used_groups: set[tuple[str, str]] = set()
         for kind in GROUP_KEYS:
             named = Section(section.at(kind), section.path(kind), section.problems)
             for name, (_, value) in named.entries.items():
-                self._groups[kind, name] = Section(value, named.path(name), section.problems, DEFAULT_KEYS)
+                self._section_by_group[kind, name] = Section(value, named.path(name), section.problems, DEFAULT_KEYS)
                 # Read once to report errors, even if no node belongs to the group.
-                read_bmc_settings(self._groups[kind, name], BmcDefaults(), directory)
+                read_bmc_settings(self._section_by_group[kind, name], BmcDefaults(), directory)
 
     def apply(self, base: BmcDefaults, profile: str, rack: str, tags: tuple[str, ...]) -> BmcDefaults:
         """Return the defaults of a node. If several of its tags have defaults, the last one wins."""
         belongs = (("profiles", profile), ("racks", rack), *(("tags", tag) for tag in tags))
-        mine = tuple(group for group in belongs if group in self._groups)
-        self._used.update(mine)
-        if (found := self._read.get((base, mine))) is None:
-            found = base
-            for group in mine:
-                found = read_bmc_settings(self._groups[group], found, self._directory)
-                if (password := self._groups[group].at("password")) is not None:
-                    self._passwords[id(found.password)] = password
+        groups = tuple(group for group in belongs if group in self._section_by_group)
+        self._used_groups.update(groups)
+        if (defaults := self._defaults_cache.get((base, groups))) is None:
+            defaults = base
+            for group in groups:
+                defaults = read_bmc_settings(self._section_by_group[group], defaults, self._directory)
+                if (password := self._section_by_group[group].at("password")) is not None:
+                    self._password_node_by_id[id(defaults.password)] = password
             # Kept, so that all its nodes share one reference to a password, which is then fetched once.
-            self._read[base, mine] = found
-        return found
+            self._defaults_cache[base, groups] = defaults
+        return defaults
 
     def password_place(self, password: Secret) -> Node | None:
         """Return the place of a group's password in the file."""
-        return self._passwords.get(id(password))
+        return self._password_node_by_id.get(id(password))
 
     def warn_unused(self) -> None:
         """Warn about groups without a node: their names are probably misspelt."""
-        for kind, name in self._groups.keys() - self._used:
-            section = self._groups[kind, name]
+        for kind, name in self._section_by_group.keys() - self._used_groups:
+            section = self._section_by_group[kind, name]
             if section.node is not None:
                 self._problems.warning(
                     section.node, f"{section.label}: found the {kind[:-1]} {shown(name)}, which no node has"
                 )
 
 
-def _secret(section: Section, key: str, default: Secret, directory: Path) -> Secret:
+def _read_optional_secret(section: Section, key: str, default: Secret, directory: Path) -> Secret:
     node = section.at(key)
     return default if node is None else read_secret(node, section.path(key), directory, section.problems)
 
 
-def _drivers(node: Node) -> tuple[str, str]:
+def _read_drivers(node: Node) -> tuple[str, str]:
     """Read the driver and the fallback driver: `redfish`, or `[redfish, ipmi]`."""
     if isinstance(node, Scalar) and node.text.lower() == AUTO:
         return AUTO_DRIVERS
@@ -152,7 +153,7 @@ def _drivers(node: Node) -> tuple[str, str]:
     return names[0], "".join(names[1:])
 
 
-def _quirks(section: Section, base: tuple[tuple[str, bool], ...]) -> tuple[tuple[str, bool], ...]:
+def _read_quirks(section: Section, base: tuple[tuple[str, bool], ...]) -> tuple[tuple[str, bool], ...]:
     """Read a list of names to switch on, or a mapping of names to true and false. Both add to the defaults."""
     node = section.at("quirks")
     if isinstance(node, Mapping):
@@ -163,7 +164,7 @@ def _quirks(section: Section, base: tuple[tuple[str, bool], ...]) -> tuple[tuple
     return tuple(sorted((dict(base) | own).items()))
 
 
-def _jump(node: Node) -> str:
+def _read_jump_host(node: Node) -> str:
     if isinstance(node, Scalar) and node.kind == "boolean":
         return SSH_JUMP if fields.boolean(node) else ""
     if not re.fullmatch(r"[\w\[][\w.@:%\[\]-]*", text(node)):
@@ -171,7 +172,7 @@ def _jump(node: Node) -> str:
     return text(node)
 
 
-def _tls(node: Node) -> bool | str:
+def _read_tls(node: Node) -> bool | str:
     if isinstance(node, Scalar) and node.text.lower() == LEGACY:
         return LEGACY
     if not isinstance(node, Scalar) or node.kind != "boolean":
@@ -179,7 +180,7 @@ def _tls(node: Node) -> bool | str:
     return fields.boolean(node)
 
 
-def _cipher_suite(node: Node) -> int:
+def _read_cipher_suite(node: Node) -> int:
     if not isinstance(node, Scalar) or node.text not in [str(suite) for suite in CIPHER_SUITES]:
         raise WrongError(node, describe(node), "3 or 17")
     return int(node.text)
@@ -196,26 +197,30 @@ def read_bmcs(
     if isinstance(node, Scalar) and node.text.lower() == "none":
         return [None] * count
     if not isinstance(node, Mapping):
-        return [*_entries(node, defaults, count, own=())]
+        return [*_build_bmc_entries(node, defaults, count, explicit_keys=())]
     keys = section(node)
     settings = read_bmc_settings(keys, defaults, directory)
     address = keys.at("address")
     if address is None:
         raise WrongError(node, "no address", "address: HOST")
-    return [*_entries(address, settings, count, own=tuple(key for key in BMC_KEYS if keys.at(key) is not None))]
+    return [
+        *_build_bmc_entries(
+            address, settings, count, explicit_keys=tuple(key for key in BMC_KEYS if keys.at(key) is not None)
+        )
+    ]
 
 
-def _entries(node: Node, settings: BmcDefaults, count: int, own: tuple[str, ...]) -> list[BmcEntry]:
-    """Build one entry per node. `own` holds the keys that are set beside the address."""
+def _build_bmc_entries(node: Node, settings: BmcDefaults, count: int, explicit_keys: tuple[str, ...]) -> list[BmcEntry]:
+    """Build one entry per node. `explicit_keys` are those that are set beside the address."""
     if isinstance(node, Scalar) and "@" in node.text:  # what stands before it may be a password: not printed
         raise WrongError(node, "a login in the address", "only the address, with username: and password: beside it")
-    url = _URL.fullmatch(node.text) if isinstance(node, Scalar) else None
+    url = _URL_RE.fullmatch(node.text) if isinstance(node, Scalar) else None
     if url is not None:
-        settings = _of_url(node, url, settings, own)
-        node = _part(node, url[2])
+        settings = _settings_from_url(node, url, settings, explicit_keys)
+        node = _scalar_at(node, url[2])
     entries = []
     for host, port in count_hosts(node, count):
-        if port is not None and "port" in own:
+        if port is not None and "port" in explicit_keys:
             raise WrongError(node, "a port in the address and one at port", "one of them")
         named = settings if port is None else replace(settings, port=port)
         of_bmc = {key: value for key, value in vars(named).items() if key != "power"}
@@ -223,36 +228,40 @@ def _entries(node: Node, settings: BmcDefaults, count: int, own: tuple[str, ...]
     return entries
 
 
-def _of_url(node: Node, url: re.Match[str], settings: BmcDefaults, own: tuple[str, ...]) -> BmcDefaults:
-    """Read driver, port and TLS from an address such as `ipmi://10.0.10.50` or `https://10.0.10.50`. Metal3, Ironic
-    and browsers write addresses in this form."""
+def _settings_from_url(
+    node: Node, url: re.Match[str], settings: BmcDefaults, explicit_keys: tuple[str, ...]
+) -> BmcDefaults:
+    """Read driver, port and TLS from an address such as `ipmi://10.0.10.50` or `https://10.0.10.50`.
+
+    Metal3, Ironic and browsers write addresses in this form.
+    """
     scheme = url[1].lower()
     driver = "ipmi" if scheme == "ipmi" else "redfish" if scheme == "https" or "redfish" in scheme else ""
     if not driver:
         raise WrongError(node, f"{scheme}://", "an address, ipmi://ADDRESS or https://ADDRESS (Redfish)")
     if driver == "ipmi" and settings.driver == PYGHMI:
         driver = PYGHMI
-    if "driver" in own and settings.driver != driver:
+    if "driver" in explicit_keys and settings.driver != driver:
         raise WrongError(node, f"{scheme}:// and driver: {settings.driver}", "one of them")
-    if driver != settings.driver and "port" not in own:
+    if driver != settings.driver and "port" not in explicit_keys:
         settings = replace(settings, port=None)  # that of the other driver
-    system = _SYSTEM.fullmatch(url[3])
+    system = _REDFISH_SYSTEM_PATH_RE.fullmatch(url[3])
     return replace(
         settings,
         driver=driver,
         fallback=settings.fallback if driver == settings.driver else "",
         tls=False if scheme.endswith("+http") else settings.tls,
-        system=system[1] if system and "system" not in own else settings.system,
+        system=system[1] if system and "system" not in explicit_keys else settings.system,
     )
 
 
 def with_host(address: str, host: str) -> str:
     """Return a BMC's address for another host. A URL keeps scheme and path, which name the driver and the system."""
-    url = _URL.fullmatch(address)
+    url = _URL_RE.fullmatch(address)
     return host if url is None or "://" in host else address[: url.start(2)] + host + address[url.end(2) :]
 
 
-def _part(node: Node, content: str) -> Scalar:
+def _scalar_at(node: Node, content: str) -> Scalar:
     """Return a part of a value as a scalar with the value's place."""
     return Scalar(content, "", True, (node.line, node.column, node.start, node.end))
 

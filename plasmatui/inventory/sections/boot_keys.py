@@ -11,7 +11,7 @@ from plasmatui.inventory.text.tree import Node
 
 def read_https(pxe: Section, http_port: int, source: Source) -> Https | None:
     section = source.section(pxe, "https", ("cert", "key", "port"))
-    files = _read_files(section, source)
+    files = _read_cert_and_key(section, source)
     if files is None or section.node is None:
         return None
     port = section.get("port", fields.integer(1, 65535), Https.port)
@@ -22,22 +22,22 @@ def read_https(pxe: Section, http_port: int, source: Source) -> Https | None:
 
 
 def read_secure_boot(pxe: Section, source: Source) -> SigningKey | None:
-    files = _read_files(source.section(pxe, "secure_boot", ("cert", "key")), source)
+    files = _read_cert_and_key(source.section(pxe, "secure_boot", ("cert", "key")), source)
     return SigningKey(*files) if files is not None else None
 
 
-def _read_files(section: Section, source: Source) -> tuple[str, str] | None:
+def _read_cert_and_key(section: Section, source: Source) -> tuple[str, str] | None:
     """Return certificate and key, or None if the section is missing or wrong."""
     if section.node is None or not section.valid:
         return None
     for name in ("cert", "key"):
         if section.at(name) is None:
             source.problems.error(section.node, f"{section.label}: found no {name}, expected {name}: /PATH")
-    certificate, key = (section.get(name, _path, "") for name in ("cert", "key"))
+    certificate, key = (section.get(name, _read_absolute_path, "") for name in ("cert", "key"))
     return (certificate, key) if certificate and key else None
 
 
-def _path(node: Node) -> str:
+def _read_absolute_path(node: Node) -> str:
     """Return an absolute path. A key that was pasted in its place is not quoted in the error."""
     if "PRIVATE KEY" in fields.text(node):
         raise fields.WrongError(node, "a private key", "the absolute path of its file")

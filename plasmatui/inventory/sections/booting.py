@@ -14,7 +14,7 @@ KEYS: Final = ("serial_port", "boot")
 SPEEDS: Final = (9600, 19200, 38400, 57600, 115200, 230400, 460800, 921600, 1500000)
 """The speeds of serial over LAN (IPMI 2.0, table 26-5), and the faster ones that ARM boards use."""
 
-_PORT: Final = re.compile(r"(?:/dev/)?(tty(?:S|AMA)[0-9]{1,2})(?: ?, ?([0-9]{1,7})(?:n8)?)?")
+_SERIAL_PORT_RE: Final = re.compile(r"(?:/dev/)?(tty(?:S|AMA)[0-9]{1,2})(?: ?, ?([0-9]{1,7})(?:n8)?)?")
 
 
 def read_booting(entry: Section) -> Booting:
@@ -25,7 +25,7 @@ def read_booting(entry: Section) -> Booting:
 
 def serial_port(text: str) -> SerialPort:
     """Parse a port as the kernel's `console=` names it. Raises ValueError, which says what is expected."""
-    found = _PORT.fullmatch(text)
+    found = _SERIAL_PORT_RE.fullmatch(text)
     if found is None:
         raise ValueError("a port as Linux names it, and optionally its speed, such as ttyS1,115200 for COM2")
     port = SerialPort(found[1], int(found[2] or SerialPort.speed))

@@ -12,15 +12,19 @@ from plasmatui.inventory.sections.references import local_path
 from plasmatui.inventory.text.tree import Mapping
 
 CONFIGURATION_KEYS = ("attribute", "file")
-_PART = r'"[\w.@+{}-]+"|[\w{][\w{}-]*'
+_ATTRIBUTE_NAME_PATTERN = r'"[\w.@+{}-]+"|[\w{][\w{}-]*'
 
 
 def attribute_path(written: str) -> tuple[str, ...]:
     """Return the names in an attribute path of nix. A name with dots is in double quotes."""
     bare = written.replace("{node}", "node")
-    if not re.fullmatch(rf"(?:{_PART})(?:\.(?:{_PART}))*", written, re.ASCII) or "{" in bare or "}" in bare:
+    if (
+        not re.fullmatch(rf"(?:{_ATTRIBUTE_NAME_PATTERN})(?:\.(?:{_ATTRIBUTE_NAME_PATTERN}))*", written, re.ASCII)
+        or "{" in bare
+        or "}" in bare
+    ):
         raise ValueError('an attribute, such as colmenaHive.nodes.{node} or nixosConfigurations."web.example.org"')
-    return tuple(part.strip('"') for part in re.findall(_PART, written))
+    return tuple(part.strip('"') for part in re.findall(_ATTRIBUTE_NAME_PATTERN, written))
 
 
 def read_configurations(entry: Section, names: list[str], directory: Path) -> dict[str, ConfigurationEntry]:

@@ -22,9 +22,9 @@ DEFAULT_PORTS = {"telnet": 23, "ssh": 22}
 PLACEHOLDERS = ("node", "rack", "unit", "address", "mac", "ip", "uuid")
 """Placeholders that commands and hosts may contain in braces. `address` is the address of the BMC, `ip` the node's."""
 
-_FINGERPRINT = re.compile(r"SHA256:[A-Za-z0-9+/]{43}=?")
+_FINGERPRINT_RE = re.compile(r"SHA256:[A-Za-z0-9+/]{43}=?")
 # Scripts that are older than the last three placeholders may have shell variables of these names.
-_PLACEHOLDER = re.compile(r"(?!(?<=\$)\{(?:mac|ip|uuid)\})\{(" + "|".join(PLACEHOLDERS) + r")\}")
+_PLACEHOLDER_RE = re.compile(r"(?!(?<=\$)\{(?:mac|ip|uuid)\})\{(" + "|".join(PLACEHOLDERS) + r")\}")
 
 
 def read_console(
@@ -49,7 +49,7 @@ def read_console(
         base = BmcConsole(kind=given[0])
     host, port = base.address, base.port
     if given and given[0] != "command":
-        host, port = section.get(given[0], _host, (host, port))
+        host, port = section.get(given[0], _read_host_and_port, (host, port))
     password = section.at("password")
     return BmcConsole(
         kind=base.kind,
@@ -61,7 +61,7 @@ def read_console(
         if password is None
         else read_secret(password, section.path("password"), directory, problems),
         enter=tuple(line for line, _ in section.each("enter", text)) or base.enter,
-        host_key=section.get("host_key", _host_key, base.host_key),
+        host_key=section.get("host_key", _read_host_key, base.host_key),
         legacy=section.get("legacy", fields.boolean, base.legacy),
     )
 
@@ -73,7 +73,7 @@ def read_consoles(
     ports: list[int] = []
 
     def read_port(at: Node) -> int:
-        if isinstance(at, Scalar) and at.text.endswith("+") and _PORT.fullmatch(at.text[:-1]):
+        if isinstance(at, Scalar) and at.text.endswith("+") and _PORT_NUMBER_RE.fullmatch(at.text[:-1]):
             first = int(at.text[:-1])
             if not 1 <= first <= 65536 - count:
                 raise WrongError(at, describe(at), "ports from 1 to 65535")
@@ -90,12 +90,14 @@ def read_command(node: Node) -> tuple[str, ...]:
     if not isinstance(node, Sequence) or not node.items:
         found = "an empty list" if isinstance(node, Sequence) else describe(node)
         raise WrongError(node, found, "a list: [PROGRAM, ARGUMENT, ...]")
-    return tuple(_word(item) for item in node.items)
+    return tuple(_read_argument(item) for item in node.items)
 
 
-def _word(node: Node) -> str:
-    """Read an argument as written: `on`, `off` and `true` are text here, not booleans. It may be a script of several
-    lines."""
+def _read_argument(node: Node) -> str:
+    """Read an argument as written: `on`, `off` and `true` are text here, not booleans.
+
+    It may be a script of several lines.
+    """
     if isinstance(node, Scalar) and node.kind == "boolean":
         return node.text
     if isinstance(node, Scalar) and node.kind == "text" and node.text.replace("\n", "").replace("\t", "").isprintable():
@@ -112,13 +114,13 @@ def fill(words: tuple[str, ...], about: dict[str, str]) -> tuple[str, ...]:
 
     def value(match: re.Match[str]) -> str:
         if not about.get(match[1]):
-            raise ValueError(f"found {match[0]}, but the node has no {_CALLED.get(match[1], match[1])}")
+            raise ValueError(f"found {match[0]}, but the node has no {_LABEL_BY_PLACEHOLDER.get(match[1], match[1])}")
         return about[match[1]]
 
-    return tuple(_PLACEHOLDER.sub(value, word) for word in words)
+    return tuple(_PLACEHOLDER_RE.sub(value, word) for word in words)
 
 
-_CALLED = {"address": "BMC", "ip": "production_ip or provisioning_ip"}
+_LABEL_BY_PLACEHOLDER = {"address": "BMC", "ip": "production_ip or provisioning_ip"}
 
 
 def filled(console: BmcConsole, about: dict[str, str], bmc: BmcEntry | None) -> BmcConsole:
@@ -141,25 +143,27 @@ def filled(console: BmcConsole, about: dict[str, str], bmc: BmcEntry | None) -> 
     return replace(console, address=address, username=username, command=fill(console.command, about))
 
 
-_PORT = re.compile(r"[0-9]{1,9}")
+_PORT_NUMBER_RE = re.compile(r"[0-9]{1,9}")
 
 
-def _host_key(node: Node) -> str | bool:
+def _read_host_key(node: Node) -> str | bool:
     if isinstance(node, Scalar) and node.kind == "boolean":
         return fields.boolean(node)
     found = text(node)
-    if not _FINGERPRINT.fullmatch(found):
+    if not _FINGERPRINT_RE.fullmatch(found):
         raise WrongError(node, describe(node), "a fingerprint as ssh shows it, SHA256:..., or false for any key")
     return found.rstrip("=")
 
 
-def _host(node: Node) -> tuple[str, int | None]:
-    """Read a host with or without a port. A host with a placeholder is checked later, once the placeholder is
-    replaced."""
+def _read_host_and_port(node: Node) -> tuple[str, int | None]:
+    """Read a host with or without a port.
+
+    A host with a placeholder is checked later, once the placeholder is replaced.
+    """
     found = text(node)
-    if not isinstance(node, Mapping) and _PLACEHOLDER.search(found):
+    if not isinstance(node, Mapping) and _PLACEHOLDER_RE.search(found):
         host, colon, port = found.rpartition(":")
-        if not colon or not _PORT.fullmatch(port):
+        if not colon or not _PORT_NUMBER_RE.fullmatch(port):
             return found, None
         if not 1 <= int(port) <= 65535:
             raise WrongError(node, describe(node), "a port from 1 to 65535")

@@ -14,7 +14,7 @@ from plasmatui.inventory.source import Source
 from plasmatui.inventory.text.tree import Mapping
 
 KEYS = ("kernel", "initrd", "args", "answers", "values", "timeout")
-_REQUIRED = ("kernel", "initrd", "args", "answers")
+_REQUIRED_KEYS = ("kernel", "initrd", "args", "answers")
 
 PLACEHOLDERS = (
     "node", "profile", "cluster", "domain", "mac", "provisioning_ip", "production_ip", "disk", "disks", "ssh_user",
@@ -22,8 +22,8 @@ PLACEHOLDERS = (
 )  # fmt: skip
 """Names that have their values from the inventory and the installation."""
 
-_FILE = re.compile(r"(http://[\w.:-]+/)?[\w+~=-][\w.+~=-]*(/[\w+~=-][\w.+~=-]*)*", re.ASCII)
-_NAME = re.compile(r"\w[\w.-]*", re.ASCII)
+_BOOT_FILE_RE = re.compile(r"(http://[\w.:-]+/)?[\w+~=-][\w.+~=-]*(/[\w+~=-][\w.+~=-]*)*", re.ASCII)
+_FILE_NAME_RE = re.compile(r"\w[\w.-]*", re.ASCII)
 
 
 def read_installer(profile: Section, source: Source) -> Installer | None:
@@ -33,18 +33,20 @@ def read_installer(profile: Section, source: Source) -> Installer | None:
         return None
     section = source.section(profile, "install", KEYS)
     source.place(node, "profiles", profile.label.removeprefix("profiles."), "install")
-    if section.valid and (missing := [key for key in _REQUIRED if not _is_given(section, key)]):
-        source.problems.error(node, f"{section.label}: found no {', '.join(missing)}, expected {', '.join(_REQUIRED)}")
+    if section.valid and (missing := [key for key in _REQUIRED_KEYS if not _is_given(section, key)]):
+        source.problems.error(
+            node, f"{section.label}: found no {', '.join(missing)}, expected {', '.join(_REQUIRED_KEYS)}"
+        )
     answers: dict[str, str] = {}
-    for path, place in section.each("answers", fields.as_text(_template)):
+    for path, place in section.each("answers", fields.as_text(_parse_template_path)):
         if answers.setdefault(PurePath(path).name, path) != path:
             source.problems.error(place, f"{section.path('answers')}: found a second file named {PurePath(path).name}")
     return Installer(
-        kernel=section.get("kernel", fields.as_text(_boot_file), ""),
-        initrds=tuple(file for file, _ in section.each("initrd", fields.as_text(_boot_file))),
-        args=" ".join(words for words, _ in section.each("args", fields.as_text(_arguments))),
+        kernel=section.get("kernel", fields.as_text(_parse_boot_file), ""),
+        initrds=tuple(file for file, _ in section.each("initrd", fields.as_text(_parse_boot_file))),
+        args=" ".join(words for words, _ in section.each("args", fields.as_text(_parse_kernel_arguments))),
         answers=tuple(local_path(path, source.directory) for path in answers.values()),
-        values=_values(source.section(section, "values"), source),
+        values=_read_placeholder_values(source.section(section, "values"), source),
         timeout=section.get("timeout", fields.as_text(values.seconds(60, 86400)), Installer.timeout),
     )
 
@@ -54,20 +56,23 @@ def _is_given(section: Section, key: str) -> bool:
     return node is not None and bool(getattr(node, "items", True))
 
 
-def _boot_file(given: str) -> str:
-    if not _FILE.fullmatch(given):
+def _parse_boot_file(given: str) -> str:
+    if not _BOOT_FILE_RE.fullmatch(given):
         raise ValueError("a path below pxe.assets such as debian/linux, or an http:// URL")
     return given
 
 
-def _template(given: str) -> str:
-    if not _NAME.fullmatch(PurePath(given).name):
+def _parse_template_path(given: str) -> str:
+    if not _FILE_NAME_RE.fullmatch(PurePath(given).name):
         raise ValueError("a file whose name has only letters, digits, dots, hyphens and underscores")
     return given
 
 
-def _arguments(given: str) -> str:
-    """iPXE ends a command at these words, and a backslash joins lines (ipxe.org/scripting)."""
+def _parse_kernel_arguments(given: str) -> str:
+    """Check kernel arguments. iPXE ends a command at some words, and a backslash joins lines.
+
+    Source: ipxe.org/scripting.
+    """
     if (
         not given.isascii()
         or "\\" in given
@@ -77,7 +82,7 @@ def _arguments(given: str) -> str:
     return given
 
 
-def _values(section: Section, source: Source) -> tuple[tuple[str, str | Secret], ...]:
+def _read_placeholder_values(section: Section, source: Source) -> tuple[tuple[str, str | Secret], ...]:
     found: list[tuple[str, str | Secret]] = []
     for name, (key, value) in section.entries.items():
         # Sites had to define `serial_port` themselves before it was built in, and their value wins.

@@ -27,7 +27,7 @@ INTERFACE_KEYS = (
 )
 ROUTE_KEYS = ("to", "via", "metric")
 
-_SMALLEST_IPV6_MTU = 1280
+_MIN_IPV6_MTU = 1280
 """Linux switches IPv6 off on an interface with a smaller one (RFC 8200 section 5)."""
 
 
@@ -39,10 +39,10 @@ def read_interfaces(entry: Section, count: int) -> tuple[Interface, ...]:
         section = Section(node, entry.path("interfaces"), entry.problems, INTERFACE_KEYS)
         if not section.valid:
             continue
-        interface = _interface(section)
+        interface = _read_interface(section)
         names = {(name, interface.vlan) for name in interface.macs or (interface.network,)}
         try:
-            _check(section, interface, count)
+            _check_interface(section, interface, count)
             if names & seen and names != {("", interface.vlan)}:
                 raise ValueError("found an interface a second time, expected one entry with all its settings")
         except ValueError as error:
@@ -53,30 +53,30 @@ def read_interfaces(entry: Section, count: int) -> tuple[Interface, ...]:
     return tuple(interfaces)
 
 
-def _interface(section: Section) -> Interface:
+def _read_interface(section: Section) -> Interface:
     return Interface(
         macs=tuple(dict.fromkeys(mac for mac, _ in section.each("mac", fields.as_text(values.mac)))),
         network=section.get("network", fields.as_text(values.label), ""),
         bond=section.get("bond", fields.one_of(MODES), ""),
         vlan=section.get("vlan", fields.integer(1, 4094), None),
         dhcp=section.get("dhcp", fields.boolean, False),
-        dhcp_client_id=section.get("dhcp_client_id", fields.as_text(_client_id), None),
+        dhcp_client_id=section.get("dhcp_client_id", fields.as_text(_parse_client_id), None),
         accept_ra=section.get("accept_ra", fields.boolean, False),
-        addresses=tuple(each for each, _ in section.each("addresses", fields.as_text(_address_with_prefix))),
-        gateways=tuple(each for each, _ in section.each("gateways", fields.as_text(_host))),
-        routes=_routes(section),
-        dns=tuple(each for each, _ in section.each("dns", fields.as_text(_host))),
-        mtu=section.get("mtu", fields.integer(_SMALLEST_IPV6_MTU, 65535), None),
+        addresses=tuple(each for each, _ in section.each("addresses", fields.as_text(_parse_address_with_prefix))),
+        gateways=tuple(each for each, _ in section.each("gateways", fields.as_text(_parse_ip_address))),
+        routes=_read_routes(section),
+        dns=tuple(each for each, _ in section.each("dns", fields.as_text(_parse_ip_address))),
+        mtu=section.get("mtu", fields.integer(_MIN_IPV6_MTU, 65535), None),
     )
 
 
-def _routes(interface: Section) -> tuple[Route, ...]:
+def _read_routes(interface: Section) -> tuple[Route, ...]:
     routes = []
     node: Node
     for node, _ in interface.each("routes", lambda node: node):
         section = Section(node, interface.path("routes"), interface.problems, ROUTE_KEYS)
-        to = section.get("to", fields.as_text(_network), None)
-        via = section.get("via", fields.as_text(_host), None)
+        to = section.get("to", fields.as_text(_parse_network), None)
+        via = section.get("via", fields.as_text(_parse_ip_address), None)
         if section.valid and section.at("to") is None:
             section.problems.error(node, f"{section.label}: found no destination, expected to: NETWORK")
         elif to is not None and via is not None and via.version < to.version:
@@ -86,7 +86,7 @@ def _routes(interface: Section) -> tuple[Route, ...]:
     return tuple(routes)
 
 
-def _check(section: Section, interface: Interface, count: int) -> None:
+def _check_interface(section: Section, interface: Interface, count: int) -> None:
     """Raise ValueError if the keys of one interface do not fit together."""
     if (section.at("mac") is None) == (section.at("network") is None):
         raise ValueError("expected either `mac` or `network`, to say which interface is meant")
@@ -106,7 +106,7 @@ def _check(section: Section, interface: Interface, count: int) -> None:
         raise ValueError("found an IPv4 gateway, expected an IPv4 address or `dhcp: true` with it")
 
 
-def _client_id(text: str) -> DhcpIdentity:
+def _parse_client_id(text: str) -> DhcpIdentity:
     expected = "ff, an IAID and a DUID as hexadecimal bytes, such as ff:00:00:00:01:00:03:00:01:52:54:00:12:34:56"
     try:
         identity = DhcpIdentity.from_bytes(bytes.fromhex(text.replace(":", " ")))
@@ -117,7 +117,7 @@ def _client_id(text: str) -> DhcpIdentity:
     return identity
 
 
-def _address_with_prefix(text: str) -> IpInterface:
+def _parse_address_with_prefix(text: str) -> IpInterface:
     expected = "an address with its prefix length, such as 203.0.113.7/32 or 2001:db8::2/64"
     try:
         address = ip_interface(text)
@@ -128,7 +128,7 @@ def _address_with_prefix(text: str) -> IpInterface:
     return address
 
 
-def _host(text: str) -> IpAddress:
+def _parse_ip_address(text: str) -> IpAddress:
     expected = "an IP address such as 203.0.113.1 or fe80::1"
     try:
         address = ip_address(text)
@@ -139,7 +139,7 @@ def _host(text: str) -> IpAddress:
     return address
 
 
-def _network(text: str) -> IpNetwork:
+def _parse_network(text: str) -> IpNetwork:
     try:
         if "%" not in text:
             return ip_network(text)

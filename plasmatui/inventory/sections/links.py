@@ -1,4 +1,4 @@
-"""Read how a node's network cards are connected: `bond` and `vlans` of a node."""
+"""Read how a node's NICs are connected: `bond` and `vlans` of a node."""
 
 from __future__ import annotations
 
@@ -17,12 +17,12 @@ MODES = (
 
 def read_links(entry: Section, cards: list[tuple[str, ...]]) -> list[Links]:
     """Read the links of an entry's nodes. `cards` are the MAC addresses of each node."""
-    bonds = [_bond(entry, macs) for macs in cards]
-    vlans = _vlans(entry, len(cards))
+    bonds = [_read_bond(entry, macs) for macs in cards]
+    vlans = _read_vlans(entry, len(cards))
     return [Links(bond, each) for bond, each in zip(bonds, vlans, strict=True)]
 
 
-def _bond(entry: Section, macs: tuple[str, ...]) -> Bond | None:
+def _read_bond(entry: Section, macs: tuple[str, ...]) -> Bond | None:
     node = entry.at("bond")
     if node is None:
         return None
@@ -44,7 +44,7 @@ def _bond(entry: Section, macs: tuple[str, ...]) -> Bond | None:
     return Bond(mode, chosen)
 
 
-def _vlans(entry: Section, count: int) -> list[dict[str, str]]:
+def _read_vlans(entry: Section, count: int) -> list[dict[str, str]]:
     """Return each node's addresses by network; "" for a network without an address."""
     node = entry.at("vlans")
     if node is None:
@@ -55,12 +55,12 @@ def _vlans(entry: Section, count: int) -> list[dict[str, str]]:
     section = Section(node, entry.path("vlans"), entry.problems)
     found: list[dict[str, str]] = [{} for _ in range(count)]
     for name in section.entries:
-        for vlans, address in zip(found, _addresses(section, name, count), strict=True):
+        for vlans, address in zip(found, _read_vlan_addresses(section, name, count), strict=True):
             vlans[name] = address
     return found
 
 
-def _addresses(section: Section, name: str, count: int) -> list[str]:
+def _read_vlan_addresses(section: Section, name: str, count: int) -> list[str]:
     node = section.at(name)
     if node is None:
         return [""] * count

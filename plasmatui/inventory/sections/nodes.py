@@ -59,7 +59,7 @@ MOST_VALUES = 500_000
 """Most tags, disks, VLANs and data disks over all nodes: those of a range count for each of its nodes."""
 
 
-def _too_large(section: Section, problems: Problems) -> bool:
+def _report_if_too_large(section: Section, problems: Problems) -> bool:
     """Report the entry at which the nodes together pass a limit. Expands nothing, so the refusal is quick."""
     nodes = repeated = 0
     for pattern, (key, value) in section.entries.items():
@@ -107,7 +107,7 @@ class NodeReader:
     interfaces: dict[str, tuple[Interface, ...]] = field(default_factory=dict)
 
     def read(self, section: Section) -> None:
-        if _too_large(section, self.problems):
+        if _report_if_too_large(section, self.problems):
             return
         taken: dict[str, Node] = {}  # by lower case: DNS and DHCP do not tell cases apart
         for key_text, (key, value) in section.entries.items():
@@ -125,13 +125,13 @@ class NodeReader:
                 self.problems.error(key, f'nodes: found the name "{shown(key_text)}", expected {error}{hint}')
                 continue
             entry = Section(value, f"nodes.{key_text}", self.problems, NODE_KEYS)
-            twice = [name for name in names if name.lower() in taken]
-            for name in twice:
+            duplicates = [name for name in names if name.lower() in taken]
+            for name in duplicates:
                 line = taken[name.lower()].line
                 self.problems.error(key, f"nodes: found the node {name} a second time, it is at line {line} already")
             for name in names:
                 taken.setdefault(name.lower(), key)
-            if not twice:
+            if not duplicates:
                 self._check_range(key_text, names, entry, key)
                 self._read_entry(names, entry, key)
         if self.groups is not None:
@@ -145,57 +145,60 @@ class NodeReader:
                     found = f"a list for the range {shown(key_text)}, which does not ascend"
                     expected = f"the range as {fold(names)}, and the list in that order"
                     # An ascending list is most likely meant for the nodes in ascending order: only warn.
-                    add = self.problems.warning if _ascends(value) else self.problems.error
+                    add = self.problems.warning if _is_ascending(value) else self.problems.error
                     add(value, f"{entry.path(name)}: found {found}, expected {expected}")
         meant = meant_range(names[0]) if len(names) == 1 else ""
         # `r1-05` is also how racks and their machines are named: a range only where a value counts up.
         head = meant.partition("[")[0]
-        if meant and ((head and f"-{head}" in names[0]) or _counts_up(entry)):
+        if meant and ((head and f"-{head}" in names[0]) or _has_counting_value(entry)):
             self.problems.warning(key, f"nodes: found one node named {names[0]}; several nodes are written {meant}")
 
     def _read_entry(self, names: list[str], entry: Section, key: Node) -> None:
         count = len(names)
-        macs = self._macs(entry, count)
-        provisioning = self._addresses(entry, "provisioning_ip", count)
-        production = self._addresses(entry, "production_ip", count)
+        macs = self._read_macs(entry, count)
+        provisioning = self._read_addresses(entry, "provisioning_ip", count)
+        production = self._read_addresses(entry, "production_ip", count)
         if interfaces := read_interfaces(entry, count):
             self.interfaces |= dict.fromkeys(names, interfaces)
             if not macs[0] and are_whole_network(interfaces, provisioning[0], production[0]):
                 macs[0] = [(mac, entry.at("interfaces") or key) for mac in macs_of(interfaces)]
-        units = self._units(entry, count)
-        uuids = self._spread(entry, "uuid", count, _uuids, "")
+        units = self._read_rack_units(entry, count)
+        uuids = self._read_value_per_node(entry, "uuid", count, _read_uuids, "")
         profile = entry.get("profile", fields.as_text(values.label), "")
         rack = entry.get("rack", fields.as_text(values.label), "")
         tags = tuple(dict.fromkeys(tag for tag, _ in entry.each("tags", fields.as_text(values.label))))
-        defaults = self._defaults(entry, profile, rack, tags)
-        bmcs = self._bmcs(entry, count, defaults)
-        consoles = self._consoles(entry, bmcs, defaults)
+        defaults = self._bmc_defaults_for(entry, profile, rack, tags)
+        bmcs = self._read_bmcs(entry, count, defaults)
+        consoles = self._read_consoles(entry, bmcs, defaults)
         power = read_power(entry.at("power"), entry.path("power"), self.problems, defaults.power)
-        ssh_entries = self._ssh_entries(entry, count)
+        ssh_entries = self._read_ssh_entries(entry, count)
         links = read_links(entry, [tuple(dict.fromkeys(mac for mac, _ in each)) for each in macs])
         disks = entry.each("disks", fields.as_text(values.disk))
-        data_disks = self._data_disks(entry, [disk for disk, _ in disks])
+        data_disks = self._read_data_disks(entry, [disk for disk, _ in disks])
         self.configurations |= read_configurations(entry, names, self.directory)
-        if (own := booting.read_booting(entry)) != Booting():
-            self.booting |= dict.fromkeys(names, own)
+        if (boot_settings := booting.read_booting(entry)) != Booting():
+            self.booting |= dict.fromkeys(names, boot_settings)
         if ignored := entry.each("ignore_sensors", fields.text):
             self.ignore_sensors |= dict.fromkeys(names, tuple(sensor for sensor, _ in ignored))
         voter = profile in self.profiles and self.profiles[profile].voter
         for index, name in enumerate(names):
-            about = {"node": name, "rack": rack, "unit": str(units[index] or ""), "uuid": uuids[index]}
-            about |= {"mac": macs[index][0][0] if macs[index] else "", "ip": production[index] or provisioning[index]}
-            bmc = self._with_console(name, bmcs[index], consoles[index], about, entry.at("console") or key)
+            placeholder_values = {"node": name, "rack": rack, "unit": str(units[index] or ""), "uuid": uuids[index]}
+            placeholder_values |= {
+                "mac": macs[index][0][0] if macs[index] else "",
+                "ip": production[index] or provisioning[index],
+            }
+            bmc = self._with_console(name, bmcs[index], consoles[index], placeholder_values, entry.at("console") or key)
             if power is not None:
                 try:
-                    self.power[name] = filled_power(power, about | {"address": bmc.address if bmc else ""})
+                    self.power[name] = filled_power(power, placeholder_values | {"address": bmc.address if bmc else ""})
                 except ValueError as error:
                     self.problems.error(entry.at("power") or key, f"nodes.{name}: power: {error}")
             if data_disks:
                 self.data_disks[name] = data_disks
             if links[index] != Links():
                 self.links[name] = links[index]
-            self._place_entry(name, entry, key, index, count)
-            self._place_parts(name, macs[index], disks, bmc)
+            self._record_entry_locations(name, entry, key, index, count)
+            self._record_part_locations(name, macs[index], disks, bmc)
             if bmc is not None:
                 self.bmcs[name] = bmc
             elif defaults.firmware:
@@ -222,7 +225,7 @@ class NodeReader:
                 outside_address=outside_address,
             )
 
-    def _place_parts(
+    def _record_part_locations(
         self, name: str, macs: list[tuple[str, Node]], disks: list[tuple[str, Node]], bmc: BmcEntry | None
     ) -> None:
         """Remember where a node's MAC addresses, disks and password stand in the file."""
@@ -235,7 +238,7 @@ class NodeReader:
             group = self.groups.password_place(bmc.password) if self.groups else None
             place["nodes", name, "password"] = (group.line, group.column) if group else place["nodes", name, "bmc"]
 
-    def _place_entry(self, name: str, entry: Section, key: Node, index: int, count: int) -> None:
+    def _record_entry_locations(self, name: str, entry: Section, key: Node, index: int, count: int) -> None:
         """Remember where a node's values stand. `index`: the node's place in a range of `count` nodes."""
         self.places["nodes", name] = (key.line, key.column)
         for each in entry.entries:
@@ -244,31 +247,31 @@ class NodeReader:
                 at = value.items[index] if isinstance(value, Sequence) and len(value.items) == count else value
                 self.places["nodes", name, each] = (at.line, at.column)
 
-    def _data_disks(self, entry: Section, wiped: list[str]) -> dict[str, str]:
+    def _read_data_disks(self, entry: Section, wiped: list[str]) -> dict[str, str]:
         """Read data disks by mount point."""
         section = Section(entry.at("data_disks"), entry.path("data_disks"), self.problems)
-        found: dict[str, str] = {}
-        for place, (key, node) in section.entries.items():
+        disk_by_mount_point: dict[str, str] = {}
+        for mount_point, (key, node) in section.entries.items():
             try:
-                if values.absolute_path(place) == "/":
+                if values.absolute_path(mount_point) == "/":
                     raise ValueError("a directory for data, such as /srv/data")
             except ValueError as error:
                 self.problems.error(key, f"{section.label}: found {describe(key)}, expected {error}")
                 continue
-            disk = section.get(place, fields.as_text(values.disk), "")
-            if disk in (*wiped, *found.values()):
-                self.problems.error(node, f"{section.path(place)}: found {shown(disk)}, which is named already")
+            disk = section.get(mount_point, fields.as_text(values.disk), "")
+            if disk in (*wiped, *disk_by_mount_point.values()):
+                self.problems.error(node, f"{section.path(mount_point)}: found {shown(disk)}, which is named already")
             elif disk:
-                found[place] = disk
-        return found
+                disk_by_mount_point[mount_point] = disk
+        return disk_by_mount_point
 
-    def _spread(
-        self, entry: Section, key: str, count: int, read: Callable[[Node, int], list[T]], nothing: T
+    def _read_value_per_node(
+        self, entry: Section, key: str, count: int, read: Callable[[Node, int], list[T]], default: T
     ) -> list[T]:
         """Return one value per node: from a list with one for each, or from a single value that `read` expands."""
         node = entry.at(key)
         if node is None:
-            return [nothing] * count
+            return [default] * count
         try:
             if not isinstance(node, Sequence):
                 return read(node, count)
@@ -280,16 +283,16 @@ class NodeReader:
                     found.extend(read(item, 1))
                 except WrongError as wrong:
                     self.problems.error(wrong.node, f"{entry.path(key)}: {wrong}")
-                    found.append(nothing)
+                    found.append(default)
         except WrongError as wrong:
             self.problems.error(wrong.node, f"{entry.path(key)}: {wrong}")
-            return [nothing] * count
+            return [default] * count
         return found
 
-    def _addresses(self, entry: Section, key: str, count: int) -> list[str]:
-        return self._spread(entry, key, count, count_addresses, "")
+    def _read_addresses(self, entry: Section, key: str, count: int) -> list[str]:
+        return self._read_value_per_node(entry, key, count, count_addresses, "")
 
-    def _units(self, entry: Section, count: int) -> list[int | None]:
+    def _read_rack_units(self, entry: Section, count: int) -> list[int | None]:
         def read(node: Node, nodes: int) -> list[int | None]:
             if isinstance(node, Scalar) and node.kind == "text" and re.fullmatch(r"\d{1,9}\+", node.text):
                 first = int(node.text[:-1])
@@ -298,9 +301,9 @@ class NodeReader:
                 return [*range(first, first + nodes)]
             return [fields.integer(1, 100)(node)] * nodes
 
-        return self._spread(entry, "unit", count, read, None)
+        return self._read_value_per_node(entry, "unit", count, read, None)
 
-    def _macs(self, entry: Section, count: int) -> list[list[tuple[str, Node]]]:
+    def _read_macs(self, entry: Section, count: int) -> list[list[tuple[str, Node]]]:
         """Read MAC addresses with their places. For one node a list holds its MACs; for a range, one entry per node."""
         read = fields.as_text(values.mac)
         node = entry.at("mac")
@@ -319,59 +322,61 @@ class NodeReader:
             result.append(part.each("mac", read))
         return result
 
-    def _defaults(self, entry: Section, profile: str, rack: str, tags: tuple[str, ...]) -> BmcDefaults:
-        """Return the BMC defaults of these nodes. The most specific firmware mode wins: the node's own, then that of
-        its groups, of its profile, of all BMCs."""
-        usual = self.profiles[profile].firmware if profile in self.profiles else ""
-        defaults = replace(self.defaults, firmware=usual or self.defaults.firmware)
+    def _bmc_defaults_for(self, entry: Section, profile: str, rack: str, tags: tuple[str, ...]) -> BmcDefaults:
+        """Return the BMC defaults of these nodes.
+
+        The most specific firmware mode wins: the node's own, then that of its groups, of its profile, of all BMCs.
+        """
+        profile_firmware = self.profiles[profile].firmware if profile in self.profiles else ""
+        defaults = replace(self.defaults, firmware=profile_firmware or self.defaults.firmware)
         if self.groups is not None:
             defaults = self.groups.apply(defaults, profile, rack, tags)
         return replace(defaults, firmware=entry.get("firmware", fields.one_of(FIRMWARE_MODES), defaults.firmware))
 
-    def _bmcs(self, entry: Section, count: int, defaults: BmcDefaults) -> list[BmcEntry | None]:
+    def _read_bmcs(self, entry: Section, count: int, defaults: BmcDefaults) -> list[BmcEntry | None]:
         def section(node: Node) -> Section:
             return Section(node, entry.path("bmc"), self.problems, ("address", *BMC_KEYS))
 
         def read(node: Node, nodes: int) -> list[BmcEntry | None]:
             return read_bmcs(node, section, defaults, self.directory, nodes)
 
-        return self._spread(entry, "bmc", count, read, None)
+        return self._read_value_per_node(entry, "bmc", count, read, None)
 
-    def _consoles(self, entry: Section, bmcs: list[BmcEntry | None], defaults: BmcDefaults) -> list[BmcConsole]:
+    def _read_consoles(self, entry: Section, bmcs: list[BmcEntry | None], defaults: BmcDefaults) -> list[BmcConsole]:
         """Read the consoles from the node's own `console`, else from its `bmc`, else from the defaults."""
-        usual = [bmc.console if bmc else defaults.console for bmc in bmcs]
+        inherited = [bmc.console if bmc else defaults.console for bmc in bmcs]
         node = entry.at("console")
         if node is None:
-            return usual
+            return inherited
         label = entry.path("console")
         if isinstance(node, Sequence) and len(node.items) == len(bmcs):
-            one = zip(node.items, usual, strict=True)
+            one = zip(node.items, inherited, strict=True)
             return [read_consoles(item, label, self.problems, base, self.directory, 1)[0] for item, base in one]
-        return read_consoles(node, label, self.problems, usual[0], self.directory, len(bmcs))
+        return read_consoles(node, label, self.problems, inherited[0], self.directory, len(bmcs))
 
     def _with_console(
-        self, name: str, bmc: BmcEntry | None, console: BmcConsole, about: dict[str, str], at: Node
+        self, name: str, bmc: BmcEntry | None, console: BmcConsole, placeholder_values: dict[str, str], at: Node
     ) -> BmcEntry | None:
         """Add the IPMI console settings to the node's BMC. Consoles of other kinds are stored separately."""
         if console.kind:
             try:
-                self.consoles[name] = filled(console, about, bmc)
+                self.consoles[name] = filled(console, placeholder_values, bmc)
             except ValueError as error:
                 self.problems.error(at, f"nodes.{name}: console: {error}")
             console = BmcConsole()
         return bmc and replace(bmc, console=console)
 
-    def _ssh_entries(self, entry: Section, count: int) -> list[SshEntry | None]:
+    def _read_ssh_entries(self, entry: Section, count: int) -> list[SshEntry | None]:
         def read(node: Node, nodes: int) -> list[SshEntry | None]:
             section = Section(node, entry.path("ssh"), self.problems, NODE_SSH_KEYS)
             at = section.at("address")
-            addresses = _addresses_alone(at, nodes) if at is not None else [""] * nodes
+            addresses = _read_hosts_without_port(at, nodes) if at is not None else [""] * nodes
             return [*read_entry(section, addresses, self.directory)]
 
-        return self._spread(entry, "ssh", count, read, None)
+        return self._read_value_per_node(entry, "ssh", count, read, None)
 
 
-def _uuids(node: Node, count: int) -> list[str]:
+def _read_uuids(node: Node, count: int) -> list[str]:
     if count > 1:
         raise WrongError(node, f"one value for {count} nodes", "a list with one for each")
     if not re.fullmatch(r"[0-9a-f]{8}(-[0-9a-f]{4}){3}-[0-9a-f]{12}", uuid := fields.text(node).lower()):
@@ -379,7 +384,7 @@ def _uuids(node: Node, count: int) -> list[str]:
     return [uuid]
 
 
-def _ascends(items: Sequence) -> bool:
+def _is_ascending(items: Sequence) -> bool:
     """Whether addresses, units or MACs are in ascending order."""
     keys = []
     for item in items.items:
@@ -394,12 +399,12 @@ def _ascends(items: Sequence) -> bool:
     return keys == sorted(keys)
 
 
-def _counts_up(entry: Section) -> bool:
+def _has_counting_value(entry: Section) -> bool:
     values_ = (entry.at(name) for name in SPREAD_KEYS)
     return any(isinstance(value, Scalar) and value.text.endswith("+") for value in values_)
 
 
-def _addresses_alone(node: Node, count: int) -> list[str]:
+def _read_hosts_without_port(node: Node, count: int) -> list[str]:
     """Read hosts without a port. Only IPv4 addresses can count up."""
     hosts = count_hosts(node, count)
     if any(port is not None for _, port in hosts):

@@ -46,21 +46,21 @@ def read_policy(top: Section, source: Source) -> Policy:
         per_rack=section.get("per_rack", fields.integer(0, 4096), default.per_rack),
         bandwidth=section.get("bandwidth", fields.as_text(values.bandwidth), default.bandwidth),
         consoles=section.get("consoles", fields.one_of(("always", "watched")), default.consoles),
-        access=_access(section, source),
+        access=_read_access(section, source),
         metrics=section.get("metrics", fields.as_text(values.socket if remote else values.loopback), ""),
         metrics_remote=remote,
         keep_generations=section.get("keep_generations", fields.integer(0, 1000), keep),
         check=section.get("check", text, default.check),
         windows=tuple(found for found, _ in section.each("windows", fields.as_text(window))),
-        shared=_shared(section, source),
+        shared=_read_shared_store(section, source),
         nix_options=tuple(found for found, _ in section.each("nix_options", text)),
-        syslog=section.get("syslog", fields.as_text(_log_server), None),
-        phase_times=_phase_times(section, source),
+        syslog=section.get("syslog", fields.as_text(_parse_log_server), None),
+        phase_times=_read_phase_times(section, source),
         ignore_units=tuple(found for found, _ in section.each("ignore_units", text)),
     )
 
 
-def _phase_times(policy: Section, source: Source) -> tuple[tuple[str, float], ...]:
+def _read_phase_times(policy: Section, source: Source) -> tuple[tuple[str, float], ...]:
     names = tuple(phase.value for phase in Phase)
     entry = source.section(policy, "phase_times", names)
     return tuple(
@@ -68,7 +68,7 @@ def _phase_times(policy: Section, source: Source) -> tuple[tuple[str, float], ..
     )
 
 
-def _log_server(given: str) -> LogServer:
+def _parse_log_server(given: str) -> LogServer:
     label = r"[A-Za-z0-9_-]{1,63}"
     host = rf"((?:{label}\.)*{label}\.?)|\[([0-9A-Fa-f:.]+)\]"
     found = re.fullmatch(rf"(?:(tcp|udp)://)?(?:{host})(?::([1-9][0-9]{{0,4}}))?", given)
@@ -77,7 +77,7 @@ def _log_server(given: str) -> LogServer:
     return LogServer(found[1] or "tcp", found[2] or found[3], int(found[4] or 514))
 
 
-def _shared(policy: Section, source: Source) -> SharedStore | None:
+def _read_shared_store(policy: Section, source: Source) -> SharedStore | None:
     node = policy.at("shared")
     if node is None:
         return None
@@ -100,7 +100,7 @@ def _shared(policy: Section, source: Source) -> SharedStore | None:
     )
 
 
-def _access(policy: Section, source: Source) -> Access | None:
+def _read_access(policy: Section, source: Source) -> Access | None:
     """Read the users and groups of each role. One that is listed under two roles gets the higher one."""
     if policy.at("access") is None:
         return None

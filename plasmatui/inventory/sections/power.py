@@ -13,8 +13,8 @@ from plasmatui.inventory.text.tree import Node, Scalar
 
 POWER_KEYS = ("status", "on", "off", "cycle", "reset", "soft", "bootdev", "is_on", "is_off")
 BY_BMC: Final = "bmc"
-_COMMANDS: Final = POWER_KEYS[:7]
-_NEEDED: Final = POWER_KEYS[:3]
+_COMMAND_KEYS: Final = POWER_KEYS[:7]
+_REQUIRED_KEYS: Final = POWER_KEYS[:3]
 
 
 def read_power(node: Node | None, label: str, problems: Problems, base: PowerCommands | None) -> PowerCommands | None:
@@ -24,10 +24,12 @@ def read_power(node: Node | None, label: str, problems: Problems, base: PowerCom
     if isinstance(node, Scalar) and node.text.lower() == BY_BMC:
         return None
     section = Section(node, label, problems, POWER_KEYS)
-    usual = base or PowerCommands((), (), ())
-    given = {key: section.get(key, read_command, getattr(usual, key)) for key in _COMMANDS}
-    patterns = {key: section.get(key, fields.as_text(_pattern), getattr(usual, key)) for key in ("is_on", "is_off")}
-    missing = [key for key in _NEEDED if not given[key] and section.at(key) is None]
+    inherited = base or PowerCommands((), (), ())
+    given = {key: section.get(key, read_command, getattr(inherited, key)) for key in _COMMAND_KEYS}
+    patterns = {
+        key: section.get(key, fields.as_text(_parse_regex), getattr(inherited, key)) for key in ("is_on", "is_off")
+    }
+    missing = [key for key in _REQUIRED_KEYS if not given[key] and section.at(key) is None]
     if section.valid and missing:
         problems.error(node, f"{label}: found no {' and no '.join(missing)}, expected {missing[0]}: [PROGRAM, ...]")
     return PowerCommands(**given, **patterns)
@@ -39,11 +41,11 @@ def filled_power(power: PowerCommands, about: dict[str, str]) -> PowerCommands:
     Raises:
         ValueError: the node has no value for a placeholder.
     """
-    commands = {key: fill(getattr(power, key), about) for key in _COMMANDS}
+    commands = {key: fill(getattr(power, key), about) for key in _COMMAND_KEYS}
     return PowerCommands(**commands, is_on=power.is_on, is_off=power.is_off, uuid=about.get("uuid", ""))
 
 
-def _pattern(text: str) -> str:
+def _parse_regex(text: str) -> str:
     try:
         re.compile(text)
     except re.error as error:

@@ -73,7 +73,7 @@ def read_pxe(top: Section, source: Source, path: Path) -> Pxe:
             root=root or default.tftp.root,
         ),
         assets=section.get("assets", fields.as_text(values.absolute_path), default.assets),
-        loaders=_loaders(section, default.loaders, source),
+        loaders=_read_loaders(section, default.loaders, source),
         menu_timeout=section.get("menu_timeout", fields.as_text(values.seconds(1, 3600)), default.menu_timeout),
         lease=section.get("lease", fields.as_text(values.seconds(120, 604800)), default.lease),
         relayed=tuple(dict.fromkeys(name for name, _ in relayed)),
@@ -102,7 +102,7 @@ def _check_builtin(pxe: Section, tftp: Section, dhcp: str, source: Source) -> No
             source.problems.error(at, f"pxe.{key}: found dhcp: {dhcp}, which runs all servers, expected no {key}")
 
 
-def _loaders(pxe: Section, default: dict[str, str], source: Source) -> dict[str, str]:
+def _read_loaders(pxe: Section, default: dict[str, str], source: Source) -> dict[str, str]:
     section = source.section(pxe, "loaders", catalogue.LOADERS)
     found = {
         name: section.get(name, fields.as_text(values.boot_file), default.get(name, "")) for name in catalogue.LOADERS

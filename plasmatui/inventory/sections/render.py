@@ -22,10 +22,10 @@ CHOICES: Final = {
 
 def read_render(top: Section, source: Source) -> RenderChoices:
     section = source.section(top, "render", (*CHOICES, "management_hosts"))
-    hosts = tuple(each for each, _ in section.each("management_hosts", fields.as_text(_host_or_network)))
+    hosts = tuple(each for each, _ in section.each("management_hosts", fields.as_text(_parse_host_or_network)))
     choices = {key: section.get(key, fields.one_of(words), "") for key, words in CHOICES.items()}
     return RenderChoices(**choices, management_hosts=hosts)
 
 
-def _host_or_network(text: str) -> IPv4Network:
+def _parse_host_or_network(text: str) -> IPv4Network:
     return values.network(text) if "/" in text else IPv4Network(values.ipv4(text))

@@ -22,7 +22,7 @@ PROFILE_KEYS = (
     "voter", "services", "disk_layout", "disk_unlock", "firmware", "arch", "build", "bios", "install", *booting.KEYS,
 )  # fmt: skip
 _SERVICE_KEYS = ("kind", "port", "raft_port", "gossip_port", "health_port", "verify_tls", "data", "unit")
-_SERVICE_KEYS_OF = {
+_EXTRA_KEYS_BY_KIND = {
     "etcd": ("tls", "certificate", "key", "username", "password"),
     "consul": ("tls", "certificate", "key", "token"),
     "http": ("tls", "health"),
@@ -50,14 +50,14 @@ def read_profiles(top: Section, source: Source) -> dict[str, Profile]:
             firmware=entry.get("firmware", fields.one_of(FIRMWARE_MODES), ""),
             arch=entry.get("arch", fields.one_of(tuple(catalogue.ARCHITECTURES)), "x86-64"),
             build=entry.get("build", fields.one_of(catalogue.BUILDERS), "here"),
-            bios=_bios(Section(entry.at("bios"), entry.path("bios"), source.problems)),
+            bios=_read_bios_settings(Section(entry.at("bios"), entry.path("bios"), source.problems)),
             install=read_installer(entry, source),
             booting=booting.read_booting(entry),
         )
     return profiles
 
 
-def _bios(section: Section) -> tuple[tuple[str, str], ...]:
+def _read_bios_settings(section: Section) -> tuple[tuple[str, str], ...]:
     """Read BIOS settings as they are written: to a BIOS, `Off` is a word."""
 
     def value(node: TreeNode) -> str:
@@ -85,7 +85,7 @@ def read_services(
             running = [node for node in nodes if node.profile in profiles and name in profiles[node.profile].services]
             services[name] = read_workload(name, kind, value, source, nodes, running)
             continue
-        known = (*_SERVICE_KEYS, *_SERVICE_KEYS_OF.get(kind, ()))
+        known = (*_SERVICE_KEYS, *_EXTRA_KEYS_BY_KIND.get(kind, ()))
         entry = Section(value, f"services.{name}", source.problems, known)
         base = services.get(name)
         if base is not None and kind not in ("", base.kind):

@@ -14,7 +14,7 @@ from plasmatui.inventory.text.tree import Node, Scalar
 SSH_KEYS = ("user", "key", "port", "jump", "sudo", "host_keys", "known_hosts", "config")
 NODE_SSH_KEYS = ("address", "port", "user", "key", "jump", "sudo")
 HOST_KEYS = ("strict", "accept-new")
-_PROGRAM = re.compile(r"(?!(?:true|false|yes|no|on|off|null)$)[a-z/][\w ./=-]*")
+_SUDO_PROGRAM_RE = re.compile(r"(?!(?:true|false|yes|no|on|off|null)$)[a-z/][\w ./=-]*")
 """A program with its options. `true` is a program too, but would run nothing."""
 
 
@@ -24,12 +24,12 @@ def read_ssh(section: Section, directory: Path = Path()) -> Ssh:
     config = section.get("config", text, "")
     return Ssh(
         user=section.get("user", fields.as_text(values.label), default.user),
-        key=_file(section, "key", directory),
+        key=_read_path(section, "key", directory),
         port=section.get("port", fields.integer(1, 65535), default.port),
-        jump=section.get("jump", fields.as_text(_jump), default.jump),
-        sudo=section.get("sudo", _sudo, default.sudo),
+        jump=section.get("jump", fields.as_text(_parse_jump_hosts), default.jump),
+        sudo=section.get("sudo", _read_sudo, default.sudo),
         host_keys=section.get("host_keys", fields.one_of(HOST_KEYS), default.host_keys),
-        known_hosts=_file(section, "known_hosts", directory),
+        known_hosts=_read_path(section, "known_hosts", directory),
         config=config if config in ("", "none") else local_path(config, directory),
         given=frozenset(key for key in ("user", "sudo") if section.at(key) is not None),
     )
@@ -39,22 +39,25 @@ def read_entry(section: Section, addresses: list[str], directory: Path = Path())
     """Read a node's own `ssh`, for each of its addresses ("" if none is set)."""
     port = section.get("port", fields.integer(1, 65535), None)
     user = section.get("user", fields.as_text(values.label), "")
-    key, jump = _file(section, "key", directory), section.get("jump", fields.as_text(_jump), "")
-    sudo = section.get("sudo", _sudo, None)
+    key, jump = _read_path(section, "key", directory), section.get("jump", fields.as_text(_parse_jump_hosts), "")
+    sudo = section.get("sudo", _read_sudo, None)
     return [SshEntry(address, port, user, key, jump, sudo) for address in addresses]
 
 
-def _file(section: Section, key: str, directory: Path) -> str:
-    """Read a path. A relative one starts at the inventory, because the engine has another working directory. `~` stays,
-    and means the home of whoever uses the file."""
+def _read_path(section: Section, key: str, directory: Path) -> str:
+    """Read a path.
+
+    A relative one starts at the inventory, because the engine has another working directory. `~` stays, and means the
+    home of whoever uses the file.
+    """
     path = section.get(key, text, "")
     return path if not path or path.startswith(("/", "~")) else local_path(path, directory)
 
 
-def _sudo(node: Node) -> bool | str:
-    return node.text if isinstance(node, Scalar) and _PROGRAM.fullmatch(node.text) else fields.boolean(node)
+def _read_sudo(node: Node) -> bool | str:
+    return node.text if isinstance(node, Scalar) and _SUDO_PROGRAM_RE.fullmatch(node.text) else fields.boolean(node)
 
 
-def _jump(written: str) -> str:
+def _parse_jump_hosts(written: str) -> str:
     """Jump hosts as for `ssh -J`, or `none`."""
     return written if written == "none" else ",".join(values.ssh_host(host) for host in written.split(","))

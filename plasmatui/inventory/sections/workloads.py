@@ -1,4 +1,4 @@
-"""Read the services that put work on nodes and are asked through programs: Kubernetes, Slurm, Ceph and hooks."""
+"""Read the services that put work on nodes and are queried by programs: Kubernetes, Slurm, Ceph and hooks."""
 
 from __future__ import annotations
 
@@ -34,7 +34,7 @@ def read_workload(
     if name == "k8shost" and entry.at("kubeconfig") is None:
         voters = tuple(node.name for node in running if node.voter)
         default = replace(default, ssh=voters, kubeconfig=catalogue.K8SHOST_KUBECONFIG)
-    ssh = entry.get("ssh", _node_set(nodes), default.ssh)
+    ssh = entry.get("ssh", _node_set_reader(nodes), default.ssh)
 
     def hook(key: str) -> OwnCommand | None:
         given = entry.at(key)
@@ -57,7 +57,7 @@ def read_workload(
     return replace(base, unit=entry.get("unit", fields.as_text(values.unit_name), base.unit), workload=settings)
 
 
-def _node_set(nodes: Sequence[Node]) -> Callable[[tree.Node], tuple[str, ...]]:
+def _node_set_reader(nodes: Sequence[Node]) -> Callable[[tree.Node], tuple[str, ...]]:
     def read(given: tree.Node) -> tuple[str, ...]:
         words = map(text, given.items) if isinstance(given, tree.Sequence) else (text(given),)
         try:

@@ -1,1 +1,1 @@
-"""The inventory file as text: parse it with places, and edit it."""
+"""The inventory file as text: parse it with the location of each value, and edit it."""

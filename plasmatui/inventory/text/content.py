@@ -22,14 +22,14 @@ def content_of(node: Node | None) -> Content:
         return [content_of(item) for item in node.items]
     if isinstance(node, Mapping):
         return {name: content_of(value) for name, value in values_of(node).items()}
-    return None if node is None else _of_scalar(node)
+    return None if node is None else _scalar_content(node)
 
 
 def content_of_text(text: str) -> Content:
     return content_of(parse(text).root)
 
 
-def _of_scalar(node: Scalar) -> Content:
+def _scalar_content(node: Scalar) -> Content:
     kind = node.kind
     if kind == "nothing":
         return None

@@ -1,5 +1,7 @@
-"""Count what a text holds without parsing it. Parsing costs a hundred times more, too much for finding out that a file
-is past a limit."""
+"""Count the values of a text without parsing it, to check size limits.
+
+Parsing costs a hundred times more, too much for finding out that a file is past a limit.
+"""
 
 from __future__ import annotations
 

@@ -21,9 +21,9 @@ from plasmatui.inventory.text.tree import Mapping, Node, Scalar, Sequence, parse
 Address = tuple[str | int, ...]
 """The keys and list indices that lead to a value."""
 
-_MOST_PASSES: Final = 100
-_PLAIN_IN_FLOW: Final = re.compile(r"[\w/.+~][\w ./+@=~:-]*")
-_CHOMPING: Final = re.compile(r"[|>][0-9]?(\+?)(?=[0-9]?\s)")
+_MAX_PASSES: Final = 100
+_PLAIN_IN_FLOW_RE: Final = re.compile(r"[\w/.+~][\w ./+@=~:-]*")
+_BLOCK_SCALAR_HEADER_RE: Final = re.compile(r"[|>][0-9]?(\+?)(?=[0-9]?\s)")
 
 
 @dataclass(frozen=True)
@@ -49,7 +49,7 @@ def changed(text: str, changes: Dictionary[Address, Change]) -> str:
         wanted = _with_value(wanted, address, change)
     removed = [address for address, change in changes.items() if change is None]
     for separate in (False, True):  # a change below an anchor may reach nobody else, and then it is the smallest
-        result = _run(text, changes, separate_anchors=separate)
+        result = _apply_changes(text, changes, separate_anchors=separate)
         tree = parse(result)
         if not tree.problems and _without_nulls(content_of(tree.root), removed) == wanted:
             return result
@@ -68,8 +68,8 @@ def with_scalars(text: str, changes: Dictionary[Scalar, str]) -> str:
 
 def unshared(text: str, address: Address) -> str:
     """Return the text with a value written at its own place, and not as an alias or by a merge key."""
-    for _ in range(_MOST_PASSES):
-        if not (splices := _Pass(text, separate_anchors=False).to_write_out(address)):
+    for _ in range(_MAX_PASSES):
+        if not (splices := _EditPass(text, separate_anchors=False).splices_to_unshare(address)):
             break
         text = layout.spliced(text, 0, len(text), splices)
     return text
@@ -77,10 +77,10 @@ def unshared(text: str, address: Address) -> str:
 
 def with_anchors_moved_out(text: str, address: Address) -> str:
     """Return the text in a form in which no alias needs an anchor at or below an address."""
-    for _ in range(_MOST_PASSES):
-        step = _Pass(text, separate_anchors=False)
+    for _ in range(_MAX_PASSES):
+        step = _EditPass(text, separate_anchors=False)
         region = step.child_at(address)
-        if not (splices := step.to_expand_inner_aliases(region) or step.to_move_anchor_out(region)):
+        if not (splices := step.splices_to_expand_aliases(region) or step.splices_to_move_anchor_out(region)):
             break
         text = layout.spliced(text, 0, len(text), splices)
     return text
@@ -94,19 +94,19 @@ def with_final_break(text: str) -> str:
     while isinstance(last, Mapping | Sequence) and not last.flow:
         last = last.pairs[-1][1] if isinstance(last, Mapping) else last.items[-1]
     if isinstance(last, Scalar) and last.end == len(text) and not last.plain and not last.text.endswith("\n"):
-        header = _CHOMPING.search(text, last.start, layout.line_end(text, last.start))
+        header = _BLOCK_SCALAR_HEADER_RE.search(text, last.start, layout.line_end(text, last.start))
         if header and not set(text[last.start : header.start()]) & set("\"'"):
             text = f"{text[: header.start(1)]}-{text[header.end(1) :]}"
     return text + layout.line_break(text)
 
 
-def _run(text: str, changes: Dictionary[Address, Change], *, separate_anchors: bool) -> str:
+def _apply_changes(text: str, changes: Dictionary[Address, Change], *, separate_anchors: bool) -> str:
     """Take steps until the text has the changes. Each pass takes all steps that do not overlap."""
     pending, ended = dict(changes), with_final_break(text)
     original, text = text, ended
-    for _ in range(_MOST_PASSES):
-        step = _Pass(text, separate_anchors=separate_anchors)
-        pending = {address: change for address, change in pending.items() if step.plan(address, change)}
+    for _ in range(_MAX_PASSES):
+        step = _EditPass(text, separate_anchors=separate_anchors)
+        pending = {address: change for address, change in pending.items() if step.plan_next_step(address, change)}
         if not pending:
             break
         text = layout.spliced(text, 0, len(text), step.splices())
@@ -117,8 +117,8 @@ def _run(text: str, changes: Dictionary[Address, Change], *, separate_anchors: b
     return text
 
 
-class _Pass:
-    """The next step of each change, for one parse of the text."""
+class _EditPass:
+    """Plans the next step of each change, for one parse of the text."""
 
     def __init__(self, text: str, *, separate_anchors: bool) -> None:
         self._text = text
@@ -127,24 +127,24 @@ class _Pass:
         self._separate_anchors = separate_anchors
         self._steps: list[list[Splice]] = []
         self._new_pairs: dict[Mapping, dict[str, str]] = defaultdict(dict)
-        self._children: dict[Collection, dict[str | int | None, Child]] = {}
-        self._aliases: dict[Node, list[Child]] | None = None
+        self._children_cache: dict[Collection, dict[str | int | None, Child]] = {}
+        self._aliases_by_node: dict[Node, list[Child]] | None = None
 
-    def plan(self, address: Address, change: Change) -> bool:
+    def plan_next_step(self, address: Address, change: Change) -> bool:
         """Note the next step of a change. Return False if none is left."""
         parent = self._root
         for depth, key in enumerate(address):
             if parent is None or isinstance(parent, Scalar):
                 return False
-            child, rest = self._child(parent, key), address[depth + 1 :]
+            child, rest = self._find_child(parent, key), address[depth + 1 :]
             if child is None:
                 return isinstance(parent, Mapping) and self._plan_new_pair(parent, str(key), rest, change)
             if not rest:
-                return self._note(self._to_change(parent, child, change))
+                return self._add_step(self._splices_to_change(parent, child, change))
             if _is_empty(child.value):
-                return change is not None and self._note(self._to_fill(parent, child, rest, change))
-            if splices := self._to_separate(child):
-                return self._note(splices)
+                return change is not None and self._add_step(self._splices_to_fill_empty(parent, child, rest, change))
+            if splices := self._splices_to_separate(child):
+                return self._add_step(splices)
             parent = child.value
         return False
 
@@ -165,78 +165,82 @@ class _Pass:
         node, child = self._root, None
         for key in address:
             assert isinstance(node, Mapping | Sequence)
-            child = self._child(node, key)
+            child = self._find_child(node, key)
             assert child is not None
             node = child.value
         assert child is not None
         return child
 
-    def to_write_out(self, address: Address) -> list[Splice]:
+    def splices_to_unshare(self, address: Address) -> list[Splice]:
         """Return the next step that replaces an alias or a merge key on the way to a value by a copy."""
         parent = self._root
         for key in address:
             assert isinstance(parent, Mapping)
-            child = self._child(parent, key)
+            child = self._find_child(parent, key)
             if child is None:
-                self._inherit(parent, str(key))
+                self._copy_merged_pair(parent, str(key))
                 return self.splices()
             if child.is_alias:
-                return self._to_separate(child)
+                return self._splices_to_separate(child)
             parent = child.value
         return []
 
-    def to_move_anchor_out(self, region: Child) -> list[Splice]:
+    def splices_to_move_anchor_out(self, region: Child) -> list[Splice]:
         """Return the next step that moves an anchor within a child to its first alias after that child."""
         within = [] if region.is_alias else [region, *layout.descendants(self._text, region.value)]
         for node in (node for child in within for node in (child.key, None if child.is_alias else child.value)):
             if node is not None and (heir := self._first_alias(node, after=region.end)):
-                moved = Splice(heir.value_start, heir.end, f"&{node.anchor} {self._copy(node)}")
-                return self.to_expand_inner_aliases(region) or [layout.without_anchor(self._text, node), moved]
+                moved = Splice(heir.value_start, heir.end, f"&{node.anchor} {self._one_line_copy(node)}")
+                return self.splices_to_expand_aliases(region) or [layout.without_anchor(self._text, node), moved]
         return []
 
-    def to_expand_inner_aliases(self, region: Child) -> list[Splice]:
+    def splices_to_expand_aliases(self, region: Child) -> list[Splice]:
         """Return the step that replaces each alias by a copy, if both it and its anchor are within a child."""
         aliases = (child for child in layout.descendants(self._text, region.value) if child.is_alias)
         inner = (alias for alias in aliases if alias.value.start >= region.start)
-        return [Splice(alias.value_start, alias.end, self._copy(alias.value)) for alias in inner]
+        return [Splice(alias.value_start, alias.end, self._one_line_copy(alias.value)) for alias in inner]
 
-    def _note(self, splices: list[Splice]) -> bool:
+    def _add_step(self, splices: list[Splice]) -> bool:
         if splices:
             self._steps.append(splices)
         return bool(splices)
 
     def _plan_new_pair(self, parent: Mapping, key: str, rest: Address, change: Change) -> bool:
-        inherited = values_of(parent).get(key) if self._child(parent, "<<") else None
+        inherited = values_of(parent).get(key) if self._find_child(parent, "<<") else None
         if inherited is not None and rest:
-            self._inherit(parent, key)
+            self._copy_merged_pair(parent, key)
         elif change is not None:
-            self._new_pairs[parent][key] = _pair(key, _nested(rest, change), in_flow=parent.flow)
+            self._new_pairs[parent][key] = _format_pair(key, _nest_under_keys(rest, change), in_flow=parent.flow)
         elif content_of(inherited) is not None:
-            self._new_pairs[parent][key] = f"{_key(key, in_flow=parent.flow)}: null"
+            self._new_pairs[parent][key] = f"{_format_key(key, in_flow=parent.flow)}: null"
         else:
             return False
         return True
 
-    def _inherit(self, parent: Mapping, key: str) -> None:
+    def _copy_merged_pair(self, parent: Mapping, key: str) -> None:
         """Write a pair that a merge key supplies into the mapping itself."""
         value = values_of(parent)[key]
-        source = f"*{value.anchor}" if value.anchor else self._copy(value)
-        self._new_pairs[parent][key] = f"{_key(key, in_flow=parent.flow)}: {source}"
+        source = f"*{value.anchor}" if value.anchor else self._one_line_copy(value)
+        self._new_pairs[parent][key] = f"{_format_key(key, in_flow=parent.flow)}: {source}"
 
-    def _to_change(self, parent: Collection, child: Child, change: Change) -> list[Splice]:
+    def _splices_to_change(self, parent: Collection, child: Child, change: Change) -> list[Splice]:
         if change is None:
-            if isinstance(parent, Mapping) and self._child(parent, "<<") and self._hides_merged_value(parent, child):
+            if (
+                isinstance(parent, Mapping)
+                and self._find_child(parent, "<<")
+                and self._hides_merged_value(parent, child)
+            ):
                 return []
-            others = [index for index, each in enumerate(self._all(parent)) if each.start != child.start]
-            return self.to_move_anchor_out(child) or [layout.rearranged(self._text, parent, others)]
-        value = _value(change)
-        if content_of(child.value) == _content(value):
+            others = [index for index, each in enumerate(self._children_of(parent)) if each.start != child.start]
+            return self.splices_to_move_anchor_out(child) or [layout.rearranged(self._text, parent, others)]
+        value = _value_of_change(change)
+        if content_of(child.value) == _content_of_value(value):
             return []
-        if self._separate_anchors and (splices := self.to_move_anchor_out(child)):
+        if self._separate_anchors and (splices := self.splices_to_move_anchor_out(child)):
             return splices
         if isinstance(child.value, Sequence) and not child.is_alias and isinstance(value, list | tuple) and value:
-            return [self._relisted(child.value, list(value))]
-        return [self._replaced(child, flow(value))]
+            return [self._splice_list_items(child.value, list(value))]
+        return [self._splice_value(child, flow(value))]
 
     def _hides_merged_value(self, parent: Mapping, child: Child) -> bool:
         """Whether a pair is the null that takes back what a merge key supplies."""
@@ -244,16 +248,16 @@ class _Pass:
         others.pairs = [pair for pair in parent.pairs if pair[0] is not child.key]
         return content_of(child.value) is None and child.name in values_of(others)
 
-    def _relisted(self, old: Sequence, values: list[Value]) -> Splice:
+    def _splice_list_items(self, old: Sequence, values: list[Value]) -> Splice:
         unused = {index: content_of(item) for index, item in enumerate(old.items)}
         order: list[int | str] = []
         for value in values:
-            index = next((index for index, item in unused.items() if item == _content(value)), None)
+            index = next((index for index, item in unused.items() if item == _content_of_value(value)), None)
             order.append(flow(value) if index is None else index)
             unused.pop(-1 if index is None else index, None)
         return layout.rearranged(self._text, old, order)
 
-    def _replaced(self, child: Child, source: str) -> Splice:
+    def _splice_value(self, child: Child, source: str) -> Splice:
         """Return the splice that gives a child another value. Comments within the old value stay, above the new one."""
         text = self._text
         if child.after_mark is None:
@@ -269,74 +273,76 @@ class _Pass:
         lines = [*(comment for _, comment in comments), source]
         return Splice(child.after_mark, child.end, lead + new_line.join(lines))
 
-    def _to_fill(self, parent: Collection, child: Child, rest: Address, change: Value | OnOwnLines) -> list[Splice]:
+    def _splices_to_fill_empty(
+        self, parent: Collection, child: Child, rest: Address, change: Value | OnOwnLines
+    ) -> list[Splice]:
         """Return the step that gives a first key to a value that is null or `{}`."""
-        if splices := self.to_move_anchor_out(child):
+        if splices := self.splices_to_move_anchor_out(child):
             return splices
         if parent.flow or len(rest) > 1 or not isinstance(change, OnOwnLines):
-            return [self._replaced(child, flow(_value(_nested(rest, change))))]
+            return [self._splice_value(child, flow(_value_of_change(_nest_under_keys(rest, change))))]
         text, newline = self._text, layout.line_break(self._text)
         indent = " " * (layout.column_of(text, child.start) + 2)
-        lines = _pair(str(rest[0]), change, in_flow=False).split("\n")
+        lines = _format_pair(str(rest[0]), change, in_flow=False).split("\n")
         start, end = len(text[: child.value_start].rstrip(" ")), layout.line_end(text, child.end)
         rest_of_line = text[child.end : end]
         if layout.column_of(text, start) == 0 and not rest_of_line.strip():
             rest_of_line = ""
         return [Splice(start, end, rest_of_line + "".join(f"{indent}{line}{newline}" for line in lines))]
 
-    def _to_separate(self, child: Child) -> list[Splice]:
+    def _splices_to_separate(self, child: Child) -> list[Splice]:
         """Return the step after which a change within a child reaches no other place; none if that is so already."""
         text, value = self._text, child.value
         source = text[child.value_start : child.end]
         if child.is_alias:
-            own = f"{{<<: {source}}}" if isinstance(value, Mapping) else self._copy(value)
+            own = f"{{<<: {source}}}" if isinstance(value, Mapping) else self._one_line_copy(value)
             return [Splice(child.value_start, child.end, own)]
         if not self._separate_anchors or not self._first_alias(value, after=0):
             return []
         if not isinstance(value, Mapping):
-            return self.to_move_anchor_out(child)
+            return self.splices_to_move_anchor_out(child)
         if value.flow:
             return [Splice(child.value_start, child.end, f"{{<<: {source}}}")]
-        indent = " " * layout.column_of(text, self._all(value)[0].start)
+        indent = " " * layout.column_of(text, self._children_of(value)[0].start)
         deeper = re.sub(r"(?<=[\r\n])(?=[^\r\n])", "  ", source)
         start = len(text[: child.value_start].rstrip(" "))
         lead = layout.line_break(text) if layout.column_of(text, start) else ""
         return [Splice(start, child.end, f"{lead}{indent}<<: {deeper}")]
 
-    def _copy(self, node: Node) -> str:
+    def _one_line_copy(self, node: Node) -> str:
         """Return a node as YAML on one line. The aliases within it stay aliases, and its anchors are not repeated."""
         if isinstance(node, Scalar):
             return _scalar_source(node)
         sources = []
-        for child in self._all(node):
-            source = self._text[child.value_start : child.end] if child.is_alias else self._copy(child.value)
-            sources.append(source if child.key is None else f"{self._copy(child.key)}: {source}")
+        for child in self._children_of(node):
+            source = self._text[child.value_start : child.end] if child.is_alias else self._one_line_copy(child.value)
+            sources.append(source if child.key is None else f"{self._one_line_copy(child.key)}: {source}")
         return ("{%s}" if isinstance(node, Mapping) else "[%s]") % ", ".join(sources)
 
     def _first_alias(self, node: Node, *, after: int) -> Child | None:
         if not node.anchor or self._root is None:
             return None
-        if self._aliases is None:
-            self._aliases = defaultdict(list)
+        if self._aliases_by_node is None:
+            self._aliases_by_node = defaultdict(list)
             for child in layout.descendants(self._text, self._root):
                 if child.is_alias:
-                    self._aliases[child.value].append(child)
-        return next((alias for alias in self._aliases.get(node, ()) if alias.value_start >= after), None)
+                    self._aliases_by_node[child.value].append(child)
+        return next((alias for alias in self._aliases_by_node.get(node, ()) if alias.value_start >= after), None)
 
-    def _all(self, parent: Collection) -> list[Child]:
+    def _children_of(self, parent: Collection) -> list[Child]:
         return layout.children(self._text, parent)
 
-    def _child(self, parent: Collection, key: str | int) -> Child | None:
-        if parent not in self._children:
-            found = enumerate(self._all(parent))
-            self._children[parent] = {index if each.key is None else each.name: each for index, each in found}
-        return self._children[parent].get(key)
+    def _find_child(self, parent: Collection, key: str | int) -> Child | None:
+        if parent not in self._children_cache:
+            found = enumerate(self._children_of(parent))
+            self._children_cache[parent] = {index if each.key is None else each.name: each for index, each in found}
+        return self._children_cache[parent].get(key)
 
 
 def _scalar_source(node: Scalar) -> str:
     if node.kind == "nothing":
         return "null"
-    if node.plain and (node.text == "<<" or _PLAIN_IN_FLOW.fullmatch(node.text) or node.kind != "text"):
+    if node.plain and (node.text == "<<" or _PLAIN_IN_FLOW_RE.fullmatch(node.text) or node.kind != "text"):
         return node.text
     return flow(node.text)
 
@@ -345,43 +351,43 @@ def _is_empty(node: Node) -> bool:
     return (isinstance(node, Scalar) and node.kind == "nothing") or (isinstance(node, Mapping) and not node.pairs)
 
 
-def _key(key: str, *, in_flow: bool) -> str:
+def _format_key(key: str, *, in_flow: bool) -> str:
     return flow(key) if in_flow else scalar(key)
 
 
-def _pair(key: str, change: Value | OnOwnLines, *, in_flow: bool) -> str:
+def _format_pair(key: str, change: Value | OnOwnLines, *, in_flow: bool) -> str:
     """Return a new pair as YAML. Its lines are joined by `\\n`."""
     if in_flow or not isinstance(change, OnOwnLines) or not change.indent or not change.fields:
-        return f"{_key(key, in_flow=in_flow)}: {flow(_value(change))}"
+        return f"{_format_key(key, in_flow=in_flow)}: {flow(_value_of_change(change))}"
     return "\n".join([f"{scalar(key)}:", *(" " * change.indent + line for line in block_lines(change.fields))])
 
 
-def _nested(address: Address, change: Value | OnOwnLines) -> Value | OnOwnLines:
+def _nest_under_keys(address: Address, change: Value | OnOwnLines) -> Value | OnOwnLines:
     """Return the change within a mapping for each key of the address."""
     for key in reversed(address):
-        change = {str(key): _value(change)}
+        change = {str(key): _value_of_change(change)}
     return change
 
 
-def _value(change: Value | OnOwnLines) -> Value:
+def _value_of_change(change: Value | OnOwnLines) -> Value:
     return change.fields if isinstance(change, OnOwnLines) else change
 
 
-def _content(value: Value) -> Content:
+def _content_of_value(value: Value) -> Content:
     if isinstance(value, str | bool):
         return value
     if isinstance(value, int):
         return str(value)
     if isinstance(value, Dictionary):
-        return {key: _content(each) for key, each in value.items()}
-    return [_content(each) for each in value]
+        return {key: _content_of_value(each) for key, each in value.items()}
+    return [_content_of_value(each) for each in value]
 
 
 def _with_value(content: Content, address: Address, change: Change) -> Content:
     """Apply a change to content, in place if that is a collection, and return the result."""
     if not address:
         assert change is not None
-        return _content(_value(change))
+        return _content_of_value(_value_of_change(change))
     key, rest = address[0], address[1:]
     if isinstance(content, list) and isinstance(key, int):
         content[key] = _with_value(content[key], rest, change)

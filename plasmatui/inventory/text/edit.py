@@ -1,5 +1,7 @@
-"""Edit the inventory file (add, change and remove nodes). Edits keep the operator's text, show a diff, and are
-atomic."""
+"""Edit the inventory file (add, change and remove nodes).
+
+Edits keep the operator's text, show a diff, and are atomic.
+"""
 
 from __future__ import annotations
 
@@ -36,7 +38,9 @@ __all__ = ["Edit", "EditError", "Editor", "Value"]
 _BOM = "\ufeff"
 SECRET_FIELDS = ("password", "token", "kg")
 """Keys whose value may be a literal secret. (`fields` of a secret are keys of their own.)"""
-_COMMENTED = re.compile(rf"(#[^\n]{{0,500}}?\b(?:{'|'.join(SECRET_FIELDS)})\b['\"]?[ \t]*[:=][ \t]*)[^\s#][^\n]*")
+_COMMENTED_SECRET_RE = re.compile(
+    rf"(#[^\n]{{0,500}}?\b(?:{'|'.join(SECRET_FIELDS)})\b['\"]?[ \t]*[:=][ \t]*)[^\s#][^\n]*"
+)
 
 
 @dataclass(frozen=True)
@@ -51,7 +55,7 @@ class Edit:
     def diff(self) -> str:
         """Return the change as a unified diff, with literal passwords masked."""
         texts = [data.decode().removeprefix(_BOM) for data in (self.before, self.after)]
-        old, new = (text.splitlines(keepends=True) for text in _masked(texts))
+        old, new = (text.splitlines(keepends=True) for text in _mask_secrets(texts))
         lines = difflib.unified_diff(old, new, str(self.path), str(self.path))
         return "".join(line if line.endswith("\n") else f"{line}\n\\ No newline at end of file\n" for line in lines)
 
@@ -86,16 +90,16 @@ class Editor:
         self.path = path
         try:
             read_text(path)  # for its errors: no regular file, too large, not UTF-8
-            self._before = path.read_bytes()
-            decode(path, self._before)
+            self._original_bytes = path.read_bytes()
+            decode(path, self._original_bytes)
         except (InventoryError, OSError) as error:
             raise EditError(str(error)) from error
-        text = self._before.decode()
-        self._mark = _BOM if text.startswith(_BOM) else ""
+        text = self._original_bytes.decode()
+        self._byte_order_mark = _BOM if text.startswith(_BOM) else ""
         self._text = text.removeprefix(_BOM)
         self._reading = checked(path, self._text)
-        self._parsed: tuple[str, Node | None] = ("", None)
-        self._changed: set[str] = set()
+        self._parse_cache: tuple[str, Node | None] = ("", None)
+        self._changed_nodes: set[str] = set()
 
     @property
     def nodes(self) -> frozenset[str]:
@@ -104,7 +108,12 @@ class Editor:
 
     def edit(self) -> Edit:
         """Return all changes so far as one edit."""
-        return Edit(self.path, self._before, (self._mark + self._text).encode(), frozenset(self._changed))
+        return Edit(
+            self.path,
+            self._original_bytes,
+            (self._byte_order_mark + self._text).encode(),
+            frozenset(self._changed_nodes),
+        )
 
     def add_node(self, name: str, values: Dictionary[str, Value]) -> None:
         """Add a node after the last one. `values` are the keys of a node, as in the inventory."""
@@ -118,9 +127,9 @@ class Editor:
             if name in self._reading.inventory.nodes:
                 raise EditError(f"{name} is already in the inventory")
             for field in values:
-                _known_key(field)
+                _require_known_key(field)
         indent = 0 if flow_style else self._field_indent()
-        self._change({("nodes", name): OnOwnLines(values, indent) for name, values in added.items()}, added)
+        self._apply_changes({("nodes", name): OnOwnLines(values, indent) for name, values in added.items()}, added)
 
     def set_ssh_key(self, path: str) -> None:
         """Change the private key file for SSH logins on nodes (`ssh.key`)."""
@@ -129,16 +138,16 @@ class Editor:
             raise EditError("ssh.key does not stand in the inventory's own `ssh`; edit it by hand")
         if not old.text.startswith(("/", "~")):  # the site's folder must still be able to move
             path = portable(Path(path), self.path.absolute().parent)
-        self._change({("ssh", "key"): path}, ())
+        self._apply_changes({("ssh", "key"): path}, ())
 
     def set_field(self, name: str, key: str, value: Value | None) -> None:
         """Change a field of a node, or remove it with None. A node within a range first gets an entry of its own."""
-        _known_key(key)
+        _require_known_key(key)
         with self._all_or_nothing():
-            self._change({(*self._own_entry(name), key): value}, {name})
+            self._apply_changes({(*self._own_entry_address(name), key): value}, {name})
 
     def silence(self, name: str, *, add: Row[str] = (), remove: Row[str] = ()) -> tuple[str, ...]:
-        """Change a node's `ignore_sensors`, and return the new list."""
+        """Add parts to a node's `ignore_sensors` or remove some, and return the new list."""
         old = self._reading.inventory.ignore_sensors.get(name, ())
         parts = tuple(part for part in dict.fromkeys((*old, *add)) if part not in remove)
         if parts != old:
@@ -146,20 +155,22 @@ class Editor:
         return parts
 
     def add_card(self, name: str, mac: str, address: str = "") -> None:
-        """Add a MAC to those of a node, and set its `provisioning_ip` unless `address` is empty. What the node has
-        already is not written again."""
-        self._require(name)
+        """Add a MAC to those of a node, and set its `provisioning_ip` unless `address` is empty.
+
+        What the node has already is not written again.
+        """
+        self._require_node(name)
         node = self._reading.inventory.nodes[name]
         with self._all_or_nothing():
             if (parse_mac(mac) or mac) not in node.macs:
                 self._set_macs(name, [*node.macs, mac])
             if address and address != node.provisioning_ip:
                 self.set_field(name, "provisioning_ip", address)
-        self._changed.add(name)
+        self._changed_nodes.add(name)
 
     def boots_with(self, name: str, mac: str, address: str = "") -> None:
-        """The same as `add_card` for the card that a node has booted with, which becomes its first."""
-        self._require(name)
+        """Add the NIC that a node has booted with, like `add_card`, and make it the node's first."""
+        self._require_node(name)
         macs = cards_after_boot(self._reading.inventory, name, parse_mac(mac) or mac)
         with self._all_or_nothing():
             if macs != self._reading.inventory.nodes[name].macs:
@@ -170,39 +181,39 @@ class Editor:
         """Add missing fields to nodes, in one step. Nodes within a range first get entries of their own."""
         filled = {name for name, new in fields.items() if new}
         for name in sorted(filled):
-            self._require(name)
+            self._require_node(name)
         with self._all_or_nothing():
             for pattern in values_of(self._value_at("nodes")):
                 if len(names := expand(pattern)) > 1 and filled.intersection(names):
-                    self._split(pattern, _rows_apart(names, filled))
+                    self._split_range(pattern, _rows_isolating(names, filled))
             changes: dict[Address, Change] = {}
             for pattern, entry in values_of(self._value_at("nodes")).items():
                 name = expand(pattern)[0]
                 for key, value in fields.get(name, {}).items():
                     if not content_of(values_of(entry).get(key)):
                         changes["nodes", pattern, key] = value
-            self._change(changes, fields)
+            self._apply_changes(changes, fields)
 
     def set_bmc_address(self, name: str, address: str) -> None:
         """Change the address of a node's BMC. Its other settings (driver, user, secret) stay."""
         with self._all_or_nothing():
-            at = self._own_bmc(name)
+            at = self._own_bmc_address(name)
             if isinstance(self._value_at(*at), Mapping):
                 at = (*at, "address")
             old = self._value_at(*at)
-            self._change({at: with_host(old.text, address) if isinstance(old, Scalar) else address}, {name})
+            self._apply_changes({at: with_host(old.text, address) if isinstance(old, Scalar) else address}, {name})
 
     def set_bmc_setting(self, name: str, key: str, value: Value) -> None:
         """Set a key in a node's own `bmc`. Its other settings stay."""
         with self._all_or_nothing():
-            at = self._own_bmc(name)
+            at = self._own_bmc_address(name)
             bmc = self._value_at(*at)
             if name not in self._reading.inventory.bmcs:
                 raise EditError(f"{name} has no BMC in the inventory")
             if isinstance(bmc, Scalar):
-                self._change({at: {"address": bmc.text, key: value}}, {name})
+                self._apply_changes({at: {"address": bmc.text, key: value}}, {name})
             else:
-                self._change({(*at, key): value}, {name})
+                self._apply_changes({(*at, key): value}, {name})
 
     def remove_node(self, name: str) -> None:
         """Remove a node. If it is part of a range, the range is split so that the other nodes keep their addresses."""
@@ -210,47 +221,47 @@ class Editor:
         names = expand(pattern)
         with self._all_or_nothing():
             if len(names) == 1:
-                self._change({("nodes", pattern): None}, {name})
+                self._apply_changes({("nodes", pattern): None}, {name})
             else:
                 at = names.index(name)
-                self._split(pattern, [list(range(at)), list(range(at + 1, len(names)))], removed=name)
+                self._split_range(pattern, [list(range(at)), list(range(at + 1, len(names)))], removed=name)
             if name in self.nodes:
                 raise EditError(f"{name} comes from a merge key; edit the inventory by hand")
 
     @contextlib.contextmanager
     def _all_or_nothing(self) -> Iterator[None]:
-        before = self._text, self._reading, set(self._changed)
+        before = self._text, self._reading, set(self._changed_nodes)
         try:
             yield
         except EditError:
-            self._text, self._reading, self._changed = before
+            self._text, self._reading, self._changed_nodes = before
             raise
 
     def _set_macs(self, name: str, macs: Row[str]) -> None:
         """Set a node's MAC addresses. Those that it has already keep their spelling and their comments."""
-        old = self._value_at(*self._own_entry(name), "mac")
+        old = self._value_at(*self._own_entry_address(name), "mac")
         items = old.items if isinstance(old, Sequence) else [old]
         spelling = {parse_mac(item.text): item.text for item in items if isinstance(item, Scalar)}
         written = [spelling.get(mac, mac) for mac in macs]
         self.set_field(name, "mac", written if len(written) > 1 else written[0])
 
-    def _own_entry(self, name: str) -> Address:
+    def _own_entry_address(self, name: str) -> Address:
         """Return the address of a node's entry. A node within a range is split off first."""
         pattern = self._pattern_of(name)
         if len(names := expand(pattern)) > 1:
-            self._split(pattern, _rows_apart(names, {name}))
+            self._split_range(pattern, _rows_isolating(names, {name}))
             pattern = self._pattern_of(name)
         return "nodes", pattern
 
-    def _own_bmc(self, name: str) -> Address:
-        at = (*self._own_entry(name), "bmc")
+    def _own_bmc_address(self, name: str) -> Address:
+        at = (*self._own_entry_address(name), "bmc")
         return (*at, 0) if isinstance(self._value_at(*at), Sequence) else at
 
-    def _split(self, pattern: str, rows: list[list[int]], removed: str = "") -> None:
+    def _split_range(self, pattern: str, rows: list[list[int]], removed: str = "") -> None:
         """Replace a range with one entry for each row of indices into its names. `removed` is in none of the rows."""
         address = ("nodes", pattern)
         text = document.with_final_break(self._text)
-        entry = _entry_in(text, pattern)
+        entry = _find_entry(text, pattern)
         if entry.positional():
             for keys in entry.positional_values():
                 text = document.unshared(text, (*address, *keys))
@@ -274,24 +285,24 @@ class Editor:
         return 2
 
     def _value_at(self, *address: str | int) -> Node | None:
-        if self._parsed[0] is not self._text:
-            self._parsed = self._text, parse(self._text).root
-        node = self._parsed[1]
+        if self._parse_cache[0] is not self._text:
+            self._parse_cache = self._text, parse(self._text).root
+        node = self._parse_cache[1]
         for key in address:
             node = node.items[int(key)] if isinstance(node, Sequence) else values_of(node).get(str(key))
         return node
 
     def _pattern_of(self, name: str) -> str:
         """Return the key of the entry that has a node: its name, or a range."""
-        self._require(name)
+        self._require_node(name)
         patterns = values_of(self._value_at("nodes"))
         return name if name in patterns else next(pattern for pattern in patterns if name in expand(pattern))
 
-    def _require(self, name: str) -> None:
+    def _require_node(self, name: str) -> None:
         if name not in self._reading.inventory.nodes:
             raise EditError(f"{shown(name)} is not in the inventory")
 
-    def _change(self, changes: Dictionary[Address, Change], nodes: Collection[str]) -> None:
+    def _apply_changes(self, changes: Dictionary[Address, Change], nodes: Collection[str]) -> None:
         self._commit(document.changed(self._text, changes), set(nodes))
 
     def _commit(self, text: str, changed: set[str], *, same_settings: bool = False) -> None:
@@ -310,7 +321,7 @@ class Editor:
                 if content_of(before.get(key)) != content_of(after.get(key)):
                     raise EditError(f"this would change {key} as well; edit the inventory by hand")
         self._text, self._reading = text, reading
-        self._changed |= changed
+        self._changed_nodes |= changed
 
 
 def checked(path: Path, text: str) -> Reading:
@@ -324,7 +335,7 @@ def checked(path: Path, text: str) -> Reading:
     return reading
 
 
-def _entry_in(text: str, pattern: str) -> Entry:
+def _find_entry(text: str, pattern: str) -> Entry:
     nodes = values_of(parse(text).root)["nodes"]
     for key, value in nodes.pairs if isinstance(nodes, Mapping) else ():
         if isinstance(key, Scalar) and key.text == pattern:
@@ -333,30 +344,30 @@ def _entry_in(text: str, pattern: str) -> Entry:
 
 
 def _with_range_split(text: str, pattern: str, rows: list[list[int]]) -> str:
-    entry, nodes = _entry_in(text, pattern), values_of(parse(text).root)["nodes"]
+    entry, nodes = _find_entry(text, pattern), values_of(parse(text).root)["nodes"]
     assert isinstance(nodes, Mapping)
     if nodes.flow:
         start, end = next((each.start, each.end) for each in layout.children(text, nodes) if each.name == pattern)
         begins_line = not text[entry.line_start : start].strip()
-        glue = f" ,{layout.line_break(text)}{entry.indent}" if begins_line else " , "
-        glue = glue if text[end - 1] == ":" else glue.lstrip(" ")
+        separator = f" ,{layout.line_break(text)}{entry.indent}" if begins_line else " , "
+        separator = separator if text[end - 1] == ":" else separator.lstrip(" ")
     else:
-        start, end, glue = entry.line_start, entry.block_end, ""
-    return text[:start] + glue.join(entry.parts(rows, start, end)) + text[end:]
+        start, end, separator = entry.line_start, entry.block_end, ""
+    return text[:start] + separator.join(entry.parts(rows, start, end)) + text[end:]
 
 
-def _rows_apart(names: list[str], own: set[str]) -> list[list[int]]:
-    """Return the indices of `names` in rows: one for each of `own`, and one for each run of the others."""
-    runs = groupby(range(len(names)), lambda index: index if names[index] in own else None)
+def _rows_isolating(names: list[str], isolated: set[str]) -> list[list[int]]:
+    """Return the indices of `names` in rows: one for each of `isolated`, and one for each run of the others."""
+    runs = groupby(range(len(names)), lambda index: index if names[index] in isolated else None)
     return [list(run) for _, run in runs]
 
 
-def _known_key(key: str) -> None:
+def _require_known_key(key: str) -> None:
     if key not in NODE_KEYS:
         raise EditError(f"a node has no key {shown(key)}, expected one of: {', '.join(NODE_KEYS)}")
 
 
-def _masked(texts: list[str]) -> list[str]:
+def _mask_secrets(texts: list[str]) -> list[str]:
     """Return versions of a file with literal passwords masked, also where an edit has moved the anchor of one."""
     values = [list(layout.descendants(text, root)) if (root := parse(text).root) else [] for text in texts]
     secrets = [
@@ -368,5 +379,5 @@ def _masked(texts: list[str]) -> list[str]:
     for text, written, found in zip(texts, values, secrets, strict=True):
         hidden = found | {each.value for each in written if each.value.anchor in anchors}
         stars = [(node.start, node.end, "********") for node in hidden if node.start < node.end]
-        masked.append(_COMMENTED.sub(r"\1********", spliced(text, 0, len(text), stars)))
+        masked.append(_COMMENTED_SECRET_RE.sub(r"\1********", spliced(text, 0, len(text), stars)))
     return masked

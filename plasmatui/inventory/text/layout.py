@@ -1,4 +1,4 @@
-"""Where the keys, values, commas and comments of a YAML text stand, and how to move them without touching the rest."""
+"""Locate the keys, values, commas and comments of a YAML text, and move them without touching the rest."""
 
 from __future__ import annotations
 
@@ -12,14 +12,14 @@ from plasmatui.inventory.text.tree import Mapping, Node, Scalar, Sequence
 
 Collection = Mapping | Sequence
 
-_GAP: Final = r"(?:\s|#[^\r\n]*(?![^\r\n]))*"
-_TO_FIRST_ITEM: Final = re.compile(rf"[\[{{]?{_GAP}")
-_TO_NEXT_ITEM: Final = re.compile(rf"{_GAP},?{_GAP}")
-_TO_COLON: Final = re.compile(rf"{_GAP}:")
-_COMMA: Final = re.compile(rf"({_GAP}),")
-_PROPERTY: Final = re.compile(rf"[&!][^\s\[{{]*{_GAP}")
-_BREAK: Final = re.compile(r"\r\n|\n|\r")
-_COMMENT: Final = re.compile(r"#[^\r\n]*")
+_GAP_PATTERN: Final = r"(?:\s|#[^\r\n]*(?![^\r\n]))*"
+_TO_FIRST_ITEM_RE: Final = re.compile(rf"[\[{{]?{_GAP_PATTERN}")
+_TO_NEXT_ITEM_RE: Final = re.compile(rf"{_GAP_PATTERN},?{_GAP_PATTERN}")
+_TO_COLON_RE: Final = re.compile(rf"{_GAP_PATTERN}:")
+_COMMA_RE: Final = re.compile(rf"({_GAP_PATTERN}),")
+_ANCHOR_OR_TAG_RE: Final = re.compile(rf"[&!][^\s\[{{]*{_GAP_PATTERN}")
+_LINE_BREAK_RE: Final = re.compile(r"\r\n|\n|\r")
+_COMMENT_RE: Final = re.compile(r"#[^\r\n]*")
 
 
 class Splice(NamedTuple):
@@ -54,14 +54,14 @@ class Child:
 
 
 def children(text: str, parent: Collection) -> list[Child]:
-    """Return the pairs or items of a collection with their own places."""
+    """Return the pairs or items of a collection, each with its offsets in the text."""
     pairs: Row[tuple[Node | None, Node]]
     pairs = parent.pairs if isinstance(parent, Mapping) else [(None, item) for item in parent.items]
     found = []
     at = (
-        _after(_TO_FIRST_ITEM, text, _after_properties(text, parent))
+        _offset_after_match(_TO_FIRST_ITEM_RE, text, _offset_after_anchor_and_tag(text, parent))
         if parent.flow
-        else _after_properties(text, parent)
+        else _offset_after_anchor_and_tag(text, parent)
     )
     for number, (key, value) in enumerate(pairs):
         index = number if key is None else 2 * number + 1
@@ -70,12 +70,12 @@ def children(text: str, parent: Collection) -> list[Child]:
             before_value, after_mark = at + 1, None if parent.flow else at + 1
         else:
             before_value = parent.aliases.get(index - 1, (key.start, key.end))[1]
-            colon = _TO_COLON.match(text, before_value)
+            colon = _TO_COLON_RE.match(text, before_value)
             after_mark = colon.end() if colon else None
         if start == end:  # libyaml may place an empty value at the next token
             start = end = after_mark or before_value
         found.append(Child(key, value, index in parent.aliases, at, after_mark, start, end))
-        at = _after(_TO_NEXT_ITEM, text, end)
+        at = _offset_after_match(_TO_NEXT_ITEM_RE, text, end)
     return found
 
 
@@ -98,7 +98,7 @@ def comments_in(text: str, child: Child) -> list[tuple[int, str]]:
     at = child.after_mark or child.value_start
     for start, end in [*sorted((node.start, node.end) for node in scalars), (child.end, child.end)]:
         if start >= at:
-            found += [(match.start(), match[0]) for match in _COMMENT.finditer(text, at, start)]
+            found += [(match.start(), match[0]) for match in _COMMENT_RE.finditer(text, at, start)]
             at = end
     return found
 
@@ -154,8 +154,8 @@ def _rearranged_flow(text: str, parent: Collection, order: Row[int | str]) -> Sp
     if not old:
         return Splice(close, close, ", ".join(map(str, order)))
     gaps = [text[child.end : end] for child, end in zip(old, [*(each.start for each in old[1:]), close], strict=True)]
-    ends_with_comma = bool(_COMMA.match(gaps[-1]))
-    gaps = [comma[1] + gap[comma.end() :] if (comma := _COMMA.match(gap)) else gap for gap in gaps]
+    ends_with_comma = bool(_COMMA_RE.match(gaps[-1]))
+    gaps = [comma[1] + gap[comma.end() :] if (comma := _COMMA_RE.match(gap)) else gap for gap in gaps]
     notes = [gap.rstrip() for gap in gaps]  # comments, with the space before them
     spaces = [gap[len(note) :] for gap, note in zip(gaps, notes, strict=True)]
     new_line = line_break(text) + " " * column_of(text, old[-1].start)
@@ -166,7 +166,7 @@ def _rearranged_flow(text: str, parent: Collection, order: Row[int | str]) -> Sp
     for index, note in enumerate(notes):
         if index in kept:
             heir = index
-        elif below := _BREAK.search(note):
+        elif below := _LINE_BREAK_RE.search(note):
             if heir is None:
                 leading += note[below.start() :].lstrip() + new_line
             else:
@@ -181,7 +181,7 @@ def _rearranged_flow(text: str, parent: Collection, order: Row[int | str]) -> Sp
             source, note = text[old[each].start : old[each].end], notes[each]
             space = spaces[each] if each < len(old) - 1 else usual_space
         space = spaces[-1] if is_last else space
-        if note and not _BREAK.search(space):
+        if note and not _LINE_BREAK_RE.search(space):
             space = new_line
         mark = "," if ends_with_comma or not is_last else ""
         parts += [source, " " * (bool(mark) and source.endswith(":")), mark, note, space]
@@ -208,7 +208,7 @@ def line_start(text: str, offset: int) -> int:
 
 def line_end(text: str, offset: int) -> int:
     """Return the offset after the line that contains `offset`, including its line break."""
-    found = _BREAK.search(text, offset)
+    found = _LINE_BREAK_RE.search(text, offset)
     return found.end() if found else len(text)
 
 
@@ -219,7 +219,7 @@ def column_of(text: str, offset: int) -> int:
 
 def line_break(text: str) -> str:
     """Return the line break that the text uses."""
-    found = _BREAK.search(text)
+    found = _LINE_BREAK_RE.search(text)
     return found[0] if found else "\n"
 
 
@@ -237,14 +237,14 @@ def _begins_line(text: str, offset: int) -> bool:
     return not text[line_start(text, offset) : offset].strip()
 
 
-def _after_properties(text: str, node: Node) -> int:
+def _offset_after_anchor_and_tag(text: str, node: Node) -> int:
     """Return the offset after a node's own anchor and tag."""
     at = node.start
     for _ in range(bool(node.anchor) + bool(node.tag)):
-        at = _after(_PROPERTY, text, at)
+        at = _offset_after_match(_ANCHOR_OR_TAG_RE, text, at)
     return at
 
 
-def _after(pattern: re.Pattern[str], text: str, offset: int) -> int:
+def _offset_after_match(pattern: re.Pattern[str], text: str, offset: int) -> int:
     found = pattern.match(text, offset)
     return found.end() if found else offset

@@ -19,12 +19,12 @@ def line_of(path: Path, node: str) -> int:
     for key, value in root.pairs if isinstance(root, Mapping) else ():
         if isinstance(key, Scalar) and key.text == "nodes" and isinstance(value, Mapping):
             for name, _ in value.pairs:
-                if isinstance(name, Scalar) and node in _names(name.text):
+                if isinstance(name, Scalar) and node in _expand_if_valid(name.text):
                     return name.line
     return 1
 
 
-def _names(text: str) -> list[str]:
+def _expand_if_valid(text: str) -> list[str]:
     try:
         return expand(text)
     except ValueError:

@@ -14,8 +14,8 @@ from plasmatui.inventory.text.tree import DEEPEST, Mapping, Node, Scalar, parse,
 Plain = str | int | float | bool | None | list["Plain"] | dict[str, "Plain"]
 """Types of a value. Aliases of one value share the same object."""
 
-_WHOLE: Final = re.compile(r"[-+]?[0-9]{1,18}", re.ASCII)
-_TRUE: Final = frozenset(("yes", "true", "on"))
+_INTEGER_RE: Final = re.compile(r"[-+]?[0-9]{1,18}", re.ASCII)
+_TRUE_WORDS: Final = frozenset(("yes", "true", "on"))
 
 
 class PlainError(ValueError):
@@ -43,42 +43,42 @@ def read_plain(text: str, *, texts: bool = False) -> Plain:
     tree = parse(text)
     for problem in tree.problems:
         raise PlainError(problem.line, problem.column, problem.message)
-    return None if tree.root is None else _Maker(texts).value(tree.root, 0)
+    return None if tree.root is None else _PlainConverter(texts).to_plain(tree.root, 0)
 
 
-class _Maker:
-    def __init__(self, texts: bool) -> None:
-        self._texts = texts
-        self._made: dict[int, Plain] = {}  # a value with several aliases is built once
+class _PlainConverter:
+    def __init__(self, reads_all_as_text: bool) -> None:
+        self._reads_all_as_text = reads_all_as_text
+        self._value_by_node_id: dict[int, Plain] = {}  # a value with several aliases is built once
 
-    def value(self, node: Node, depth: int) -> Plain:
-        if id(node) in self._made:
-            return self._made[id(node)]
+    def to_plain(self, node: Node, depth: int) -> Plain:
+        if id(node) in self._value_by_node_id:
+            return self._value_by_node_id[id(node)]
         if depth > DEEPEST:  # aliases nest deeper than what is written, or for ever
             raise PlainError(node.line, node.column, f"found more than {DEEPEST} levels of nesting")
         made: Plain
         if isinstance(node, Scalar):
-            made = self._scalar(node)
+            made = self._convert_scalar(node)
         elif node.tag:
             raise PlainError(node.line, node.column, f"found the tag {shown(node.tag)}, expected none")
         elif isinstance(node, Mapping):
-            made = {self._key(key): self.value(value, depth + 1) for key, value in node.pairs}
+            made = {self._convert_key(key): self.to_plain(value, depth + 1) for key, value in node.pairs}
         else:
-            made = [self.value(item, depth + 1) for item in node.items]
-        self._made[id(node)] = made
+            made = [self.to_plain(item, depth + 1) for item in node.items]
+        self._value_by_node_id[id(node)] = made
         return made
 
-    def _scalar(self, node: Scalar) -> Plain:
+    def _convert_scalar(self, node: Scalar) -> Plain:
         kind = node.kind
         if kind == "tagged":
             raise PlainError(node.line, node.column, f"found the tag {shown(node.tag)}, expected none")
-        if self._texts or kind in ("text", "date"):
+        if self._reads_all_as_text or kind in ("text", "date"):
             return node.text
         if kind == "nothing":
             return None
         if kind == "boolean":
-            return node.text.lower() in _TRUE
-        if _WHOLE.fullmatch(node.text):
+            return node.text.lower() in _TRUE_WORDS
+        if _INTEGER_RE.fullmatch(node.text):
             return int(node.text)
         try:
             return float(node.text.replace("_", ""))
@@ -86,7 +86,7 @@ class _Maker:
             return node.text
 
     @staticmethod
-    def _key(node: Node) -> str:
+    def _convert_key(node: Node) -> str:
         if not isinstance(node, Scalar) or node.kind == "tagged":
             raise PlainError(node.line, node.column, "found a key that is not text")
         return node.text

@@ -11,22 +11,26 @@ import stat
 import sys
 from pathlib import Path
 
-from plasmatui.base.files import staged
+from plasmatui.base.files import temporary_file_beside
 from plasmatui.inventory.text.splice import EditError
 
-_GET_FLAGS, _IMMUTABLE, _APPEND_ONLY = 0x80086601, 0x10, 0x20
+_FS_IOC_GETFLAGS, _IMMUTABLE_FLAG, _APPEND_ONLY_FLAG = 0x80086601, 0x10, 0x20
 """From ioctl_iflags(2): FS_IOC_GETFLAGS, and the attributes +i and +a of chattr(1)."""
 
 
 def written_beside(target: Path, data: bytes) -> contextlib.AbstractContextManager[Path]:
-    """Like `staged`, with the target's owner and mode. Raises OSError."""
+    """Write a temporary file beside `target`, with its owner and mode, for the block. Raises OSError."""
     info = target.stat()
-    return staged(target, data, stat.S_IMODE(info.st_mode), prepare=lambda descriptor: _give(descriptor, info))
+    return temporary_file_beside(
+        target, data, stat.S_IMODE(info.st_mode), prepare=lambda descriptor: _copy_ownership(descriptor, info)
+    )
 
 
-def _give(descriptor: int, old: os.stat_result) -> None:
-    """Set owner and group of the new file to those of the old one. If that is not permitted, check that nobody loses
-    access. Root never does, and a group does not if all users have the same permissions.
+def _copy_ownership(descriptor: int, old: os.stat_result) -> None:
+    """Set owner and group of the new file to those of the old one.
+
+    If that is not permitted, check that nobody loses access. Root never does, and a group does not if all users have
+    the same permissions.
 
     Raises:
         PermissionError: a user or group would lose access.
@@ -55,14 +59,14 @@ def check_writable(path: Path) -> None:
     target = Path(os.path.realpath(path))
     try:
         with written_beside(target, target.read_bytes()):
-            why = _held_fast(target)
+            why = _why_not_replaceable(target)
         if why:
             raise EditError(f"{target} cannot be replaced: {why}")
     except OSError as error:
         raise EditError(f"{target} cannot be written: {error.strerror or error}") from error
 
 
-def _held_fast(target: Path) -> str:
+def _why_not_replaceable(target: Path) -> str:
     """Return why a file cannot be replaced although its directory is writable, or "" if nothing prevents it."""
     owner, directory = target.stat().st_uid, target.parent.stat()
     if directory.st_mode & stat.S_ISVTX and os.geteuid() not in (0, owner, directory.st_uid):
@@ -71,7 +75,7 @@ def _held_fast(target: Path) -> str:
     if any(line.split(" ", 5)[4] == str(target).replace(" ", r"\040") for line in mounts):
         return "it is a mount of its own; mount its directory instead"
     with target.open("rb") as file, contextlib.suppress(OSError):  # not every file system has flags
-        flags = int.from_bytes(fcntl.ioctl(file, _GET_FLAGS, bytes(8))[:4], sys.byteorder)
-        if flags & (_IMMUTABLE | _APPEND_ONLY):
+        flags = int.from_bytes(fcntl.ioctl(file, _FS_IOC_GETFLAGS, bytes(8))[:4], sys.byteorder)
+        if flags & (_IMMUTABLE_FLAG | _APPEND_ONLY_FLAG):
             return f"it is immutable: chattr -ia {shlex.quote(str(target))}"
     return ""

@@ -27,10 +27,10 @@ Value = str | int | bool | Row["Value"] | Dictionary[str, "Value"]
 SPREAD_KEYS = ("mac", "bmc", "console", "provisioning_ip", "production_ip", "ssh", "unit", "uuid")
 """Fields that may have a separate value for each node of a range."""
 
-_COUNTING = ("address", "port")
+_COUNTING_KEYS = ("address", "port")
 """Keys of these fields' mappings whose values may count up."""
 
-_PLAIN = re.compile(r"[A-Za-z/~][A-Za-z0-9 ./_+@=~-]*")
+_PLAIN_SCALAR_RE = re.compile(r"[A-Za-z/~][A-Za-z0-9 ./_+@=~-]*")
 
 
 class EditError(Exception):
@@ -59,8 +59,10 @@ class Entry:
 
     @property
     def block_end(self) -> int:
-        """Return the offset after the entry's last line, including comments below it that are indented deeper than
-        its key."""
+        """Return the offset after the entry's last line.
+
+        That includes comments below it that are indented deeper than its key.
+        """
         return layout.block_end(self.text, max(self.key.end, self.value.end), len(self.indent))
 
     def mapping(self) -> Mapping | None:
@@ -88,11 +90,11 @@ class Entry:
         in_flow = end != self.block_end or start != self.line_start
         texts: list[str] = []
         for row in rows:
-            for key, members in _keys([names[index] for index in row]):
+            for key, members in _range_keys_for([names[index] for index in row]):
                 indices = [index_of[name] for name in members]
                 changes = [Splice(self.key.start, self.key.end, flow(key) if in_flow else scalar(key))]
-                changes += [self._own_value(value, indices) for value in positional]
-                changes += self._repeated_anchors(changes) if texts else []
+                changes += [self._splice_value_for(value, indices) for value in positional]
+                changes += self._splices_removing_anchors(changes) if texts else []
                 texts.append(spliced(self.text, start, max(end, *(change.end for change in changes)), changes))
         return texts
 
@@ -107,16 +109,16 @@ class Entry:
             if key == "vlans":  # a list of them holds networks
                 found |= {(key, name): each for name, each in values_of(value).items()}
             elif key in SPREAD_KEYS and isinstance(value, Mapping):
-                found |= {(key, name): each for name, each in values_of(value).items() if name in _COUNTING}
+                found |= {(key, name): each for name, each in values_of(value).items() if name in _COUNTING_KEYS}
             elif key in SPREAD_KEYS:
                 found[key,] = value
         count = len(self.names)
         return {keys: value for keys, value in found.items() if _is_positional(value, count)}
 
-    def _own_value(self, value: Node, indices: list[int]) -> Splice:
+    def _splice_value_for(self, value: Node, indices: list[int]) -> Splice:
         """Return the splice that sets a positional value to that of the nodes at `indices` (consecutive)."""
         if isinstance(value, Sequence):
-            return self._own_items(value, indices)
+            return self._splice_items_for(value, indices)
         assert isinstance(value, Scalar)
         first, more = value.text[:-1], "+" if len(indices) > 1 else ""
         own = f"{(int(first) if first.isdecimal() else IPv4Address(first)) + indices[0]}{more}"
@@ -125,7 +127,7 @@ class Entry:
             own = f"{source[-1]}{own}{source[-1]}"
         return Splice(value.start, value.end, own)
 
-    def _own_items(self, value: Sequence, indices: list[int]) -> Splice:
+    def _splice_items_for(self, value: Sequence, indices: list[int]) -> Splice:
         start, end, new = layout.rearranged(self.text, value, indices)
         if len(indices) > 1:
             return Splice(start, end, new)
@@ -144,9 +146,11 @@ class Entry:
         anchor = layout.without_anchor(self.text, value)  # the inner list may have one, too
         return Splice(anchor.start, end, self.text[anchor.end : start] + without_dash)
 
-    def _repeated_anchors(self, changes: list[Splice]) -> list[Splice]:
-        """Return the splices that remove the entry's anchors, outside of `changes`. Other readers refuse a second
-        anchor of the same name."""
+    def _splices_removing_anchors(self, changes: list[Splice]) -> list[Splice]:
+        """Return the splices that remove the entry's anchors, outside of `changes`.
+
+        Other readers refuse a second anchor of the same name.
+        """
         written = [child.value for child in layout.descendants(self.text, self.value) if not child.is_alias]
         removals = [layout.without_anchor(self.text, node) for node in (self.value, *written) if node.anchor]
         return [
@@ -160,7 +164,7 @@ def _is_positional(value: Node, count: int) -> bool:
     return isinstance(value, Scalar) and value.text.endswith("+")
 
 
-def _keys(names: list[str]) -> list[tuple[str, list[str]]]:
+def _range_keys_for(names: list[str]) -> list[tuple[str, list[str]]]:
     """Return one key for all names, or one for each if no single range lists them in this order."""
     folded = fold(names)
     try:
@@ -173,7 +177,11 @@ def _keys(names: list[str]) -> list[tuple[str, list[str]]]:
 
 def scalar(text: str) -> str:
     """Return text as a YAML scalar: plain if every reader takes it as text, else in double quotes."""
-    plain = _PLAIN.fullmatch(text) and not text.endswith(" ") and Scalar(text, "", True, (0, 0, 0, 0)).kind == "text"
+    plain = (
+        _PLAIN_SCALAR_RE.fullmatch(text)
+        and not text.endswith(" ")
+        and Scalar(text, "", True, (0, 0, 0, 0)).kind == "text"
+    )
     if plain or re.fullmatch(r"[A-Za-z][A-Za-z0-9-]*\[[0-9,/-]+\][A-Za-z0-9-]*", text):
         return text
     if re.fullmatch(r"[0-9]{1,3}(\.[0-9]{1,3}){3}(\+|:[0-9]+)?", text):

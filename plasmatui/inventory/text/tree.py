@@ -1,4 +1,4 @@
-"""Parse YAML text to a tree of nodes with their places. Values are not converted.
+"""Parse YAML text to a tree of nodes with their locations. Values are not converted.
 
 The tree is built from libyaml's events without recursion: PyYAML's own composer overruns the C stack on deeply nested
 input, stops at the first unknown alias, and resolves a tag for every scalar, which costs more than the parsing.
@@ -19,17 +19,17 @@ from plasmatui.text import shown as shown
 DEEPEST = 32
 """Most levels of nesting that are read. The schema needs six."""
 
-_LOADER = getattr(yaml, "CSafeLoader", yaml.SafeLoader)
+_YAML_LOADER = getattr(yaml, "CSafeLoader", yaml.SafeLoader)
 
-_NULL = frozenset(("", "~", "null", "Null", "NULL"))
-_BOOL = frozenset(
+_NULL_WORDS = frozenset(("", "~", "null", "Null", "NULL"))
+_BOOLEAN_WORDS = frozenset(
     word for base in ("yes", "no", "true", "false", "on", "off") for word in (base, base.capitalize(), base.upper())
 )
-_NUMBER = re.compile(
+_NUMBER_RE = re.compile(
     r"[-+]?(0b[01_]+|0x[0-9a-fA-F_]+|[0-9][0-9_]*(:[0-5]?[0-9])*(\.[0-9_]*)?([eE][-+]?[0-9]+)?|\.[0-9_]+|\.(inf|Inf|INF))"
     r"|\.(nan|NaN|NAN)"
 )
-_DATE = re.compile(r"[0-9]{4}-[0-9]{1,2}-[0-9]{1,2}([Tt ].*)?")
+_DATE_RE = re.compile(r"[0-9]{4}-[0-9]{1,2}-[0-9]{1,2}([Tt ].*)?")
 
 
 class Scalar:
@@ -51,13 +51,13 @@ class Scalar:
             return "text" if self.tag == "tag:yaml.org,2002:str" else "tagged"
         if not self.plain:
             return "text"
-        if self.text in _NULL:
+        if self.text in _NULL_WORDS:
             return "nothing"
-        if self.text in _BOOL:
+        if self.text in _BOOLEAN_WORDS:
             return "boolean"
-        if _NUMBER.fullmatch(self.text):
+        if _NUMBER_RE.fullmatch(self.text):
             return "number"
-        return "date" if _DATE.fullmatch(self.text) else "text"
+        return "date" if _DATE_RE.fullmatch(self.text) else "text"
 
 
 class Sequence:
@@ -96,7 +96,7 @@ node of its anchor, so it has the anchor's place. Its own offsets are in its par
 items, or among the keys and values. Code that cuts text takes its places from `layout.children`.
 """
 
-_BLOCK_HEADER = re.compile(r"(?:[&!]\S*\s+(?:#.*\s+)*)*[|>]([-+0-9]*)")
+_BLOCK_SCALAR_HEADER_RE = re.compile(r"(?:[&!]\S*\s+(?:#.*\s+)*)*[|>]([-+0-9]*)")
 
 
 @dataclass(frozen=True)
@@ -114,29 +114,31 @@ class Tree:
     problems: list[SyntaxProblem] = field(default_factory=list)
 
 
-class _StopError(Exception):
+class _FatalSyntaxError(Exception):
     def __init__(self, problem: SyntaxProblem) -> None:
         super().__init__(problem.message)
         self.problem = problem
 
 
 def parse(text: str) -> Tree:
-    """Parse the text. After a syntax error, the parts of the file are parsed separately, so that each reports its
-    error."""
+    """Parse the text.
+
+    After a syntax error, the parts of the file are parsed separately, so that each reports its error.
+    """
     tree = Tree()
     anchors: dict[str, Node] = {}
     try:
-        tree.root = _Builder(text, anchors, tree.problems).build()
-    except _StopError as stop:
+        tree.root = _TreeBuilder(text, anchors, tree.problems).build()
+    except _FatalSyntaxError as stop:
         anchors.clear()
         tree.problems.clear()
-        tree.root = _recover(text, (0, 0), anchors, tree.problems, deeper=True)
+        tree.root = _parse_parts_separately(text, (0, 0), anchors, tree.problems, may_descend=True)
         if not tree.problems:
             tree.problems.append(stop.problem)
     return tree
 
 
-class _Builder:
+class _TreeBuilder:
     """Builds the tree in one pass over the events of a text that begins at `base` (line, offset) of its file."""
 
     def __init__(
@@ -145,24 +147,24 @@ class _Builder:
         self.text = text
         self.anchors = anchors
         self.problems = problems
-        self.line, self.offset = base
-        self.last_end = 0  # of the last value as it is written
+        self.base_line, self.base_offset = base
+        self.last_value_end = 0  # of the last value as it is written
 
     def build(self) -> Node | None:
         try:
             return self._build()
         except yaml.reader.ReaderError as error:
-            raise _StopError(self._unreadable(error)) from None
+            raise _FatalSyntaxError(self._explain_forbidden_character(error)) from None
         except yaml.MarkedYAMLError as error:
-            raise _StopError(self._explain(error)) from None
+            raise _FatalSyntaxError(self._explain_yaml_error(error)) from None
 
-    def _span(self, event: Any) -> tuple[int, int, int, int]:
+    def _span_of(self, event: Any) -> tuple[int, int, int, int]:
         start = event.start_mark
         return (
-            start.line + 1 + self.line,
+            start.line + 1 + self.base_line,
             start.column + 1,
-            start.index + self.offset,
-            event.end_mark.index + self.offset,
+            start.index + self.base_offset,
+            event.end_mark.index + self.base_offset,
         )
 
     def _build(self) -> Node | None:
@@ -172,29 +174,31 @@ class _Builder:
         documents = 0
         node: Node
         event: Any  # the stubs know neither the events' attributes nor that their marks are always set
-        for event in yaml.parse(self.text, _LOADER):
+        for event in yaml.parse(self.text, _YAML_LOADER):
             kind = type(event)
             if kind is yaml.ScalarEvent:
                 tag = event.tag or ""
-                node = Scalar(event.value, "" if tag == "!" else tag, event.implicit[0], self._span(event))
+                node = Scalar(event.value, "" if tag == "!" else tag, event.implicit[0], self._span_of(event))
                 if event.style in ("|", ">"):
                     node.end = self._block_scalar_end(event)
-                self.last_end = node.end
+                self.last_value_end = node.end
             elif kind is yaml.MappingStartEvent:
-                node = Mapping(event.tag or "", bool(event.flow_style), self._span(event))
+                node = Mapping(event.tag or "", bool(event.flow_style), self._span_of(event))
             elif kind is yaml.SequenceStartEvent:
-                node = Sequence(event.tag or "", bool(event.flow_style), self._span(event))
+                node = Sequence(event.tag or "", bool(event.flow_style), self._span_of(event))
             elif kind is yaml.MappingEndEvent or kind is yaml.SequenceEndEvent:
-                self._close(stack.pop(), event)
+                self._close_collection(stack.pop(), event)
                 keys.pop()
                 continue
             elif kind is yaml.AliasEvent:
-                node = self._alias(event)
-                self._place_alias(event, stack[-1] if stack else None, is_value=bool(keys) and keys[-1] is not None)
+                node = self._resolve_alias(event)
+                self._record_alias_offsets(
+                    event, stack[-1] if stack else None, is_value=bool(keys) and keys[-1] is not None
+                )
             else:
                 documents += kind is yaml.DocumentStartEvent
                 if documents > 1:
-                    self._problem(event.start_mark, "found a second YAML document, expected one")
+                    self._add_problem(event.start_mark, "found a second YAML document, expected one")
                     break
                 continue
             if kind is not yaml.AliasEvent and event.anchor:
@@ -213,54 +217,59 @@ class _Builder:
                     keys[-1] = None
             if kind is yaml.MappingStartEvent or kind is yaml.SequenceStartEvent:
                 if len(stack) >= DEEPEST:
-                    raise _StopError(self._at(event.start_mark, f"found more than {DEEPEST} levels of nesting"))
+                    raise _FatalSyntaxError(
+                        self._problem_at(event.start_mark, f"found more than {DEEPEST} levels of nesting")
+                    )
                 assert not isinstance(node, Scalar)
                 stack.append(node)
                 keys.append(None)
         return root
 
-    def _close(self, node: Sequence | Mapping, event: Any) -> None:
-        """Set the end of a collection. A flow collection ends at its bracket. A block ends with its last value,
-        because libyaml's end mark is after the comments that follow."""
+    def _close_collection(self, node: Sequence | Mapping, event: Any) -> None:
+        """Set the end of a collection.
+
+        A flow collection ends at its bracket. A block ends with its last value, because libyaml's end mark is after the
+        comments that follow.
+        """
         if node.flow:
-            self.last_end = event.end_mark.index + self.offset
-        node.end = self.last_end
+            self.last_value_end = event.end_mark.index + self.base_offset
+        node.end = self.last_value_end
 
     def _block_scalar_end(self, event: Any) -> int:
         """Return the end of a block scalar's last line. libyaml's end mark is after the blank lines that follow."""
         start: int = event.start_mark.index
         source = self.text[start : event.end_mark.index]
-        header = _BLOCK_HEADER.match(source)
+        header = _BLOCK_SCALAR_HEADER_RE.match(source)
         blank_lines_count = (header and "+" in header[1]) or event.value.rstrip("\n").rpartition("\n")[2].isspace()
         if blank_lines_count:
             length = len(source.removesuffix("\n").removesuffix("\r"))
         else:
             trailing = source[len(source.rstrip()) :]
             length = len(source) - len(trailing.lstrip(" \t"))
-        return start + length + self.offset
+        return start + length + self.base_offset
 
-    def _place_alias(self, event: Any, parent: Sequence | Mapping | None, *, is_value: bool) -> None:
-        start, self.last_end = self._span(event)[2:]
+    def _record_alias_offsets(self, event: Any, parent: Sequence | Mapping | None, *, is_value: bool) -> None:
+        start, self.last_value_end = self._span_of(event)[2:]
         if parent is not None:
             index = len(parent.items) if isinstance(parent, Sequence) else 2 * len(parent.pairs) + is_value
-            parent.aliases[index] = (start, self.last_end)
+            parent.aliases[index] = (start, self.last_value_end)
 
-    def _alias(self, event: Any) -> Node:
+    def _resolve_alias(self, event: Any) -> Node:
         found = self.anchors.get(event.anchor)
         if found is None:
             # Its name is not printed: `password: *hunter2` is an alias for YAML.
             message = "found a word that begins with *, which is an alias without an anchor; put text in quotes"
-            self._problem(event.start_mark, message)
-            return Scalar("", "", True, self._span(event))
+            self._add_problem(event.start_mark, message)
+            return Scalar("", "", True, self._span_of(event))
         return found
 
-    def _problem(self, mark: Any, message: str) -> None:
-        self.problems.append(self._at(mark, message))
+    def _add_problem(self, mark: Any, message: str) -> None:
+        self.problems.append(self._problem_at(mark, message))
 
-    def _at(self, mark: Any, message: str) -> SyntaxProblem:
-        return SyntaxProblem(mark.line + 1 + self.line, mark.column + 1, message)
+    def _problem_at(self, mark: Any, message: str) -> SyntaxProblem:
+        return SyntaxProblem(mark.line + 1 + self.base_line, mark.column + 1, message)
 
-    def _explain(self, error: yaml.MarkedYAMLError) -> SyntaxProblem:
+    def _explain_yaml_error(self, error: yaml.MarkedYAMLError) -> SyntaxProblem:
         mark, context = error.problem_mark, error.context_mark
         problem, where = explain(self.text, error.problem or "not readable", error.context or "", mark)
         message = f"YAML: {problem}"
@@ -268,61 +277,63 @@ class _Builder:
             message += f" {where}"
             if mark is not None and context is not None and context.line != mark.line:
                 if mark.index >= len(self.text.rstrip()):  # unterminated: report where it begins
-                    return self._at(context, f"{message} that begins here")
-                message += f" that begins at {context.line + 1 + self.line}:{context.column + 1}"
+                    return self._problem_at(context, f"{message} that begins here")
+                message += f" that begins at {context.line + 1 + self.base_line}:{context.column + 1}"
         mark = mark or context
         if mark is None:
-            return SyntaxProblem(1 + self.line, 1, message)
+            return SyntaxProblem(1 + self.base_line, 1, message)
         end = len(self.text.rstrip())
         if mark.index >= end:  # the end is missing: libyaml searched the lines after it
             line, column = position(self.text, end)
-            return SyntaxProblem(line + self.line, column, message)
-        return self._at(mark, message)
+            return SyntaxProblem(line + self.base_line, column, message)
+        return self._problem_at(mark, message)
 
-    def _unreadable(self, error: yaml.reader.ReaderError) -> SyntaxProblem:
+    def _explain_forbidden_character(self, error: yaml.reader.ReaderError) -> SyntaxProblem:
         """Report a character that YAML forbids. libyaml gives only its byte offset."""
         bad = re.search(r"[^\t\n\r\x20-\x7e\x85\xa0-\ud7ff\ue000-\ufffd\U00010000-\U0010ffff]", self.text)
         line, column = position(self.text, bad.start() if bad else 0)
         what = f"found the control character {shown(bad.group())}" if bad else str(error.reason)
-        return SyntaxProblem(line + self.line, column, f"YAML: {what}, expected printable text")
+        return SyntaxProblem(line + self.base_line, column, f"YAML: {what}, expected printable text")
 
 
-def _recover(
-    text: str, base: tuple[int, int], anchors: dict[str, Node], problems: list[SyntaxProblem], *, deeper: bool
+def _parse_parts_separately(
+    text: str, base: tuple[int, int], anchors: dict[str, Node], problems: list[SyntaxProblem], *, may_descend: bool
 ) -> Mapping | None:
     """Parse the parts of an invalid mapping separately, and report the first error of each part."""
-    whole: Mapping | None = None
-    for piece, line, offset in _pieces(text):
+    merged: Mapping | None = None
+    for piece, line, offset in _split_at_top_level(text):
         place = (base[0] + line, base[1] + offset)
-        own: list[SyntaxProblem] = []
+        part_problems: list[SyntaxProblem] = []
         try:
-            node = _Builder(piece, anchors, own, place).build()
-        except _StopError as stop:
+            node = _TreeBuilder(piece, anchors, part_problems, place).build()
+        except _FatalSyntaxError as stop:
             header, _, body = piece.partition("\n")
             key = re.fullmatch(r"([A-Za-z_]+):\s*(#.*)?", header)
-            if not deeper or key is None or not body.strip():
+            if not may_descend or key is None or not body.strip():
                 problems.append(stop.problem)
                 continue
             below = (place[0] + 1, place[1] + len(header) + 1)
-            inner = _recover(body, below, anchors, own, deeper=False)
-            if not own:
+            inner = _parse_parts_separately(body, below, anchors, part_problems, may_descend=False)
+            if not part_problems:
                 problems.append(stop.problem)
                 continue
             span = (place[0] + 1, 1, place[1], place[1] + len(key.group(1)))
             node = Mapping("", False, span)
             if inner is not None:
                 node.pairs.append((Scalar(key.group(1), "", True, span), inner))
-        problems.extend(own)
+        problems.extend(part_problems)
         if isinstance(node, Mapping):
-            if whole is None:
-                whole = Mapping("", False, (node.line, node.column, node.start, node.end))
-            whole.pairs.extend(node.pairs)
-    return whole
+            if merged is None:
+                merged = Mapping("", False, (node.line, node.column, node.start, node.end))
+            merged.pairs.extend(node.pairs)
+    return merged
 
 
-def _pieces(text: str) -> Iterator[tuple[str, int, int]]:
-    """Split the text before every line with the smallest indentation. Yields part, lines before it, characters
-    before it."""
+def _split_at_top_level(text: str) -> Iterator[tuple[str, int, int]]:
+    """Split the text before every line with the smallest indentation.
+
+    Yields part, lines before it, characters before it.
+    """
     lines = text.splitlines(keepends=True)
     starts = [
         (len(line) - len(line.lstrip(" ")), number)

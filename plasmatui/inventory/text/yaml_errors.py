@@ -1,4 +1,4 @@
-"""What to correct, for the mistakes in YAML whose messages by libyaml do not say it."""
+"""Explain the YAML mistakes for which libyaml's messages do not say what to correct."""
 
 from __future__ import annotations
 
@@ -6,7 +6,7 @@ from typing import Any
 
 from plasmatui.text import shown
 
-_TERMS = {
+_WORDS_BY_CONTEXT = {
     "while parsing a flow mapping": "in the { } block",
     "while parsing a flow sequence": "in the [ ] list",
     "while scanning a quoted scalar": "in the quoted text",
@@ -18,13 +18,13 @@ def explain(text: str, problem: str, context: str, mark: Any) -> tuple[str, str]
     """Return the message and its context in words that name the mistake. Values are not quoted: they may be secrets."""
     if mark is not None and mark.index < len(text):
         begin = text.rfind("\n", 0, mark.index) + 1
-        message = _mistake(problem, text[begin : mark.index], text[mark.index], text[:begin].splitlines())
+        message = _describe_mistake(problem, text[begin : mark.index], text[mark.index], text[:begin].splitlines())
         if message:
             return message, ""
-    return problem, _TERMS.get(context, context)
+    return problem, _WORDS_BY_CONTEXT.get(context, context)
 
 
-def _mistake(problem: str, before: str, character: str, above: list[str]) -> str:
+def _describe_mistake(problem: str, before: str, character: str, above: list[str]) -> str:
     """Return the mistake at `character`, or "". `before` is the text before it in its line, `above` the lines above."""
     if "cannot start any token" in problem:
         if character == "\t":
@@ -35,7 +35,7 @@ def _mistake(problem: str, before: str, character: str, above: list[str]) -> str
     if "did not find expected key" in problem:
         if before.strip():
             return "found text after the end of a value; put the whole value in quotes"
-        levels = _indentations(above)
+        levels = _open_indentations(above)
         if len(before) in levels:
             return f"found {'a list item' if character == '-' else 'no key'}, expected a key as above"
         return f"found a line indented by {len(before)}, expected {' or '.join(map(str, levels))} as above"
@@ -49,7 +49,7 @@ def _mistake(problem: str, before: str, character: str, above: list[str]) -> str
     return ""
 
 
-def _indentations(lines: list[str]) -> list[int]:
+def _open_indentations(lines: list[str]) -> list[int]:
     """Return the indentations at which a line after `lines` may continue, the deepest first."""
     levels: list[int] = []
     for line in reversed(lines):

@@ -9,13 +9,13 @@ from typing import TYPE_CHECKING, TypeAlias, Union
 from plasmatui.model.order import ORDERS as ORDERS
 from plasmatui.model.order import Act, BaseOrder
 
-_FIRST = ("power", "boot", "service", "update", "backup", "members", "credentials")
+_MODULES_LISTED_FIRST = ("power", "boot", "service", "update", "backup", "members", "credentials")
 """Modules that come first in menus and help, in this order. The others follow by name."""
 
-_FOUND = [name[:-3] for name in os.listdir(__path__[0]) if name.endswith(".py") and name[0] not in "._"]
+_MODULES_IN_FOLDER = [name[:-3] for name in os.listdir(__path__[0]) if name.endswith(".py") and name[0] not in "._"]
 """An editor's own files may lie beside the modules."""
 
-for _name in dict.fromkeys((*_FIRST, *sorted(_FOUND))):
+for _name in dict.fromkeys((*_MODULES_LISTED_FIRST, *sorted(_MODULES_IN_FOLDER))):
     importlib.import_module(f"{__name__}.{_name}")
 
 ACTS = {about.act.id: about.act for about in ORDERS.values()}
@@ -23,7 +23,7 @@ ACTS = {about.act.id: about.act for about in ORDERS.values()}
 
 
 def orders_of(act: Act) -> tuple[type[BaseOrder], ...]:
-    """Return the orders that an act's dialog offers."""
+    """Return the orders that the dialog of a menu entry offers."""
     return tuple(order for order, about in ORDERS.items() if about.act is act)
 
 

@@ -71,8 +71,10 @@ class BootOrder(BaseOrder, frozen=True, tag="boot"):
 
 
 class NodeDisks(msgspec.Struct, frozen=True):
-    """The disks of one node that would be wiped, as the user saw and confirmed them. `seen`: for an erase, all
-    disks that the plan saw in the machine."""
+    """The disks of one node that would be wiped, as the user saw and confirmed them.
+
+    `seen`: for an erase, all disks that the plan saw in the machine.
+    """
 
     node: str
     disks: tuple[Disk, ...]

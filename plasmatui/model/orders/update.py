@@ -14,9 +14,9 @@ MAX_COMMAND = 8000
 RUN_TIMEOUT = 3600
 """Seconds. A release's upgrade, or the firmware of a BMC, can take most of an hour."""
 
-_BATCH = "Number of non-voting nodes at a time. Voters and each profile's first node always go one at a time."
+_BATCH_HELP = "Number of non-voting nodes at a time. Voters and each profile's first node always go one at a time."
 Batch = Annotated[
-    int, Option("--batch", _BATCH, "N", least=1, title="workers at once", keys="b", choices=(1, 2, 4, 8, 16))
+    int, Option("--batch", _BATCH_HELP, "N", least=1, title="workers at once", keys="b", choices=(1, 2, 4, 8, 16))
 ]
 Drain = Annotated[
     bool,
@@ -126,7 +126,7 @@ class UpdateOrder(BaseOrder, frozen=True, tag="update"):
 
     def turns(self, copies: int) -> str:
         """See `BaseOrder.turns`."""
-        return "" if self.next_boot else f"{_turns(self.batch)}; copies to {copies} in parallel"
+        return "" if self.next_boot else f"{_describe_rollout(self.batch)}; copies to {copies} in parallel"
 
 
 @order(
@@ -192,10 +192,10 @@ class RebootOrder(BaseOrder, frozen=True, tag="reboot"):
 
     def turns(self, copies: int) -> str:
         """See `BaseOrder.turns`."""
-        return _turns(self.batch)
+        return _describe_rollout(self.batch)
 
 
-def _turns(batch: int) -> str:
+def _describe_rollout(batch: int) -> str:
     return "One canary, then " + (
         f"{batch} workers at a time, voters one by one" if batch > 1 else "one node at a time"
     )
@@ -246,7 +246,7 @@ class RollbackOrder(BaseOrder, frozen=True, tag="rollback"):
             title="reboot where needed", keys="b", choices={False: "no", True: "yes"},
         ),
     ] = False  # fmt: skip
-    batch: Annotated[int, Option("--batch", _BATCH, "N", least=1)] = 1
+    batch: Annotated[int, Option("--batch", _BATCH_HELP, "N", least=1)] = 1
     drain: Drain = True
     settle: Settle = 300
     confirm: Confirm = 90
@@ -268,7 +268,7 @@ class RollbackOrder(BaseOrder, frozen=True, tag="rollback"):
         """See `BaseOrder.turns`."""
         if self.next_boot and not self.reboot:
             return ""
-        return _turns(self.batch) if self.canary else f"{self.batch} workers at a time, voters one by one"
+        return _describe_rollout(self.batch) if self.canary else f"{self.batch} workers at a time, voters one by one"
 
     def brief(self) -> str:
         return f"rollback to {self.to}" if self.to else "rollback"

@@ -27,8 +27,10 @@ class Occupancy(Enum):
 
 
 async def occupancy_of(device: BlockDevice, succeeds: CommandRunner) -> Occupancy:
-    """Return whether a device is blank or in use. The result is `UNKNOWN` if the device cannot be read or holds
-    unrecognised data."""
+    """Return whether a device is blank or in use.
+
+    The result is `UNKNOWN` if the device cannot be read or holds unrecognised data.
+    """
     if device.is_recognised:
         return Occupancy.IN_USE
     if device.size == 0:
@@ -40,8 +42,10 @@ async def occupancy_of(device: BlockDevice, succeeds: CommandRunner) -> Occupanc
 
 
 def blanking_command(device: BlockDevice, name: str) -> str:
-    """Return a shell command that the user can run to zero the start and the end of a device, so that it counts as
-    blank. `name` is the device path to use in the command."""
+    """Return a shell command that the user can run to zero the start and the end of a device.
+
+    The device then counts as blank. `name` is the device path to use in the command.
+    """
     commands = (
         ("blkdiscard", "-fz", "-o", str(offset), "-l", str(length), name) for offset, length in _edge_ranges(device)
     )

@@ -80,8 +80,11 @@ _GROUP_KIND_BY_FSTYPE: Final = {
 
 
 class StorageGroup(msgspec.Struct, frozen=True):
-    """A volume group, array or pool, which may span several disks. `id` is the same on all these disks, or "" if it is
-    unknown. `member` is the path of the partition or whole disk that belongs to the group."""
+    """A volume group, array or pool, which may span several disks.
+
+    `id` is the same on all these disks, or "" if it is unknown. `member` is the path of the partition or whole disk
+    that belongs to the group.
+    """
 
     kind: StorageGroupKind
     name: str
@@ -97,8 +100,10 @@ class FileSystem(msgspec.Struct, frozen=True):
 
 
 class BlockDevice(msgspec.Struct, frozen=True):
-    """A whole disk or a partition. `is_recognised` is true if it has a signature, a partition table, a holder or a
-    mount."""
+    """A whole disk or a partition.
+
+    `is_recognised` is true if it has a signature, a partition table, a holder or a mount.
+    """
 
     path: str
     size: int
@@ -221,8 +226,10 @@ def _storage_groups_of(block: _LsblkDevice, member: str, volumes: dict[str, tupl
 
 
 def parse_disk_links(output: str) -> dict[str, tuple[str, ...]]:
-    """Return persistent names by kernel name: {"sda": ("/dev/disk/by-id/ata-...", ...)}. Partitions, arrays and volumes
-    are omitted."""
+    """Return persistent names by kernel name: {"sda": ("/dev/disk/by-id/ata-...", ...)}.
+
+    Partitions, arrays and volumes are omitted.
+    """
     found: dict[str, list[str]] = {}
     for line in output.splitlines():
         name, tab, target = line.partition("\t")
@@ -233,8 +240,10 @@ def parse_disk_links(output: str) -> dict[str, tuple[str, ...]]:
 
 
 def stable_name(disk: Disk) -> str:
-    """Return the disk's /dev/disk/by-id path, preferably the one with its serial number, or "" if it has none. Only
-    names that NixOS also creates are considered."""
+    """Return the disk's /dev/disk/by-id path, preferably the one with its serial number, or "" if it has none.
+
+    Only names that NixOS also creates are considered.
+    """
     names = [link.removeprefix(BY_ID_PREFIX) for link in disk.links if link.startswith(BY_ID_PREFIX)]
     standard = [name for name in names if name.startswith(_STANDARD_ID_PREFIXES)]
     standard += next(
@@ -245,8 +254,10 @@ def stable_name(disk: Disk) -> str:
 
 
 def is_stable_name(name: str) -> bool:
-    """Whether `name` identifies the same disk after every boot: a /dev/disk/by-id path, or a serial number (any name
-    that is not a path)."""
+    """Whether `name` identifies the same disk after every boot.
+
+    It does if it is a /dev/disk/by-id path, or a serial number (any name that is not a path).
+    """
     return name.startswith(BY_ID_PREFIX) or not name.startswith("/")
 
 
@@ -325,8 +336,10 @@ def _to_bool(value: bool | str | None) -> bool:
 
 
 class DiskProblem(msgspec.Struct, frozen=True):
-    """A reason not to wipe a disk. `finding` is an id in the catalogue of findings, and `disk` is the disk's name in
-    the inventory or the flake."""
+    """A reason not to wipe a disk.
+
+    `finding` is an id in the catalogue of findings, and `disk` is the disk's name in the inventory or the flake.
+    """
 
     finding: str
     reason: str  # "missing" "ambiguous" "smaller" "mounted" "virtual" "read-only" "differs"

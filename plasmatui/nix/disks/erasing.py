@@ -77,9 +77,11 @@ def select_disks(
     present_disks: Sequence[Disk],
     earlier: Iterable[system.Disk] = (),
 ) -> EraseSelection:
-    """Select the disks to erase from `names`, the disks in the inventory. A disk that was `confirmed` in the plan is
-    found by its serial number, even if its kernel name has changed. `earlier` lists all disks that were present at
-    planning."""
+    """Select the disks to erase from `names`, the disks in the inventory.
+
+    A disk that was `confirmed` in the plan is found by its serial number, even if its kernel name has changed.
+    `earlier` lists all disks that were present at planning.
+    """
     present_disks, missing = _compare_with_plan(present_disks, earlier)
     shown = {disk.name: disk for disk in confirmed if disk.serial}
     named: list[Disk] = []
@@ -106,9 +108,11 @@ def select_disks(
 
 
 def _compare_with_plan(there: Sequence[Disk], earlier: Iterable[system.Disk]) -> tuple[list[Disk], tuple[Disk, ...]]:
-    """Return the present disks, and the disks that have disappeared since planning. If the plan found a shared file
-    system on a disk, that information is kept, because the installer cannot see one inside a volume that it has not
-    opened."""
+    """Return the present disks, and the disks that have disappeared since planning.
+
+    If the plan found a shared file system on a disk, that information is kept, because the installer cannot see one
+    inside a volume that it has not opened.
+    """
     unmet = [Disk(disk.name, disk.path, (), disk.model, disk.serial, disk.size, shared=disk.shared) for disk in earlier]
     found = []
     for disk in there:
@@ -129,8 +133,10 @@ def can_hold_data(device: Disk) -> bool:
 
 
 def _why_not_erasable(disk: Disk, *, sure: bool) -> str:
-    """Return why a device must not be erased, or "" if it may be. `sure` is true if the user has identified it by a
-    stable name or its serial number."""
+    """Return why a device must not be erased, or "" if it may be.
+
+    `sure` is true if the user has identified it by a stable name or its serial number.
+    """
     if disk.transport in _NETWORK_TRANSPORTS:
         return f"is reached over the network ({disk.transport}), where other machines may use it"
     if disk.virtual:
@@ -163,8 +169,9 @@ class _NvmeNamespaces(msgspec.Struct):
 
 
 def nvme_erase_methods(controller: bytes, attached: bytes, allocated: bytes) -> tuple[tuple[EraseMethod, ...], str]:
-    """Return the NVMe drive's built-in erase commands that affect only this namespace, best first, and the reason if
-    there are none.
+    """Return the NVMe drive's built-in erase commands that affect only this namespace, best first.
+
+    Also return the reason if there are none.
 
     Args:
         controller, attached, allocated: the JSON of `nvme id-ctrl`, `nvme list-ns` and `nvme list-ns --all`.
@@ -192,8 +199,10 @@ def nvme_erase_methods(controller: bytes, attached: bytes, allocated: bytes) -> 
 
 
 def ata_erase_methods(identity: bytes) -> tuple[tuple[EraseMethod, ...], str]:
-    """Return an ATA drive's built-in erase commands, best first, and the reason if there are none. `identity` is the
-    output of `hdparm -I`."""
+    """Return an ATA drive's built-in erase commands, best first, and the reason if there are none.
+
+    `identity` is the output of `hdparm -I`.
+    """
     text = identity.decode(errors="replace")
     section = re.search(r"^Security:.*\n((?:[ \t].*\n)*)", text, re.MULTILINE)
     security = {" ".join(line.split()) for line in (section[1] if section else "").splitlines()}
@@ -212,8 +221,10 @@ def ata_erase_methods(identity: bytes) -> tuple[tuple[EraseMethod, ...], str]:
 
 
 class EraseTask(msgspec.Struct, frozen=True):
-    """A disk to erase, with the built-in erase commands to try before falling back to overwriting. If there are no such
-    `methods`, `why` gives the reason."""
+    """A disk to erase, with the built-in erase commands to try before falling back to overwriting.
+
+    If there are no such `methods`, `why` gives the reason.
+    """
 
     disk: Disk
     methods: tuple[EraseMethod, ...] = ()

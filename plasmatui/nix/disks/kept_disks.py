@@ -23,8 +23,9 @@ _SIGNATURE_BY_DISKO_TYPE: Final = {
 
 
 def why_data_at_risk(name: str, layout: LayoutPart, disk: Disk) -> str:
-    """Return why the disk's data may not survive, or "" if it will. For devices without a signature, see
-    `devices_to_format`.
+    """Return why the disk's data may not survive, or "" if it will.
+
+    For devices without a signature, see `devices_to_format`.
 
     Args:
         name: the name of the disk in the layout.

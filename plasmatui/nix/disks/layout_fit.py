@@ -47,8 +47,10 @@ def sorted_by_priority(parts: Mapping[str, LayoutPart]) -> list[tuple[str, Layou
 
 
 def _why_partitions_do_not_fit(disk: str, part: LayoutPart, size: int | None, groups: dict[str, int | None]) -> str:
-    """Return why a partition does not fit on the disk, or "". Also add the sizes of LVM physical volumes to
-    `groups`."""
+    """Return why a partition does not fit on the disk, or "".
+
+    Also add the sizes of LVM physical volumes to `groups`.
+    """
     table = part.content
     if table is None or not isinstance(table.partitions, dict):
         _add_extents_to_group(table, size, groups)
@@ -77,8 +79,10 @@ def _partition_bytes(partition: LayoutPart, left: int) -> int | None:
 
 
 def _add_extents_to_group(content: LayoutPart | None, size: int | None, groups: dict[str, int | None]) -> None:
-    """Add a device's extents to its volume group in `groups`, if it belongs to one. If `size` is None, the group's size
-    becomes unknown."""
+    """Add a device's extents to its volume group in `groups`, if it belongs to one.
+
+    If `size` is None, the group's size becomes unknown.
+    """
     if content is None:
         return
     if content.type == "lvm_pv":

@@ -24,8 +24,10 @@ the data."""
 
 
 def clear_signatures_arguments(layout: Layout, confirmed: Sequence[Disk]) -> Iterator[str]:
-    """Yield the arguments of `erase.sh clear` (path, serial number, size, byte ranges) for each `confirmed` disk that
-    the layout wipes."""
+    """Yield the arguments of `erase.sh clear` for each `confirmed` disk that the layout wipes.
+
+    They are the path, the serial number, the size and the byte ranges.
+    """
     for part in layout.disk.values():
         for disk in find_disk(part.device, confirmed) if part.destroy else ():
             edges = sorted(set(_edge_ranges(layout, part, 0, disk.size)))
@@ -37,8 +39,10 @@ def clear_signatures_arguments(layout: Layout, confirmed: Sequence[Disk]) -> Ite
 
 
 def _edge_ranges(layout: Layout, part: LayoutPart, start: int, end: int) -> Iterator[tuple[int, int]]:
-    """Yield the lowest and the highest possible byte offset of each partition or array boundary. Logical volumes are
-    omitted, since lvcreate wipes them itself."""
+    """Yield the lowest and the highest possible byte offset of each partition or array boundary.
+
+    Logical volumes are omitted, since lvcreate wipes them itself.
+    """
     yield from ((start, start), (end, end))
     content = part.content or LayoutPart()
     if content.type == "mdraid":

@@ -15,8 +15,10 @@ from plasmatui.nix.disks.partition_label_clashes import disks_outside_layout
 
 
 def group_clashes(layout: Layout, present_disks: Sequence[Disk]) -> Iterator[tuple[Disk, StorageGroup, str]]:
-    """Yield each disk that is not wiped but is at risk through its volume group, array or pool. Each item is the disk,
-    the group, and a clause that explains the risk."""
+    """Yield each disk that is not wiped but is at risk through its volume group, array or pool.
+
+    Each item is the disk, the group, and a clause that explains the risk.
+    """
     wiped = [disk for device in layout.devices if device.destroy for disk in find_disk(device.device, present_disks)]
     lost = {(group.kind, group.id): disk for disk in wiped for group in disk.groups}
     new_names = set(_group_names_on(layout, (part for part in layout.disk.values() if part.destroy)))
@@ -37,8 +39,10 @@ def group_clashes(layout: Layout, present_disks: Sequence[Disk]) -> Iterator[tup
 
 
 def _group_names_on(layout: Layout, disks: Iterable[LayoutPart]) -> Iterator[tuple[StorageGroupKind, str]]:
-    """Yield the kind and name of each storage group that the layout creates on `disks`, including groups nested in
-    other groups."""
+    """Yield the kind and name of each storage group that the layout creates on `disks`.
+
+    This includes groups nested in other groups.
+    """
     for part in (part for disk in disks for part in disk.walk()):
         for type_, kind, key, groups in (
             ("lvm_pv", StorageGroupKind.LVM, part.vg, layout.lvm_vg),
@@ -54,8 +58,10 @@ def _group_names_on(layout: Layout, disks: Iterable[LayoutPart]) -> Iterator[tup
 
 
 def unlisted_disks_in_arguments(layout: Layout, present_disks: Sequence[Disk]) -> list[Disk]:
-    """Return the disks that the layout does not list, but names in the arguments of a program such as mkfs.btrfs,
-    either whole or by a partition."""
+    """Return the disks that the layout does not list, but names in the arguments of a program.
+
+    An example of such a program is mkfs.btrfs. A disk may be named either whole or by a partition.
+    """
     words = " ".join(f"{part.device} {part.arguments}" for part in layout.walk())
     return [
         disk

@@ -23,8 +23,10 @@ nix's builtins."""
 
 
 def pool_import_problems(folders: Mapping[str, str], layout: Layout, present_disks: Sequence[Disk]) -> Iterator[str]:
-    """Yield the reasons why the new system would not find a ZFS pool on `present_disks`. `folders` is the result of
-    `POOL_DEV_NODES_NIX_FUNCTION`."""
+    """Yield the reasons why the new system would not find a ZFS pool on `present_disks`.
+
+    `folders` is the result of `POOL_DEV_NODES_NIX_FUNCTION`.
+    """
     for part in layout.disk.values():
         pools = [pool for pool in _pools_directly_on(part) if f"{folders.get(pool, '').rstrip('/')}/" == BY_ID_PREFIX]
         for disk in find_disk(part.device, present_disks):
@@ -36,8 +38,10 @@ def pool_import_problems(folders: Mapping[str, str], layout: Layout, present_dis
 
 
 def _pools_directly_on(disk: LayoutPart) -> list[str]:
-    """Return the ZFS pools directly on the disk or its partitions. Pools on LUKS, LVM or md are omitted, because those
-    devices have their own /dev/disk/by-id names."""
+    """Return the ZFS pools directly on the disk or its partitions.
+
+    Pools on LUKS, LVM or md are omitted, because those devices have their own /dev/disk/by-id names.
+    """
     table = disk.content or LayoutPart()
     partitions = table.partitions.values() if isinstance(table.partitions, dict) else table.partitions
     contents = (table, *(partition.content for partition in partitions))

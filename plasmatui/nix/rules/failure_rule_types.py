@@ -7,7 +7,7 @@ from enum import StrEnum
 
 import msgspec
 
-from plasmatui.knowledge.pattern_index import compiled
+from plasmatui.knowledge.pattern_index import compile_cached
 
 
 class FailurePlace(StrEnum):
@@ -42,8 +42,10 @@ class LineSource(StrEnum):
 
 
 class Rule(msgspec.Struct, frozen=True, forbid_unknown_fields=True, rename={"text": "match", "message": "cause"}):
-    """A known error message: an entry in `knowledge/nix`, where `text` is written `match` and `message` is written
-    `cause`. Patterns are compiled at first use, because that is slow and most runs succeed.
+    """A known error message, which is an entry in `knowledge/nix`.
+
+    There, `text` is written `match` and `message` is written `cause`. Patterns are compiled at first use, because that
+    is slow and most runs succeed.
 
     Attributes:
         id: of the finding. text: pattern that is searched in each line; the first matching line counts.
@@ -79,4 +81,4 @@ class Rule(msgspec.Struct, frozen=True, forbid_unknown_fields=True, rename={"tex
 
     @property
     def pattern(self) -> re.Pattern[str]:
-        return compiled(self.text)
+        return compile_cached(self.text)

@@ -15,17 +15,17 @@ import msgspec
 from plasmatui import units
 from plasmatui.backups import writer
 from plasmatui.backups.manifest import (
-    CONFIGURATION,
-    INVENTORY,
-    MANIFEST,
-    SNAPSHOT,
-    SUFFIXES,
+    ETC_NIXOS_PART,
+    INVENTORY_FILE,
+    NODE_MANIFEST_FILE,
+    SNAPSHOT_CODEC,
+    SUFFIX_BY_CODEC,
     BackupError,
-    Head,
+    BackupHeader,
+    BackupPart,
     NodeManifest,
-    Part,
-    RaftSeen,
-    moment,
+    RaftStateAtBackup,
+    format_timestamp,
     write_json,
 )
 from plasmatui.base.files import write_atomic
@@ -60,8 +60,10 @@ MIN_FREE_BYTES: Final = 64 * 1024 * 1024
     BackupOrder, plan_steps, needs_bmc=False, complete_plans=complete_plans, waves=plan_waves, is_prerequisite=True
 )
 async def back_up(work: NodeWork, order: BackupOrder) -> None:
-    """Back up the node. On a failure, start any stopped service again, and leave the node's backup marked as
-    incomplete."""
+    """Back up the node.
+
+    On a failure, start any stopped service again, and leave the node's backup marked as incomplete.
+    """
     found = await work.run_cached_read_step("check-node", lambda: _check_node(work, order), NodeData)
     place = await _wait_for_turn(work, order)
     for service in services_to_back_up(order, work.node, work.site):
@@ -73,7 +75,7 @@ async def back_up(work: NodeWork, order: BackupOrder) -> None:
     if found.nixos:
         exclude = "" if order.secrets else f"{found.nixos.rpartition('/')[2]}/secrets"
         argv = tar_create_argv(found.nixos, found.codec, exclude)
-        configuration = _ArchiveStream(work, place, CONFIGURATION, found.nixos, "", 0, False, found.codec, argv, None)
+        configuration = _ArchiveStream(work, place, ETC_NIXOS_PART, found.nixos, "", 0, False, found.codec, argv, None)
         await work.run_change_step(
             "stream-configuration",
             configuration.transfer.run,
@@ -135,13 +137,18 @@ def _archive_names(work: NodeWork, order: BackupOrder) -> tuple[str, ...]:
 async def _create_backup_directory(work: NodeWork, order: BackupOrder) -> Path:
     inventory = work.site.inventory()
     directory = Path(order.directory) / order.name
-    head = Head(
-        inventory.cluster, order.name, moment(time.time()), tuple(sorted(work.all_nodes)), order.live, order.secrets
+    head = BackupHeader(
+        inventory.cluster,
+        order.name,
+        format_timestamp(time.time()),
+        tuple(sorted(work.all_nodes)),
+        order.live,
+        order.secrets,
     )
 
     def make() -> Path:
-        place = writer.begin(directory, head, work.node)
-        write_atomic(directory / INVENTORY, inventory.path.read_bytes())
+        place = writer.prepare_node_directory(directory, head, work.node)
+        write_atomic(directory / INVENTORY_FILE, inventory.path.read_bytes())
         return place
 
     try:
@@ -151,17 +158,17 @@ async def _create_backup_directory(work: NodeWork, order: BackupOrder) -> Path:
 
 
 async def _back_up_service(
-    work: NodeWork, order: BackupOrder, found: NodeData, data: ServiceData, service: Service, directory: Path
+    work: NodeWork, order: BackupOrder, node_data: NodeData, data: ServiceData, service: Service, directory: Path
 ) -> None:
     """Copy the data of one service. A service that was running is always started again."""
     name = service.name
     quiesce, quiesced = data.active and not order.live, not (data.active and order.live)
     raft = await work.run_cached_read_step(
-        f"read-group-{name}", lambda: _read_raft_state(work, order, name), RaftSeen | None
+        f"read-group-{name}", lambda: _read_raft_state(work, order, name), RaftStateAtBackup | None
     )
-    argv = tar_create_argv(data.path, found.codec)
+    argv = tar_create_argv(data.path, node_data.codec)
     stream = _ArchiveStream(
-        work, directory, name, data.path, service.unit_name, data.bytes, quiesced, found.codec, argv, raft
+        work, directory, name, data.path, service.unit_name, data.bytes, quiesced, node_data.codec, argv, raft
     )
     failure: NodeFailedError | NodeCancelledError | None = None
     try:
@@ -189,7 +196,7 @@ async def _back_up_service(
 async def _back_up_snapshot(work: NodeWork, data: ServiceData, service: Service, directory: Path) -> None:
     name = service.name
 
-    async def group() -> RaftSeen:
+    async def group() -> RaftStateAtBackup:
         seen = (
             snapshots.read_raft_state(work, service)
             if service.kind == "etcd"
@@ -197,8 +204,10 @@ async def _back_up_snapshot(work: NodeWork, data: ServiceData, service: Service,
         )
         return await seen
 
-    raft = await work.run_cached_read_step(f"read-group-{name}", group, RaftSeen)
-    stream = _SnapshotStream(work, directory, name, data.path, service.unit_name, data.bytes, True, SNAPSHOT, (), raft)
+    raft = await work.run_cached_read_step(f"read-group-{name}", group, RaftStateAtBackup)
+    stream = _SnapshotStream(
+        work, directory, name, data.path, service.unit_name, data.bytes, True, SNAPSHOT_CODEC, (), raft
+    )
     await work.run_change_step(
         f"stream-{name}", stream.transfer.run, took_effect=stream.is_complete, stop=stream.transfer.stop
     )
@@ -207,8 +216,10 @@ async def _back_up_snapshot(work: NodeWork, data: ServiceData, service: Service,
 async def _restart_service(
     work: NodeWork, service: Service, failure: NodeFailedError | NodeCancelledError | None
 ) -> None:
-    """Start the service again after its data was copied. Then raise a cancellation, if `failure` is one or one is
-    pending."""
+    """Start the service again after its data was copied.
+
+    Then raise a cancellation, if `failure` is one or one is pending.
+    """
     try:
         await temporary_service_stop.start_service(work, service)
     except NodeFailedError as error:
@@ -225,19 +236,22 @@ async def _restart_service(
         )
 
 
-async def _read_raft_state(work: NodeWork, order: BackupOrder, service: str) -> RaftSeen | None:
-    """Return this node's role in the service's raft group, with the leader and the voters, or None if the service has
-    no group. For Chainfire, also write the marker key by which a restore can recognise this backup."""
-    from plasmatui.cluster.members import read_group
+async def _read_raft_state(work: NodeWork, order: BackupOrder, service: str) -> RaftStateAtBackup | None:
+    """Return this node's role in the service's raft group, with the leader and the voters.
+
+    Return None if the service has no group. For Chainfire, also write the marker key by which a restore can recognise
+    this backup.
+    """
+    from plasmatui.cluster.members import read_raft_group
 
     if not work.site.inventory().services[service].raft:
         return None
-    group = await read_group(work.site.cluster(), service)
-    member = group.member(work.node)
+    group = await read_raft_group(work.site.cluster(), service)
+    member = group.member_on_node(work.node)
     marker_digest = ""
     if service == marker_key.SERVICE:
         marker_digest = await marker_key.write_marker(work.site.cluster(), group, work.node, order.name)
-    return RaftSeen(
+    return RaftStateAtBackup(
         clean_line(member.id, 60) if member else "",
         ("leader" if member.id == group.leader else "follower") if member else "",
         clean_line(group.leader, 60),
@@ -260,12 +274,12 @@ class _ArchiveStream:
         quiesced: bool,
         codec: str,
         argv: tuple[str, ...],
-        raft: RaftSeen | None,
+        raft: RaftStateAtBackup | None,
     ) -> None:
         self._work = work
         self._directory = directory
-        self._part = Part(
-            service, path, unit, f"{service}{SUFFIXES[codec]}", 0, "", content_bytes, quiesced, "", "", raft
+        self._part = BackupPart(
+            service, path, unit, f"{service}{SUFFIX_BY_CODEC[codec]}", 0, "", content_bytes, quiesced, "", "", raft
         )
         self._argv = argv
         self.transfer = CancellableCopy(work, service, self._write_archive)
@@ -273,7 +287,7 @@ class _ArchiveStream:
     async def is_complete(self) -> bool:
         """Whether the archive was complete before the engine restarted. A partial one is written again."""
         try:
-            return await asyncio.to_thread(writer.entry, self._directory, self._part.service) is not None
+            return await asyncio.to_thread(writer.read_completed_part, self._directory, self._part.service) is not None
         except BackupError:
             return False
 
@@ -309,10 +323,14 @@ class _ArchiveStream:
             await self._stream_into(sink)
         await asyncio.to_thread(out.finish)
         whole = msgspec.structs.replace(
-            part, bytes=out.bytes, sha256=out.sha256, begin=moment(begin), end=moment(time.time())
+            part,
+            bytes=out.written_bytes,
+            sha256=out.sha256,
+            begin=format_timestamp(begin),
+            end=format_timestamp(time.time()),
         )
         await asyncio.to_thread(write_json, self._directory / f"{part.service}.json", whole)
-        work.log(f"{part.service}: {units.size(out.bytes)}, SHA-256 {out.sha256}")
+        work.log(f"{part.service}: {units.size(out.written_bytes)}, SHA-256 {out.sha256}")
 
     async def _stream_into(self, sink: Callable[[bytes], Awaitable[None]]) -> None:
         """Write the archive's bytes to `sink`."""
@@ -340,26 +358,26 @@ class _SnapshotStream(_ArchiveStream):
             await sink(piece)
 
 
-async def _write_manifest(work: NodeWork, order: BackupOrder, found: NodeData, directory: Path) -> None:
+async def _write_manifest(work: NodeWork, order: BackupOrder, data: NodeData, directory: Path) -> None:
     inventory = work.site.inventory()
     entry = inventory.nodes[work.node]
-    names = (*(each.service for each in found.data), *((CONFIGURATION,) if found.nixos else ()))
+    names = (*(each.service for each in data.data), *((ETC_NIXOS_PART,) if data.nixos else ()))
 
     def write() -> None:
-        parts = [writer.entry(directory, name) for name in names]
+        parts = [writer.read_completed_part(directory, name) for name in names]
         whole = tuple(part for part in parts if part is not None)
         if len(whole) != len(names):
             raise BackupError(f"{directory}: an archive that was already written is missing")
         began = work.record.steps[0].begin if work.record.steps else time.time()
         manifest = NodeManifest(
-            inventory.cluster, work.node, entry.profile, entry.voter, found.generation, work.operation_number,
-            moment(began), moment(time.time()), order.secrets, whole,
+            inventory.cluster, work.node, entry.profile, entry.voter, data.generation, work.operation_number,
+            format_timestamp(began), format_timestamp(time.time()), order.secrets, whole,
         )  # fmt: skip
-        write_json(directory / MANIFEST, manifest)
-        writer.remove_entries(directory)
+        write_json(directory / NODE_MANIFEST_FILE, manifest)
+        writer.remove_part_entries(directory)
 
     try:
-        if not (directory / MANIFEST).exists():
+        if not (directory / NODE_MANIFEST_FILE).exists():
             await asyncio.to_thread(write)
     except BackupError as error:
         raise NodeFailedError("backup-failed", f"{work.node}: {error}") from None

@@ -13,8 +13,8 @@ from typing import Final
 import msgspec
 
 from plasmatui import units
-from plasmatui.backups.manifest import CONFIGURATION
-from plasmatui.cluster.request_descriptions import members_call
+from plasmatui.backups.manifest import ETC_NIXOS_PART
+from plasmatui.cluster.request_descriptions import describe_member_list_requests
 from plasmatui.inventory.inventory import Service
 from plasmatui.model.command import CommandError
 from plasmatui.model.operation import BackupOrder, NodePlan, Order, Step
@@ -75,7 +75,7 @@ def plan_steps(order: BackupOrder, node: str, site: SiteAccess) -> tuple[Step, .
         Step(
             "stream-configuration",
             f"Copy {NIXOS_CONFIG_DIR}" + (" with its secrets" if order.secrets else " without its secrets"),
-            f"{ssh}tar --create{excluded} {NIXOS_CONFIG_DIR} > {place}/{CONFIGURATION}.tar",
+            f"{ssh}tar --create{excluded} {NIXOS_CONFIG_DIR} > {place}/{ETC_NIXOS_PART}.tar",
             STREAM_TIMEOUT,
             effect=Effect.HARMLESS,
             phase=Phase.BACKUP,
@@ -136,7 +136,7 @@ def _service_steps(order: BackupOrder, service: Service, site: SiteAccess, ssh: 
 
 def _read_raft_group_step(name: str, site: SiteAccess) -> Step:
     key = "; PUT /v1/kv/plasmatui-backup, by which a restore recognises the backup" if name == "chainfire" else ""
-    call = members_call(site.inventory(), (name,)) + key
+    call = describe_member_list_requests(site.inventory(), (name,)) + key
     return Step(f"read-group-{name}", f"Read the state of {name}'s raft group", call, CHECK_TIMEOUT)
 
 
@@ -148,18 +148,20 @@ def plan_waves(order: BackupOrder, nodes: tuple[str, ...], site: SiteAccess) -> 
 async def complete_plans(
     order: BackupOrder, plans: tuple[NodePlan, ...], site: SiteAccess
 ) -> tuple[Order, tuple[NodePlan, ...]]:
-    """Choose the backup's name, and add notes about each node's data to its plan. Skip nodes that cannot be backed
-    up."""
-    from plasmatui.cluster.members import read_groups
+    """Choose the backup's name, and add notes about each node's data to its plan.
+
+    Skip nodes that cannot be backed up.
+    """
+    from plasmatui.cluster.members import read_all_raft_groups
 
     inventory = site.inventory()
     order = msgspec.structs.replace(order, directory=order.directory or default_backup_directory(inventory))
     problem = _options_problem(order, site)
     if problem:
         return order, tuple(NodePlan(plan.node, skipped=problem) for plan in plans)
-    groups = await read_groups(site.cluster())
+    groups = await read_all_raft_groups(site.cluster())
     leads = {group.leader_node: group.name for group in groups if group.leader_node}
-    name = order.name or f"{inventory.cluster}-{units.stamp()}"
+    name = order.name or f"{inventory.cluster}-{units.file_timestamp()}"
     consuls = {
         each.name for plan in plans for each in services_to_back_up(order, plan.node, site) if each.kind == "consul"
     }

@@ -12,7 +12,7 @@ from collections.abc import AsyncIterator, Iterable
 from pathlib import Path
 from typing import TYPE_CHECKING, Final
 
-from plasmatui.backups.manifest import RaftSeen
+from plasmatui.backups.manifest import RaftStateAtBackup
 from plasmatui.model.operation import Step
 from plasmatui.model.step import Effect, Phase
 from plasmatui.operations.etcd.snapshots import read_data_owner
@@ -58,24 +58,28 @@ def load_snapshot_step(name: str) -> Step:
 
 
 async def _find_leader(site: SiteAccess, name: str, asked: Iterable[str]) -> str:
-    """Return the node that leads Consul, asking the nodes in `asked`. Snapshot requests are sent straight to the
-    leader, because a follower would forward them and hide the reason for a failure. Needs no token. Raises
-    `ServiceError`."""
-    from plasmatui.cluster.consul import LEADER
-    from plasmatui.cluster.errors import REJECTED, ServiceError
-    from plasmatui.cluster.raft import node_of
+    """Return the node that leads Consul, asking the nodes in `asked`.
+
+    Snapshot requests are sent straight to the leader, because a follower would forward them and hide the reason for a
+    failure. Needs no token. Raises `ServiceError`.
+    """
+    from plasmatui.cluster.consul import LEADER_PATH
+    from plasmatui.cluster.errors import REQUEST_REJECTED, ServiceError
+    from plasmatui.cluster.raft import node_of_member
 
     for node in asked:
         with contextlib.suppress(ServiceError):
-            address = (await site.cluster().get(node, name, LEADER)).body
+            address = (await site.cluster().get(node, name, LEADER_PATH)).body
             if isinstance(address, str) and address:
-                return node_of(site.inventory(), "", raft_addr=address) or node
-    raise ServiceError(REJECTED, "", name, "it has no leader")
+                return node_of_member(site.inventory(), "", raft_addr=address) or node
+    raise ServiceError(REQUEST_REJECTED, "", name, "it has no leader")
 
 
 async def why_no_snapshot(site: SiteAccess, name: str) -> str:
-    """Request a snapshot from Consul as a test. Return why it is refused, or "" if it works. Snapshots require a
-    management token."""
+    """Request a snapshot from Consul as a test.
+
+    Return why it is refused, or "" if it works. Snapshots require a management token.
+    """
     from plasmatui.cluster.errors import ServiceError
 
     clients = site.cluster()
@@ -89,18 +93,20 @@ async def why_no_snapshot(site: SiteAccess, name: str) -> str:
 
 
 def _is_permission_denied(error: ServiceError) -> bool:
-    return error.status == 403 or "Permission denied" in error.cause or "ACL not found" in error.cause
+    return error.http_status == 403 or "Permission denied" in error.cause or "ACL not found" in error.cause
 
 
-async def read_raft_state(work: NodeWork, name: str) -> RaftSeen:
-    """Return the state of Consul's raft group. Its `member` is this server's node ID, which the server needs again
-    after a recovery."""
-    from plasmatui.cluster.members import read_group
+async def read_raft_state(work: NodeWork, name: str) -> RaftStateAtBackup:
+    """Return the state of Consul's raft group.
 
-    group = await read_group(work.site.cluster(), name)
-    own = group.member(work.node)
+    Its `member` is this server's node ID, which the server needs again after a recovery.
+    """
+    from plasmatui.cluster.members import read_raft_group
+
+    group = await read_raft_group(work.site.cluster(), name)
+    own = group.member_on_node(work.node)
     voters = tuple(each.node or each.id for each in group.voters)
-    return RaftSeen(own.key if own else "", own.role if own else "", group.leader, voters)
+    return RaftStateAtBackup(own.api_id if own else "", own.role if own else "", group.leader, voters)
 
 
 async def stream_snapshot(work: NodeWork, name: str) -> AsyncIterator[bytes]:
@@ -117,9 +123,11 @@ async def stream_snapshot(work: NodeWork, name: str) -> AsyncIterator[bytes]:
         raise NodeFailedError("backup-failed", f"{work.node}: the snapshot of {name}: {error.cause}") from None
 
 
-async def make_empty_data_directory(work: NodeWork, into: str, old: str, raft: RaftSeen) -> None:
-    """Create the Consul data directory `into`, with the same owner as `old`. It contains only the server's node ID,
-    because the snapshot reserves the server's name for that ID."""
+async def make_empty_data_directory(work: NodeWork, into: str, old: str, raft: RaftStateAtBackup) -> None:
+    """Create the Consul data directory `into`, with the same owner as `old`.
+
+    It contains only the server's node ID, because the snapshot reserves the server's name for that ID.
+    """
     host = system_host(work)
     await host.run(("mkdir", "-m", "700", "--", into), timeout=COMMAND_TIMEOUT, check=True)
     with contextlib.suppress(ValueError):
@@ -131,15 +139,16 @@ async def make_empty_data_directory(work: NodeWork, into: str, old: str, raft: R
 
 
 async def load_snapshot(work: NodeWork, name: str, file: Path) -> None:
-    """Load a snapshot into the new Consul cluster. The cluster has no ACL tokens yet, so the inventory's token works
-    only if the servers' configuration contains it. If the token is refused, bootstrap the ACLs to get a new one. The
-    snapshot restores the old tokens.
+    """Load a snapshot into the new Consul cluster.
+
+    The cluster has no ACL tokens yet, so the inventory's token works only if the servers' configuration contains it. If
+    the token is refused, bootstrap the ACLs to get a new one. The snapshot restores the old tokens.
 
     Raises:
         NodeFailedError: "restore-failed".
     """
     from plasmatui.cluster.errors import ServiceError
-    from plasmatui.cluster.untrusted_json import mapping, text
+    from plasmatui.cluster.untrusted_json import as_object, text_field
 
     async def pieces() -> AsyncIterator[bytes]:
         with file.open("rb") as source:
@@ -156,8 +165,8 @@ async def load_snapshot(work: NodeWork, name: str, file: Path) -> None:
             why = error.cause
             if _is_permission_denied(error) and token is None:
                 with contextlib.suppress(ServiceError):
-                    made = await clients.call("PUT", work.node, name, "/v1/acl/bootstrap")
-                    token = text(mapping(made.body), "SecretID")
+                    made = await clients.request_or_raise("PUT", work.node, name, "/v1/acl/bootstrap")
+                    token = text_field(as_object(made.body), "SecretID")
         work.show_progress(why)
     remedy = (
         "The Consul servers need bootstrap_expect. To load the snapshot by hand, use a management token: consul "

@@ -1,5 +1,4 @@
-"""A marker key in Chainfire: a backup writes it before it stops a member, and a recovery reads it to verify the
-data.
+"""A marker key in Chainfire: a backup writes it before it stops a member, and a recovery reads it to verify the data.
 
 Chainfire has no documented way to delete a key, so there is only one, which each backup overwrites. The manifest stores
 the SHA-256 of the value that the member itself had when its service was stopped.
@@ -25,23 +24,27 @@ POLL_INTERVAL: Final = 0.1
 
 
 async def write_marker(clients: ClusterClients, group: RaftGroup, node: str, value: str) -> str:
-    """Write `value` to the marker key through the raft leader. Return its digest once it has replicated to `node`, or
-    "" if that cannot be verified. Never raises."""
+    """Write `value` to the marker key through the raft leader.
+
+    Return its digest once it has replicated to `node`, or "" if that cannot be verified. Never raises.
+    """
     from plasmatui.cluster.errors import ServiceError
 
-    writer = group.leader_node or next(iter(group.asked), "")
+    writer = group.leader_node or next(iter(group.answering_nodes), "")
     if not writer:
         return ""
     try:
-        await clients.call("PUT", writer, SERVICE, f"/v1/kv/{MARKER_KEY}", {"value": value})
+        await clients.request_or_raise("PUT", writer, SERVICE, f"/v1/kv/{MARKER_KEY}", {"value": value})
     except ServiceError:
         return ""
     return await wait_for_marker(clients, node, digest_of(value), REPLICATION_TIMEOUT)
 
 
 async def wait_for_marker(clients: ClusterClients, node: str, wanted: str, timeout: float) -> str:
-    """Read the key at a node until its value has the digest `wanted`. Return the digest, or "" after `timeout`
-    seconds."""
+    """Read the key at a node until its value has the digest `wanted`.
+
+    Return the digest, or "" after `timeout` seconds.
+    """
     async for _ in PollLoop(POLL_INTERVAL, timeout):
         if await read_marker_digest(clients, node) == wanted:
             return wanted
@@ -49,16 +52,18 @@ async def wait_for_marker(clients: ClusterClients, node: str, wanted: str, timeo
 
 
 async def read_marker_digest(clients: ClusterClients, node: str) -> str:
-    """Return the digest of the key's value at a node, or "" if there is none or the node does not answer. Raises
-    nothing."""
+    """Return the digest of the key's value at a node, or "" if there is none or the node does not answer.
+
+    Raises nothing.
+    """
     from plasmatui.cluster.errors import ServiceError
-    from plasmatui.cluster.untrusted_json import mapping, text
+    from plasmatui.cluster.untrusted_json import as_object, text_field
 
     try:
-        answer = await clients.ask("GET", node, SERVICE, f"/v1/kv/{MARKER_KEY}")
+        answer = await clients.request("GET", node, SERVICE, f"/v1/kv/{MARKER_KEY}")
     except ServiceError:
         return ""
-    return digest_of(text(mapping(answer.body), "value")) if answer.status == 200 else ""
+    return digest_of(text_field(as_object(answer.body), "value")) if answer.status == 200 else ""
 
 
 def digest_of(value: str) -> str:

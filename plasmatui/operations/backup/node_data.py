@@ -39,8 +39,11 @@ class ServiceData(msgspec.Struct, frozen=True):
 
 
 class NodeData(msgspec.Struct, frozen=True):
-    """The data that a backup of a node contains. `codec` is a compressor that both the node and this host have. `nixos`
-    is the real path of /etc/nixos, which may be a link to a repository, or "" if the node has none."""
+    """The data that a backup of a node contains.
+
+    `codec` is a compressor that both the node and this host have. `nixos` is the real path of /etc/nixos, which may be
+    a link to a repository, or "" if the node has none.
+    """
 
     codec: str
     generation: str
@@ -81,8 +84,10 @@ async def _read_service_data(host: Host, service: Service) -> ServiceData:
 
 
 async def real_path(host: Host, path: str) -> str | None:
-    """Return a directory's path with links resolved (systemd's DynamicUser creates some), or None if it does not
-    exist."""
+    """Return a directory's path with links resolved, or None if it does not exist.
+
+    Some links are created by systemd's DynamicUser.
+    """
     ran = await host.run(("realpath", "-e", "--", path), timeout=COMMAND_TIMEOUT)
     found = ran.out.decode(errors="replace").strip()
     return found if ran.status == 0 and re.fullmatch(r"(/[^/\0\n]+){2,}", found) else None
@@ -96,8 +101,10 @@ async def directory_bytes(host: Host, path: str) -> int:
 
 
 def tar_create_argv(path: str, codec: str, exclude: str = "") -> tuple[str, ...]:
-    """Return the tar command that writes to standard output. tar runs the compressor itself, so that its own exit
-    status is visible."""
+    """Return the tar command that writes to standard output.
+
+    tar runs the compressor itself, so that its own exit status is visible.
+    """
     parent, name = posixpath.split(path.rstrip("/"))
     excluded = (f"--exclude={exclude}",) if exclude else ()
     codecs = ("--create", "--file=-", "--numeric-owner", f"--{codec}", *excluded)
@@ -105,7 +112,9 @@ def tar_create_argv(path: str, codec: str, exclude: str = "") -> tuple[str, ...]
 
 
 def tar_extract_argv(into: str, codec: str) -> tuple[str, ...]:
-    """Return the tar command that reads standard input. It unpacks the archive's only directory into `into`, and
-    keeps owners and modes."""
+    """Return the tar command that reads standard input.
+
+    It unpacks the archive's only directory into `into`, and keeps owners and modes.
+    """
     keep = ("--numeric-owner", "--same-owner", "--preserve-permissions", "--strip-components=1")
     return ("tar", "--extract", "--file=-", f"--{codec}", *keep, f"--directory={into}")

@@ -1,12 +1,14 @@
-"""One node's part in recovering a lost cluster: prepares its data, then starts its services together with the
-others."""
+"""One node's part in recovering a lost cluster.
+
+It prepares the node's data, then starts its services together with the other nodes.
+"""
 
 from __future__ import annotations
 
 import asyncio
 from functools import partial
 
-from plasmatui.backups.manifest import SNAPSHOT, BackupError, RaftSeen, read_backup
+from plasmatui.backups.manifest import SNAPSHOT_CODEC, BackupError, RaftStateAtBackup, read_backup
 from plasmatui.model.operation import RecoverClusterOrder
 from plasmatui.model.words import StepResult
 from plasmatui.operations.backup import consul_snapshots, marker_key
@@ -46,8 +48,11 @@ from plasmatui.operations.runner.node_work import NodeWork
     confirm_by_cluster_name=True,
 )
 async def recover_cluster(work: NodeWork, order: RecoverClusterOrder) -> None:
-    """Restore the node's data as part of recovering the cluster. Until all nodes are ready, a failure puts the old data
-    back. Once services have begun to start, there is no rollback."""
+    """Restore the node's data as part of recovering the cluster.
+
+    Until all nodes are ready, a failure puts the old data back. Once services have begun to start, there is no
+    rollback.
+    """
     items = await prepare_restore(work, order.backup, (), group=True)
     if not any(_was_step_begun(work, "start", item) for item in items):
         await _prepare_for_joint_start(work, order, items)
@@ -71,8 +76,10 @@ async def recover_cluster(work: NodeWork, order: RecoverClusterOrder) -> None:
 
 
 async def _prepare_for_joint_start(work: NodeWork, order: RecoverClusterOrder, items: tuple[RestoreItem, ...]) -> None:
-    """Unpack this node's backup, stop its services, swap in the restored data, and wait until all other nodes have done
-    the same. On a failure, put the old data back."""
+    """Swap in this node's restored data, and wait until all other nodes have done the same.
+
+    Before the swap, unpack the node's backup and stop its services. On a failure, put the old data back.
+    """
     try:
         if any(_was_step_begun(work, "put-back", item) for item in items):
             raise NodeFailedError(
@@ -101,9 +108,9 @@ async def _make_empty_data_directory(work: NodeWork, item: RestoreItem) -> None:
             work, item.staging_path, item.target.path, await asyncio.to_thread(own)
         )
 
-    def own() -> RaftSeen:  # `item` is the newest snapshot, which may be another node's
+    def own() -> RaftStateAtBackup:  # `item` is the newest snapshot, which may be another node's
         part = read_backup(item.archive_file.parents[1]).nodes[work.node].part(item.part.service)
-        return (part and part.raft) or RaftSeen()
+        return (part and part.raft) or RaftStateAtBackup()
 
     await work.run_change_step(f"copy-{item.part.service}", do)
 
@@ -126,7 +133,7 @@ def _was_step_begun(work: NodeWork, verb: str, item: RestoreItem) -> bool:
 
 
 async def _check_cluster_is_lost(work: NodeWork, order: RecoverClusterOrder, items: tuple[RestoreItem, ...]) -> None:
-    from plasmatui.cluster.members import read_groups
+    from plasmatui.cluster.members import read_all_raft_groups
 
     try:
         await asyncio.to_thread(choose_backup, order, work.all_nodes, work.site)
@@ -134,7 +141,7 @@ async def _check_cluster_is_lost(work: NodeWork, order: RecoverClusterOrder, ite
         raise NodeFailedError("backup-damaged", f"{work.node}: {error}") from None
     if work.is_guard_overridden or any(_was_step_begun(work, "stop", item) for item in items):
         return
-    refused = why_cluster_is_alive(await read_groups(work.site.cluster()))
+    refused = why_cluster_is_alive(await read_all_raft_groups(work.site.cluster()))
     if refused:
         raise NodeFailedError("refused", f"{work.node}: {refused}")
 
@@ -177,7 +184,11 @@ async def _verify_restored_data(work: NodeWork, items: tuple[RestoreItem, ...]) 
         NodeFailedError: "restore-failed": the key is missing, or has another value.
     """
     for item in items:
-        if item.part.codec == SNAPSHOT and item.part.raft is not None and not is_consul_snapshot(item.part, work.site):
+        if (
+            item.part.codec == SNAPSHOT_CODEC
+            and item.part.raft is not None
+            and not is_consul_snapshot(item.part, work.site)
+        ):
             await snapshots.wait_for_revision(work, item.part.service, item.part.raft.revision)
     await _verify_marker_key(work, next((item for item in items if item.part.service == marker_key.SERVICE), None))
 

@@ -14,9 +14,9 @@ from typing import TYPE_CHECKING, Final
 
 import msgspec
 
-from plasmatui.backups.choose import choose
-from plasmatui.backups.manifest import Backup, BackupError, Part
-from plasmatui.cluster.request_descriptions import members_call
+from plasmatui.backups.choose import choose_recovery_backup
+from plasmatui.backups.manifest import Backup, BackupError, BackupPart
+from plasmatui.cluster.request_descriptions import describe_member_list_requests
 from plasmatui.inventory.inventory import NO_UNIT
 from plasmatui.model.consequences import GuardName, GuardRefusal, GuardVerdict
 from plasmatui.model.operation import NodePlan, Order, RecoverClusterOrder, Step
@@ -46,7 +46,7 @@ def plan_steps(order: RecoverClusterOrder, node: str, site: SiteAccess) -> tuple
 
 
 def _steps_for_parts(
-    order: RecoverClusterOrder, node: str, parts: tuple[Part, ...], site: SiteAccess
+    order: RecoverClusterOrder, node: str, parts: tuple[BackupPart, ...], site: SiteAccess
 ) -> tuple[Step, ...]:
     ssh = f"ssh {node} "
     units = {part.service: _unit_name_of(part, site) for part in parts}
@@ -57,7 +57,7 @@ def _steps_for_parts(
         Step(
             "check-cluster",
             "Check that the raft groups are lost: none has a leader",
-            f"{members_call(site.inventory())} of each voter",
+            f"{describe_member_list_requests(site.inventory())} of each voter",
             READ_TIMEOUT,
         ),
         *(step for part in parts for step in restore_plan.copy_steps(part, ssh, loaded=loaded[part.service])),
@@ -89,7 +89,7 @@ def _steps_for_parts(
     )
 
 
-def _unit_name_of(part: Part, site: SiteAccess) -> str:
+def _unit_name_of(part: BackupPart, site: SiteAccess) -> str:
     known = site.inventory().services.get(part.service)
     return known.unit_name if known is not None else part.unit
 
@@ -105,14 +105,16 @@ def choose_backup(order: RecoverClusterOrder, nodes: Collection[str], site: Site
         raise BackupError(f"the directory {order.backup!r} is not absolute")
     inventory = site.inventory()
     voters = tuple(node.name for node in inventory.nodes.values() if node.voter)
-    return choose(Path(order.backup), inventory.cluster, nodes, voters)
+    return choose_recovery_backup(Path(order.backup), inventory.cluster, nodes, voters)
 
 
 async def complete_plans(
     order: RecoverClusterOrder, plans: tuple[NodePlan, ...], site: SiteAccess
 ) -> tuple[Order, tuple[NodePlan, ...]]:
-    """Choose the backup, and add to each plan the archives that the node will restore. Skip nodes that the backup does
-    not contain."""
+    """Choose the backup, and add to each plan the archives that the node will restore.
+
+    Skip nodes that the backup does not contain.
+    """
     names = tuple(plan.node for plan in plans)
     order = RecoverClusterOrder(order.backup or default_backup_directory(site.inventory()))
     try:
@@ -148,9 +150,9 @@ def _complete_plan(order: RecoverClusterOrder, plan: NodePlan, backup: Backup, s
 
 async def guard_against_live_cluster(nodes: tuple[str, ...], site: SiteAccess) -> GuardJudgement:
     """Return why the cluster must not be recovered ("" if it is lost), and the state of each raft group."""
-    from plasmatui.cluster.members import read_groups
+    from plasmatui.cluster.members import read_all_raft_groups
 
-    groups = await read_groups(site.cluster())
+    groups = await read_all_raft_groups(site.cluster())
     override = "--override-quorum CLUSTER recovers it anyway, and the groups' current data is moved aside"
     refused, notes = why_cluster_is_alive(groups), tuple(_describe_group(group) for group in groups)
     if not refused:
@@ -161,9 +163,11 @@ async def guard_against_live_cluster(nodes: tuple[str, ...], site: SiteAccess) -
 
 def why_cluster_is_alive(groups: tuple[RaftGroup, ...]) -> str:
     """Return a message about the first raft group that has a leader or could elect one, or "" if all groups are lost.
-    Pure."""
+
+    Pure.
+    """
     for group in groups:
-        healthy = [member.node for member in group.voters if member.healthy and member.answers]
+        healthy = [member.node for member in group.voters if member.is_healthy and member.has_answered]
         if group.leader:
             others = "To repair a single node, use `plasmatui restore`, `reprovision` or `replace`"
             return f"{group.name} is running, led by {group.leader}: {others}"
@@ -176,7 +180,7 @@ def why_cluster_is_alive(groups: tuple[RaftGroup, ...]) -> str:
 
 
 def _describe_group(group: RaftGroup) -> str:
-    if not group.readable:
+    if not group.is_readable:
         return f"{group.name}: no member answers"
-    healthy = sum(member.healthy for member in group.voters)
+    healthy = sum(member.is_healthy for member in group.voters)
     return f"{group.name}: {healthy} of {len(group.voters)} voters healthy, leader {group.leader or 'none'}"

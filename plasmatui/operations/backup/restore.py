@@ -11,8 +11,8 @@ from typing import TYPE_CHECKING, Final
 import msgspec
 
 from plasmatui import units
-from plasmatui.backups.manifest import SNAPSHOT, BackupError, Part, RaftSeen, read_backup
-from plasmatui.backups.verify import CHUNK, Contents, check_list, verify_part
+from plasmatui.backups.manifest import SNAPSHOT_CODEC, BackupError, BackupPart, RaftStateAtBackup, read_backup
+from plasmatui.backups.verify import CHUNK_BYTES, ArchiveContents, format_sha256sums, verify_part
 from plasmatui.model.operation import RestoreOrder
 from plasmatui.model.words import StepResult
 from plasmatui.operations.backup.node_data import COMMAND_TIMEOUT, real_path, tar_extract_argv
@@ -37,7 +37,7 @@ from plasmatui.operations.runner.ssh import system_host
 from plasmatui.remote.isolated_queries import why_failed
 from plasmatui.remote.units import read_unit
 from plasmatui.text import clean_line, last_lines
-from plasmatui.trace.unexpected_answers import check_skipped
+from plasmatui.trace.unexpected_answers import report_skipped_check
 
 if TYPE_CHECKING:
     from plasmatui.remote.host import Host
@@ -56,11 +56,14 @@ class RestoreTarget(msgspec.Struct, frozen=True):
 
 @dataclass(frozen=True)
 class RestoreItem:
-    """One archive to restore, with its target. `timestamp` and the operation's unique id `unique_operation_mark` make
-    the names of the staging, old and failed data directories unique."""
+    """One archive to restore, with its target.
 
-    part: Part
-    contents: Contents
+    `timestamp` and the operation's unique id `unique_operation_mark` make the names of the staging, old and failed data
+    directories unique.
+    """
+
+    part: BackupPart
+    contents: ArchiveContents
     target: RestoreTarget
     timestamp: str
     unique_operation_mark: str
@@ -104,8 +107,9 @@ async def old_data_cleanup_hint(work: NodeWork, items: tuple[RestoreItem, ...]) 
 async def prepare_restore(
     work: NodeWork, backup: str, services: tuple[str, ...], *, group: bool = False
 ) -> tuple[RestoreItem, ...]:
-    """Verify the backup and check that the node can take its data, without changing anything. Return the archives to
-    restore. With `group`, include snapshots of whole raft groups.
+    """Verify the backup and check that the node can take its data, without changing anything.
+
+    Return the archives to restore. With `group`, include snapshots of whole raft groups.
 
     Raises:
         NodeFailedError: "backup-damaged", "no-space", "data-missing".
@@ -115,7 +119,7 @@ async def prepare_restore(
         "check-node", lambda: _check_targets(work, parts, contents), list[RestoreTarget]
     )
     targets = {target.service: target for target in found}
-    stamp = units.stamp(work.history.started_at("check-node"))
+    stamp = units.file_timestamp(work.history.started_at("check-node"))
     return tuple(
         RestoreItem(part, contents[part.service], targets[part.service], stamp, work.unique_operation_mark, file)
         for file, part in parts
@@ -124,7 +128,7 @@ async def prepare_restore(
 
 async def _verify_backup(
     work: NodeWork, backup: str, services: tuple[str, ...], group: bool
-) -> tuple[tuple[tuple[Path, Part], ...], dict[str, Contents]]:
+) -> tuple[tuple[tuple[Path, BackupPart], ...], dict[str, ArchiveContents]]:
     over = False
     read = 0
 
@@ -134,7 +138,7 @@ async def _verify_backup(
         if over:
             raise BackupError("left")
 
-    def verify() -> tuple[tuple[tuple[Path, Part], ...], dict[str, Contents]]:
+    def verify() -> tuple[tuple[tuple[Path, BackupPart], ...], dict[str, ArchiveContents]]:
         named = parts_to_restore(read_node_manifest(backup, work.node, work.site), services, with_snapshots=group)
         parts = tuple(_archive_to_restore_from(backup, work.node, part) for part in named)
         found = {part.service: verify_part(file.parent, part, progress) for file, part in parts}
@@ -153,16 +157,18 @@ async def _verify_backup(
         await asyncio.gather(task, return_exceptions=True)
 
 
-def _archive_to_restore_from(backup: str, node: str, part: Part) -> tuple[Path, Part]:
-    """Return the archive file to restore `part` from, and its manifest entry. For a snapshot, all nodes use the same
-    file, which may be another node's."""
-    snapshot = read_backup(Path(backup)).snapshot(part.service) if part.codec == SNAPSHOT else None
+def _archive_to_restore_from(backup: str, node: str, part: BackupPart) -> tuple[Path, BackupPart]:
+    """Return the archive file to restore `part` from, and its manifest entry.
+
+    For a snapshot, all nodes use the same file, which may be another node's.
+    """
+    snapshot = read_backup(Path(backup)).newest_snapshot(part.service) if part.codec == SNAPSHOT_CODEC else None
     node, part = snapshot if snapshot is not None else (node, part)
     return Path(backup) / node / part.file, part
 
 
 async def _check_targets(
-    work: NodeWork, parts: tuple[tuple[Path, Part], ...], contents: dict[str, Contents]
+    work: NodeWork, parts: tuple[tuple[Path, BackupPart], ...], contents: dict[str, ArchiveContents]
 ) -> list[RestoreTarget]:
     host = system_host(work)
     await host.require_working_shell()
@@ -179,11 +185,11 @@ async def _check_targets(
             text = f"{work.node}: {path} is a mount point, so its data cannot be moved aside"
             remedy = f"Stop {part.service}, and unpack {part.file} there yourself."
             raise NodeFailedError("restore-failed", text, remedy=remedy)
-        needed = sum(each.bytes for each in contents.values())
+        needed = sum(each.total_bytes for each in contents.values())
         ran = await host.run(("df", "-B1", "--output=avail", "--", parent), timeout=COMMAND_TIMEOUT)
         word = ran.out.decode(errors="replace").split()[-1:]
         if not (word and word[0].isdecimal()):
-            check_skipped(work.node, f"the free space in {parent}", why_failed("df", ran))
+            report_skipped_check(work.node, f"the free space in {parent}", why_failed("df", ran))
         elif int(word[0]) < needed + MIN_FREE_BYTES:
             text = (
                 f"{work.node}: the data needs {units.size(needed)}, but {parent} has only {units.size(int(word[0]))} "
@@ -233,8 +239,9 @@ async def _restore_service(work: NodeWork, backup: str, item: RestoreItem) -> No
 
 
 async def unpack_and_verify(work: NodeWork, backup: str, item: RestoreItem) -> None:
-    """Run the steps `copy-NAME` and `verify-files-NAME`: unpack the archive beside the current data, and verify the
-    files.
+    """Unpack the archive beside the current data, and verify the files.
+
+    These are the steps `copy-NAME` and `verify-files-NAME`.
 
     Raises: as `NodeWork.run_change_step`; the unpacked files are removed then.
     """
@@ -286,7 +293,7 @@ class _ArchiveUpload:
         work, item, host = self._work, self._item, system_host(self._work)
         snapshot = f"{item.staging_path}.snapshot"
         await host.run(("rm", "-rf", "--", item.staging_path, snapshot), timeout=FILE_COMMAND_TIMEOUT, check=True)
-        if item.part.codec == SNAPSHOT:
+        if item.part.codec == SNAPSHOT_CODEC:
             argv: tuple[str, ...] = ("sh", "-c", 'umask 077; cat > "$1"', "sh", snapshot)
         else:
             argv = tar_extract_argv(item.staging_path, item.part.codec)
@@ -296,7 +303,7 @@ class _ArchiveUpload:
 
             async def source() -> AsyncIterator[bytes]:
                 with self._file.open("rb") as file:
-                    while data := await asyncio.to_thread(file.read, CHUNK // 4):
+                    while data := await asyncio.to_thread(file.read, CHUNK_BYTES // 4):
                         yield data
                         await gauge.count_and_throttle(len(data))
                         stalls.note_progress()
@@ -307,12 +314,12 @@ class _ArchiveUpload:
             reason = lines[-1] if lines else "no output"
             text = f"{work.node}: {argv[0]} exited with status {ended.status}: {reason}"
             raise NodeFailedError("restore-failed", text, lines)
-        if item.part.codec == SNAPSHOT:
+        if item.part.codec == SNAPSHOT_CODEC:
             await snapshots.restore_snapshot(
-                work, snapshot, item.staging_path, item.target.path, item.part.raft or RaftSeen()
+                work, snapshot, item.staging_path, item.target.path, item.part.raft or RaftStateAtBackup()
             )
             return
-        top = item.contents.top  # --strip-components removes it
+        top = item.contents.top_directory  # --strip-components removes it
         await host.run(("chown", f"{top.uid}:{top.gid}", "--", item.staging_path), timeout=COMMAND_TIMEOUT, check=True)
         await host.run(
             ("chmod", f"{top.mode & 0o7777:04o}", "--", item.staging_path), timeout=COMMAND_TIMEOUT, check=True
@@ -320,15 +327,17 @@ class _ArchiveUpload:
 
 
 async def _verify_unpacked_files(work: NodeWork, item: RestoreItem) -> None:
-    """Compare the unpacked files with the backup: checksums with sha256sum, the rest with find. A snapshot was
-    already verified when it was restored into a data directory."""
+    """Compare the unpacked files with the backup: checksums with sha256sum, the rest with find.
+
+    A snapshot was already verified when it was restored into a data directory.
+    """
     host = system_host(work)
-    if item.part.codec == SNAPSHOT:
+    if item.part.codec == SNAPSHOT_CODEC:
         if not await _exists(host, f"{item.staging_path}/member"):
             text = f"{work.node}: {item.staging_path} is empty"
             raise NodeFailedError("restore-failed", text)
         return
-    sums = check_list(item.contents, item.staging_path)
+    sums = format_sha256sums(item.contents, item.staging_path)
     if sums:
         argv = ("sha256sum", "--check", "--quiet", "--strict", "-")
         ran = await host.run(argv, timeout=FILE_COMMAND_TIMEOUT, input=sums)
@@ -351,16 +360,18 @@ async def _verify_unpacked_files(work: NodeWork, item: RestoreItem) -> None:
 
 
 def _format_as_find_entry(member: object) -> str:
-    from plasmatui.backups.verify import Member
+    from plasmatui.backups.verify import ArchiveMember
 
-    assert isinstance(member, Member)
+    assert isinstance(member, ArchiveMember)
     kind = {"file": "f", "link": "f", "directory": "d", "symlink": "l", "fifo": "p"}[member.kind]
     return f"{kind} {member.mode & 0o7777:o} {member.uid} {member.gid} {member.path}"
 
 
 async def swap_in_restored_data(work: NodeWork, item: RestoreItem) -> None:
-    """Run the step `place-NAME`: move the current data aside, and move the restored data into its place. Each move is
-    checked first, so that an interrupted swap can be resumed."""
+    """Run the step `place-NAME`: move the current data aside, and move the restored data into its place.
+
+    Each move is checked first, so that an interrupted swap can be resumed.
+    """
 
     async def do() -> None:
         host = system_host(work)
@@ -389,8 +400,10 @@ async def roll_back_and_fail(work: NodeWork, item: RestoreItem, error: NodeFaile
 
 
 async def roll_back_data(work: NodeWork, item: RestoreItem, *, wait_for_health: bool) -> None:
-    """Run the step `put-back-NAME`, which cannot be cancelled: stop the service, move its old data back, and start it
-    again if it was running. With `wait_for_health`, also wait until it is healthy.
+    """Stop the service, move its old data back, and start it again if it was running.
+
+    This is the step `put-back-NAME`, which cannot be cancelled. With `wait_for_health`, also wait until the service is
+    healthy.
 
     Raises:
         NodeFailedError: the earlier state was not restored.
@@ -433,8 +446,10 @@ async def _exists(host: Host, path: str) -> bool:
 
 
 async def _rename_if_exists(host: Host, old: str, new: str) -> None:
-    """Rename `old` to `new` on the node, if `old` exists. If `new` is an existing directory, `old` is never moved into
-    it."""
+    """Rename `old` to `new` on the node, if `old` exists.
+
+    If `new` is an existing directory, `old` is never moved into it.
+    """
     if await _exists(host, old):
         await host.run(("mv", "-T", "--", old, new), timeout=COMMAND_TIMEOUT, check=True)
 

@@ -12,11 +12,11 @@ from typing import Final
 
 from plasmatui import units
 from plasmatui.backups.manifest import (
-    CONFIGURATION,
-    SNAPSHOT,
+    ETC_NIXOS_PART,
+    SNAPSHOT_CODEC,
     BackupError,
+    BackupPart,
     NodeManifest,
-    Part,
     find_backups,
     read_backup,
 )
@@ -54,16 +54,20 @@ def read_node_manifest(backup: str, node: str, site: SiteAccess) -> NodeManifest
 
 def parts_to_restore(
     manifest: NodeManifest, services: tuple[str, ...], *, with_snapshots: bool = False
-) -> tuple[Part, ...]:
-    """Return the archives to restore: those requested, or those of all services. With `with_snapshots`, also return
-    snapshots, from which all members of a raft group are restored."""
+) -> tuple[BackupPart, ...]:
+    """Return the archives to restore: those requested, or those of all services.
+
+    With `with_snapshots`, also return snapshots, from which all members of a raft group are restored.
+    """
     data = tuple(
-        part for part in manifest.parts if part.service != CONFIGURATION and (with_snapshots or part.codec != SNAPSHOT)
+        part
+        for part in manifest.parts
+        if part.service != ETC_NIXOS_PART and (with_snapshots or part.codec != SNAPSHOT_CODEC)
     )
     return tuple(part for part in data if not services or part.service in services)
 
 
-def service_of(part: Part, site: SiteAccess) -> Service:
+def service_of(part: BackupPart, site: SiteAccess) -> Service:
     """Return the service from the current inventory. Raises BackupError if it is not there."""
     found = site.inventory().services.get(part.service)
     if found is None:
@@ -72,8 +76,10 @@ def service_of(part: Part, site: SiteAccess) -> Service:
 
 
 def plan_steps(order: RestoreOrder, node: str, site: SiteAccess) -> tuple[Step, ...]:
-    """Return the steps: verify, check the node, wait for the turn; then for each service copy, swap, start, or put
-    back."""
+    """Return the steps of a restore.
+
+    They verify, check the node and wait for the turn. Then, for each service, they copy, swap and start, or put back.
+    """
     ssh = f"ssh {node} "
     return (
         *initial_check_steps(order.backup, node),
@@ -105,24 +111,28 @@ def initial_check_steps(backup: str, node: str) -> tuple[Step, ...]:
     )
 
 
-def _parts_for_plan(backup: str, node: str, services: tuple[str, ...], site: SiteAccess) -> tuple[Part, ...]:
-    """Return the archives that the plan would restore, or an empty tuple if the backup cannot be read. `complete_plans`
-    reports that error."""
+def _parts_for_plan(backup: str, node: str, services: tuple[str, ...], site: SiteAccess) -> tuple[BackupPart, ...]:
+    """Return the archives that the plan would restore, or an empty tuple if the backup cannot be read.
+
+    `complete_plans` reports that error.
+    """
     try:
         return parts_to_restore(read_node_manifest(backup, node, site), services)
     except BackupError:
         return ()
 
 
-def is_consul_snapshot(part: Part, site: SiteAccess) -> bool:
+def is_consul_snapshot(part: BackupPart, site: SiteAccess) -> bool:
     """Whether a part is a snapshot of Consul, which is loaded into running servers."""
     known = site.inventory().services.get(part.service)
-    return part.codec == SNAPSHOT and known is not None and known.kind == "consul"
+    return part.codec == SNAPSHOT_CODEC and known is not None and known.kind == "consul"
 
 
-def copy_steps(part: Part, ssh: str, *, loaded: bool = False) -> tuple[Step, ...]:
-    """Return the steps that unpack the archive beside the current data and verify it. With `loaded`, the archive is a
-    Consul snapshot that is loaded later, so only an empty directory is created."""
+def copy_steps(part: BackupPart, ssh: str, *, loaded: bool = False) -> tuple[Step, ...]:
+    """Return the steps that unpack the archive beside the current data and verify it.
+
+    With `loaded`, the archive is a Consul snapshot that is loaded later, so only an empty directory is created.
+    """
     name = part.service
     beside = f"{part.path}.restoring-OPERATION"
     if loaded:
@@ -142,7 +152,7 @@ def copy_steps(part: Part, ssh: str, *, loaded: bool = False) -> tuple[Step, ...
             f"copy-{name}",
             f"Unpack the backup of {name} beside the current data",
             f"{ssh}etcdutl snapshot restore --data-dir={beside} {part.file}"
-            if part.codec == SNAPSHOT
+            if part.codec == SNAPSHOT_CODEC
             else f"{ssh}tar --extract --directory={beside} < {part.file}",
             COPY_TIMEOUT,
             effect=Effect.HARMLESS,
@@ -158,7 +168,7 @@ def copy_steps(part: Part, ssh: str, *, loaded: bool = False) -> tuple[Step, ...
     )
 
 
-def swap_data_step(part: Part, ssh: str) -> Step:
+def swap_data_step(part: BackupPart, ssh: str) -> Step:
     """Return the step that swaps the data."""
     return Step(
         f"place-{part.service}",
@@ -171,7 +181,7 @@ def swap_data_step(part: Part, ssh: str) -> Step:
     )
 
 
-def start_steps(part: Part, unit: str, ssh: str, *, loaded: bool = False) -> tuple[Step, ...]:
+def start_steps(part: BackupPart, unit: str, ssh: str, *, loaded: bool = False) -> tuple[Step, ...]:
     """Return the steps that start the service with the restored data."""
     name = part.service
     return (
@@ -190,7 +200,7 @@ def start_steps(part: Part, unit: str, ssh: str, *, loaded: bool = False) -> tup
     )
 
 
-def stop_step(part: Part, unit: str, ssh: str, *, guarded: bool) -> Step:
+def stop_step(part: BackupPart, unit: str, ssh: str, *, guarded: bool) -> Step:
     """Return the step that stops the service. With `guarded`, its raft group must keep quorum without it."""
     name = part.service
     return Step(
@@ -205,7 +215,7 @@ def stop_step(part: Part, unit: str, ssh: str, *, guarded: bool) -> Step:
     )
 
 
-def rollback_step(part: Part, unit: str, ssh: str) -> Step:
+def rollback_step(part: BackupPart, unit: str, ssh: str) -> Step:
     """Return the step that puts the old data back."""
     return Step(
         f"put-back-{part.service}",
@@ -220,7 +230,7 @@ def rollback_step(part: Part, unit: str, ssh: str) -> Step:
     )
 
 
-def _service_steps(part: Part, ssh: str, site: SiteAccess) -> tuple[Step, ...]:
+def _service_steps(part: BackupPart, ssh: str, site: SiteAccess) -> tuple[Step, ...]:
     known = site.inventory().services.get(part.service)
     unit = known.unit_name if known is not None else part.unit
     return (
@@ -264,7 +274,7 @@ def _complete_plan(order: RestoreOrder, plan: NodePlan, site: SiteAccess) -> Nod
             service_of(part, site)
     except BackupError as error:
         return NodePlan(node, skipped=str(error))
-    snapshots = [part.service for part in manifest.parts if part.codec == SNAPSHOT]
+    snapshots = [part.service for part in manifest.parts if part.codec == SNAPSHOT_CODEC]
     if named := [name for name in order.services if name in snapshots]:
         text = (
             "a snapshot restores the whole group. Use `plasmatui recover-cluster` for that, or `plasmatui replace` "
@@ -277,9 +287,13 @@ def _complete_plan(order: RestoreOrder, plan: NodePlan, site: SiteAccess) -> Nod
     return NodePlan(node, plan_steps(order, node, site), "", (*plan.notes, *restore_notes(node, manifest, parts)))
 
 
-def restore_notes(node: str, manifest: NodeManifest, parts: tuple[Part, ...], *, alone: bool = True) -> tuple[str, ...]:
-    """Return the plan's notes about the data to restore. `alone` says that only this node is restored, while the other
-    raft members keep their data."""
+def restore_notes(
+    node: str, manifest: NodeManifest, parts: tuple[BackupPart, ...], *, alone: bool = True
+) -> tuple[str, ...]:
+    """Return the plan's notes about the data to restore.
+
+    `alone` says that only this node is restored, while the other raft members keep their data.
+    """
     notes = [f"{node}: backed up {manifest.end}, generation {manifest.generation or 'unknown'}"]
     for part in parts:
         how = (
@@ -287,7 +301,7 @@ def restore_notes(node: str, manifest: NodeManifest, parts: tuple[Part, ...], *,
             if part.quiesced
             else "copied while the service was running, so it is only crash-consistent"
         )
-        how = "a snapshot that the running service wrote" if part.codec == SNAPSHOT else how
+        how = "a snapshot that the running service wrote" if part.codec == SNAPSHOT_CODEC else how
         notes.append(f"{node}: {part.service}, {units.size(part.bytes)}, {how}")
         if alone and part.raft is not None and part.raft.voters:
             notes.append(

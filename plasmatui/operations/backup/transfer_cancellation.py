@@ -14,8 +14,10 @@ STALL_TIMEOUT: Final = 300.0
 
 
 class StallWatchdog:
-    """Context manager that fails its block with a "stalled" error if `note_progress` is not called for `STALL_TIMEOUT`
-    seconds."""
+    """Context manager that fails its block with a "stalled" error if it makes no progress.
+
+    That happens if `note_progress` is not called for `STALL_TIMEOUT` seconds.
+    """
 
     def __init__(self, work: NodeWork, label: str) -> None:
         self._work = work

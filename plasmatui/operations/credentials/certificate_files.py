@@ -10,7 +10,7 @@ import hashlib
 from dataclasses import dataclass
 from typing import TYPE_CHECKING, Final
 
-from plasmatui.certs.issue import Pair
+from plasmatui.certs.issue import CertificatePair
 from plasmatui.certs.read import Certificate, CertificateError, parse_pem
 from plasmatui.nix.extra_files import NODE_SECRETS_SUBDIR
 from plasmatui.operations.runner.errors import NodeFailedError
@@ -39,15 +39,19 @@ class FileOwnership:
 
     @property
     def key_mode(self) -> int:
-        """The file mode for a new private key: the old key's mode if that is one of `_ALLOWED_KEY_MODES`, or else
-        0600."""
+        """The file mode for a new private key.
+
+        It is the old key's mode if that is one of `_ALLOWED_KEY_MODES`, or else 0600.
+        """
         return self.mode if self.mode in _ALLOWED_KEY_MODES else 0o600
 
 
 @dataclass(frozen=True)
 class CertificatePaths:
-    """The paths of a node's TLS key and certificate on the node. The names of their staged and backup copies contain
-    the operation's unique id, `unique_operation_mark`."""
+    """The paths of a node's TLS key and certificate on the node.
+
+    The names of their staged and backup copies contain the operation's unique id, `unique_operation_mark`.
+    """
 
     node: str
     unique_operation_mark: str
@@ -104,68 +108,73 @@ async def read_digests(host: Host, *paths: str) -> dict[str, str]:
 
 
 async def upload(
-    host: Host, files: CertificatePaths, pair: Pair, key: FileOwnership, certificate: FileOwnership
+    host: Host, paths: CertificatePaths, pair: CertificatePair, key: FileOwnership, certificate: FileOwnership
 ) -> None:
-    """Upload the new files beside the current ones, with the same owners. Nobody else can read the key at any
-    moment.
+    """Upload the new files beside the current ones, with the same owners.
+
+    Nobody else can read the key at any moment.
 
     Raises:
         CommandError: they cannot be written.
     """
     for path, data, owner, mode in (
-        (files.key, pair.key, key, key.key_mode),
-        (files.certificate, pair.certificate, certificate, 0o644),
+        (paths.key, pair.key, key, key.key_mode),
+        (paths.certificate, pair.certificate, certificate, 0o644),
     ):
-        await host.write_file(data, files.staged_path(path), mode=0o600, timeout=COMMAND_TIMEOUT)
+        await host.write_file(data, paths.staged_path(path), mode=0o600, timeout=COMMAND_TIMEOUT)
         await host.run(
-            ("chown", f"{owner.uid}:{owner.gid}", files.staged_path(path)), timeout=COMMAND_TIMEOUT, check=True
+            ("chown", f"{owner.uid}:{owner.gid}", paths.staged_path(path)), timeout=COMMAND_TIMEOUT, check=True
         )
-        await host.run(("chmod", f"{mode:04o}", files.staged_path(path)), timeout=COMMAND_TIMEOUT, check=True)
+        await host.run(("chmod", f"{mode:04o}", paths.staged_path(path)), timeout=COMMAND_TIMEOUT, check=True)
 
 
-async def upload_problems(host: Host, files: CertificatePaths, pair: Pair, key: FileOwnership) -> tuple[str, ...]:
+async def upload_problems(
+    host: Host, paths: CertificatePaths, pair: CertificatePair, key: FileOwnership
+) -> tuple[str, ...]:
     """Return what is wrong with the uploaded files on the node. Raises CommandError, NodeFailedError."""
-    found = await read_digests(host, files.staged_path(files.key), files.staged_path(files.certificate))
+    found = await read_digests(host, paths.staged_path(paths.key), paths.staged_path(paths.certificate))
     wrong = [
         f"{path} differs from the file that was sent"
         for path, data in (
-            (files.staged_path(files.key), pair.key),
-            (files.staged_path(files.certificate), pair.certificate),
+            (paths.staged_path(paths.key), pair.key),
+            (paths.staged_path(paths.certificate), pair.certificate),
         )
         if found.get(path) != _digest(data)
     ]
-    has = await read_ownership(host, files.staged_path(files.key))
+    has = await read_ownership(host, paths.staged_path(paths.key))
     if (has.uid, has.gid, has.mode) != (key.uid, key.gid, key.key_mode):
-        wrong.append(f"{files.staged_path(files.key)} is {has.uid}:{has.gid} {has.mode:04o}")
+        wrong.append(f"{paths.staged_path(paths.key)} is {has.uid}:{has.gid} {has.mode:04o}")
     return tuple(wrong)
 
 
-async def are_new_files_in_place(host: Host, files: CertificatePaths, pair: Pair) -> bool:
+async def are_new_files_in_place(host: Host, paths: CertificatePaths, pair: CertificatePair) -> bool:
     """Whether the new files are in place. Raises CommandError."""
-    found = await read_digests(host, files.key, files.certificate)
-    return found.get(files.key) == _digest(pair.key) and found.get(files.certificate) == _digest(pair.certificate)
+    found = await read_digests(host, paths.key, paths.certificate)
+    return found.get(paths.key) == _digest(pair.key) and found.get(paths.certificate) == _digest(pair.certificate)
 
 
-async def swap_in_new_files(host: Host, files: CertificatePaths) -> None:
+async def swap_in_new_files(host: Host, certificate_paths: CertificatePaths) -> None:
     """Put the new files in place, and keep the old ones beside them. Raises CommandError."""
-    paths = (files.key, files.certificate)
+    paths = (certificate_paths.key, certificate_paths.certificate)
     for path in paths:
-        await _run_script(host, _BACK_UP_SCRIPT, path, files.backup_path(path))
+        await _run_script(host, _BACK_UP_SCRIPT, path, certificate_paths.backup_path(path))
     for path in paths:
-        await _run_script(host, _MOVE_IF_EXISTS_SCRIPT, files.staged_path(path), path)
+        await _run_script(host, _MOVE_IF_EXISTS_SCRIPT, certificate_paths.staged_path(path), path)
 
 
-async def restore_old_files(host: Host, files: CertificatePaths) -> None:
+async def restore_old_files(host: Host, paths: CertificatePaths) -> None:
     """Put the old files back in place. Raises CommandError."""
-    for path in (files.key, files.certificate):
-        await _run_script(host, _MOVE_IF_EXISTS_SCRIPT, files.backup_path(path), path)
-    await remove_leftover_files(host, files)
+    for path in (paths.key, paths.certificate):
+        await _run_script(host, _MOVE_IF_EXISTS_SCRIPT, paths.backup_path(path), path)
+    await remove_leftover_files(host, paths)
 
 
-async def remove_leftover_files(host: Host, files: CertificatePaths) -> None:
-    """Remove all staged (`.new-*`) and backup (`.old-*`) copies of the key and certificate, including those of a
-    cancelled operation. Raises CommandError."""
-    await _run_script(host, _REMOVE_SCRIPT, files.key, files.certificate)
+async def remove_leftover_files(host: Host, paths: CertificatePaths) -> None:
+    """Remove all staged (`.new-*`) and backup (`.old-*`) copies of the key and certificate.
+
+    This includes those of a cancelled operation. Raises CommandError.
+    """
+    await _run_script(host, _REMOVE_SCRIPT, paths.key, paths.certificate)
 
 
 async def _run_script(host: Host, script: str, *arguments: str) -> None:

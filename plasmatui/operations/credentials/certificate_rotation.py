@@ -1,5 +1,4 @@
-"""Rotates certificates of nodes: issues them here, uploads them beside the old ones, and reloads one service at a
-time.
+"""Rotates certificates of nodes: issues them here, uploads them beside the old ones, and reloads one service at a time.
 
 A service has loaded a certificate when it presents it and is healthy. If one service fails, the old files are put back,
 and every service that was restarted is restarted again with them.
@@ -9,9 +8,9 @@ from __future__ import annotations
 
 import asyncio
 
-from plasmatui.base.tls import is_pin
+from plasmatui.base.tls import is_pinned_fingerprint
 from plasmatui.certs import rotate as pairs
-from plasmatui.certs.issue import IssueError, Pair
+from plasmatui.certs.issue import CertificateIssueError, CertificatePair
 from plasmatui.inventory.secrets import reference
 from plasmatui.model.command import CommandError
 from plasmatui.model.operation import CertsRotateOrder, NodePlan
@@ -38,14 +37,16 @@ from plasmatui.operations.runner.ssh import system_host
 async def complete_plans(
     order: CertsRotateOrder, plans: tuple[NodePlan, ...], site: SiteAccess
 ) -> tuple[NodePlan, ...]:
-    """Add to each plan the node's current certificate. Skip nodes whose certificate cannot be rotated. Raft leaders
-    come last."""
+    """Add to each plan the node's current certificate.
+
+    Skip nodes whose certificate cannot be rotated. Raft leaders come last.
+    """
     inventory = site.inventory()
     try:
-        problem = await asyncio.to_thread(pairs.why_not, inventory, reference(order.passphrase))
+        problem = await asyncio.to_thread(pairs.why_cannot_rotate, inventory, reference(order.passphrase))
     except ValueError as error:
         problem = f"--passphrase: {error}"
-    pinned = [service.name for service in inventory.services.values() if is_pin(service.verify_tls)]
+    pinned = [service.name for service in inventory.services.values() if is_pinned_fingerprint(service.verify_tls)]
     if problem:
         return tuple(NodePlan(plan.node, skipped=problem) for plan in plans)
     leaders = await _read_raft_leaders(site) if len(plans) > 1 else {}
@@ -54,12 +55,14 @@ async def complete_plans(
 
 
 async def _read_raft_leaders(site: SiteAccess) -> dict[str, str]:
-    """Return the names of the raft groups that each leader node leads, by node. Leaders are rotated last, because
-    restarting one causes an election."""
-    from plasmatui.cluster.members import read_groups
+    """Return the names of the raft groups that each leader node leads, by node.
+
+    Leaders are rotated last, because restarting one causes an election.
+    """
+    from plasmatui.cluster.members import read_all_raft_groups
 
     found: dict[str, list[str]] = {}
-    for group in await read_groups(site.cluster()):
+    for group in await read_all_raft_groups(site.cluster()):
         if group.leader_node:
             found.setdefault(group.leader_node, []).append(group.name)
     return {node: " and ".join(names) for node, names in found.items()}
@@ -99,33 +102,33 @@ async def rotate(work: NodeWork, order: CertsRotateOrder) -> None:
         await _roll_back_and_fail(work, files, found, NodeFailedError("service-unhealthy", text))
     inventory = work.site.inventory()
     await work.run_change_step("issue", lambda: _issue(work, order), took_effect=lambda: _is_staged(work))
-    pair = await asyncio.to_thread(pairs.staged, inventory, work.node)
+    pair = await asyncio.to_thread(pairs.read_next_pair, inventory, work.node)
     if pair is None and not work.history.was_done_earlier("adopt"):
         raise NodeFailedError("secrets", f"{work.node}: the new key and certificate are missing in {inventory.secrets}")
     if pair is not None:
         await _deploy(work, files, found, pair)
     await work.run_change_step("adopt", lambda: _save_new_pair_in_secrets(work))
     await work.run_change_step("remove-old", lambda: certificate_files.remove_leftover_files(system_host(work), files))
-    pairs.discard(inventory, work.node)
+    pairs.discard_next_pair(inventory, work.node)
     work.update_record(after=(await read_certificate_state(work.node, work.site, files)).description)
 
 
-async def _deploy(work: NodeWork, files: CertificatePaths, found: CertificateState, pair: Pair) -> None:
+async def _deploy(work: NodeWork, paths: CertificatePaths, state: CertificateState, pair: CertificatePair) -> None:
     """Upload the files and let the services load them. On a failure, restore the earlier state."""
     host = system_host(work)
     taken: list[str] = []
     try:
         await work.run_change_step(
             "upload",
-            lambda: certificate_files.upload(host, files, pair, found.key_ownership, found.certificate_ownership),
+            lambda: certificate_files.upload(host, paths, pair, state.key_ownership, state.certificate_ownership),
         )
-        await work.run_change_step("verify-files", lambda: _verify_upload(work, files, found, pair))
+        await work.run_change_step("verify-files", lambda: _verify_upload(work, paths, state, pair))
         await work.run_change_step(
             "place",
-            lambda: _swap_in_and_verify(work, files, pair),
-            took_effect=lambda: certificate_files.are_new_files_in_place(host, files, pair),
+            lambda: _swap_in_and_verify(work, paths, pair),
+            took_effect=lambda: certificate_files.are_new_files_in_place(host, paths, pair),
         )
-        shows = expected_certificate(found, pair)
+        shows = expected_certificate(state, pair)
         for service in services_to_rotate(work.node, work.site):
             if await _run_load_certificate_step(work, service, shows):
                 taken.append(service)
@@ -133,9 +136,9 @@ async def _deploy(work: NodeWork, files: CertificatePaths, found: CertificateSta
         work.update_record(message="; ".join((*_own_certificate_notes(shows), *left)))
     except NodeFailedError as error:
         if _has_changed_node(work):
-            await _roll_back_and_fail(work, files, found, error)
+            await _roll_back_and_fail(work, paths, state, error)
         try:
-            await work.run_change_step("remove-old", lambda: certificate_files.remove_leftover_files(host, files))
+            await work.run_change_step("remove-old", lambda: certificate_files.remove_leftover_files(host, paths))
         except NodeFailedError as second:  # the first failure is the cause
             work.log(f"the uploaded files could not be removed: {second.message}")
         raise error from None
@@ -150,18 +153,18 @@ async def _deploy(work: NodeWork, files: CertificatePaths, found: CertificateSta
     work.skip_step("put-back", "every service has loaded the new certificate")
 
 
-def _own_certificate_notes(shows: ExpectedCertificate) -> tuple[str, ...]:
+def _own_certificate_notes(expected: ExpectedCertificate) -> tuple[str, ...]:
     """Return a note about services that were left unchanged because they use their own certificate."""
-    names = ", ".join(sorted(shows.with_own_certificate))
+    names = ", ".join(sorted(expected.with_own_certificate))
     return (f"these services have their own certificates, and were not changed: {names}",) if names else ()
 
 
-async def _run_load_certificate_step(work: NodeWork, service: str, shows: ExpectedCertificate) -> bool:
+async def _run_load_certificate_step(work: NodeWork, service: str, expected: ExpectedCertificate) -> bool:
     """Let one service load the certificate, or note why it is left unchanged. Return whether it was loaded."""
     notes: list[str] = []
 
     async def do() -> None:
-        notes.append(await load_certificate(work, service, shows))
+        notes.append(await load_certificate(work, service, expected))
 
     await work.run_change_step(f"take-{service}", do)
     if notes and notes[0]:
@@ -170,26 +173,26 @@ async def _run_load_certificate_step(work: NodeWork, service: str, shows: Expect
 
 
 async def _roll_back_and_fail(
-    work: NodeWork, files: CertificatePaths, found: CertificateState, error: NodeFailedError
+    work: NodeWork, paths: CertificatePaths, state: CertificateState, error: NodeFailedError
 ) -> None:
     """Restore the old files, restart every service with them, and then raise `error`."""
     work.commit()  # a cancel must not leave a service without a certificate that it accepts
     try:
-        await work.run_change_step("put-back", lambda: _restore_old_certificate(work, files, found))
+        await work.run_change_step("put-back", lambda: _restore_old_certificate(work, paths, state))
     except NodeFailedError as second:
         work.note_rollback_problem(second)
         raise NodeFailedError(error.id, error.message, (*error.evidence, *second.evidence), error.remedy) from None
     raise error
 
 
-async def _restore_old_certificate(work: NodeWork, files: CertificatePaths, found: CertificateState) -> None:
-    await certificate_files.restore_old_files(system_host(work), files)
-    before = ExpectedCertificate(found.old_fingerprint, found.running_services)
+async def _restore_old_certificate(work: NodeWork, paths: CertificatePaths, state: CertificateState) -> None:
+    await certificate_files.restore_old_files(system_host(work), paths)
+    before = ExpectedCertificate(state.old_fingerprint, state.running_services)
     for service in services_to_rotate(work.node, work.site):
         if work.history.started_at(f"take-{service}"):
             work.show_progress(f"{service} with the old certificate")
             await load_certificate(work, service, before, is_rollback=True)
-    await asyncio.to_thread(pairs.discard, work.site.inventory(), work.node)
+    await asyncio.to_thread(pairs.discard_next_pair, work.site.inventory(), work.node)
 
 
 def _has_changed_node(work: NodeWork) -> bool:
@@ -199,31 +202,33 @@ def _has_changed_node(work: NodeWork) -> bool:
 
 async def _issue(work: NodeWork, order: CertsRotateOrder) -> None:
     try:
-        await asyncio.to_thread(pairs.stage, work.site.inventory(), work.node, reference(order.passphrase))
-    except (IssueError, ValueError) as error:
+        await asyncio.to_thread(pairs.issue_next_pair, work.site.inventory(), work.node, reference(order.passphrase))
+    except (CertificateIssueError, ValueError) as error:
         raise NodeFailedError("secrets", f"{work.node}: {error}") from None
 
 
 async def _is_staged(work: NodeWork) -> bool:
-    return await asyncio.to_thread(pairs.staged, work.site.inventory(), work.node) is not None
+    return await asyncio.to_thread(pairs.read_next_pair, work.site.inventory(), work.node) is not None
 
 
-async def _verify_upload(work: NodeWork, files: CertificatePaths, found: CertificateState, pair: Pair) -> None:
-    wrong = list(await asyncio.to_thread(pairs.faults, work.site.inventory(), work.node, pair))
-    wrong += await certificate_files.upload_problems(system_host(work), files, pair, found.key_ownership)
+async def _verify_upload(
+    work: NodeWork, paths: CertificatePaths, state: CertificateState, pair: CertificatePair
+) -> None:
+    wrong = list(await asyncio.to_thread(pairs.pair_problems, work.site.inventory(), work.node, pair))
+    wrong += await certificate_files.upload_problems(system_host(work), paths, pair, state.key_ownership)
     if wrong:
         raise NodeFailedError("secrets", f"{work.node}: {wrong[0]}", tuple(wrong))
 
 
-async def _swap_in_and_verify(work: NodeWork, files: CertificatePaths, pair: Pair) -> None:
+async def _swap_in_and_verify(work: NodeWork, paths: CertificatePaths, pair: CertificatePair) -> None:
     host = system_host(work)
-    await certificate_files.swap_in_new_files(host, files)
-    if not await certificate_files.are_new_files_in_place(host, files, pair):
+    await certificate_files.swap_in_new_files(host, paths)
+    if not await certificate_files.are_new_files_in_place(host, paths, pair):
         raise NodeFailedError("secrets", f"{work.node}: the new files are not in place")
 
 
 async def _save_new_pair_in_secrets(work: NodeWork) -> None:
     try:
-        await asyncio.to_thread(pairs.adopt, work.site.inventory(), work.node)
-    except IssueError as error:
+        await asyncio.to_thread(pairs.adopt_next_pair, work.site.inventory(), work.node)
+    except CertificateIssueError as error:
         raise NodeFailedError("secrets", f"{work.node}: {error}") from None

@@ -6,8 +6,8 @@ import asyncio
 from dataclasses import dataclass
 from typing import Final
 
-from plasmatui.base.tls import fingerprint, unverified
-from plasmatui.certs.server_certificate import shown_certificate
+from plasmatui.base.tls import fingerprint, unverified_context
+from plasmatui.certs.server_certificate import fetch_server_certificate
 from plasmatui.model.words import Health
 from plasmatui.operations.credentials.certificates_plan import RESTART_TIMEOUT, services_of, services_to_rotate
 from plasmatui.operations.drain.temporary_service_stop import start_failure_error
@@ -60,9 +60,11 @@ async def presented_certificate(site: SiteAccess, node: str, service: str) -> by
     clients = site.cluster()
     port = site.inventory().services[service].health_port
     assert port is not None
-    route = await clients.endpoint(node, service, port).find_route()
+    route = await clients.endpoint_of(node, service, port).find_route()
     try:
-        return await shown_certificate(route.address, port, clients.host_name(node), unverified(), route.socket)
+        return await fetch_server_certificate(
+            route.address, port, clients.host_name_of(node), unverified_context(), route.socket_path
+        )
     except OSError:  # includes TimeoutError
         return b""
 
@@ -70,8 +72,9 @@ async def presented_certificate(site: SiteAccess, node: str, service: str) -> by
 async def load_certificate(
     work: NodeWork, service: str, expected: ExpectedCertificate, *, is_rollback: bool = False
 ) -> str:
-    """Reload a running service, or restart it if necessary, so that it uses the installed certificate. Return "" if it
-    does, or the reason why the service was skipped.
+    """Reload a running service, or restart it if necessary, so that it uses the installed certificate.
+
+    Return "" if it does, or the reason why the service was skipped.
 
     Args:
         is_rollback: restore the old certificate after a failure. The quorum guard is skipped, because it already counts
@@ -130,8 +133,10 @@ async def check_all_services(work: NodeWork, expected: ExpectedCertificate) -> l
 
 
 async def _wait_for_quorum_guard(work: NodeWork, service: str) -> None:
-    """Wait until the quorum guard allows restarting this raft member. The previous member may have only just
-    rejoined."""
+    """Wait until the quorum guard allows restarting this raft member.
+
+    The previous member may have only just rejoined.
+    """
     async for _ in PollLoop(POLL_INTERVAL, RESTART_TIMEOUT * 0.5):
         refusal = (await work.site.guard.check_plan((work.node,))).refused
         if not refusal:
@@ -201,16 +206,16 @@ async def _why_unhealthy(work: NodeWork, service: str) -> str:
 
     If the guard is overridden, its raft group is not checked: the other members may be the unhealthy ones.
     """
-    from plasmatui.cluster.health import HealthChecks
-    from plasmatui.cluster.services import shown_started
+    from plasmatui.cluster.health import ServiceHealthChecker
+    from plasmatui.cluster.services import confirm_service_started
 
     clients = work.site.cluster()
-    checks = HealthChecks(clients)
+    checks = ServiceHealthChecker(clients)
     if work.is_guard_overridden:
-        seen = await checks.check(work.node, service)
+        seen = await checks.check_service(work.node, service)
         return "" if seen.status is Health.OK else f"{service}: {seen.message}"
-    shown = await shown_started(clients, checks, work.node, service)
-    return "" if shown.ok is not False else shown.message
+    shown = await confirm_service_started(clients, checks, work.node, service)
+    return "" if shown.is_confirmed is not False else shown.message
 
 
 async def _why_vms_block_restart(work: NodeWork) -> str:
@@ -218,12 +223,12 @@ async def _why_vms_block_restart(work: NodeWork) -> str:
     from plasmatui.cluster.vms import list_vms
 
     listed = await list_vms(work.site.cluster(), (work.node,))
-    if work.node in listed.unknown:
+    if work.node in listed.error_by_node:
         unit = await read_unit(
             system_host(work), work.site.inventory().services[VM_SERVICE].unit_name, SYSTEMCTL_TIMEOUT
         )
         if unit.has_failed or unit.is_restarting_after_crash:  # a start ends nothing
             return ""
-        return f"its VMs are unknown ({listed.unknown[work.node]})"
-    count = len(listed.on(work.node))
+        return f"its VMs are unknown ({listed.error_by_node[work.node]})"
+    count = len(listed.running_on(work.node))
     return f"{count} VM{'s' if count > 1 else ''} of the cluster run{'' if count > 1 else 's'} there" if count else ""

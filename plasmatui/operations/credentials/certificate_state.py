@@ -9,8 +9,8 @@ from pathlib import Path
 
 from plasmatui import units
 from plasmatui.base.tls import fingerprint
-from plasmatui.certs.issue import Pair
-from plasmatui.certs.read import Certificate, CertificateError, parse_der, parse_pem, read_file
+from plasmatui.certs.issue import CertificatePair
+from plasmatui.certs.read import Certificate, CertificateError, parse_der, parse_pem, read_certificates
 from plasmatui.model.words import Health
 from plasmatui.operations.credentials.certificate_files import (
     COMMAND_TIMEOUT,
@@ -64,7 +64,7 @@ class CertificateState:
 
 
 async def read_certificate_state(
-    node: str, site: SiteAccess, files: CertificatePaths, *, strict: bool = True
+    node: str, site: SiteAccess, paths: CertificatePaths, *, strict: bool = True
 ) -> CertificateState:
     """Read the state of a node's certificate and of the services that use it.
 
@@ -78,11 +78,11 @@ async def read_certificate_state(
     """
     host = site.hosts().system(node)
     await host.require_working_shell()
-    key, certificate = await read_ownership(host, files.key), await read_ownership(host, files.certificate)
-    current = await read_certificate(host, files.certificate)
+    key, certificate = await read_ownership(host, paths.key), await read_ownership(host, paths.certificate)
+    current = await read_certificate(host, paths.certificate)
     if current is None:
-        raise NodeFailedError("secrets", f"{node}: {files.certificate} holds no certificate")
-    before = await read_certificate(host, files.backup_path(files.certificate))
+        raise NodeFailedError("secrets", f"{node}: {paths.certificate} holds no certificate")
+    before = await read_certificate(host, paths.backup_path(paths.certificate))
     services = services_to_rotate(node, site)
     running = await _read_running_services(node, site, services)
     shown = dict(
@@ -111,26 +111,28 @@ async def read_certificate_state(
 async def _read_trusted_cas(site: SiteAccess) -> tuple[Certificate, ...]:
     ca = site.inventory().ca
     try:
-        return await asyncio.to_thread(read_file, Path(ca)) if ca else ()
+        return await asyncio.to_thread(read_certificates, Path(ca)) if ca else ()
     except CertificateError as error:
         raise NodeFailedError("secrets", f"{ca} (cluster.ca): {error}") from None
 
 
-def expected_certificate(found: CertificateState, pair: Pair) -> ExpectedCertificate:
+def expected_certificate(state: CertificateState, pair: CertificatePair) -> ExpectedCertificate:
     """Return which certificate each service should present at the end."""
     new = _fingerprint(parse_pem(pair.certificate)[0])
-    return ExpectedCertificate(new, found.running_services, found.with_own_certificate)
+    return ExpectedCertificate(new, state.running_services, state.with_own_certificate)
 
 
 def _is_foreign_certificate(shown: bytes, current: Certificate, trusted: tuple[Certificate, ...]) -> bool:
-    """Whether the certificate `shown` by a service was not issued for this node: its subject differs from that of
-    `current`, or no `trusted` CA signed it. An older certificate of this node, which a service presents until it
-    restarts, is not foreign."""
+    """Whether the certificate `shown` by a service was not issued for this node.
+
+    That is the case if its subject differs from that of `current`, or no `trusted` CA signed it. An older certificate
+    of this node, which a service presents until it restarts, is not foreign.
+    """
     try:
         found = parse_der(shown)
     except CertificateError:  # the cluster's CA issues none with odd parts
         return True
-    return found.subject != current.subject or not any(found.issued_by(ca) for ca in trusted)
+    return found.subject != current.subject or not any(found.is_issued_by(ca) for ca in trusted)
 
 
 async def _read_running_services(node: str, site: SiteAccess, services: tuple[str, ...]) -> frozenset[str]:
@@ -143,11 +145,11 @@ async def _read_running_services(node: str, site: SiteAccess, services: tuple[st
 
 
 async def _check_services_healthy(node: str, site: SiteAccess, services: list[str]) -> None:
-    from plasmatui.cluster.health import HealthChecks
+    from plasmatui.cluster.health import ServiceHealthChecker
 
-    checks = HealthChecks(site.cluster())
-    for seen in await asyncio.gather(*(checks.check(node, service) for service in services)):
-        if seen.status is not Health.OK and not seen.finding.startswith("certificate-"):
+    checks = ServiceHealthChecker(site.cluster())
+    for seen in await asyncio.gather(*(checks.check_service(node, service) for service in services)):
+        if seen.status is not Health.OK and not seen.finding_id.startswith("certificate-"):
             raise NodeFailedError(
                 "service-unhealthy",
                 f"{node}: {seen.service} is already unhealthy: {seen.message}",
@@ -181,6 +183,6 @@ def _fingerprint(certificate: Certificate) -> str:
 
 def _describe_certificate(certificate: Certificate) -> str:
     now = time.time()
-    day = units.date(certificate.end)
-    left = f"ends {day}" if certificate.end > now else f"ended {day}"
+    day = units.date(certificate.expires_at)
+    left = f"ends {day}" if certificate.expires_at > now else f"ended {day}"
     return f"{left}, {_fingerprint(certificate)[:15]}"

@@ -1,5 +1,7 @@
-"""Registers the operation that rotates the certificates of nodes. `certificate_rotation` is imported on first use,
-because it adds 50 ms to the engine's start."""
+"""Registers the operation that rotates the certificates of nodes.
+
+`certificate_rotation` is imported on first use, because it adds 50 ms to the engine's start.
+"""
 
 from __future__ import annotations
 
@@ -13,8 +15,10 @@ from plasmatui.operations.runner.site_access import SiteAccess
 async def complete_plans(
     order: CertsRotateOrder, plans: tuple[NodePlan, ...], site: SiteAccess
 ) -> tuple[Order, tuple[NodePlan, ...]]:
-    """Add to each plan the node's current certificate. Skip nodes whose certificate cannot be rotated. Raft leaders
-    come last."""
+    """Add to each plan the node's current certificate.
+
+    Skip nodes whose certificate cannot be rotated. Raft leaders come last.
+    """
     from plasmatui.operations.credentials import certificate_rotation
 
     return order, await certificate_rotation.complete_plans(order, plans, site)

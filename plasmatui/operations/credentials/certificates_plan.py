@@ -140,16 +140,21 @@ KINDS_USING_NODE_CERTIFICATE: Final = ("", "chainfire")
 
 
 def services_to_rotate(node: str, site: SiteAccess) -> tuple[str, ...]:
-    """Return the node's services that use its certificate and have a health port to check it on. Those in
-    `RESTART_ORDER` come first."""
-    from plasmatui.cluster.services import RESTART_ORDER
+    """Return the node's services that use its certificate and have a health port to check it on.
+
+    Those in `CERTIFICATE_RESTART_ORDER` come first.
+    """
+    from plasmatui.cluster.services import CERTIFICATE_RESTART_ORDER
 
     names = [
         service.name
         for service in services_of(node, site)
         if service.health_port and service.kind in KINDS_USING_NODE_CERTIFICATE
     ]
-    return (*(name for name in RESTART_ORDER if name in names), *(name for name in names if name not in RESTART_ORDER))
+    return (
+        *(name for name in CERTIFICATE_RESTART_ORDER if name in names),
+        *(name for name in names if name not in CERTIFICATE_RESTART_ORDER),
+    )
 
 
 def services_of(node: str, site: SiteAccess) -> tuple[Service, ...]:

@@ -7,11 +7,11 @@ from pathlib import Path
 
 from plasmatui.base.files import write_atomic
 from plasmatui.certs.authorized import has_key, with_key, without_key
-from plasmatui.certs.sshkeys import KeyFileError, public_line
-from plasmatui.flake.generated import is_generated, place_of
+from plasmatui.certs.sshkeys import KeyFileError, public_key_line
+from plasmatui.flake.generated import generated_flake_directory, uses_generated_flake
 from plasmatui.inventory.inventory import Inventory, SshEntry
 from plasmatui.nix.install_configuration import Configuration
-from plasmatui.pxe.images.store import Manifest, Store, StoreError
+from plasmatui.pxe.images.store import ImageStore, ImageStoreError, Manifest
 from plasmatui.pxe.render.site import FALLBACK_IMAGE
 
 ROOT_KEYS_PATH_IN_SYSTEM = "etc/ssh/authorized_keys.d/root"
@@ -20,6 +20,7 @@ ROOT_KEYS_PATH_IN_SYSTEM = "etc/ssh/authorized_keys.d/root"
 
 def why_login_refused(node: str, inventory: Inventory, configuration: Configuration | None, *, boots: bool) -> str:
     """Return why the login with `ssh.key` would be refused, or "" if it would work or this cannot be determined.
+
     Reads files.
 
     Args:
@@ -50,8 +51,10 @@ def why_login_refused(node: str, inventory: Inventory, configuration: Configurat
 
 
 def advice_after_rotation(node: str, inventory: Inventory) -> str:
-    """Return the steps that the user must take after rotating `ssh.key` before nodes can be installed again, or "" if
-    there are none. Reads files."""
+    """Return what the user must do after rotating `ssh.key` before nodes can be installed again.
+
+    Return "" if there are no such steps. This reads files.
+    """
     public = _public_key(inventory)
     if not public or not inventory.flake:
         return ""
@@ -66,10 +69,12 @@ def advice_after_rotation(node: str, inventory: Inventory) -> str:
 
 def replace_key_in_flake(inventory: Inventory, old: str, new: str) -> bool:
     """Replace the public key `old` with `new` in the generated flake's `authorized_keys`, and keep the other keys.
-    Return False without a change if plasmatui did not generate the flake. Raises OSError."""
-    if not is_generated(inventory):
+
+    Return False without a change if plasmatui did not generate the flake. Raises OSError.
+    """
+    if not uses_generated_flake(inventory):
         return False
-    file = (place_of(inventory) / "authorized_keys").resolve()
+    file = (generated_flake_directory(inventory) / "authorized_keys").resolve()
     text = os.fsdecode(file.read_bytes())
     if (changed := without_key(with_key(text, old, new), old)) != text:
         write_atomic(file, os.fsencode(changed), 0o644)
@@ -77,28 +82,34 @@ def replace_key_in_flake(inventory: Inventory, old: str, new: str) -> bool:
 
 
 def _image_renewal_commands(inventory: Inventory, node: str) -> str:
-    """Return the commands that the user runs to get a netboot image that accepts the current key. A downloaded image is
-    fetched again, and any other is rebuilt. Only a downloaded image lists keys in its manifest."""
+    """Return the commands that the user runs to get a netboot image that accepts the current key.
+
+    A downloaded image is fetched again, and any other is rebuilt. Only a downloaded image lists keys in its manifest.
+    """
     image = _active_image(inventory, inventory.nodes[node].profile) or _active_image(inventory, FALLBACK_IMAGE)
     is_fetched = bool(image.authorized_keys) if image is not None else inventory.pxe.builtin
     return "`plasmatui images fetch`" if is_fetched else "`plasmatui images build` and `plasmatui images deploy`"
 
 
 def _public_key(inventory: Inventory) -> str:
-    """Return the public key of `ssh.key`, or "" if the key comes from an agent, logs in with an SSH certificate, or
-    cannot be read."""
+    """Return the public key of `ssh.key`.
+
+    Return "" if the key comes from an agent, logs in with an SSH certificate, or cannot be read.
+    """
     given = inventory.ssh.key
     if not given or Path(os.path.expanduser(f"{given}-cert.pub")).exists():
         return ""
     try:
-        return public_line(given)
+        return public_key_line(given)
     except KeyFileError:
         return ""
 
 
 def _keys_file(inventory: Inventory) -> str:
-    """Return the path of the flake's `authorized_keys` file for a message, or a general phrase if there is no such
-    file."""
+    """Return the path of the flake's `authorized_keys` file for a message.
+
+    Return a general phrase if there is no such file.
+    """
     directory = inventory.flake_directory
     beside = directory / "authorized_keys" if directory is not None else None
     return str(beside) if beside is not None and beside.is_file() else "the flake's authorized keys"
@@ -118,7 +129,7 @@ def _image_authorized_keys(inventory: Inventory, node: str) -> str | None:
 def _active_image(inventory: Inventory, profile: str) -> Manifest | None:
     try:
         return next(
-            (each.manifest for each in Store(Path(inventory.pxe.assets)).versions(profile) if each.active), None
+            (each.manifest for each in ImageStore(Path(inventory.pxe.assets)).versions(profile) if each.is_active), None
         )
-    except (StoreError, OSError):
+    except (ImageStoreError, OSError):
         return None

@@ -1,5 +1,7 @@
-"""Changes the password of a BMC. The working password is never lost: at every moment it is in the inventory, or in a
-file that the operation reports."""
+"""Changes the password of a BMC.
+
+The working password is never lost: at every moment it is in the inventory, or in a file that the operation reports.
+"""
 
 from __future__ import annotations
 
@@ -40,8 +42,10 @@ RESTORE_SETTLE_DELAY = 2.0
 
 
 def new_password() -> str:
-    """Return a random password that common BMC password rules accept: it starts with a letter, has characters of every
-    class, and never repeats a character twice in a row."""
+    """Return a random password that common BMC password rules accept.
+
+    It starts with a letter, has characters of every class, and never repeats a character twice in a row.
+    """
     while True:
         found = "".join(secrets.choice("".join(_CHARACTER_CLASSES)) for _ in range(PASSWORD_CHARS))
         doubled = any(found[index] == found[index - 1] for index in range(1, PASSWORD_CHARS))
@@ -147,8 +151,9 @@ async def set_bmc_password(work: NodeWork, order: SetBmcPasswordOrder) -> None:
 
 
 async def _find_earlier_password_file(work: NodeWork, order: SetBmcPasswordOrder) -> str:
-    """Check whether an earlier, failed change did set its password on the BMC. Return that password's file if so, or ""
-    if the inventory's password still works.
+    """Check whether an earlier, failed change did set its password on the BMC.
+
+    Return that password's file if so, or "" if the inventory's password still works.
 
     Raises:
         BmcError, NodeFailedError: no login works, so nothing is sent.
@@ -228,8 +233,10 @@ async def _use_password_file_in_inventory(work: NodeWork, file: str) -> None:
 
 
 def _write_password_file(work: NodeWork, directory: Path) -> str:
-    """Write a new password to this operation's own file, sync it to disk, and return its path. If an interrupted run
-    has already written the file, keep it."""
+    """Write a new password to this operation's own file, sync it to disk, and return its path.
+
+    If an interrupted run has already written the file, keep it.
+    """
     path = directory / f"{work.node}-{work.unique_operation_mark}"
     try:
         make_private(directory)
@@ -250,8 +257,10 @@ def _write_password_file(work: NodeWork, directory: Path) -> str:
 
 
 async def _login_error(work: NodeWork, password: Secret | None) -> BmcError | None:
-    """Log in with a new session, and return why that failed, or None. If `password` is None, the inventory's is
-    used."""
+    """Log in with a new session, and return why that failed, or None.
+
+    If `password` is None, the inventory's is used.
+    """
     session = work.site.bmcs.separate_session(work.node, password)
     try:
         await retry_while_busy(session.connect)
@@ -263,22 +272,24 @@ async def _login_error(work: NodeWork, password: Secret | None) -> BmcError | No
 
 
 async def _verify_new_password(
-    work: NodeWork, session: Controller, new: Secret, answer: PasswordChangeReply, refusal: str
+    work: NodeWork, session: Controller, new: Secret, reply: PasswordChangeReply, refusal: str
 ) -> None:
     """Check that the new password works. If not, raise a `NodeFailedError` that says which password does."""
-    if await _which_password_works(work, session, new, answer) is WhichPassword.OLD:
+    if await _which_password_works(work, session, new, reply) is WhichPassword.OLD:
         why = refusal or f"{work.node}: its BMC rejects a login with the new password"
         remedy = "The old password still works. Check the BMC's password rules, and the account's permissions."
         raise NodeFailedError("rejected", why, remedy=remedy)
 
 
 async def _which_password_works(
-    work: NodeWork, session: Controller, new: Secret, answer: PasswordChangeReply
+    work: NodeWork, session: Controller, new: Secret, reply: PasswordChangeReply
 ) -> WhichPassword:
-    """Return whether the BMC accepts the new or the old password. If it rejects both, try to set the old one again
-    through `session`. Raises `NodeFailedError` if no login works."""
+    """Return whether the BMC accepts the new or the old password.
+
+    If it rejects both, try to set the old one again through `session`. Raises `NodeFailedError` if no login works.
+    """
     found = await password_change_verification.find_working_password(
-        lambda which: _login_error(work, new if which is WhichPassword.NEW else None), answer, work.show_progress
+        lambda which: _login_error(work, new if which is WhichPassword.NEW else None), reply, work.show_progress
     )
     if isinstance(found, WhichPassword):
         return found
@@ -295,8 +306,10 @@ async def _which_password_works(
 
 
 async def _restore_old_password(work: NodeWork, session: Controller) -> bool:
-    """Set the old password again through the open `session`, and return whether it works. This helps if the BMC has
-    truncated the new password but kept the session open."""
+    """Set the old password again through the open `session`, and return whether it works.
+
+    This helps if the BMC has truncated the new password but kept the session open.
+    """
     try:
         await session.set_password(await read_login_secret(session.target.password, work.node))
     except BmcError as error:

@@ -1,5 +1,4 @@
-"""Rotates the provisioning key on nodes: adds the new key, tests it, switches to it, and only then removes the old
-one.
+"""Rotates the provisioning key on nodes: adds the new key, tests it, switches to it, and only then removes the old one.
 
 The key named in the inventory is accepted at all times; during the rotation, both keys are. Progress can be read from
 the nodes and the inventory, so the rotation can be resumed after the engine ends.
@@ -18,8 +17,14 @@ from msgspec.structs import replace
 
 from plasmatui import units
 from plasmatui.certs.authorized import has_key, with_key, without_key
-from plasmatui.certs.sshkeys import KeyFileError, make_key, next_path, public_line, read_key
-from plasmatui.flake.generated import is_generated
+from plasmatui.certs.sshkeys import (
+    KeyFileError,
+    create_key_if_missing,
+    next_key_path,
+    public_key_line,
+    read_provisioning_key,
+)
+from plasmatui.flake.generated import uses_generated_flake
 from plasmatui.inventory.nodesets import fold
 from plasmatui.inventory.text.edit import EditError
 from plasmatui.model.command import CommandError
@@ -45,11 +50,13 @@ SWITCH_ANSWER, STOP_ANSWER = "switch", "stop"
 async def complete_plans(
     order: SshKeysRotateOrder, plans: tuple[NodePlan, ...], site: SiteAccess
 ) -> tuple[SshKeysRotateOrder, tuple[NodePlan, ...]]:
-    """Choose the new key's file, and add to each plan the node's current keys and which other hosts must accept the new
-    one."""
+    """Choose the new key's file, and complete the plans.
+
+    Each plan gets the node's current keys, and the other hosts that must accept the new one.
+    """
     key = site.inventory().ssh.key
     if key and not (order.old and order.new):
-        new = order.new or await asyncio.to_thread(next_path, key, units.stamp()[:8])
+        new = order.new or await asyncio.to_thread(next_key_path, key, units.file_timestamp()[:8])
         order = SshKeysRotateOrder(key, new)
     problem = await asyncio.to_thread(_why_cannot_rotate, order)
     if problem:
@@ -72,17 +79,20 @@ def _why_cannot_rotate(order: SshKeysRotateOrder) -> str:
     if old.with_name(f"{old.name}-cert.pub").exists():
         return f"{old} logs in by a certificate of an SSH CA. Have that CA sign a new key instead"
     try:
-        public_line(order.old)
+        public_key_line(order.old)
         if Path(os.path.expanduser(order.new)).exists():
-            public_line(order.new)
+            public_key_line(order.new)
     except KeyFileError as error:
         return str(error)
     return ""
 
 
 async def _complete_plan(order: SshKeysRotateOrder, plan: NodePlan, site: SiteAccess) -> NodePlan:
-    """Read a node's authorized keys and add a note to its plan. Skip an unreachable node, which would otherwise block
-    the others. A node that refuses the old key stays in the plan, where it fails and prevents the key switch."""
+    """Read a node's authorized keys and add a note to its plan.
+
+    Skip an unreachable node, which would otherwise block the others. A node that refuses the old key stays in the plan,
+    where it fails and prevents the key switch.
+    """
     from plasmatui.remote.connection_errors import ConnectError, ConnectFailure
 
     steps = ssh_keys_plan.plan_steps(order, plan.node, site)
@@ -100,7 +110,7 @@ async def _complete_plan(order: SshKeysRotateOrder, plan: NodePlan, site: SiteAc
             plan.node, steps, notes=(*plan.notes, f"{error.message}. Until that is fixed, the key will not be changed")
         )
     lines = sum(1 for line in text.splitlines() if line.strip() and not line.lstrip().startswith("#"))
-    own = has_key(text, await asyncio.to_thread(public_line, order.old))
+    own = has_key(text, await asyncio.to_thread(public_key_line, order.old))
     keys = "1 key" if lines == 1 else f"{lines} keys"
     note = f"{plan.node}: {keys} in authorized_keys{'' if own else ', the old one is authorized by its configuration'}"
     return NodePlan(plan.node, steps, "", (*plan.notes, note))
@@ -111,7 +121,7 @@ def _plan_notes(
 ) -> tuple[str, ...]:
     outside = [node for node in site.inventory().nodes if node not in chosen]
     notes = [f"put {order.new}.pub into the flake and the netboot images, or each installation brings the old key back"]
-    if is_generated(site.inventory()):
+    if uses_generated_flake(site.inventory()):
         notes = ["the new key replaces the old one in flake/authorized_keys. Update the nodes afterwards"]
     if unreachable:
         notes.append(
@@ -144,7 +154,7 @@ async def rotate(work: NodeWork, order: SshKeysRotateOrder) -> None:
     await work.run_change_step("make-key", lambda: _make_new_key(work, order))
     old, new = await asyncio.to_thread(_read_public_keys, order)
     if not work.record.before:
-        work.update_record(before=read_key(order.old).fingerprint)
+        work.update_record(before=read_provisioning_key(order.old).fingerprint)
     await work.run_change_step("add-key", lambda: _authorize_new_key(work, order, old, new))
     work.note_in_footprint(has_changed=True)
     await work.run_read_step("verify-new", lambda: _verify_login(work, order.new))
@@ -163,7 +173,7 @@ async def rotate(work: NodeWork, order: SshKeysRotateOrder) -> None:
     elif in_flake:
         notes.append(f"the flake has the new key. Run {update}")
     notes.append(await asyncio.to_thread(advice_after_rotation, work.node, work.site.inventory()))
-    work.update_record(after=read_key(order.new).fingerprint, message="; ".join(filter(None, notes)))
+    work.update_record(after=read_provisioning_key(order.new).fingerprint, message="; ".join(filter(None, notes)))
 
 
 async def _replace_in_flake(work: NodeWork, old: str, new: str) -> bool:
@@ -177,18 +187,18 @@ async def _replace_in_flake(work: NodeWork, old: str, new: str) -> bool:
 
 def _read_public_keys(order: SshKeysRotateOrder) -> tuple[str, str]:
     try:
-        return public_line(order.old), public_line(order.new, _new_key_comment(order))
+        return public_key_line(order.old), public_key_line(order.new, _new_key_comment(order))
     except KeyFileError as error:
         raise NodeFailedError("ssh-refused", str(error)) from None
 
 
 def _new_key_comment(order: SshKeysRotateOrder) -> str:
-    return read_key(order.old).comment or "provisioning"
+    return read_provisioning_key(order.old).comment or "provisioning"
 
 
 async def _make_new_key(work: NodeWork, order: SshKeysRotateOrder) -> None:
     try:
-        await asyncio.to_thread(make_key, order.new, _new_key_comment(order))
+        await asyncio.to_thread(create_key_if_missing, order.new, _new_key_comment(order))
     except KeyFileError as error:
         raise NodeFailedError("ssh-refused", f"{work.node}: {error}") from None
 
@@ -207,8 +217,10 @@ async def _read_node_keys(site: SiteAccess, node: str, key: str) -> str:
 
 
 async def _authorize_new_key(work: NodeWork, order: SshKeysRotateOrder, old: str, new: str) -> None:
-    """Add the new key to the node's authorized keys. Raises NodeFailedError, CommandError: the node cannot be reached,
-    or another program manages the file."""
+    """Add the new key to the node's authorized keys.
+
+    Raises NodeFailedError, CommandError: the node cannot be reached, or another program manages the file.
+    """
     async with login_with_key(
         work.site, work.node, order.new if _inventory_uses_new_key(work, order) else order.old
     ) as host:
@@ -216,7 +228,7 @@ async def _authorize_new_key(work: NodeWork, order: SshKeysRotateOrder, old: str
         changed = with_key(text, old, new)
         if changed != text:
             await write_authorized_keys(host, path, changed)
-            work.log(f"{path}: {new.split(None, 2)[0]} {read_key(order.new).fingerprint} was added")
+            work.log(f"{path}: {new.split(None, 2)[0]} {read_provisioning_key(order.new).fingerprint} was added")
 
 
 async def _verify_login(work: NodeWork, key: str) -> None:
@@ -226,8 +238,9 @@ async def _verify_login(work: NodeWork, key: str) -> None:
 
 
 async def _wait_for_other_nodes(work: NodeWork, order: SshKeysRotateOrder) -> None:
-    """Wait until all nodes of the operation accept the new key. The first node then switches `ssh.key` in the
-    inventory, and the others wait for that.
+    """Wait until all nodes of the operation accept the new key.
+
+    The first node then switches `ssh.key` in the inventory, and the others wait for that.
 
     Raises:
         NodeFailedError: "peers": a node does not accept it.
@@ -310,8 +323,10 @@ async def _is_key_accepted_or_error(ask: Callable[[], Awaitable[bool]]) -> bool 
 
 
 async def _remove_old_key(work: NodeWork, order: SshKeysRotateOrder, old: str) -> None:
-    """Remove the old key from the node's authorized keys. The connection stays open until a second login has proved
-    that the new key works, so that the old key can be put back.
+    """Remove the old key from the node's authorized keys.
+
+    The connection stays open until a second login has proved that the new key works, so that the old key can be put
+    back.
 
     Raises:
         NodeFailedError: "ssh-refused": it is not accepted; the old key was put back.

@@ -1,5 +1,7 @@
-"""Registers the operation that rotates the provisioning SSH key. `ssh_key_rotation` is imported on first use, because
-it adds 50 ms to the engine's start."""
+"""Registers the operation that rotates the provisioning SSH key.
+
+`ssh_key_rotation` is imported on first use, because it adds 50 ms to the engine's start.
+"""
 
 from __future__ import annotations
 
@@ -13,8 +15,10 @@ from plasmatui.operations.runner.site_access import SiteAccess
 async def complete_plans(
     order: SshKeysRotateOrder, plans: tuple[NodePlan, ...], site: SiteAccess
 ) -> tuple[Order, tuple[NodePlan, ...]]:
-    """Choose the new key's file. Add to each plan the node's current key, and which other hosts must accept the new
-    one."""
+    """Choose the new key's file.
+
+    Add to each plan the node's current key, and which other hosts must accept the new one.
+    """
     from plasmatui.operations.credentials import ssh_key_rotation
 
     return await ssh_key_rotation.complete_plans(order, plans, site)

@@ -1,5 +1,7 @@
-"""Waits for a node to boot when its disk may be encrypted. At a passphrase prompt, it unlocks the disk automatically,
-or else pauses and asks the operator."""
+"""Waits for a node to boot when its disk may be encrypted.
+
+At a passphrase prompt, it unlocks the disk automatically, or else pauses and asks the operator.
+"""
 
 from __future__ import annotations
 
@@ -38,15 +40,18 @@ firmware first."""
 
 
 class _NeedsOperatorError(Exception):
-    """Interrupts the wait for a boot so that the operator can be asked to enter the passphrase. The message describes
-    the prompt."""
+    """Interrupts the wait for a boot so that the operator can be asked to enter the passphrase.
+
+    The message describes the prompt.
+    """
 
 
 async def wait_while_checking_boot(
     work: NodeWork, answers: Coroutine[object, object, None], check_boot: Callable[[], None]
 ) -> None:
-    """Await the coroutine `answers`, which ends when the machine responds. Meanwhile, call `check_boot` whenever the
-    boot's state changes, and at least once a second.
+    """Await the coroutine `answers`, which ends when the machine responds.
+
+    Meanwhile, call `check_boot` whenever the boot's state changes, and at least once a second.
 
     Raises: whatever `answers` or `check_boot` raises.
     """
@@ -73,8 +78,10 @@ async def wait_for_system(
     check_boot: Callable[[], None] = lambda: None,
     on_try: AttemptCallback = lambda _: None,
 ) -> None:
-    """Wait until the installed system answers on SSH, unlocking its encrypted disk if necessary. Time spent waiting for
-    the operator does not count towards `timeout`. For a boot that an operation has started, use `wait_for_boot`.
+    """Wait until the installed system answers on SSH, unlocking its encrypted disk if necessary.
+
+    Time spent waiting for the operator does not count towards `timeout`. For a boot that an operation has started, use
+    `wait_for_boot`.
 
     Args:
         other_than: the previous boot id, which is not accepted. check_boot: checks the boot, as in
@@ -88,8 +95,10 @@ async def wait_for_system(
 
 
 async def run_while_unlocking(work: NodeWork, watch: Coroutine[object, object, None]) -> None:
-    """Await `watch`, which follows the boot of a machine that was just restarted, while trying to unlock its encrypted
-    disk in the background."""
+    """Await `watch` while trying to unlock the machine's encrypted disk in the background.
+
+    `watch` follows the boot of a machine that was just restarted.
+    """
     prompted = asyncio.Event()
 
     def look() -> None:
@@ -163,8 +172,10 @@ class _SystemWaiter:
         self._has_answered = True
 
     def _describe_prompt(self) -> str:
-        """Return a phrase that says that the node is waiting for its disk passphrase, or "" if there is no sign of a
-        prompt."""
+        """Return a phrase that says that the node is waiting for its disk passphrase.
+
+        Return "" if there is no sign of a prompt.
+        """
         boot = self._work.site.boots.current_boot(self._work.node)
         if boot is not None and boot.passphrase_prompt and self._went_down.is_set():
             return f'is waiting for the passphrase of its disk ("{boot.passphrase_prompt}")'
@@ -174,8 +185,10 @@ class _SystemWaiter:
         )
 
     def _is_locked(self) -> bool:
-        """Whether the node is waiting for its disk passphrase. Raises `_NeedsOperatorError` once the grace period for
-        automatic unlocking has passed."""
+        """Whether the node is waiting for its disk passphrase.
+
+        Raises `_NeedsOperatorError` once the grace period for automatic unlocking has passed.
+        """
         if not (seen := self._describe_prompt()):
             self._prompted_at = None
             return False
@@ -191,8 +204,10 @@ class _SystemWaiter:
         return True
 
     def _may_be_locked(self, error: CommandError) -> bool:
-        """Whether the failed wait for SSH may be due to a passphrase prompt: one is visible, or the disk is encrypted
-        and the console shows nothing of this boot."""
+        """Whether the failed wait for SSH may be due to a passphrase prompt.
+
+        That is the case if a prompt is visible, or if the disk is encrypted and the console shows nothing of this boot.
+        """
         if self._describe_prompt():
             return True
         work, inventory = self._work, self._work.site.inventory()
@@ -209,8 +224,9 @@ class _SystemWaiter:
         )
 
     async def _hold_for_operator(self, seen: str, error_if_no_prompt: Exception | None, hold_timeout: float) -> None:
-        """Ask the operator to type the passphrase. Wait until the node answers on SSH, the prompt disappears, or the
-        operator replies.
+        """Ask the operator to type the passphrase.
+
+        Wait until the node answers on SSH, the prompt disappears, or the operator replies.
 
         Args:
             error_if_no_prompt: if no prompt was detected, the error to raise when the operator sees none either.

@@ -1,5 +1,6 @@
-"""Copies the initrd's SSH host key to a node that was installed without one, after its profile is changed to
-`disk_unlock: ssh`.
+"""Copies the initrd's SSH host key to a node that was installed without one.
+
+This happens after the node's profile is changed to `disk_unlock: ssh`.
 
 NixOS cannot write the boot loader's entries for a system whose initrd lacks that file (install-grub.pl: "failed to
 create initrd secrets").
@@ -28,8 +29,10 @@ _INITRD_KEY_STEP = "initrd-key"
 
 
 def initrd_key_steps(node: str, site: SiteAccess) -> tuple[Step, ...]:
-    """Return the plan step for `send_initrd_key`, or no steps unless the node unlocks its disk over SSH and the
-    inventory has `secrets`."""
+    """Return the plan step for `send_initrd_key`.
+
+    Return no steps unless the node unlocks its disk over SSH and the inventory has `secrets`.
+    """
     inventory = site.inventory()
     if not inventory.secrets or initrd.chosen_unlock(inventory, inventory.nodes[node]) != initrd.OVER_SSH:
         return ()
@@ -39,8 +42,10 @@ def initrd_key_steps(node: str, site: SiteAccess) -> tuple[Step, ...]:
 
 
 async def send_initrd_key(work: NodeWork) -> None:
-    """Copy the initrd's SSH host key to the node if it lacks one. Do nothing if the step is not planned, or if the
-    operation has already begun to change the node, which may then be unreachable.
+    """Copy the initrd's SSH host key to the node if it lacks one.
+
+    Do nothing if the step is not planned, or if the operation has already begun to change the node, which may then be
+    unreachable.
 
     Raises:
         NodeFailedError: "secrets": the key cannot be kept on this host.
@@ -70,8 +75,10 @@ async def _send_key_if_missing(work: NodeWork) -> None:
 
 
 async def _node_has_key(work: NodeWork) -> bool:
-    """Whether the node has an initrd host key. An unclear result raises an error, so that an existing key is never
-    overwritten."""
+    """Whether the node has an initrd host key.
+
+    An unclear result raises an error, so that an existing key is never overwritten.
+    """
     argv = ("test", "-s", initrd.HOST_KEY_PATH)
     ran = await run_with_retries(system_host(work), argv, timeout=QUERY_TIMEOUT)
     if ran.status not in (0, 1):
@@ -80,13 +87,15 @@ async def _node_has_key(work: NodeWork) -> bool:
 
 
 async def _warn_if_key_differs(work: NodeWork) -> None:
-    """Warn if the node's initrd host key is not the one in this host's secrets. The node's key is kept, because another
-    management host may trust it."""
-    from plasmatui.flake.deployed import text_of
+    """Warn if the node's initrd host key is not the one in this host's secrets.
+
+    The node's key is kept, because another management host may trust it.
+    """
+    from plasmatui.flake.deployed import read_text_or_empty
     from plasmatui.nix.age_recipients import ssh_public_key_of
 
     file = Path(work.site.inventory().secrets, work.node, initrd.HOST_KEY)
-    ours = ssh_public_key_of((await asyncio.to_thread(text_of, file)).encode(errors="replace"))
+    ours = ssh_public_key_of((await asyncio.to_thread(read_text_or_empty, file)).encode(errors="replace"))
     if ours:
         theirs = await retry_while_inconclusive(
             lambda: system_host(work).read_file(initrd.HOST_KEY_PATH, timeout=QUERY_TIMEOUT)

@@ -51,8 +51,10 @@ class UnlockKeys:
 
 
 def has_unlock_keys(inventory: Inventory, node: str) -> bool:
-    """Whether the node's secrets contain its initrd host key and its disk passphrase, and its profile does not require
-    unlocking on the console."""
+    """Whether the node's secrets contain its initrd host key and its disk passphrase.
+
+    Return False if its profile requires unlocking on the console.
+    """
     if not inventory.secrets or initrd.chosen_unlock(inventory, inventory.nodes[node]) == initrd.ON_CONSOLE:
         return False
     with contextlib.suppress(OSError):
@@ -61,8 +63,9 @@ def has_unlock_keys(inventory: Inventory, node: str) -> bool:
 
 
 def read_unlock_keys(inventory: Inventory, node: str) -> UnlockKeys:
-    """Read a node's initrd host key and disk passphrase, and register the passphrase for masking. Check
-    `has_unlock_keys` first.
+    """Read a node's initrd host key and disk passphrase, and register the passphrase for masking.
+
+    Check `has_unlock_keys` first.
 
     Raises:
         CommandError: "secrets": one cannot be read or used.
@@ -78,14 +81,16 @@ def read_unlock_keys(inventory: Inventory, node: str) -> UnlockKeys:
         raise CommandError("secrets", f"{host_key} is not an SSH private key without a passphrase")
     if not passphrase:
         raise CommandError("secrets", f"{disk_key} is not one line of text")
-    masking.add(passphrase.decode(errors="surrogateescape"))
+    masking.add_secret(passphrase.decode(errors="surrogateescape"))
     return UnlockKeys(public, passphrase, disk_key)
 
 
 def unlock_hooks_of(inventory: Inventory, node: str) -> dict[str, OwnCommand]:
     """Return the node's `unlock` hooks, keyed by their path in the inventory."""
     found = hooks.hooks_of(inventory, node).items()
-    return {hooks.label(service, "unlock"): each["unlock"] for service, each in found if "unlock" in each}
+    return {
+        hooks.inventory_key_of_hook(service, "unlock"): each["unlock"] for service, each in found if "unlock" in each
+    }
 
 
 def can_unlock(inventory: Inventory, node: str) -> bool:
@@ -108,8 +113,10 @@ async def is_locked_in_initrd(node: str, site: SiteAccess) -> bool:
 
 
 async def initrd_asks_for_passphrase(node: str, inventory: Inventory, hosts: Callable[[], Hosts]) -> bool:
-    """Whether the node's initrd answers on SSH and asks for the passphrase. This variant is for monitoring, which has
-    no `SiteAccess`."""
+    """Whether the node's initrd answers on SSH and asks for the passphrase.
+
+    This variant is for monitoring, which has no `SiteAccess`.
+    """
     if not has_unlock_keys(inventory, node):
         return False
     try:
@@ -140,8 +147,10 @@ class Unlocker:
         return bool(self._rejected_passphrase) and not self.is_unlocked
 
     async def run(self, prompted: asyncio.Event) -> None:
-        """Run all available unlock methods concurrently, retrying each until it succeeds. The caller sets `prompted`
-        when the console shows the passphrase prompt."""
+        """Run all available unlock methods concurrently, retrying each until it succeeds.
+
+        The caller sets `prompted` when the console shows the passphrase prompt.
+        """
         inventory, node = self._work.site.inventory(), self._work.node
         async with asyncio.TaskGroup() as ways:
             if has_unlock_keys(inventory, node):

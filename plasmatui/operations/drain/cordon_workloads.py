@@ -1,5 +1,7 @@
-"""Cordons a node and waits until its VMs, pods and jobs are gone, and later uncordons it. All operations use this for
-every kind of workload."""
+"""Cordons a node and waits until its VMs, pods and jobs are gone, and later uncordons it.
+
+All operations use this for every kind of workload.
+"""
 
 from __future__ import annotations
 
@@ -21,8 +23,14 @@ from plasmatui.operations.custom_commands import CustomCommandJob
 from plasmatui.operations.runner.errors import NodeCancelledError, NodeFailedError
 from plasmatui.operations.runner.node_work import NodeWork
 from plasmatui.operations.runner.site_access import SiteAccess
-from plasmatui.workloads.registry import Drain
-from plasmatui.workloads.workload import MARGIN, Workload, WorkloadError, known, snapshot
+from plasmatui.workloads.registry import DrainContext
+from plasmatui.workloads.workload import (
+    LAST_ROUND_MARGIN_SECONDS,
+    Workload,
+    WorkloadError,
+    caching_cluster_reads,
+    require_known_facts,
+)
 
 T = TypeVar("T")
 
@@ -39,21 +47,29 @@ server may run on the node that is rebooting."""
 
 
 class ReadyAfterDrainRecord(msgspec.Struct):
-    """Records that the cluster reported the node as ready when its drain finished. `boot` identifies the node's boot at
-    that time, as in `WorkloadFacts`."""
+    """Records that the cluster reported the node as ready when its drain finished.
+
+    `boot` identifies the node's boot at that time, as in `WorkloadFacts`.
+    """
 
     boot: str
 
 
 def cordon_steps(node: str, site: SiteAccess, *, again: bool = False, off: bool = False) -> tuple[Step, ...]:
     """Return the steps of `cordon_and_empty`."""
-    found = (step for each in site.workloads.of(node, again=again) if (step := each.steps(node)[0]))
+    found = (
+        step
+        for each in site.workloads.workloads_of(node, was_drained_before=again)
+        if (step := each.drain_and_undrain_steps(node)[0])
+    )
     return tuple(step for step in found if not (off and step.service == VM_SERVICE))
 
 
 def uncordon_steps(node: str, site: SiteAccess) -> tuple[Step, ...]:
     """Return the steps of `uncordon_workloads`."""
-    return tuple(step for each in reversed(site.workloads.of(node)) if (step := each.steps(node)[1]))
+    return tuple(
+        step for each in reversed(site.workloads.workloads_of(node)) if (step := each.drain_and_undrain_steps(node)[1])
+    )
 
 
 async def cordon_and_empty(
@@ -68,7 +84,7 @@ async def cordon_and_empty(
 
     Args:
         together: nodes that are drained at the same time.
-        is_already_drained: see `Workloads.of`.
+        is_already_drained: see `WorkloadRegistry.workloads_of`.
         off: the node is off, so no VM is moved, and there is no wait: only a running node can confirm that its pods
             have ended.
         on_start: called when the guard has let a step pass.
@@ -77,8 +93,10 @@ async def cordon_and_empty(
         NodeFailedError, NodeCancelledError: the node stays cordoned.
     """
     loop = _CordonStepRunner(work, together, off=off)
-    for workload in work.site.workloads.of(work.node, loop.drain, again=is_already_drained):
-        if (step := workload.steps(work.node)[0]) is not None and not (off and step.service == VM_SERVICE):
+    for workload in work.site.workloads.workloads_of(work.node, loop.drain, was_drained_before=is_already_drained):
+        if (step := workload.drain_and_undrain_steps(work.node)[0]) is not None and not (
+            off and step.service == VM_SERVICE
+        ):
             await work.run_change_step(
                 step.id, partial(loop.cordon_until_empty, workload, step, on_start), stop=loop.stop
             )
@@ -90,22 +108,26 @@ async def cordon_and_empty(
 
 
 async def uncordon_workloads(work: NodeWork, *, everywhere: bool = False) -> None:
-    """Undo the cordons that this operation has set, or with `everywhere` all that plasmatui has set. A cordon that
-    somebody else has set stays, and is reported in the node's record."""
+    """Undo the cordons that this operation has set, or with `everywhere` all that plasmatui has set.
+
+    A cordon that somebody else has set stays, and is reported in the node's record.
+    """
     loop = _CordonStepRunner(work, frozenset())
-    for workload in reversed(work.site.workloads.of(work.node, loop.drain)):
-        out, back = workload.steps(work.node)
+    for workload in reversed(work.site.workloads.workloads_of(work.node, loop.drain)):
+        out, back = workload.drain_and_undrain_steps(work.node)
         if back is not None and (everywhere or (out is not None and work.history.started_at(out.id))):
             await work.run_change_step(back.id, partial(loop.uncordon, workload, out, back), stop=loop.stop)
 
 
 class _CordonStepRunner:
-    """Runs the cordon or uncordon step of one node. `facts_after_drain` has the node's facts when it was found
-    empty."""
+    """Runs the cordon or uncordon step of one node.
+
+    `facts_after_drain` has the node's facts when it was found empty.
+    """
 
     def __init__(self, work: NodeWork, together: frozenset[str], *, off: bool = False) -> None:
         self._is_node_off = off
-        self.drain = Drain(together, self._run_hook, lambda text: work.update_record(message=text))
+        self.drain = DrainContext(together, self._run_hook, lambda text: work.update_record(message=text))
         self.facts_after_drain: WorkloadFacts | None = None
         self._work = work
         self._hook_job: CustomCommandJob | None = None
@@ -118,7 +140,7 @@ class _CordonStepRunner:
             self._hook_job.stop()
 
     async def cordon_until_empty(self, workload: Workload, step: Step, on_start: Callable[[], None]) -> None:
-        work, end = self._work, self._clock() + step.limit - MARGIN
+        work, end = self._work, self._clock() + step.limit - LAST_ROUND_MARGIN_SECONDS
         on_start()
         most, last, moved = 0, 0, self._clock()
         while True:
@@ -133,7 +155,7 @@ class _CordonStepRunner:
             waiting = f"{facts.load} left: {facts.work[0]}"
             work.show_progress(waiting, 100.0 * (most - facts.count) / most)
             if self._clock() >= end:
-                waited = units.age(step.limit - MARGIN)
+                waited = units.age(step.limit - LAST_ROUND_MARGIN_SECONDS)
                 text = f"{work.node}: {workload.name}: timed out after {waited} with {facts.load} left"
                 raise NodeFailedError("timeout", text, facts.work)
             await self._sleep_unless_cancelled(
@@ -145,7 +167,7 @@ class _CordonStepRunner:
         drained = work.saved_step_value(out.id, ReadyAfterDrainRecord) if out is not None else None
         rebooted = any(each.result is StepResult.DONE for each in work.history.steps_with_effect(Effect.STOPS_MACHINE))
         cluster = any(each.name == workload.name for each in work.site.workloads.clusters())
-        end = self._clock() + back.limit - MARGIN
+        end = self._clock() + back.limit - LAST_ROUND_MARGIN_SECONDS
         if rebooted and drained is not None:
             await self._wait_until_node_is_ready(workload, drained.boot, end)
         elif cluster and any(
@@ -157,9 +179,11 @@ class _CordonStepRunner:
             work.update_record(message=f"it stays out of {workload.name}: {facts.state}")
 
     async def _wait_until_node_is_ready(self, workload: Workload, before: str, end: float) -> None:
-        """Wait until the cluster reports the node as ready with a boot id other than `before`. An earlier "ready" is
-        left over from the old boot. The uncordon must wait, because Slurm sets a node DOWN if it is resumed before it
-        has registered."""
+        """Wait until the cluster reports the node as ready with a boot id other than `before`.
+
+        An earlier "ready" is left over from the old boot. The uncordon must wait, because Slurm sets a node DOWN if it
+        is resumed before it has registered.
+        """
         while (facts := await self._read_facts_with_retries(workload)) is not None:
             if facts.ready and not (before and facts.boot == before):
                 return
@@ -172,12 +196,14 @@ class _CordonStepRunner:
     async def _change_and_read_workload(
         self, workload: Workload | None, change: Callable[[str], Awaitable[tuple[str, ...]]]
     ) -> WorkloadFacts | None:
-        """Call `change` (a cordon or uncordon) for the node, and return the node's state in `workload` afterwards, or
-        None if `workload` is None. If `change` had nothing to do, as in most polls of a drain, its reading of the
-        cluster is reused."""
+        """Call `change` (a cordon or uncordon) for the node, and return its state in `workload` afterwards.
+
+        Return None if `workload` is None. If `change` had nothing to do, as in most polls of a drain, its reading of
+        the cluster is reused.
+        """
 
         async def attempt() -> tuple[tuple[str, ...], WorkloadFacts | None]:
-            with snapshot():
+            with caching_cluster_reads():
                 done = await change(self._work.node)
                 return done, await self._read_facts(workload) if workload is not None and not done else None
 
@@ -190,8 +216,10 @@ class _CordonStepRunner:
         return await self._retry_during_outage(partial(self._read_facts, workload))
 
     async def _read_facts(self, workload: Workload) -> WorkloadFacts | None:
-        facts = (await self._work.site.workloads.status(workload, (self._work.node,))).get(self._work.node)
-        return facts and known(facts)
+        facts = (await self._work.site.workloads.read_and_publish_facts(workload, (self._work.node,))).get(
+            self._work.node
+        )
+        return facts and require_known_facts(facts)
 
     async def _retry_during_outage(self, call: Callable[[], Awaitable[T]]) -> T:
         """Repeat a call while its cluster does not answer."""
@@ -200,7 +228,7 @@ class _CordonStepRunner:
             try:
                 return await call()
             except WorkloadError as error:
-                if error.lasting or self._clock() >= end:
+                if error.is_permanent or self._clock() >= end:
                     text = f"{self._work.node}: {error.message}"
                     raise NodeFailedError(error.id, text, error.evidence, error.remedy) from None
                 self._work.show_progress(f"trying again: {error.message}")

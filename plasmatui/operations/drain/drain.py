@@ -1,5 +1,7 @@
-"""Drains and undrains a node: moves its workloads away and stops its services in order, or the reverse. Each change is
-verified in the cluster."""
+"""Drains and undrains a node: moves its workloads away and stops its services in order, or the reverse.
+
+Each change is verified in the cluster.
+"""
 
 from __future__ import annotations
 
@@ -40,10 +42,10 @@ from plasmatui.operations.runner.site_access import SiteAccess
 from plasmatui.operations.runner.ssh import system_host
 from plasmatui.remote.retrying import run_with_retries
 from plasmatui.remote.units import read_units
-from plasmatui.workloads.preview import with_drain
+from plasmatui.workloads.preview import add_drain_to_plan
 
 if TYPE_CHECKING:
-    from plasmatui.cluster.services import ServiceStep, Shown
+    from plasmatui.cluster.services import ClusterConfirmation, ServiceStep
 
 QUERY_TIMEOUT = 60.0
 SERVICE_STEP_TIMEOUT = 300.0
@@ -70,8 +72,10 @@ CORDONED_FLAG = "cordoned"
 
 
 def plan_steps(order: DrainOrder, node: str, site: SiteAccess) -> tuple[Step, ...]:
-    """Return a step that checks whether the node is already drained, followed by `drain_steps`. A node that is off is
-    only cordoned."""
+    """Return a step that checks whether the node is already drained, followed by `drain_steps`.
+
+    A node that is off is only cordoned.
+    """
     from plasmatui.cluster.services import stop_steps
 
     if node in order.off:
@@ -133,7 +137,7 @@ def _service_step(step: ServiceStep, node: str, verb: str, effect: Effect, phase
         f"{verb.capitalize()} {step.service}",
         f"ssh {node} systemctl {verb} {step.unit}",
         SERVICE_STEP_TIMEOUT,
-        proof=step.then,
+        proof=step.postcondition,
         effect=effect,
         service=step.service,
         phase=phase,
@@ -179,20 +183,22 @@ async def _preview_drains(
 ) -> tuple[tuple[NodePlan, ...], frozenset[str]]:
     """Return the plans with a preview of each drain, and the `stopped` nodes that are also cordoned and empty."""
     nodes = [plan.node for plan in plans]
-    facts = await site.workloads.facts_of(nodes)
-    vms = await site.workloads.placements([node for node in nodes if node not in stopped], frozenset(nodes))
+    facts = await site.workloads.read_facts_by_node(nodes)
+    vms = await site.workloads.preview_vm_placements([node for node in nodes if node not in stopped], frozenset(nodes))
     emptied = frozenset(node for node in stopped if _is_cordoned_and_empty(node, facts[node], site))
     return tuple(
         msgspec.structs.replace(plan, notes=(*plan.notes, f"{plan.node} is already drained"))
         if plan.node in emptied
-        else with_drain(plan, vms.get(plan.node), facts[plan.node])
+        else add_drain_to_plan(plan, vms.get(plan.node), facts[plan.node])
         for plan in plans
     ), emptied
 
 
 def _is_cordoned_and_empty(node: str, facts: tuple[WorkloadFacts, ...], site: SiteAccess) -> bool:
-    """Whether the node is cordoned and empty in every workload in which somebody could have uncordoned it. Drain hooks
-    report no state, so they do not count."""
+    """Whether the node is cordoned and empty in every workload in which somebody could have uncordoned it.
+
+    Drain hooks report no state, so they do not count.
+    """
     return sum(each.cordoned and each.count == 0 for each in facts) == len(cordon_steps(node, site, again=True))
 
 
@@ -212,7 +218,9 @@ async def drain(work: NodeWork, order: DrainOrder) -> None:
     if work.history.unreached_steps():
         work.record_as_done_earlier("see-drained")
     elif await work.run_read_step("see-drained", lambda: is_drained_and_stopped(work.node, work.site)):
-        if _is_cordoned_and_empty(work.node, (await work.site.workloads.facts_of((work.node,)))[work.node], work.site):
+        if _is_cordoned_and_empty(
+            work.node, (await work.site.workloads.read_facts_by_node((work.node,)))[work.node], work.site
+        ):
             work.update_record(message="already drained")
         else:
             await cordon_and_empty(work, work.all_nodes, is_already_drained=True)
@@ -260,8 +268,11 @@ async def take_out_of_service(work: NodeWork) -> None:
 
 
 async def stop_services(work: NodeWork, *, restores: bool = False) -> None:
-    """Stop all services of the node's profile. Set `restores` if the node was drained before this operation started its
-    services, so that stopping them only restores its earlier state."""
+    """Stop all services of the node's profile.
+
+    Set `restores` if the node was drained before this operation started its services, so that stopping them only
+    restores its earlier state.
+    """
     from plasmatui.cluster.services import stop_steps
 
     for step in stop_steps(services_of(work.node, work.site), work.site.inventory()):
@@ -305,7 +316,7 @@ async def _stop_service(work: NodeWork, step: ServiceStep) -> None:
         NodeFailedError: "quorum-lost": the group lost its majority, and the service can still be started again;
             "service-unhealthy": the service does not stop.
     """
-    from plasmatui.cluster.services import Shown, shown_stopped
+    from plasmatui.cluster.services import ClusterConfirmation, confirm_service_stopped
 
     if work.site.inventory().services[step.service].kind == "etcd":
         await transfer_etcd_leadership(work, step.service)
@@ -314,15 +325,15 @@ async def _stop_service(work: NodeWork, step: ServiceStep) -> None:
     raft = work.site.inventory().services[step.service].raft and not work.is_guard_overridden
     lost = 0
 
-    async def check_cluster() -> Shown:
+    async def check_cluster() -> ClusterConfirmation:
         nonlocal lost
-        seen = await shown_stopped(work.site.cluster(), work.node, step.service)
-        lost = lost + 1 if seen.lost else 0
+        seen = await confirm_service_stopped(work.site.cluster(), work.node, step.service)
+        lost = lost + 1 if seen.is_majority_lost else 0
         if raft and lost >= MAX_CHECKS_WITHOUT_MAJORITY:
             raise NodeFailedError("quorum-lost", f"{work.node}: {seen.message}", (seen.message,))
-        if work.is_guard_overridden and seen.lost:
-            return Shown(None, seen.message)
-        return Shown(False, seen.message) if raft and seen.ok is None else seen
+        if work.is_guard_overridden and seen.is_majority_lost:
+            return ClusterConfirmation(None, seen.message)
+        return ClusterConfirmation(False, seen.message) if raft and seen.is_confirmed is None else seen
 
     await _wait_until_cluster_confirms(
         work, step, check_cluster, LEADER_ELECTION_TIMEOUT if raft else CLUSTER_CONFIRM_TIMEOUT
@@ -330,13 +341,15 @@ async def _stop_service(work: NodeWork, step: ServiceStep) -> None:
 
 
 async def transfer_etcd_leadership(work: NodeWork, service: str) -> None:
-    """Transfer the leadership of the etcd `service` to another voter, if this node is the leader. That avoids an
-    election."""
+    """Transfer the leadership of the etcd `service` to another voter, if this node is the leader.
+
+    That avoids an election.
+    """
     from plasmatui.cluster.etcd import membership
-    from plasmatui.cluster.members import read_group
+    from plasmatui.cluster.members import read_raft_group
 
     clients = work.site.cluster()
-    if heir := await membership.move_leader(clients, await read_group(clients, service), work.node):
+    if heir := await membership.transfer_leadership(clients, await read_raft_group(clients, service), work.node):
         work.log(f"{service}: {heir} is now the leader")
 
 
@@ -346,20 +359,26 @@ async def _start_service(work: NodeWork, step: ServiceStep) -> None:
     Raises:
         NodeFailedError: "service-unhealthy", with what was seen instead, shortly before the step's timeout.
     """
-    from plasmatui.cluster.health import HealthChecks
-    from plasmatui.cluster.services import shown_started
+    from plasmatui.cluster.health import ServiceHealthChecker
+    from plasmatui.cluster.services import confirm_service_started
 
     clients = work.site.cluster()
-    checks = HealthChecks(clients)
+    checks = ServiceHealthChecker(clients)
     if await _run_systemctl(work, "start", step):
         await _wait_until_cluster_confirms(
-            work, step, lambda: shown_started(clients, checks, work.node, step.service), CLUSTER_CONFIRM_TIMEOUT
+            work,
+            step,
+            lambda: confirm_service_started(clients, checks, work.node, step.service),
+            CLUSTER_CONFIRM_TIMEOUT,
         )
 
 
 async def _run_systemctl(work: NodeWork, verb: str, step: ServiceStep) -> bool:
-    """Stop or start a service's unit, and return True. If the node has no such unit, record a warning and return False,
-    since the unit may just have another name. A missing unit of a raft service or of the VM service is an error."""
+    """Stop or start a service's unit, and return True.
+
+    If the node has no such unit, record a warning and return False, since the unit may just have another name. A
+    missing unit of a raft service or of the VM service is an error.
+    """
     try:
         await run_with_retries(system_host(work), ("systemctl", verb, step.unit), timeout=SYSTEMCTL_TIMEOUT, check=True)
     except CommandFailedError as error:
@@ -378,16 +397,16 @@ async def _run_systemctl(work: NodeWork, verb: str, step: ServiceStep) -> bool:
 
 
 async def _wait_until_cluster_confirms(
-    work: NodeWork, step: ServiceStep, check_cluster: Callable[[], Awaitable[Shown]], timeout: float
+    work: NodeWork, step: ServiceStep, check_cluster: Callable[[], Awaitable[ClusterConfirmation]], timeout: float
 ) -> None:
     end = asyncio.get_running_loop().time() + timeout
     while True:
         seen = await check_cluster()
         work.show_progress(seen.message)
-        if seen.ok:
+        if seen.is_confirmed:
             work.log(seen.message)
             return
-        if seen.ok is None:
+        if seen.is_confirmed is None:
             work.update_record(message=f"not checked: {seen.message}")
             return
         if work.cancel_reason_in_effect:

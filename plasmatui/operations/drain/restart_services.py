@@ -41,8 +41,9 @@ def restart_services_step(node: str, units: Iterable[str]) -> Step:
 
 @contextlib.asynccontextmanager
 async def restart_services_on_failure(work: NodeWork) -> AsyncIterator[None]:
-    """Wrap the steps that take a node out of service. If they fail or are cancelled, start the stopped services
-    again.
+    """Wrap the steps that take a node out of service.
+
+    If they fail or are cancelled, start the stopped services again.
 
     Raises:
         NodeFailedError, NodeCancelledError: the errors of the enclosed steps.
@@ -93,19 +94,21 @@ async def _start_services(work: NodeWork, services: tuple[str, ...]) -> None:
     Raises:
         CommandError: the node does not answer, or a service does not start.
     """
-    from plasmatui.cluster.health import HealthChecks
-    from plasmatui.cluster.services import shown_started, start_steps
+    from plasmatui.cluster.health import ServiceHealthChecker
+    from plasmatui.cluster.services import confirm_service_started, start_steps
 
     host, clients = system_host(work), work.site.cluster()
     steps = start_steps(services, work.site.inventory())
     for step in steps:
         await run_with_retries(host, ("systemctl", "reset-failed", "--", step.unit), timeout=SYSTEMCTL_TIMEOUT)
         await run_with_retries(host, ("systemctl", "start", "--", step.unit), timeout=SYSTEMCTL_TIMEOUT, check=True)
-    checks = HealthChecks(clients)
+    checks = ServiceHealthChecker(clients)
     end = asyncio.get_running_loop().time() + HEALTHY_TIMEOUT
     for step in steps:
         async for _ in PollLoop(POLL_INTERVAL, end - asyncio.get_running_loop().time()):
-            if (seen := await shown_started(clients, checks, work.node, step.service)).ok is not False:
+            if (
+                seen := await confirm_service_started(clients, checks, work.node, step.service)
+            ).is_confirmed is not False:
                 break
             work.show_progress(seen.message)
         work.log(seen.message)

@@ -36,7 +36,7 @@ from plasmatui.operations.runner.node_work import NodeWork
 from plasmatui.operations.runner.plan_recheck import ANSWER_CONTINUE
 from plasmatui.operations.runner.rollout import Waves, group_into_waves
 from plasmatui.operations.runner.site_access import SiteAccess
-from plasmatui.workloads.preview import with_drain
+from plasmatui.workloads.preview import add_drain_to_plan
 
 TURN_TIMEOUT = 7 * 86400.0
 """Seconds that a node may wait for the nodes before it."""
@@ -62,8 +62,11 @@ R = TypeVar("R", UpdateOrder, RebootOrder, RollbackOrder)
 
 
 class MaintenanceOptions(Protocol):
-    """Options for taking a node out of service. With `drain`, its workloads are moved away first. With `any_time`, the
-    operation does not wait for a maintenance window."""
+    """Options for taking a node out of service.
+
+    With `drain`, its workloads are moved away first. With `any_time`, the operation does not wait for a maintenance
+    window.
+    """
 
     @property
     def drain(self) -> bool: ...
@@ -75,10 +78,12 @@ class MaintenanceOptions(Protocol):
 def plan_rolling_waves(
     order: UpdateOrder | RebootOrder | RollbackOrder, nodes: tuple[str, ...], site: SiteAccess
 ) -> Waves:
-    """Group nodes into waves; see `rollout.group_into_waves`. Idle nodes go before busy ones. The engine's own host
-    goes last, because changing it may restart the engine. In a rollback, unhealthy nodes go first. The first wave then
-    has one unhealthy non-voter and all unhealthy voters, since a raft group may need several members back before any is
-    healthy. The second wave has the other unhealthy nodes."""
+    """Group nodes into waves; see `rollout.group_into_waves`.
+
+    Idle nodes go before busy ones. The engine's own host goes last, because changing it may restart the engine. In a
+    rollback, unhealthy nodes go first. The first wave then has one unhealthy non-voter and all unhealthy voters, since
+    a raft group may need several members back before any is healthy. The second wave has the other unhealthy nodes.
+    """
     known = site.inventory().nodes
     last = tuple(filter(site.identities.is_own_host, nodes))
     nodes = tuple(node for node in nodes if node not in last)
@@ -94,15 +99,20 @@ def plan_rolling_waves(
 
 
 def may_keep_services_stopped(order: UpdateOrder | RebootOrder | RollbackOrder, node: str, site: SiteAccess) -> bool:
-    """Whether `reboot --run --if-needed` may run its command on this drained node without a reboot, so that its
-    services stay stopped. Such a node cannot be the canary, since it does not show how the command affects the
-    services."""
+    """Whether `reboot --run --if-needed` may run its command on this drained node without a reboot.
+
+    The node's services then stay stopped. Such a node cannot be the canary, since it does not show how the command
+    affects the services.
+    """
     return isinstance(order, RebootOrder) and bool(order.run) and order.if_needed and was_drained_by_user(node, site)
 
 
 def is_canary(work: NodeWork, untried: Collection[str] = ()) -> bool:
-    """Whether the node is the first of its profile that this operation changes. Each profile needs its own canary,
-    because profiles run different units. Call this at the node's turn. Earlier nodes in `untried` do not count."""
+    """Whether the node is the first of its profile that this operation changes.
+
+    Each profile needs its own canary, because profiles run different units. Call this at the node's turn. Earlier nodes
+    in `untried` do not count.
+    """
     known = work.site.inventory().nodes
     before = (node for node in work.turns.nodes_before(work.node) if node not in untried)
     return all(node not in known or known[node].profile != known[work.node].profile for node in before)
@@ -127,16 +137,19 @@ def _etcd_services_with_vote(node: str, site: SiteAccess) -> list[str]:
 async def with_waves_and_drains(
     order: R, plans: tuple[NodePlan, ...], site: SiteAccess
 ) -> tuple[R, tuple[NodePlan, ...]]:
-    """Return the order with the current raft leaders and busy nodes filled in, and the plans with each node's wave, its
-    leader role, and a preview of its drain."""
-    from plasmatui.cluster.members import read_groups
+    """Return the order and the plans, completed for waves and drains.
 
-    groups = await read_groups(site.cluster())
+    The order gets the current raft leaders and busy nodes. The plans get each node's wave, its leader role, and a
+    preview of its drain.
+    """
+    from plasmatui.cluster.members import read_all_raft_groups
+
+    groups = await read_all_raft_groups(site.cluster())
     leading = {group.leader_node for group in groups} - {""}
     leads = {each: [group.name for group in groups if group.leader_node == each] for each in leading}
     taking = tuple(plan.node for plan in plans if not plan.skipped and not plan.consequences.unchanged)
     draining = taking if order.drain else ()
-    facts = await site.workloads.facts_of(draining)
+    facts = await site.workloads.read_facts_by_node(draining)
     busy = tuple(node for node, found in facts.items() if any(each.count for each in found))
     busy += tuple(node for node in taking if node not in busy and may_keep_services_stopped(order, node, site))
     order = msgspec.structs.replace(order, leaders=tuple(sorted(leads)), busy=busy)
@@ -150,16 +163,18 @@ async def _annotate_plans(
     facts: dict[str, tuple[WorkloadFacts, ...]],
     site: SiteAccess,
 ) -> tuple[NodePlan, ...]:
-    """Return the plans with each node's wave and a preview of its drain. `facts` has the workload facts of the nodes
-    that will be drained."""
+    """Return the plans with each node's wave and a preview of its drain.
+
+    `facts` has the workload facts of the nodes that will be drained.
+    """
     found = {plan.node: plan for plan in plans}
     for number, wave in enumerate(turns, 1):
-        vms = await site.workloads.placements(
+        vms = await site.workloads.preview_vm_placements(
             [node for node in wave if node in facts and not was_drained_by_user(node, site)], frozenset(wave)
         )
         canary = number == len(wave) == 1 and len(turns) > 1
         for node in wave:
-            plan = with_drain(found[node], vms.get(node), facts.get(node, ()))
+            plan = add_drain_to_plan(found[node], vms.get(node), facts.get(node, ()))
             turn = msgspec.structs.replace(plan.consequences, wave=number, waves=len(turns), canary=canary)
             details = plan.details
             if node in leads:
@@ -179,8 +194,10 @@ def _maintenance_window_precondition(order: MaintenanceOptions, site: SiteAccess
 
 
 def wait_turn_step(order: MaintenanceOptions, site: SiteAccess, ready: str) -> Step:
-    """Return the step that waits for the node's turn. `ready` describes what all nodes must finish first, for the
-    step's text."""
+    """Return the step that waits for the node's turn.
+
+    `ready` describes what all nodes must finish first, for the step's text.
+    """
     only = _maintenance_window_precondition(order, site)
     text = f"Wait for its turn: {ready}, and the nodes before it are healthy"
     return Step("wait-turn", text, "-", TURN_TIMEOUT, precondition=only, effect=Effect.QUEUES)
@@ -218,8 +235,10 @@ def leave_service_steps(order: MaintenanceOptions, node: str, site: SiteAccess) 
 
 
 def return_to_service_steps(order: MaintenanceOptions, node: str, site: SiteAccess) -> tuple[Step, ...]:
-    """Return the steps that restore the node's earlier state: they uncordon it, or stop its services again if a user
-    had drained it."""
+    """Return the steps that restore the node's earlier state.
+
+    They uncordon it, or stop its services again if a user had drained it.
+    """
     if was_drained_by_user(node, site):
         return stop_service_steps(node, site)
     return uncordon_steps(node, site) if order.drain and not _was_draining(node, site) else ()
@@ -228,8 +247,9 @@ def return_to_service_steps(order: MaintenanceOptions, node: str, site: SiteAcce
 async def run_wait_turn_step(
     work: NodeWork, order: MaintenanceOptions, done_so_far: str, *, had_turn: bool = False
 ) -> None:
-    """Wait for the node's turn and for a maintenance window, and then check its plan and hazards again. This runs
-    `wait_turn_step`.
+    """Wait for the node's turn and for a maintenance window, and then check its plan and hazards again.
+
+    This runs `wait_turn_step`.
 
     Args:
         done_so_far: what had been done on the node, for the message if its turn never comes.
@@ -281,8 +301,10 @@ async def take_out_for_maintenance(
     requires_drain: bool = True,
     asks_if_drain_fails: bool = False,
 ) -> AsyncIterator[None]:
-    """Context manager that keeps the node out of service during the block. It runs `leave_service_steps` first, and
-    `return_to_service_steps` afterwards unless the block raises `LeftOutOfServiceError`.
+    """Context manager that keeps the node out of service during the block.
+
+    It runs `leave_service_steps` first, and `return_to_service_steps` afterwards unless the block raises
+    `LeftOutOfServiceError`.
 
     A cancel takes effect until the enclosed steps call `work.commit`, which they do right at the first disruption.
 
@@ -364,8 +386,10 @@ async def leave_service(work: NodeWork, order: MaintenanceOptions) -> None:
 
 
 async def return_to_service(work: NodeWork) -> None:
-    """Put the node back into service, unless it was drained or draining before the operation. This runs
-    `return_to_service_steps`."""
+    """Put the node back into service, unless it was drained or draining before the operation.
+
+    This runs `return_to_service_steps`.
+    """
     if was_drained_by_user(work.node, work.site):
         try:
             if work.committed:  # a boot and an activation start all services

@@ -31,8 +31,9 @@ again."""
 
 
 async def stop_service(work: NodeWork, service: Service, last_check: Callable[[], Awaitable[None]]) -> None:
-    """Await `last_check`, and then stop the service, as the step `stop-NAME`. The guard is asked for each service,
-    because another service of the node may have just restarted.
+    """Await `last_check`, and then stop the service, as the step `stop-NAME`.
+
+    The guard is asked for each service, because another service of the node may have just restarted.
 
     Raises: as `NodeWork.run_change_step`.
     """
@@ -68,21 +69,22 @@ async def copy_while_majority_holds(work: NodeWork, service: Service, copying: C
 
 
 async def _abort_if_majority_lost(work: NodeWork, group: str, copying: CancellableCopy) -> None:
-    from plasmatui.cluster.members import read_group
-    from plasmatui.cluster.services import led_without
+    from plasmatui.cluster.members import read_raft_group
+    from plasmatui.cluster.services import check_group_works_without
 
     missed = 0
     await asyncio.sleep(MAJORITY_POLL_INTERVAL)
     async for _ in PollLoop(MAJORITY_POLL_INTERVAL):
-        seen = led_without(await read_group(work.site.cluster(), group), work.node)
-        if (missed := 0 if seen.ok else missed + 1) == MAX_CHECKS_WITHOUT_MAJORITY:
+        seen = check_group_works_without(await read_raft_group(work.site.cluster(), group), work.node)
+        if (missed := 0 if seen.is_confirmed else missed + 1) == MAX_CHECKS_WITHOUT_MAJORITY:
             break
     copying.abort_for_quorum(seen.message)
 
 
 async def start_service(work: NodeWork, service: Service, between: Callable[[], Awaitable[None]] | None = None) -> None:
-    """Start the service, await `between` if it is given, and wait until the service is healthy. These steps
-    (`start-NAME`, `see-NAME`) cannot be cancelled.
+    """Start the service, await `between` if it is given, and wait until the service is healthy.
+
+    These steps (`start-NAME`, `see-NAME`) cannot be cancelled.
 
     Raises:
         NodeFailedError: "service-unhealthy": the service does not become healthy again.
@@ -112,14 +114,14 @@ async def wait_for_healthy_service(work: NodeWork, service: Service) -> None:
     Raises:
         NodeFailedError: "service-unhealthy".
     """
-    from plasmatui.cluster.health import HealthChecks
-    from plasmatui.cluster.services import shown_started
+    from plasmatui.cluster.health import ServiceHealthChecker
+    from plasmatui.cluster.services import confirm_service_started
 
     clients = work.site.cluster()
-    checks = HealthChecks(clients)
+    checks = ServiceHealthChecker(clients)
     async for _ in PollLoop(HEALTH_POLL_INTERVAL, HEALTHY_TIMEOUT * 0.95):
-        shown = await shown_started(clients, checks, work.node, service.name)
-        if shown.ok is not False:
+        shown = await confirm_service_started(clients, checks, work.node, service.name)
+        if shown.is_confirmed is not False:
             work.log(shown.message)
             return
         work.show_progress(shown.message)
@@ -131,5 +133,5 @@ async def wait_for_healthy_service(work: NodeWork, service: Service) -> None:
 async def start_failure_error(work: NodeWork, unit: str) -> NodeFailedError:
     """Return the error for a unit that does not start, with the lines of its failed run."""
     lines = await read_unit_evidence(system_host(work), unit, has_failed=True)
-    evidence = tuple(private.quote("", line) for line in lines)
+    evidence = tuple(private.quote_private_text("", line) for line in lines)
     return NodeFailedError("service-unhealthy", f"{work.node}: {unit} failed to start", evidence)

@@ -5,7 +5,7 @@ from __future__ import annotations
 from functools import partial
 from typing import TYPE_CHECKING, Final
 
-from plasmatui.cluster.raft import NEVER_STARTED
+from plasmatui.cluster.raft import STATUS_NEVER_STARTED
 from plasmatui.inventory.inventory import NO_UNIT, Service
 from plasmatui.model.operation import Step
 from plasmatui.model.step import Effect, Phase
@@ -33,8 +33,10 @@ already has data ignores these settings."""
 
 
 def join_steps(node: str, site: SiteAccess) -> tuple[Step, ...]:
-    """Return a join step and a promote step for each etcd service in which the node is a voter. An etcd that systemd
-    does not run is skipped."""
+    """Return a join step and a promote step for each etcd service in which the node is a voter.
+
+    An etcd that systemd does not run is skipped.
+    """
     found: list[Step] = []
     for service in etcd_services_to_join(node, site):
         name = service.name
@@ -84,33 +86,35 @@ async def join(work: NodeWork) -> None:
 
 
 async def _add_learner_and_start(work: NodeWork, service: Service) -> None:
-    """Add the node to the etcd group as a learner, and start its service. Do nothing if it is already a started member,
-    or if the group has no leader yet and the node will form it with the other voters.
+    """Add the node to the etcd group as a learner, and start its service.
+
+    Do nothing if it is already a started member, or if the group has no leader yet and the node will form it with the
+    other voters.
 
     Raises:
         NodeFailedError: "join-refused".
     """
     from plasmatui.cluster.errors import ServiceError
-    from plasmatui.cluster.etcd.membership import add_learner, remove
+    from plasmatui.cluster.etcd.membership import add_learner, remove_etcd_member
 
     name, clients = service.name, work.site.cluster()
     async for poll in PollLoop(POLL_INTERVAL, JOIN_TIMEOUT * 0.5):
         group = await _read_group(work, name)
-        member = group.member(work.node)
-        if member is not None and member.status != NEVER_STARTED:
+        member = group.member_on_node(work.node)
+        if member is not None and member.status != STATUS_NEVER_STARTED:
             work.log(f"{name}: {work.node} is already a member")
             return
         if group.leader:
             try:
                 if member is not None:
-                    await remove(clients, group, member)
+                    await remove_etcd_member(clients, group, member)
                 settings = await add_learner(clients, group, work.node)
                 break
             except ServiceError as error:
                 if poll.is_last:
                     raise _join_refused_error(work, name, error) from None
                 work.show_progress(error.message)
-        elif poll.is_last or not group.readable:
+        elif poll.is_last or not group.is_readable:
             work.log(f"{name} has no leader yet, so {work.node} forms the group with the other voters")
             return
     await _start_as_joining_member(work, service, settings)
@@ -143,18 +147,18 @@ async def _promote(work: NodeWork, service: Service) -> None:
         NodeFailedError: "join-refused": it does not start, or the group refuses it.
     """
     from plasmatui.cluster.errors import ServiceError
-    from plasmatui.cluster.etcd.membership import promote
+    from plasmatui.cluster.etcd.membership import promote_learner
 
     name = service.name
     async for poll in PollLoop(POLL_INTERVAL):
         group = await _read_group(work, name)
-        member = group.member(work.node)
-        if not group.readable or (member is not None and member.voter):
+        member = group.member_on_node(work.node)
+        if not group.is_readable or (member is not None and member.is_voter):
             return
-        text = f"{name}: {work.node} {'is not a member' if member is None else member.condition}"
-        if group.leader and member is not None and member.answers:
+        text = f"{name}: {work.node} {'is not a member' if member is None else member.condition_text}"
+        if group.leader and member is not None and member.has_answered:
             try:
-                await promote(work.site.cluster(), group, member)
+                await promote_learner(work.site.cluster(), group, member)
             except ServiceError as error:
                 text = error.message
         elif poll.elapsed > JOIN_TIMEOUT:
@@ -165,9 +169,9 @@ async def _promote(work: NodeWork, service: Service) -> None:
 
 
 async def _read_group(work: NodeWork, name: str) -> RaftGroup:
-    from plasmatui.cluster.members import read_group
+    from plasmatui.cluster.members import read_raft_group
 
-    return await read_group(work.site.cluster(), name)
+    return await read_raft_group(work.site.cluster(), name)
 
 
 def _join_refused_error(work: NodeWork, name: str, error: ServiceError) -> NodeFailedError:

@@ -7,7 +7,7 @@ from collections.abc import AsyncIterator, Sequence
 from pathlib import Path
 from typing import TYPE_CHECKING, Final
 
-from plasmatui.backups.manifest import RaftSeen
+from plasmatui.backups.manifest import RaftStateAtBackup
 from plasmatui.inventory.inventory import Service
 from plasmatui.model.operation import Step
 from plasmatui.model.step import Effect, Phase
@@ -61,30 +61,32 @@ async def read_database_size(site: SiteAccess, node: str, service: Service) -> S
         NodeFailedError: "data-missing": the member does not answer.
     """
     from plasmatui.cluster.errors import ServiceError
-    from plasmatui.cluster.etcd.group import read_status
+    from plasmatui.cluster.etcd.group import read_member_status
 
     clients = site.cluster()
     try:
-        status = await read_status(clients, await clients.etcd(service.name), node, service.name)
+        status = await read_member_status(clients, await clients.etcd_client(service.name), node, service.name)
     except ServiceError as error:
         raise NodeFailedError("data-missing", f"{error.message}: no snapshot can be taken") from None
-    return ServiceData(service.name, service.data, status.database, True)
+    return ServiceData(service.name, service.data, status.database_bytes, True)
 
 
-async def read_raft_state(work: NodeWork, service: Service) -> RaftSeen:
+async def read_raft_state(work: NodeWork, service: Service) -> RaftStateAtBackup:
     """Return the group's state before the snapshot, with the settings that its members need when they are restored."""
     from plasmatui.cluster.errors import ServiceError
-    from plasmatui.cluster.etcd.group import read_status
-    from plasmatui.cluster.members import read_group
+    from plasmatui.cluster.etcd.group import read_member_status
+    from plasmatui.cluster.members import read_raft_group
 
     clients = work.site.cluster()
-    group = await read_group(clients, service.name)
-    member = group.member(work.node)
+    group = await read_raft_group(clients, service.name)
+    member = group.member_on_node(work.node)
     try:
-        revision = (await read_status(clients, await clients.etcd(service.name), work.node, service.name)).revision
+        revision = (
+            await read_member_status(clients, await clients.etcd_client(service.name), work.node, service.name)
+        ).revision
     except ServiceError:
         revision = 0
-    return RaftSeen(
+    return RaftStateAtBackup(
         member.id if member is not None else "",
         member.role if member is not None else "",
         group.leader,
@@ -105,7 +107,9 @@ async def stream_snapshot(work: NodeWork, service: Service) -> AsyncIterator[byt
     clients = work.site.cluster()
     digest, last = hashlib.sha256(), b""
     try:
-        async for piece in (await clients.etcd(service.name)).snapshot(clients.etcd_url(work.node, service.name)):
+        async for piece in (await clients.etcd_client(service.name)).stream_snapshot(
+            clients.etcd_url(work.node, service.name)
+        ):
             last += piece
             digest.update(last[:-_CHECKSUM_BYTES])
             last = last[-_CHECKSUM_BYTES:]
@@ -117,8 +121,11 @@ async def stream_snapshot(work: NodeWork, service: Service) -> AsyncIterator[byt
         raise NodeFailedError("backup-failed", text)
 
 
-def restore_argv(file: str, into: str, raft: RaftSeen, node: str, nodes: Sequence[str], mark: str) -> tuple[str, ...]:
+def restore_argv(
+    file: str, into: str, raft: RaftStateAtBackup, node: str, nodes: Sequence[str], mark: str
+) -> tuple[str, ...]:
     """Return the etcdutl arguments that restore a snapshot as the data of a node's member in a new group of `nodes`.
+
     Pure.
 
     Raises:
@@ -135,7 +142,7 @@ def restore_argv(file: str, into: str, raft: RaftSeen, node: str, nodes: Sequenc
     )  # fmt: skip
 
 
-async def restore_snapshot(work: NodeWork, file: str, into: str, old: str, raft: RaftSeen) -> None:
+async def restore_snapshot(work: NodeWork, file: str, into: str, old: str, raft: RaftStateAtBackup) -> None:
     """Restore the snapshot on the node into a directory beside the old data, with the same owner.
 
     Raises:
@@ -173,12 +180,12 @@ async def wait_for_revision(work: NodeWork, service: str, revision: int) -> None
         NodeFailedError: "restore-failed".
     """
     from plasmatui.cluster.errors import ServiceError
-    from plasmatui.cluster.etcd.group import read_status
+    from plasmatui.cluster.etcd.group import read_member_status
 
     clients = work.site.cluster()
     async for _ in PollLoop(POLL_INTERVAL, COMMAND_TIMEOUT):
         try:
-            found = (await read_status(clients, await clients.etcd(service), work.node, service)).revision
+            found = (await read_member_status(clients, await clients.etcd_client(service), work.node, service)).revision
             text = f"{service} has revision {found}, but the backup has revision {revision}"
             if found >= revision:
                 work.log(text)
@@ -189,8 +196,10 @@ async def wait_for_revision(work: NodeWork, service: str, revision: int) -> None
 
 
 async def read_data_owner(host: Host, old: str) -> str:
-    """Return the owner of the path `old` as `UID:GID`. If it is missing, return the owner of its parent directory, or
-    else root."""
+    """Return the owner of the path `old` as `UID:GID`.
+
+    If it is missing, return the owner of its parent directory, or else root.
+    """
     for path in (old, str(Path(old).parent)):
         ran = await host.run(("stat", "-c", "%u:%g", "--", path), timeout=COMMAND_TIMEOUT)
         if ran.status == 0:

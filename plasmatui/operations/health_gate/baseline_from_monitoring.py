@@ -1,5 +1,7 @@
-"""Reads the expected storage and the faulty units that monitoring has recorded for a node, for the health gate's
-baseline."""
+"""Reads what monitoring has recorded for a node, for the health gate's baseline.
+
+These records are the expected storage and the faulty units.
+"""
 
 from __future__ import annotations
 
@@ -31,8 +33,10 @@ def storage_expected_by_monitoring(node: str, site: SiteAccess) -> Holdings:
 
 
 def faulty_units(node: str, site: SiteAccess, units: UnitsSnapshot) -> set[str]:
-    """Return the units that monitoring reports as faulty and that are still restarting. The snapshot `units` alone
-    could miss them, because a crashing unit looks active between two crashes."""
+    """Return the units that monitoring reports as faulty and that are still restarting.
+
+    The snapshot `units` alone could miss them, because a crashing unit looks active between two crashes.
+    """
     parts = (part for finding in site.state(node).findings for part in finding.subjects)
     known = {part.name for part in parts if part.kind is PartKind.UNIT}
     # A person may have repaired a unit since the last reading. Its restart has then reset the counter.

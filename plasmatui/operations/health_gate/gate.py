@@ -1,5 +1,7 @@
-"""The health gate: waits until a changed or rebooted node is healthy. Its boot must finish, its services must run, no
-unit may crash, and no storage may be missing, all for a set time."""
+"""The health gate: waits until a changed or rebooted node is healthy.
+
+Its boot must finish, its services must run, no unit may crash, and no storage may be missing, all for a set time.
+"""
 
 from __future__ import annotations
 
@@ -11,7 +13,7 @@ from typing import Final
 
 import msgspec
 
-from plasmatui.cluster.request_descriptions import members_calls
+from plasmatui.cluster.request_descriptions import member_list_requests
 from plasmatui.inventory.inventory import NO_UNIT
 from plasmatui.model.command import CommandError
 from plasmatui.model.evidence import OF_CERTIFICATES
@@ -50,7 +52,7 @@ from plasmatui.storage.expected_storage import Holdings, expected_storage, lost,
 from plasmatui.storage.presence import is_pool_import_unit, read_mounts_without_disk, read_presence
 from plasmatui.text import clean_line
 from plasmatui.trace import private
-from plasmatui.trace.recording import withheld
+from plasmatui.trace.recording import withheld_from_trace
 
 MIN_SAMPLE_INTERVAL: Final = 0.5
 MAX_SAMPLE_INTERVAL: Final = 3.0
@@ -84,8 +86,10 @@ ProblemFinder = Callable[[HealthSample, HealthBaseline], list[HealthProblem]]
 
 
 def soak_seconds_of(soak: int, settle: int) -> int:
-    """Return the seconds that a canary must stay healthy: `soak` if it is set, else the default, but at most
-    `settle`."""
+    """Return the seconds that a canary must stay healthy.
+
+    This is `soak` if it is set. Otherwise it is the default, but at most `settle`.
+    """
     return soak or min(DEFAULT_SOAK_SECONDS, settle)
 
 
@@ -101,7 +105,7 @@ def health_gate_step(id_: str, site: SiteAccess, settle: int, soak: int, *, case
     return Step(
         id_,
         f"Check its health: boot finished, services running, no unit crashing{stays}",
-        "; ".join(("systemctl is-system-running; GET /health of each", *members_calls(site.inventory()))),
+        "; ".join(("systemctl is-system-running; GET /health of each", *member_list_requests(site.inventory()))),
         BOOT_JOBS_TIMEOUT + settle + max(soak, DEFAULT_SOAK_SECONDS) + 2 * QUERY_TIMEOUT + USER_CHECK_TIMEOUT,
         precondition=case or "",
         phase=None if case is Case.UNHEALTHY else Phase.CHECK,
@@ -111,11 +115,13 @@ def health_gate_step(id_: str, site: SiteAccess, settle: int, soak: int, *, case
 
 
 async def read_health_sample(node: str, site: SiteAccess, units: UnitsSnapshot | None = None) -> HealthSample:
-    """Read a node's service health, raft groups and systemd units concurrently. If `units` is given, use it instead of
-    reading the units. Raises `CommandError` if SSH does not answer."""
-    from plasmatui.cluster.health import HealthChecks
-    from plasmatui.cluster.members import read_groups
-    from plasmatui.workloads.health import health_of
+    """Read a node's service health, raft groups and systemd units concurrently.
+
+    If `units` is given, use it instead of reading the units. Raises `CommandError` if SSH does not answer.
+    """
+    from plasmatui.cluster.health import ServiceHealthChecker
+    from plasmatui.cluster.members import read_all_raft_groups
+    from plasmatui.workloads.health import health_from_workload_facts
 
     inventory = site.inventory()
     profile = inventory.profiles.get(inventory.nodes[node].profile)
@@ -130,18 +136,23 @@ async def read_health_sample(node: str, site: SiteAccess, units: UnitsSnapshot |
             host, await read_units(host, filter(None, services.values()), QUERY_TIMEOUT)
         )
 
-    facts = {each.service: each for each in (await site.workloads.facts_of((node,)))[node]}
+    facts = {each.service: each for each in (await site.workloads.read_facts_by_node((node,)))[node]}
     health, groups, read = await asyncio.gather(
-        HealthChecks(site.cluster(), of_cluster=lambda _, name: health_of(node, name, facts.get(name))).node(node),
-        read_groups(site.cluster()),
+        ServiceHealthChecker(
+            site.cluster(), health_from_cluster=lambda _, name: health_from_workload_facts(node, name, facts.get(name))
+        ).check_node(node),
+        read_all_raft_groups(site.cluster()),
         units_now(),
     )
     return HealthSample(node, services, {each.service: each for each in health}, groups, read)
 
 
 async def record_baseline_health(work: NodeWork, ignored: tuple[str, ...] = ()) -> HealthBaseline:
-    """Record and return the node's health before it is disrupted. After an engine restart, return the recorded value.
-    `ignored` has patterns of units to ignore, in addition to the inventory's."""
+    """Record and return the node's health before it is disrupted.
+
+    After an engine restart, return the recorded value. `ignored` has patterns of units to ignore, in addition to the
+    inventory's.
+    """
 
     async def read() -> HealthBaseline | str:
         await require_earlier_command_ended(work)
@@ -179,8 +190,10 @@ class UnhealthyError(NodeFailedError):
 
 
 async def run_gate_step(work: NodeWork, step: str, gate: Callable[[], Awaitable[str]]) -> str:
-    """Run `gate` as a read step, and return its result. Any failure is raised as `UnhealthyError` with the gate's
-    `faults`, which `NodeWork.run_read_step` alone would drop."""
+    """Run `gate` as a read step, and return its result.
+
+    Any failure is raised as `UnhealthyError` with the gate's `faults`, which `NodeWork.run_read_step` alone would drop.
+    """
     faults = GateFaults()
 
     async def attempt() -> str:
@@ -199,8 +212,9 @@ async def run_gate_step(work: NodeWork, step: str, gate: Callable[[], Awaitable[
 
 
 class _RestartTracker:
-    """Detects units that restart between two health samples, and so are never seen down. It reports units that crash,
-    and units that ran steadily before the change and now restart for any reason.
+    """Detects units that restart between two health samples, and so are never seen down.
+
+    It reports units that crash, and units that ran steadily before the change and now restart for any reason.
 
     Attributes:
         has_seen_restart: such a unit has been restarted since the change.
@@ -208,13 +222,13 @@ class _RestartTracker:
             judge.
     """
 
-    def __init__(self, work: NodeWork, before: HealthBaseline) -> None:
+    def __init__(self, work: NodeWork, baseline: HealthBaseline) -> None:
         self.has_seen_restart = False
         self.has_unjudged_restart = False
         self._work = work
-        self._health_before = before
+        self._health_before = baseline
         self._steady_seconds_by_unit = {
-            name: seconds for name, seconds in before.steady.items() if not before.excuses_failure_of(name)
+            name: seconds for name, seconds in baseline.steady.items() if not baseline.excuses_failure_of(name)
         }
         self._restart_rate = RestartRateTracker()
 
@@ -244,7 +258,7 @@ class _RestartTracker:
 async def wait_for_healthy_node(
     work: NodeWork,
     subject: SystemAndBootId,
-    before: HealthBaseline,
+    baseline: HealthBaseline,
     settle: int,
     soak: int = 0,
     judge: ProblemFinder = find_health_problems,
@@ -267,7 +281,7 @@ async def wait_for_healthy_node(
     work.site.cluster().reconnect(work.node)
     loop = asyncio.get_running_loop()
     begin = healthy_since = loop.time()
-    deadline, passed, restarts = begin + settle, 0, _RestartTracker(work, before)
+    deadline, passed, restarts = begin + settle, 0, _RestartTracker(work, baseline)
     settled: UnitsSnapshot | None = None
     units = UnitsSnapshot()
     read_at, stays = begin, soak
@@ -282,22 +296,22 @@ async def wait_for_healthy_node(
         try:
             sample = await read_health_sample(work.node, work.site, known)
             units = sample.units
-            found = [*judge(sample, before), *await restarts.find_restart_loops(units)]
+            found = [*judge(sample, baseline), *await restarts.find_restart_loops(units)]
             # A reset or another switch ends the wait at once. It mostly shows as a problem, now or in the last sample,
             # but a node without services may restart unseen between two readings of its units.
             had_problem = not passed and healthy_since != begin
             if found or had_problem or now >= subject_due:
                 await require_same_system_and_boot(work, subject)
                 subject_due = now + UNITS_READ_INTERVAL
-            if sample.units.is_booting and not before.boot and not sample.units.waits_for_passphrase:
+            if sample.units.is_booting and not baseline.boot and not sample.units.waits_for_passphrase:
                 found.append(_UNFINISHED_BOOT_PROBLEM)
                 deadline = min(loop.time() + settle, begin + BOOT_JOBS_TIMEOUT)
         except CommandError as error:
             found = [HealthProblem(error.id, error.fault)]
         else:
-            if passed >= MIN_PASSING_SAMPLES and not all(map(before.excuses_failure_of, sample.units.failed)):
+            if passed >= MIN_PASSING_SAMPLES and not all(map(baseline.excuses_failure_of, sample.units.failed)):
                 deadline = 0.0  # it did not stay healthy, and systemd has given up
-            settled = sample.units if _are_units_settled(sample, before) and not restarts.has_seen_restart else None
+            settled = sample.units if _are_units_settled(sample, baseline) and not restarts.has_seen_restart else None
         passed = 0 if found else passed + 1
         stays = max(soak, soak_seconds_of(0, settle) if restarts.has_seen_restart else 0)
         if (
@@ -306,8 +320,8 @@ async def wait_for_healthy_node(
             and known is None
             and not restarts.has_unjudged_restart
         ):
-            found = await find_lost_storage(work, before, sample.units)
-            if not found and before.checks and (why := await _run_user_checks(work)):
+            found = await find_lost_storage(work, baseline, sample.units)
+            if not found and baseline.checks and (why := await _run_user_checks(work)):
                 found = [HealthProblem("activation-failed", why, part="check")]
             if not found:
                 await require_same_system_and_boot(work, subject)
@@ -318,7 +332,7 @@ async def wait_for_healthy_node(
             work.show_progress(found[0].text)
             if loop.time() >= deadline:
                 if any(is_pool_import_unit(each.subject) for each in found):
-                    found = [*await _find_confirmed_lost_storage(work, before, sample.units), *found]
+                    found = [*await _find_confirmed_lost_storage(work, baseline, sample.units), *found]
                 raise UnhealthyError(
                     await _gate_failure_error(work, found, units, offers_ignore=offers_ignore),
                     GateFaults.from_problems(found),
@@ -333,17 +347,19 @@ async def wait_for_healthy_node(
         )
 
 
-async def find_lost_storage(work: NodeWork, before: HealthBaseline, units: UnitsSnapshot) -> list[HealthProblem]:
-    """Return a problem for each file system, array or pool that the node had `before` and is missing now. systemd
-    leaves a `nofail` mount inactive when its disk is missing, so no failed unit shows that."""
-    if before.storage == Holdings():
+async def find_lost_storage(work: NodeWork, baseline: HealthBaseline, units: UnitsSnapshot) -> list[HealthProblem]:
+    """Return a problem for each file system, array or pool that the node had `baseline` and is missing now.
+
+    systemd leaves a `nofail` mount inactive when its disk is missing, so no failed unit shows that.
+    """
+    if baseline.storage == Holdings():
         return []
     try:
         presence = await read_presence(system_host(work), units)
-        without_device = await read_mounts_without_disk(system_host(work), before.storage.missing_mounts(presence))
+        without_device = await read_mounts_without_disk(system_host(work), baseline.storage.missing_mounts(presence))
     except CommandError as error:
         return [HealthProblem(error.id, error.fault)]
-    gone = lost(before.storage, presence)
+    gone = lost(baseline.storage, presence)
     silenced = work.site.inventory().ignore_sensors.get(work.node, ())
     missing = {name: clean_line(text, 300) for name, text in gone.items() if name not in silenced}
     return [
@@ -353,19 +369,21 @@ async def find_lost_storage(work: NodeWork, before: HealthBaseline, units: Units
 
 
 async def _find_confirmed_lost_storage(
-    work: NodeWork, before: HealthBaseline, units: UnitsSnapshot
+    work: NodeWork, baseline: HealthBaseline, units: UnitsSnapshot
 ) -> list[HealthProblem]:
-    """Return the problems of `find_lost_storage`, without SSH errors. They explain a failed import unit of a ZFS pool,
-    which is only a symptom if the pool's disks or key are missing."""
-    return [each for each in await find_lost_storage(work, before, units) if each.id == STORAGE_MISSING]
+    """Return the problems of `find_lost_storage`, without SSH errors.
+
+    They explain a failed import unit of a ZFS pool, which is only a symptom if the pool's disks or key are missing.
+    """
+    return [each for each in await find_lost_storage(work, baseline, units) if each.id == STORAGE_MISSING]
 
 
-def _are_units_settled(sample: HealthSample, before: HealthBaseline) -> bool:
+def _are_units_settled(sample: HealthSample, baseline: HealthBaseline) -> bool:
     """Whether systemd has finished booting, all service units are active, and no unit has an unexcused failure."""
     units = sample.units
     wrong = not all(
         map(
-            before.excuses_failure_of,
+            baseline.excuses_failure_of,
             (*units.failed, *(name for name, unit in units.loaded.items() if unit.is_restarting_after_crash)),
         )
     )
@@ -373,19 +391,21 @@ def _are_units_settled(sample: HealthSample, before: HealthBaseline) -> bool:
 
 
 async def _run_user_checks(work: NodeWork) -> str:
-    """Run the inventory's `policy.check` on the node, and its health hooks on this host. Return the reason if one
-    fails, else an empty string."""
+    """Run the inventory's `policy.check` on the node, and its health hooks on this host.
+
+    Return the reason if one fails, else an empty string.
+    """
     check = work.site.inventory().policy.check
     if not check:
         return await run_health_hooks(work)
-    with withheld("policy.check"):
+    with withheld_from_trace("policy.check"):
         ran = await system_host(work).run(("sh", "-c", check), timeout=USER_CHECK_TIMEOUT)
     output = (ran.err.strip() or ran.out.strip()).decode(errors="replace").splitlines()
     if ran.status == 0:
         return await run_health_hooks(work)
     ended = f"exited with code {ran.status}"
-    ended = private.quote(f"{ended}: ", output[-1]) if output else ended
-    return clean_line(f"{private.quote('the check `', check)}` {ended}", 300)
+    ended = private.quote_private_text(f"{ended}: ", output[-1]) if output else ended
+    return clean_line(f"{private.quote_private_text('the check `', check)}` {ended}", 300)
 
 
 def _is_down(unit: Unit | None) -> bool:
@@ -424,13 +444,15 @@ async def _gate_failure_error(
             has_failed = culprit.id == "activation-failed" or _is_down(units.get(unit))
             if has_failed or culprit.id not in OF_CERTIFICATES:  # only its clients see a bad certificate
                 lines = await read_unit_evidence(system_host(work), unit, has_failed=has_failed)
-                journal = [private.quote(f"{subject}: ", line) for line in lines]
+                journal = [private.quote_private_text(f"{subject}: ", line) for line in lines]
     return NodeFailedError(found[0].id, summary, (*journal, *texts[3:])[:MAX_EVIDENCE_LINES], remedy)
 
 
 def _describe_health(sample: HealthSample, stayed: int) -> str:
     count = sum(map(sample.reports_healthy, sample.unit_by_service))
-    votes = [group.name for group in sample.raft_groups if (member := group.member(sample.node)) and member.voter]
+    votes = [
+        group.name for group in sample.raft_groups if (member := group.member_on_node(sample.node)) and member.is_voter
+    ]
     parts = (
         f"{count} services healthy" if count else "none of its services could be checked",
         f"voter of {' and '.join(votes)}" if votes else "",

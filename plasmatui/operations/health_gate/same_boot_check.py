@@ -1,5 +1,7 @@
-"""Checks that a node keeps the same system and boot id while the health gate checks it. If either changes, the gate's
-result is invalid."""
+"""Checks that a node keeps the same system and boot id while the health gate checks it.
+
+If either changes, the gate's result is invalid.
+"""
 
 from __future__ import annotations
 
@@ -27,8 +29,10 @@ _CLEAR_SCREEN_RE: Final = re.compile(rb"\x1b(?:c|\[2J)")
 
 
 class SystemAndBootId(msgspec.Struct, frozen=True):
-    """The store path of a running system, with the id of the boot in which it runs. `system` is "" unless it is NixOS.
-    `boot_id` is "" if it was not recorded."""
+    """The store path of a running system, with the id of the boot in which it runs.
+
+    `system` is "" unless it is NixOS. `boot_id` is "" if it was not recorded.
+    """
 
     system: str = ""
     boot_id: str = ""
@@ -44,8 +48,9 @@ class SystemAndBootId(msgspec.Struct, frozen=True):
 async def require_same_system_and_boot(
     work: NodeWork, subject: SystemAndBootId, facts: SystemFacts | None = None
 ) -> None:
-    """Check that the node still runs the system of `subject`, and has not rebooted. Pass `facts` if they were just
-    read.
+    """Check that the node still runs the system of `subject`, and has not rebooted.
+
+    Pass `facts` if they were just read.
 
     Raises:
         NodeFailedError: `UNEXPECTED_RESET_ERROR`, "generation-drift".
@@ -68,8 +73,10 @@ async def unexpected_reset_error(work: NodeWork) -> NodeFailedError:
 
 
 async def was_reset_by_watchdog(work: NodeWork) -> bool:
-    """Ask the node whether its watchdog reset it. Return False without retrying if it does not answer, since the result
-    only adds detail to an error message."""
+    """Ask the node whether its watchdog reset it.
+
+    Return False without retrying if it does not answer, since the result only adds detail to an error message.
+    """
     try:
         return await read_watchdog_reset(system_host(work))
     except CommandError:
@@ -77,8 +84,10 @@ async def was_reset_by_watchdog(work: NodeWork) -> bool:
 
 
 async def console_lines_before_boot(work: NodeWork, *, quoted: tuple[str, ...] = ()) -> tuple[str, ...]:
-    """Return the last console lines before the node's current boot, as evidence. Return none if that boot began before
-    this operation recorded the node's health."""
+    """Return the last console lines before the node's current boot, as evidence.
+
+    Return none if that boot began before this operation recorded the node's health.
+    """
     boot = work.site.boots.current_boot(work.node)
     if boot is None or boot.begin is None or boot.begin < work.history.started_at("see-before"):
         return ()
@@ -91,9 +100,11 @@ async def console_lines_before_boot(work: NodeWork, *, quoted: tuple[str, ...] =
 
 
 def cut_off_firmware_output(output: bytes) -> bytes:
-    """Return console `output` without the firmware's output at its end, which begins by clearing the screen. A new boot
-    may be detected only after the firmware has printed several pages, which would hide the previous boot's last
-    lines."""
+    """Return console `output` without the firmware's output at its end, which begins by clearing the screen.
+
+    A new boot may be detected only after the firmware has printed several pages, which would hide the previous boot's
+    last lines.
+    """
     end_of_linux = max((found.end() for found in _LINUX_OUTPUT_RE.finditer(output)), default=0)
     firmware = _CLEAR_SCREEN_RE.search(output, end_of_linux)
     return output if firmware is None else output[: firmware.start()]

@@ -20,8 +20,10 @@ if TYPE_CHECKING:
 
 @dataclass(frozen=True)
 class HealthSample:
-    """One reading of a node's services, raft groups and units. `unit_by_service` maps each service of its profile to
-    its unit, or to "" if it has none."""
+    """One reading of a node's services, raft groups and units.
+
+    `unit_by_service` maps each service of its profile to its unit, or to "" if it has none.
+    """
 
     node: str
     unit_by_service: Mapping[str, str]
@@ -32,7 +34,7 @@ class HealthSample:
     def reports_healthy(self, service: str) -> bool:
         """Whether the service says that it is healthy."""
         found = self.health_by_service.get(service)
-        return found is not None and found.askable and found.status is Health.OK
+        return found is not None and found.can_be_checked and found.status is Health.OK
 
     @property
     def service_units(self) -> dict[str, Unit]:
@@ -81,8 +83,9 @@ class HealthBaseline(msgspec.Struct, frozen=True):
 
 
 class HealthProblem(NamedTuple):
-    """One reason why a node is not healthy: a finding's `id`, a `text` for the user, and the service or unit as
-    `subject`.
+    """One reason why a node is not healthy.
+
+    It has a finding's `id`, a `text` for the user, and the service or unit as `subject`.
 
     `part` names any other affected thing, such as a mount point. If both are empty, the node could not be queried.
     `is_hardware`: the device behind `part` is missing.
@@ -124,21 +127,22 @@ class GateFaults(msgspec.Struct, frozen=True, omit_defaults=True):
 
 
 def build_baseline(samples: Sequence[HealthSample], excused: Collection[str] = ()) -> HealthBaseline:
-    """Return a node's health before a change, from `samples`. A service counts as healthy if any sample shows it
-    healthy, so one slow answer does not excuse a later failure.
+    """Return a node's health before a change, from `samples`.
+
+    A service counts as healthy if any sample shows it healthy, so one slow answer does not excuse a later failure.
 
     Args:
         excused: further units that are allowed to fail later, even if no sample shows them failing.
     """
     last = samples[-1]
-    members = [(group.name, group.member(each.node)) for each in samples for group in each.raft_groups]
+    members = [(group.name, group.member_on_node(each.node)) for each in samples for group in each.raft_groups]
     healthy = tuple(name for name in last.unit_by_service if any(each.reports_healthy(name) for each in samples))
     others = [name for name in last.unit_by_service if name not in healthy]
     crashing = {name for each in samples for name, unit in each.units.loaded.items() if unit.is_restarting_after_crash}
     return HealthBaseline(
         healthy,
-        tuple(dict.fromkeys(name for name, member in members if member is not None and member.healthy)),
-        tuple(dict.fromkeys(name for name, member in members if member is not None and member.voter)),
+        tuple(dict.fromkeys(name for name, member in members if member is not None and member.is_healthy)),
+        tuple(dict.fromkeys(name for name, member in members if member is not None and member.is_voter)),
         tuple(sorted({*last.units.failed, *crashing, *excused})),
         unwell=tuple(name for name in others if name in last.service_units and last.service_units[name].is_up),
         unseen=tuple(name for name in others if name not in last.service_units),
@@ -150,8 +154,10 @@ def build_baseline(samples: Sequence[HealthSample], excused: Collection[str] = (
 
 
 def restarted_invocation_ids(units: UnitsSnapshot) -> dict[str, str]:
-    """Return an identifier of the current invocation of each unit that systemd has restarted, by unit name. It tells a
-    new restart from an old one, whereas a non-zero restart counter may date from weeks ago."""
+    """Return an identifier of the current invocation of each unit that systemd has restarted, by unit name.
+
+    It tells a new restart from an old one, whereas a non-zero restart counter may date from weeks ago.
+    """
     return {
         name: f"{name} {unit.restarts} {unit.invocation_id}" for name, unit in units.loaded.items() if unit.restarts
     }
@@ -162,33 +168,45 @@ def ignore_unit_advice(unit: str) -> str:
     return f"If that unit does not matter, add `--ignore-unit {unit}`, or list it in `policy.ignore_units`."
 
 
-def find_regressions(sample: HealthSample, before: HealthBaseline) -> list[HealthProblem]:
-    """Return a problem for each service, unit or raft membership that was healthy `before` and no longer is, worst
-    first."""
-    found = [_service_problem(sample, name) for name in before.services if not sample.reports_healthy(name)]
+def find_regressions(sample: HealthSample, baseline: HealthBaseline) -> list[HealthProblem]:
+    """Return a problem for each service, unit or raft membership that is no longer healthy.
+
+    Only those that were healthy in `baseline` count. The worst problem comes first.
+    """
+    found = [_service_problem(sample, name) for name in baseline.services if not sample.reports_healthy(name)]
     for name in sample.units.failed:
-        if not before.excuses_failure_of(name):
+        if not baseline.excuses_failure_of(name):
             found.append(HealthProblem("activation-failed", f"unit {name} has failed", name))
     for name, unit in sample.units.loaded.items():
-        if unit.is_restarting_after_crash and not before.excuses_failure_of(name):
+        if unit.is_restarting_after_crash and not baseline.excuses_failure_of(name):
             found.append(HealthProblem("activation-failed", f"unit {name} crashed, and systemd is restarting it", name))
     for group in sample.raft_groups:
-        if group.name in before.groups:
-            found += _raft_group_problems(sample, group, votes=group.name in before.votes)
+        if group.name in baseline.groups:
+            found += _raft_group_problems(sample, group, votes=group.name in baseline.votes)
     return found
 
 
-def find_health_problems(sample: HealthSample, before: HealthBaseline) -> list[HealthProblem]:
-    """Return the problems of `find_regressions`, plus the profile's services that were stopped before and still do not
-    work. A service that was running but unhealthy before may stay unhealthy, since the cause may be elsewhere, such as
-    in a firewall."""
-    found = find_regressions(sample, before)
+def find_health_problems(sample: HealthSample, baseline: HealthBaseline) -> list[HealthProblem]:
+    """Return the problems of `find_regressions`, plus stopped services that still do not work.
+
+    These are the profile's services that were stopped before. A service that was running but unhealthy before may stay
+    unhealthy, since the cause may be elsewhere, such as in a firewall.
+    """
+    found = find_regressions(sample, baseline)
     for name in sample.unit_by_service:
         unit = sample.service_units.get(name)
-        if name in before.services or (name in before.unseen and unit is None):
+        if name in baseline.services or (name in baseline.unseen and unit is None):
             continue
-        if name not in before.unwell and name in sample.health_by_service and sample.health_by_service[name].askable:
-            groups = [each for each in sample.raft_groups if each.name == name and each.member(sample.node) is not None]
+        if (
+            name not in baseline.unwell
+            and name in sample.health_by_service
+            and sample.health_by_service[name].can_be_checked
+        ):
+            groups = [
+                each
+                for each in sample.raft_groups
+                if each.name == name and each.member_on_node(sample.node) is not None
+            ]
             found += [] if sample.reports_healthy(name) else [_service_problem(sample, name)]
             found += [problem for group in groups for problem in _raft_group_problems(sample, group, votes=False)]
         elif (unit is None or not unit.is_up) and not sample.reports_healthy(name):
@@ -196,29 +214,39 @@ def find_health_problems(sample: HealthSample, before: HealthBaseline) -> list[H
     return list(dict.fromkeys(found))
 
 
-def find_preexisting_problems(sample: HealthSample, before: HealthBaseline) -> list[HealthProblem]:
-    """Return the problems of `find_health_problems` for the services whose unit had already failed before the change. A
-    service that was only stopped does not count, since it had shown no fault."""
-    had_failed = {name for name, unit in sample.unit_by_service.items() if unit in before.failed} - set(before.services)
-    return [each for each in find_health_problems(sample, before) if each.subject in had_failed]
+def find_preexisting_problems(sample: HealthSample, baseline: HealthBaseline) -> list[HealthProblem]:
+    """Return the problems of `find_health_problems` for the services whose unit had already failed before the change.
+
+    A service that was only stopped does not count, since it had shown no fault.
+    """
+    had_failed = {name for name, unit in sample.unit_by_service.items() if unit in baseline.failed} - set(
+        baseline.services
+    )
+    return [each for each in find_health_problems(sample, baseline) if each.subject in had_failed]
 
 
 def why_not_working(sample: HealthSample) -> list[HealthProblem]:
-    """Return the problems of the node's services and raft memberships, without comparing with a baseline. Failed units
-    outside its profile do not count. Neither do services that this host cannot query, such as one with an untrusted
-    certificate."""
+    """Return the problems of the node's services and raft memberships, without comparing with a baseline.
+
+    Failed units outside its profile do not count. Neither do services that this host cannot query, such as one with an
+    untrusted certificate.
+    """
     found = []
     for name in sample.unit_by_service:
         health, unit = sample.health_by_service.get(name), sample.service_units.get(name)
         if sample.reports_healthy(name):
             continue
-        if health is not None and health.askable and (health.status is not Health.UNKNOWN or _is_unresponsive(health)):
+        if (
+            health is not None
+            and health.can_be_checked
+            and (health.status is not Health.UNKNOWN or _is_unresponsive(health))
+        ):
             found.append(_service_problem(sample, name))
         elif unit is not None and not unit.is_up:
             found.append(HealthProblem("service-unhealthy", _describe_not_running(name, unit), name))
     for group in sample.raft_groups:
-        if (member := group.member(sample.node)) is not None and not member.healthy:
-            found.append(HealthProblem("quorum-at-risk", f"{group.name}: {member.condition}"))
+        if (member := group.member_on_node(sample.node)) is not None and not member.is_healthy:
+            found.append(HealthProblem("quorum-at-risk", f"{group.name}: {member.condition_text}"))
     return found
 
 
@@ -227,7 +255,7 @@ def _describe_not_running(service: str, unit: Unit | None) -> str:
 
 
 def _is_unresponsive(health: ServiceHealth) -> bool:
-    return health.finding == "service-silent"
+    return health.finding_id == "service-silent"
 
 
 def _service_problem(sample: HealthSample, service: str) -> HealthProblem:
@@ -241,14 +269,14 @@ def _service_problem(sample: HealthSample, service: str) -> HealthProblem:
         text = _describe_not_running(service, unit)
     else:
         text = f"{service} {'does not answer' if _is_unresponsive(health) else 'cannot be checked'}: {health.message}"
-    return HealthProblem(health.finding or "service-unhealthy", text, service)
+    return HealthProblem(health.finding_id or "service-unhealthy", text, service)
 
 
 def _raft_group_problems(sample: HealthSample, group: RaftGroup, *, votes: bool) -> list[HealthProblem]:
-    member = group.member(sample.node)
-    if member is None or not member.healthy:
-        text = member.condition if member is not None else "no longer a member"
-    elif votes and not member.voter:
+    member = group.member_on_node(sample.node)
+    if member is None or not member.is_healthy:
+        text = member.condition_text if member is not None else "no longer a member"
+    elif votes and not member.is_voter:
         text = "it is no longer a voter"
     elif not group.leader:
         text = "no leader that a majority agrees on"

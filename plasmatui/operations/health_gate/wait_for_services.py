@@ -26,13 +26,13 @@ async def wait_for_healthy_services(work: NodeWork) -> str:
     Raises:
         NodeFailedError: "service-unhealthy", with each service's report, shortly before the step's timeout.
     """
-    from plasmatui.cluster.health import HealthChecks, node_health
+    from plasmatui.cluster.health import ServiceHealthChecker, node_health
 
     clients = work.site.cluster()
-    checks = HealthChecks(clients)
+    checks = ServiceHealthChecker(clients)
     async for _ in PollLoop(POLL_INTERVAL, HEALTHY_TIMEOUT * 0.95):
-        seen = (await checks.cycle((work.node,)))[work.node]
-        asked = [each for each in seen if each.askable]
+        seen = (await checks.check_nodes((work.node,)))[work.node]
+        asked = [each for each in seen if each.can_be_checked]
         if not asked:
             return "no service of the node can be checked"
         if node_health(seen) is Health.OK:
@@ -41,7 +41,7 @@ async def wait_for_healthy_services(work: NodeWork) -> str:
         work.show_progress(f"{len(asked) - len(bad)} of {len(asked)} services healthy; {_describe_services(bad[:1])}")
     first = bad[0]
     raise NodeFailedError(
-        first.finding or "service-unhealthy",
+        first.finding_id or "service-unhealthy",
         f"{work.node}: {len(bad)} of {len(asked)} services are not healthy: {_describe_services(bad[:3])}",
         tuple(_describe_services([each]) for each in bad),
     )

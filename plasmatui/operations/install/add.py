@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import asyncio
 
-from plasmatui.cluster.request_descriptions import members_call
+from plasmatui.cluster.request_descriptions import describe_member_list_requests
 from plasmatui.model.operation import AddOrder, NodePlan, Order, ProvisionOrder, Step
 from plasmatui.model.step import Phase
 from plasmatui.operations.install import provision
@@ -29,7 +29,7 @@ def plan_steps(order: AddOrder, node: str, site: SiteAccess) -> tuple[Step, ...]
     check = Step(
         "check-join",
         "Check that each raft group has a leader, and no member with this name",
-        members_call(site.inventory()),
+        describe_member_list_requests(site.inventory()),
         CHECK_TIMEOUT,
         phase=Phase.PREPARE,
     )
@@ -40,8 +40,10 @@ def plan_steps(order: AddOrder, node: str, site: SiteAccess) -> tuple[Step, ...]
 async def complete_plans(
     order: AddOrder, plans: tuple[NodePlan, ...], site: SiteAccess
 ) -> tuple[Order, tuple[NodePlan, ...]]:
-    """Skip nodes that cannot join or be installed now. Add a note to the other plans that names the leader through
-    which the node will join."""
+    """Skip nodes that cannot join or be installed now.
+
+    Add a note to the other plans that names the leader through which the node will join.
+    """
     groups = await read_raft_groups(site)
     found = []
     for plan in plans:

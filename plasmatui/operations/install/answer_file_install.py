@@ -1,5 +1,8 @@
-"""Installs a node with a third-party installer and the answer files of its profile: boots it, serves the answer files,
-follows the console, and waits for the installer's report. See `pxe.installers.offers` for the boot service's part."""
+"""Installs a node with a third-party installer and the answer files of its profile.
+
+It boots the node, serves the answer files, follows the console, and waits for the installer's report. See
+`pxe.installers.offers` for the boot service's part.
+"""
 
 from __future__ import annotations
 
@@ -41,8 +44,8 @@ from plasmatui.operations.power.virtual_cd import eject_if_kernel_runs
 from plasmatui.operations.runner.errors import ANSWER_STOP, NodeCancelledError, NodeFailedError, message_with_remedy
 from plasmatui.operations.runner.node_work import NodeWork
 from plasmatui.operations.runner.site_access import SiteAccess
-from plasmatui.pxe.installers.answers import Answers, AnswersError, fill, missing_files
-from plasmatui.pxe.installers.offers import Offer, Phase
+from plasmatui.pxe.installers.answers import AnswersError, InstallerAnswers, missing_boot_files, render_answers
+from plasmatui.pxe.installers.offers import InstallerOffer, OfferPhase
 from plasmatui.pxe.render.site import FALLBACK_IMAGE
 from plasmatui.pxe.service.install_once import StateFileError
 from plasmatui.remote.console_fingerprints import MAX_FINGERPRINTS, fingerprint_of
@@ -57,9 +60,9 @@ the report only at that first boot."""
 
 _HOST_KEY_RE: Final = re.compile(r"(?:ssh-ed25519|ssh-rsa|ecdsa-sha2-nistp\d{3}) [A-Za-z0-9+/]+=*")
 _PROGRESS_TEXT_BY_PHASE: Final = {
-    Phase.RELEASED: "the node has not fetched its boot script yet",
-    Phase.BOOTED: "the installer is starting",
-    Phase.FETCHED: "the installer has its answers",
+    OfferPhase.RELEASED: "the node has not fetched its boot script yet",
+    OfferPhase.BOOTED: "the installer is starting",
+    OfferPhase.FETCHED: "the installer has its answers",
 }
 _ADDRESS_ADVICE: Final = "Check that the DHCP server gives the node its `provisioning_ip`."
 _STATE_IF_CANCELLED: Final = (
@@ -70,11 +73,14 @@ _STATE_IF_CANCELLED: Final = (
 
 @dataclass(frozen=True)
 class RenderedAnswerFiles:
-    """A node's rendered answer files, and the token in their URLs. `answers` is None if an earlier run has already
-    handed them to the boot service. `inventory_node` is the node's inventory entry at the time of rendering."""
+    """A node's rendered answer files, and the token in their URLs.
+
+    `answers` is None if an earlier run has already handed them to the boot service. `inventory_node` is the node's
+    inventory entry at the time of rendering.
+    """
 
     token: str = ""
-    answers: Answers | None = None
+    answers: InstallerAnswers | None = None
     inventory_node: Node | None = None
 
 
@@ -121,8 +127,10 @@ def boot_and_install_steps(installer: Installer, uefi: bool | None, node: str, s
 
 
 async def with_answer_file_notes(plan: NodePlan, site: SiteAccess) -> NodePlan:
-    """Return the plan with a note on which disks its answer file lets the installer wipe. Skip the node if it could not
-    be installed."""
+    """Return the plan with a note on which disks its answer file lets the installer wipe.
+
+    Skip the node if it could not be installed.
+    """
     try:
         answers = await _fill_and_check_answers(site.inventory(), plan.node, "TOKEN", trial=True)
         plan = await with_ignored_settings_notes(plan, site, boots=True)
@@ -132,8 +140,10 @@ async def with_answer_file_notes(plan: NodePlan, site: SiteAccess) -> NodePlan:
         "its installer will wipe the disks in its answer file as soon as it starts. plasmatui cannot check the disks "
         "first"
     )
-    if answers.unnamed_disks:
-        note = f"its answer file does not name {', '.join(answers.unnamed_disks)}, so the installer may wipe ANY disk"
+    if answers.unmentioned_disks:
+        note = (
+            f"its answer file does not name {', '.join(answers.unmentioned_disks)}, so the installer may wipe ANY disk"
+        )
     return msgspec.structs.replace(plan, notes=(*plan.notes, note))
 
 
@@ -155,19 +165,22 @@ async def _fill_with_new_token(work: NodeWork) -> RenderedAnswerFiles:
     )
 
 
-async def install(work: NodeWork, filled: RenderedAnswerFiles, uefi: bool | None) -> None:
-    """Boot the node into its installer, serve the answer files, and wait for the installer's report and for the new
-    system's SSH. The runner stops the boot service from serving the installer when the node's work ends."""
+async def install(work: NodeWork, answer_files: RenderedAnswerFiles, uefi: bool | None) -> None:
+    """Boot the node into its installer, serve the answer files, and wait for the installation.
+
+    This waits for the installer's report and for the new system's SSH. The runner stops the boot service from serving
+    the installer when the node's work ends.
+    """
     device = BootDevice(Device.PXE, uefi=uefi)
-    if filled.answers is None:
+    if answer_files.answers is None:
         for id_ in (*(step.id for step in power_up_steps(device, work.node, work.site)), "wait-request"):
             work.record_as_done_earlier(id_)
     else:
         if work.history.was_started_earlier("wait-request"):
             _require_boot_offer(work)  # without it, nothing shows whether the installer has run
         # `replace` has written the new machine's MAC.
-        if filled.inventory_node != work.site.inventory().nodes[work.node]:
-            filled = await work.run_read_step("check-answers", lambda: _fill_with_new_token(work))
+        if answer_files.inventory_node != work.site.inventory().nodes[work.node]:
+            answer_files = await work.run_read_step("check-answers", lambda: _fill_with_new_token(work))
         await work.wait_until_restart_allowed("power-up")
         await work.recheck_plan()
         await _announce_boot_offer(work)
@@ -179,13 +192,13 @@ async def install(work: NodeWork, filled: RenderedAnswerFiles, uefi: bool | None
         work.answer(ANSWER_STOP)
 
     async def run() -> None:
-        await _start_serving_answer_files(work, filled)
+        await _start_serving_answer_files(work, answer_files)
         await _wait_for_report(work)
 
     async def seen() -> bool:
-        if filled.answers is None:
+        if answer_files.answers is None:
             await _wait_for_report(work)
-        return filled.answers is None
+        return answer_files.answers is None
 
     await work.run_change_step("run-installer", run, took_effect=seen, stop=stop)
     await tell_boot_service_installed(work)
@@ -194,17 +207,19 @@ async def install(work: NodeWork, filled: RenderedAnswerFiles, uefi: bool | None
     work.site.boots.record_stage(work.node, Stage.DISK_BOOT, "done", "the new system answers on SSH")
 
 
-async def _fill_and_check_answers(inventory: Inventory, node: str, token: str, *, trial: bool = False) -> Answers:
-    from plasmatui.certs.sshkeys import public_half
+async def _fill_and_check_answers(
+    inventory: Inventory, node: str, token: str, *, trial: bool = False
+) -> InstallerAnswers:
+    from plasmatui.certs.sshkeys import public_key_or_empty
 
-    def checked() -> Answers:
+    def checked() -> InstallerAnswers:
         installer = inventory.installer_of(node)
         assert installer is not None
-        answers = fill(inventory, node, token, public_half, trial=trial)
+        answers = render_answers(inventory, node, token, public_key_or_empty, is_dry_run=trial)
         if not inventory.nodes[node].macs:
             learn = f"To learn it without wiping anything, run `plasmatui boot {node} --netboot {FALLBACK_IMAGE}`"
             raise AnswersError(f"it has no `mac`, so the boot service cannot recognise it. {learn}")
-        if missing := missing_files(installer, Path(os.path.expanduser(inventory.pxe.assets))):
+        if missing := missing_boot_files(installer, Path(os.path.expanduser(inventory.pxe.assets))):
             raise AnswersError(f"{missing[0]} is missing. Copy the installer's kernel and initrd below pxe.assets")
         if open_installer_offers(inventory) is None:
             raise AnswersError("answer files need the boot service. Run `plasmatui serve` on this host, as this user")
@@ -219,7 +234,7 @@ async def _fill_and_check_answers(inventory: Inventory, node: str, token: str, *
 # --- the offer ----------------------------------------------------------------------------------------------------
 
 
-def _find_own_boot_offer(work: NodeWork) -> Offer | None:
+def _find_own_boot_offer(work: NodeWork) -> InstallerOffer | None:
     offers = open_installer_offers(work.site.inventory())
     try:
         offer = offers.get(work.node) if offers is not None else None
@@ -228,7 +243,7 @@ def _find_own_boot_offer(work: NodeWork) -> Offer | None:
     return offer if offer is not None and offer.owner == work.unique_operation_mark else None
 
 
-def _require_boot_offer(work: NodeWork) -> Offer:
+def _require_boot_offer(work: NodeWork) -> InstallerOffer:
     if (offer := _find_own_boot_offer(work)) is None:
         text = "the boot service's record of this installation is gone"
         raise NodeFailedError("uncertain", f"{work.node}: {text}", remedy="Look at its console before you try again.")
@@ -237,26 +252,28 @@ def _require_boot_offer(work: NodeWork) -> Offer:
 
 def _were_answer_files_handed_over(work: NodeWork) -> bool:
     offer = _find_own_boot_offer(work)
-    return offer is not None and offer.phase is not Phase.ANNOUNCED
+    return offer is not None and offer.phase is not OfferPhase.ANNOUNCED
 
 
-async def _update_boot_offer(work: NodeWork, change: Callable[[Offer], Offer]) -> None:
-    """Apply `change` to the node's boot offer, the record that tells the boot service what to serve it. Create the
-    offer if this operation has none. Cancellation is deferred meanwhile, so that nothing is written after the offer is
-    withdrawn."""
+async def _update_boot_offer(work: NodeWork, change: Callable[[InstallerOffer], InstallerOffer]) -> None:
+    """Apply `change` to the node's boot offer, the record that tells the boot service what to serve it.
 
-    def changed(offer: Offer | None) -> Offer:
+    Create the offer if this operation has none. Cancellation is deferred meanwhile, so that nothing is written after
+    the offer is withdrawn.
+    """
+
+    def changed(offer: InstallerOffer | None) -> InstallerOffer:
         return change(
             offer
             if offer is not None and offer.owner == work.unique_operation_mark
-            else Offer(work.unique_operation_mark, 0.0)
+            else InstallerOffer(work.unique_operation_mark, 0.0)
         )
 
     try:
         if (offers := open_installer_offers(work.site.inventory())) is None:
             raise StateFileError("the boot service's state directory is gone. Start `plasmatui serve` again")
         with work.defer_cancel():
-            await asyncio.to_thread(offers.change, work.node, changed)
+            await asyncio.to_thread(offers.update, work.node, changed)
     except StateFileError as error:
         raise NodeFailedError("answers-unusable", f"{work.node}: {error}") from None
 
@@ -265,17 +282,17 @@ async def _announce_boot_offer(work: NodeWork) -> None:
     await _update_boot_offer(work, lambda offer: msgspec.structs.replace(offer, until=time.time() + 2 * BOOT_TIMEOUT))
 
 
-async def _start_serving_answer_files(work: NodeWork, filled: RenderedAnswerFiles) -> None:
-    answers, until = filled.answers, time.time() + work.timeout_of("run-installer")
+async def _start_serving_answer_files(work: NodeWork, answer_files: RenderedAnswerFiles) -> None:
+    answers, until = answer_files.answers, time.time() + work.timeout_of("run-installer")
     if answers is None:
         return
     work.record_event(LifecycleChanged(Lifecycle.DEPLOYING))
     await work.site.hosts().host_key_file.remove(work.node)
-    given = {"token": filled.token, "script": answers.script, "files": answers.files}
-    await _update_boot_offer(work, lambda offer: offer.entering(Phase.RELEASED, until=until, **given))
+    given = {"token": answer_files.token, "script": answers.script, "files": answers.files}
+    await _update_boot_offer(work, lambda offer: offer.with_phase(OfferPhase.RELEASED, until=until, **given))
 
 
-def _refused_request_note(offer: Offer) -> str:
+def _refused_request_note(offer: InstallerOffer) -> str:
     return (
         f"A request for its answer file from {offer.refused} was refused, because that is not the node's address"
         if offer.refused
@@ -315,21 +332,21 @@ class _BootScriptRequested(NetworkBootGoal):
 async def _wait_for_report(work: NodeWork) -> None:
     """Follow the installer until it reports, and trust the host keys in its report."""
     follower, node = InstallerMonitor(work, _STATE_IF_CANCELLED.format(work.node)), work.node
-    phase, quiet_since = Phase.RELEASED, time.monotonic()
-    while not (offer := _require_boot_offer(work)).ended:
+    phase, quiet_since = OfferPhase.RELEASED, time.monotonic()
+    while not (offer := _require_boot_offer(work)).has_ended:
         if work.cancel_reason_in_effect:
             raise NodeCancelledError(f"{work.cancel_reason_in_effect}; {_STATE_IF_CANCELLED.format(node)}")
         if offer.phase is not phase:
             phase = offer.phase
             work.log(_PROGRESS_TEXT_BY_PHASE[phase])
-            if phase is Phase.FETCHED:
+            if phase is OfferPhase.FETCHED:
                 work.site.boots.record_stage(node, Stage.INSTALLER_UP, "done", _PROGRESS_TEXT_BY_PHASE[phase])
         await eject_if_kernel_runs(work)
         boot = work.site.boots.current_boot(node)
         if boot is None or not boot.is_up_from_disk:
             quiet_since = time.monotonic()
         elif time.monotonic() - quiet_since > REPORT_TIMEOUT:
-            got = "sent no report" if phase is Phase.FETCHED else "never fetched its answers"
+            got = "sent no report" if phase is OfferPhase.FETCHED else "never fetched its answers"
             text = f"{node} runs from its disk, but its installer {got}"
             if refusal := _refused_request_note(offer):
                 raise NodeFailedError("installer-failed", f"{text}. {refusal}", remedy=_ADDRESS_ADVICE)
@@ -337,9 +354,9 @@ async def _wait_for_report(work: NodeWork) -> None:
             raise NodeFailedError("installer-failed", text, remedy=remedy)
         doing = "; ".join(filter(None, (_PROGRESS_TEXT_BY_PHASE[phase], _refused_request_note(offer))))
         await follower.poll(
-            boot, doing, installing=phase is Phase.FETCHED, is_done=lambda: _require_boot_offer(work).ended
+            boot, doing, installing=phase is OfferPhase.FETCHED, is_done=lambda: _require_boot_offer(work).has_ended
         )
-    if offer.phase is Phase.FAILED:
+    if offer.phase is OfferPhase.FAILED:
         lines = tuple(line for line in offer.report.splitlines() if line.strip())
         raise NodeFailedError("installer-failed", f"{node}: its installer reports that it has failed", lines)
     keys = parse_host_keys(offer.report)
@@ -350,8 +367,10 @@ async def _wait_for_report(work: NodeWork) -> None:
 
 
 def parse_host_keys(report: str) -> list[str]:
-    """Return the valid SSH host keys in an installer's `report`, at most `MAX_FINGERPRINTS`. The report may contain
-    `.pub` files as plain text, or be a URL-encoded form, as cloud-init's `phone_home` sends it."""
+    """Return the valid SSH host keys in an installer's `report`, at most `MAX_FINGERPRINTS`.
+
+    The report may contain `.pub` files as plain text, or be a URL-encoded form, as cloud-init's `phone_home` sends it.
+    """
     found = []
     for key in dict.fromkeys((*_HOST_KEY_RE.findall(report), *_HOST_KEY_RE.findall(unquote_plus(report)))):
         with contextlib.suppress(ValueError):
@@ -361,10 +380,10 @@ def parse_host_keys(report: str) -> list[str]:
 
 
 async def _wait_for_new_system(work: NodeWork) -> None:
-    from plasmatui.remote.target import Role
+    from plasmatui.remote.target import TargetRole
 
     hosts, follower = work.site.hosts(), InstallerMonitor(work, "it is installed. A retry continues from there")
-    if not hosts.knows_host_key(await hosts.resolve_target(work.node, Role.SYSTEM)):
+    if not hosts.knows_host_key(await hosts.resolve_target(work.node, TargetRole.SYSTEM)):
         raise NodeFailedError(
             "ssh-refused",
             f"{work.node}: its installer's report had no SSH host key",

@@ -1,5 +1,7 @@
-"""Makes the firmware boot the newly installed disk first. Settings that could not be changed are reported in the node's
-result."""
+"""Makes the firmware boot the newly installed disk first.
+
+Settings that could not be changed are reported in the node's result.
+"""
 
 from __future__ import annotations
 
@@ -46,24 +48,31 @@ _INSTALLER_BOOT_DEVICES: Final = (Device.PXE, Device.HTTP, Device.CD)
 
 
 class BootOrderOutcome(msgspec.Struct, frozen=True):
-    """The outcome of `BOOT_ORDER_STEP`. `problems` is a text for the node's result message. `cold` says that the new
-    boot device takes effect only after a power cycle."""
+    """The outcome of `BOOT_ORDER_STEP`.
+
+    `problems` is a text for the node's result message. `cold` says that the new boot device takes effect only after a
+    power cycle.
+    """
 
     problems: str = ""
     cold: bool = False
 
 
 def boot_order_outcome(work: NodeWork) -> BootOrderOutcome:
-    """Return the saved outcome of `BOOT_ORDER_STEP`, even from before an engine restart. It is empty if the step has
-    not run."""
+    """Return the saved outcome of `BOOT_ORDER_STEP`, even from before an engine restart.
+
+    It is empty if the step has not run.
+    """
     return work.saved_step_value(BOOT_ORDER_STEP.id, BootOrderOutcome) or BootOrderOutcome()
 
 
 async def make_disks_boot_first(
     work: NodeWork, disks: Sequence[str], configuration: Configuration | None = None
 ) -> None:
-    """Run `BOOT_ORDER_STEP`: put `disks` first in the UEFI boot order, and clear the BMC's boot override. If
-    `configuration` is None, another installer has already set the boot order, so only the override is cleared."""
+    """Run `BOOT_ORDER_STEP`: put `disks` first in the UEFI boot order, and clear the BMC's boot override.
+
+    If `configuration` is None, another installer has already set the boot order, so only the override is cleared.
+    """
 
     async def arrange() -> None:
         problems, cold = list[str](), False
@@ -90,8 +99,10 @@ async def make_disks_boot_first(
 
 
 async def _set_uefi_boot_order(work: NodeWork, disks: Sequence[str], configuration: Configuration) -> tuple[str, ...]:
-    """Put these devices before all other disks in the UEFI boot order. Return warnings if that was not achieved. It is
-    safe to repeat."""
+    """Put these devices before all other disks in the UEFI boot order.
+
+    Return warnings if that was not achieved. It is safe to repeat.
+    """
     host, inventory = running_installer_host(work), work.site.inventory()
 
     async def read(argv: Sequence[str]) -> str:
@@ -131,8 +142,9 @@ async def _set_uefi_boot_order(work: NodeWork, disks: Sequence[str], configurati
 
 
 async def _clear_boot_override(work: NodeWork) -> bool:
-    """Clear a BMC boot override that would boot the installer again. If the BMC keeps it, set a persistent override to
-    the disk instead, and return True.
+    """Clear a BMC boot override that would boot the installer again.
+
+    If the BMC keeps it, set a persistent override to the disk instead, and return True.
 
     VirtualBMC 3.3.0 makes the chosen device the domain's only one, and ignores "none". A running domain keeps its old
     device, also through a reboot, and the BMC keeps reporting that.
@@ -153,8 +165,10 @@ async def _clear_boot_override(work: NodeWork) -> bool:
 def bios_boot_order_notes(
     configuration: Configuration, hardware: Hardware, present_disks: Sequence[Disk]
 ) -> tuple[str, ...]:
-    """Return a plan note if the machine uses a legacy BIOS, whose boot order cannot be set by software, and another
-    disk may hold an old system."""
+    """Return a plan note if the machine uses a legacy BIOS and another disk may hold an old system.
+
+    The boot order of a legacy BIOS cannot be set by software.
+    """
     others = [
         disk.title
         for disk in disks_outside_layout(configuration.layout, present_disks)

@@ -31,14 +31,15 @@ POLL_INTERVAL = 1.0
 _BOOTSTRAP_ONLY_KEYS = ("initial_peers", "flaredb_peers")
 
 
-async def secrets_adapted_for_join(work: NodeWork, source: NodeSecrets) -> dict[str, bytes]:
+async def secrets_adapted_for_join(work: NodeWork, secrets: NodeSecrets) -> dict[str, bytes]:
     """Return a replacement for `cluster-config.json`, keyed by file name, that makes the node join the running cluster.
+
     The result is empty if the file needs no change.
 
     Raises:
         NodeFailedError: "quorum-lost": it would bootstrap, but there is a cluster to join that has no leader.
     """
-    text = await asyncio.to_thread(_read_config_text, source)
+    text = await asyncio.to_thread(_read_config_text, secrets)
     config = parse_cluster_config(text)
     if config is None:
         return {}
@@ -71,25 +72,32 @@ async def secrets_adapted_for_join(work: NodeWork, source: NodeSecrets) -> dict[
 
 
 async def _read_chainfire_groups(site: SiteAccess) -> tuple[RaftGroup, ...]:
-    """Read the current state of the Chainfire raft groups, which are the groups that `cluster-config.json`
-    configures."""
-    from plasmatui.cluster.members import read_groups
+    """Read the current state of the Chainfire raft groups.
+
+    These are the groups that `cluster-config.json` configures.
+    """
+    from plasmatui.cluster.members import read_all_raft_groups
 
     known = site.inventory().services
-    groups = await read_groups(site.cluster())
+    groups = await read_all_raft_groups(site.cluster())
     return tuple(group for group in groups if group.name in known and known[group.name].kind == "chainfire")
 
 
 def cluster_exists_without_node(groups: tuple[RaftGroup, ...], node: str) -> bool:
-    """Whether a cluster exists in which the node is not a member. A cluster that lists the node as a member that never
-    started is still forming, and needs the node's `cluster-config.json` unchanged. Pure."""
+    """Whether a cluster exists in which the node is not a member.
+
+    A cluster that lists the node as a member that never started is still forming, and needs the node's
+    `cluster-config.json` unchanged. Pure.
+    """
     others = [group for group in groups if any(member.node != node for member in group.voters)]
-    return any(group.member(node) is None for group in others)
+    return any(group.member_on_node(node) is None for group in others)
 
 
 def leader_to_join(groups: tuple[RaftGroup, ...], node: str) -> str:
-    """Return the leader of the first raft group that is not led by `node`, or "" if there is none. Chainfire's group
-    comes first, because `leader_url` must be a Chainfire address."""
+    """Return the leader of the first raft group that is not led by `node`, or "" if there is none.
+
+    Chainfire's group comes first, because `leader_url` must be a Chainfire address.
+    """
     found = (group.leader_node for group in groups if group.leader_node and group.leader_node != node)
     return next(found, "")
 
@@ -116,18 +124,20 @@ def leader_url(inventory: Inventory, leader: str) -> str:
     return f"https://{name}:{inventory.services['chainfire'].port}"
 
 
-def _read_config_text(source: NodeSecrets) -> str:
-    if not source.directory:
+def _read_config_text(secrets: NodeSecrets) -> str:
+    if not secrets.directory:
         return ""
     try:
-        return (Path(source.directory) / CLUSTER_CONFIG_FILE).read_text(encoding="utf-8")
+        return (Path(secrets.directory) / CLUSTER_CONFIG_FILE).read_text(encoding="utf-8")
     except (OSError, UnicodeError):
         return ""
 
 
 async def join_note(node: str, site: SiteAccess) -> str:
-    """Return a plan note that names the leader through which the node will join, or "" if there is no running cluster
-    to join."""
+    """Return a plan note that names the leader through which the node will join.
+
+    Return "" if there is no running cluster to join.
+    """
     if site.inventory().installer_of(node):  # it installs no secrets
         return ""
     groups = await _read_chainfire_groups(site)

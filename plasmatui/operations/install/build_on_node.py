@@ -1,5 +1,7 @@
-"""Lets the installer build a node's system, for a profile with `build: node`. This host then only evaluates it, so it
-needs no builder for another architecture."""
+"""Lets the installer build a node's system, for a profile with `build: node`.
+
+This host then only evaluates it, so it needs no builder for another architecture.
+"""
 
 from __future__ import annotations
 
@@ -11,8 +13,10 @@ from plasmatui.operations.install.nix_calls import NixRunner
 
 
 async def defer_build_to_node(nix: NixRunner, toplevel: str) -> BuildResult | None:
-    """Return a `BuildResult` that makes nixos-anywhere build `toplevel` in the node's installer. Return None if this
-    host has to build it."""
+    """Return a `BuildResult` that makes nixos-anywhere build `toplevel` in the node's installer.
+
+    Return None if this host has to build it.
+    """
     inventory = nix.site.inventory()
     if inventory.profile_of(nix.node).build != "node":
         return None

@@ -60,8 +60,10 @@ def closure_steps(node: str, site: SiteAccess, *, substitute: bool = False) -> t
 
 
 async def build_closure(work: NodeWork, wanted: Sequence[str]) -> tuple[str, dict[str, Any] | None]:
-    """Build the node's system. Return its store path, and the values of the `wanted` options of its configuration.
-    After an engine restart, the earlier build is reused, and the options are None.
+    """Build the node's system.
+
+    Return its store path, and the values of the `wanted` options of its configuration. After an engine restart, the
+    earlier build is reused, and the options are None.
 
     Raises:
         NodeFailedError: "install-flake-missing", "build-failed" ...
@@ -91,8 +93,10 @@ async def _nix_target_and_env(work: NodeWork) -> tuple[str, dict[str, str]]:
 
 
 async def copy_closure(work: NodeWork, toplevel: str, *, substitute: bool = False) -> None:
-    """Copy the system `toplevel` and its dependencies to the node's store. The copy is a detached job, which survives
-    an engine restart."""
+    """Copy the system `toplevel` and its dependencies to the node's store.
+
+    The copy is a detached job, which survives an engine restart.
+    """
     log, pace = BuildLog(work.log), CopyRateMeter()
     counted = False
 
@@ -120,24 +124,26 @@ async def copy_closure(work: NodeWork, toplevel: str, *, substitute: bool = Fals
     )
 
 
-async def _did_earlier_copy_succeed(run: StepJob) -> bool:
-    """Wait for a copy that was started before the engine restarted, and return whether it succeeded. Return False if
-    there is none; a new copy then transfers only the missing paths."""
-    ending = await run.attach()
+async def _did_earlier_copy_succeed(job: StepJob) -> bool:
+    """Wait for a copy that was started before the engine restarted, and return whether it succeeded.
+
+    Return False if there is none; a new copy then transfers only the missing paths.
+    """
+    ending = await job.attach()
     return ending is not None and ending.code == 0
 
 
-async def _run_nix_copy(work: NodeWork, run: StepJob, log: BuildLog, toplevel: str, substitute: bool) -> None:
+async def _run_nix_copy(work: NodeWork, job: StepJob, log: BuildLog, toplevel: str, substitute: bool) -> None:
     nix = str(find_tool("nix", work.site.inventory()))
     host, env = await _nix_target_and_env(work)
     argv = flake.copy_argv(nix, (toplevel,), host, substitute=substitute)
     work.show_progress("waiting for other copies")
     async with work.site.copy_limiter.slot(max(1, work.pace.parallel)):
-        ending = await run.start(argv, env)
+        ending = await job.start(argv, env)
         if ending.code != 0 and were_garbage_collected((toplevel,), log.plain_text):
             work.log("the garbage collector of this host has deleted the system, so it is built again")
             await NixRunner.of(work).build(SYSTEM_BUILD_ATTRIBUTES)
-            ending = await run.start(argv, env)
+            ending = await job.start(argv, env)
     log.finish()
     if ending.uncertain:
         raise NodeFailedError("uncertain", f"{work.node}: nix copy was killed by another process on this host")
@@ -146,9 +152,11 @@ async def _run_nix_copy(work: NodeWork, run: StepJob, log: BuildLog, toplevel: s
 
 
 async def pinned_ssh_environment(work: NodeWork, host: Host, later_port: int | None = None) -> dict[str, str]:
-    """Connect to `host`, write an ssh wrapper for it, and return an environment in which programs such as nix use that
-    wrapper. It takes the same route, and accepts only the host key that was verified here. For `later_port`, see
-    `write_wrapper`."""
+    """Connect to `host`, write an ssh wrapper for it, and return an environment that uses it.
+
+    In that environment, programs such as nix use the wrapper. It takes the same route, and accepts only the host key
+    that was verified here. For `later_port`, see `write_wrapper`.
+    """
     directory, path = (
         work.site.jobs_dir / str(work.operation_number) / work.node / "ssh",
         tool_path(work.site.inventory()),

@@ -1,5 +1,7 @@
-"""Waits for a newly installed node to join the cluster: follows its systemd join units, adds it to etcd, and checks its
-services and raft membership."""
+"""Waits for a newly installed node to join the cluster.
+
+It follows the node's systemd join units, adds it to etcd, and checks its services and raft membership.
+"""
 
 from __future__ import annotations
 
@@ -7,7 +9,7 @@ import asyncio
 from collections.abc import Iterable
 from typing import TYPE_CHECKING
 
-from plasmatui.cluster.request_descriptions import members_call
+from plasmatui.cluster.request_descriptions import describe_member_list_requests
 from plasmatui.model.command import CommandError
 from plasmatui.model.event import LifecycleChanged
 from plasmatui.model.operation import Step
@@ -46,12 +48,12 @@ MAX_JOURNAL_LINES = 500
 
 def join_steps(node: str, site: SiteAccess) -> tuple[Step, ...]:
     """Return the steps that watch the first boot of a node with this profile; none for a profile without services."""
-    from plasmatui.cluster.join import UNITS
+    from plasmatui.cluster.join import JOIN_UNIT_BY_GROUP
 
     services, groups = services_of(node, site), voting_groups_of(node, site)
     found: list[Step] = []
     joins = _groups_with_join_unit(groups) or (_groups_with_join_unit(cluster_raft_groups(site)) if services else ())
-    units = " ".join(UNITS[group] for group in joins)
+    units = " ".join(JOIN_UNIT_BY_GROUP[group] for group in joins)
     if joins:
         text = "Restart join units that failed before"
         found.append(
@@ -89,23 +91,25 @@ def join_steps(node: str, site: SiteAccess) -> tuple[Step, ...]:
         )
     if groups:
         text = f"Wait until it is a healthy voter of {' and '.join(groups)}"
-        found.append(Step("see-joined", text, members_call(site.inventory(), groups), JOIN_TIMEOUT))
+        found.append(Step("see-joined", text, describe_member_list_requests(site.inventory(), groups), JOIN_TIMEOUT))
     elif joins:
         text = "If it has a join unit, wait until it is a healthy member that does not vote"
-        found.append(Step("see-listed", text, members_call(site.inventory(), joins), JOIN_TIMEOUT))
+        found.append(Step("see-listed", text, describe_member_list_requests(site.inventory(), joins), JOIN_TIMEOUT))
     return tuple(found)
 
 
 def _groups_with_join_unit(groups: Iterable[str]) -> tuple[str, ...]:
     """Return those of `groups` that a node joins through a systemd unit at its first boot."""
-    from plasmatui.cluster.join import UNITS
+    from plasmatui.cluster.join import JOIN_UNIT_BY_GROUP
 
-    return tuple(group for group in groups if group in UNITS)
+    return tuple(group for group in groups if group in JOIN_UNIT_BY_GROUP)
 
 
 async def wait_for_join(work: NodeWork) -> None:
-    """Wait until the new node has joined its raft groups and its services are healthy, and then mark it as active. This
-    also adds it to its etcd groups, and on a retry restarts failed join units."""
+    """Wait until the new node has joined its raft groups and its services are healthy, and then mark it as active.
+
+    This also adds it to its etcd groups, and on a retry restarts failed join units.
+    """
     node, boots = work.node, work.site.boots
     services, groups = services_of(node, work.site), voting_groups_of(node, work.site)
     units = _groups_with_join_unit(groups)
@@ -139,13 +143,13 @@ async def wait_for_join(work: NodeWork) -> None:
 
 async def _restart_failed_join_units(work: NodeWork, groups: tuple[str, ...]) -> None:
     """Start the failed join units again, and leave the others alone."""
-    from plasmatui.cluster.join import UNITS
+    from plasmatui.cluster.join import JOIN_UNIT_BY_GROUP
 
     host = system_host(work)
     for group in groups:
-        if (await read_unit(host, UNITS[group], COMMAND_TIMEOUT)).has_failed:
-            work.log(f"{UNITS[group]} failed before; restarting it")
-            await host.run(("systemctl", "restart", UNITS[group]), timeout=COMMAND_TIMEOUT)
+        if (await read_unit(host, JOIN_UNIT_BY_GROUP[group], COMMAND_TIMEOUT)).has_failed:
+            work.log(f"{JOIN_UNIT_BY_GROUP[group]} failed before; restarting it")
+            await host.run(("systemctl", "restart", JOIN_UNIT_BY_GROUP[group]), timeout=COMMAND_TIMEOUT)
 
 
 async def _wait_for_join_units(work: NodeWork, groups: tuple[str, ...]) -> None:
@@ -161,33 +165,41 @@ async def _wait_for_join_units(work: NodeWork, groups: tuple[str, ...]) -> None:
         refused = [each for each in found if each.state is JoinState.REFUSED]
         if refused:
             raise _record_join_refusal(work, refused[0])
-        if all(each.state in (JoinState.JOINED, JoinState.VOTER) or each.bootstrap for each in found):
+        if all(each.state in (JoinState.JOINED, JoinState.VOTER) or each.is_bootstrap_node for each in found):
             return
         work.show_progress("; ".join(f"{each.group}: {each.message or each.state}" for each in found))
 
 
 async def _read_join_progress(work: NodeWork, group: str) -> JoinProgress:
-    from plasmatui.cluster.join import UNITS, JoinProgress, progress
+    from plasmatui.cluster.join import JOIN_UNIT_BY_GROUP, JoinProgress, join_progress_from_lines
 
-    argv = ("journalctl", "--output=json", f"--lines={MAX_JOURNAL_LINES}", "--no-pager", f"--unit={UNITS[group]}")
+    argv = (
+        "journalctl",
+        "--output=json",
+        f"--lines={MAX_JOURNAL_LINES}",
+        "--no-pager",
+        f"--unit={JOIN_UNIT_BY_GROUP[group]}",
+    )
     try:
         ran = await system_host(work).run(argv, timeout=COMMAND_TIMEOUT)
     except CommandError as error:
         if error.lasting:
             raise
         return JoinProgress(group, message=error.message)
-    return progress(group, ran.out.decode(errors="replace").splitlines())
+    return join_progress_from_lines(group, ran.out.decode(errors="replace").splitlines())
 
 
 def _record_join_refusal(work: NodeWork, found: JoinProgress) -> NodeFailedError:
     work.site.boots.record_stage(work.node, Stage.FIRST_BOOT, "failed", found.message)
     text = f"{work.node}: {found.group}: {found.reason}"
-    return NodeFailedError(found.finding, text, (found.message,), found.remedy)
+    return NodeFailedError(found.finding_id, text, (found.message,), found.remedy)
 
 
 async def _wait_for_non_voter_join(work: NodeWork, groups: tuple[str, ...]) -> str:
-    """Wait until a non-voting node is a healthy member, restarting failed join units if necessary, and return a status
-    text. Groups whose join unit has logged nothing are skipped."""
+    """Wait until a non-voting node is a healthy member, and return a status text.
+
+    Failed join units are restarted if necessary. Groups whose join unit has logged nothing are skipped.
+    """
     from plasmatui.cluster.join import JoinState
 
     found = [await _read_join_progress(work, group) for group in groups]
@@ -208,20 +220,21 @@ async def _wait_for_non_voter_join(work: NodeWork, groups: tuple[str, ...]) -> s
 
 
 async def _wait_for_leaders(work: NodeWork, groups: tuple[str, ...], error: NodeFailedError) -> None:
-    """Wait until all `groups` have a leader. A node is refused for lack of a leader if it boots before the voters that
-    are installed with it.
+    """Wait until all `groups` have a leader.
+
+    A node is refused for lack of a leader if it boots before the voters that are installed with it.
 
     Raises:
         NodeFailedError: `error`, if there is no leader within half of the step's timeout.
     """
-    from plasmatui.cluster.members import read_group
+    from plasmatui.cluster.members import read_raft_group
 
     work.log(f"{error.message}; it will be retried when {' and '.join(groups)} have a leader")
     try:
         async with asyncio.timeout(JOIN_TIMEOUT / 2):
             for group in groups:
                 async for _ in PollLoop(POLL_INTERVAL):
-                    if (await read_group(work.site.cluster(), group)).leader:
+                    if (await read_raft_group(work.site.cluster(), group)).leader:
                         break
                     work.show_progress(f"{group} has no leader yet")
     except TimeoutError:
@@ -229,23 +242,29 @@ async def _wait_for_leaders(work: NodeWork, groups: tuple[str, ...], error: Node
 
 
 async def _wait_for_membership(work: NodeWork, groups: tuple[str, ...]) -> str:
-    """Wait until every group lists the node as a healthy voter, or as a healthy member if it is a non-voter. Return a
-    text about its membership.
+    """Wait until every group lists the node as a healthy voter, or as a healthy member if it is a non-voter.
+
+    Return a text about its membership.
 
     Raises:
         NodeFailedError: "join-refused", shortly before the step's timeout.
     """
-    from plasmatui.cluster.members import read_group
-    from plasmatui.cluster.services import joined
+    from plasmatui.cluster.members import read_raft_group
+    from plasmatui.cluster.services import check_node_has_joined
 
     votes = voting_groups_of(work.node, work.site)
     async for _ in PollLoop(POLL_INTERVAL, JOIN_TIMEOUT * 0.95):
         seen = []
         for group in groups:
-            group_state = await read_group(work.site.cluster(), group)
-            member = group_state.member(work.node)
-            shown = joined(group_state, work.node)
-            seen.append((bool(shown.ok) and member is not None and (member.voter or group not in votes), shown.message))
+            group_state = await read_raft_group(work.site.cluster(), group)
+            member = group_state.member_on_node(work.node)
+            shown = check_node_has_joined(group_state, work.node)
+            seen.append(
+                (
+                    bool(shown.is_confirmed) and member is not None and (member.is_voter or group not in votes),
+                    shown.message,
+                )
+            )
         text = "; ".join(message for _, message in seen)
         if all(ok for ok, _ in seen):
             return text

@@ -1,5 +1,7 @@
-"""Retries copying a system after the connection breaks. That is safe, because nix adds each store path atomically and
-skips those that exist."""
+"""Retries copying a system after the connection breaks.
+
+That is safe, because nix adds each store path atomically and skips those that exist.
+"""
 
 from __future__ import annotations
 
@@ -31,8 +33,10 @@ async def copy_with_retry(
     copy: Callable[[], Awaitable[None]],
     is_harmless: Callable[[], Awaitable[bool]] = _always_true,
 ) -> None:
-    """Run `copy`, and retry it after a connection error as often as `step` allows. Before each retry, the node must
-    answer again, and `is_harmless` must confirm that a retry is safe."""
+    """Run `copy`, and retry it after a connection error as often as `step` allows.
+
+    Before each retry, the node must answer again, and `is_harmless` must confirm that a retry is safe.
+    """
     while True:
         try:
             await copy()

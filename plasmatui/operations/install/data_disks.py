@@ -1,5 +1,7 @@
-"""Protects the disks that a layout keeps (`destroy = false`). disko formats such a disk, or a partition of it, if it
-has no file system or other signature."""
+"""Protects the disks that a layout keeps (`destroy = false`).
+
+disko formats such a disk, or a partition of it, if it has no file system or other signature.
+"""
 
 from __future__ import annotations
 
@@ -50,8 +52,9 @@ async def read_device_occupancy(host: Host, device: BlockDevice) -> Occupancy:
 
 
 def check_kept_disks(node: str, layout: Layout, present_disks: Sequence[Disk]) -> dict[str, Disk]:
-    """Check that disko would not destroy data on the disks with `destroy = false`. Return these disks, keyed by their
-    device paths in the layout.
+    """Check that disko would not destroy data on the disks with `destroy = false`.
+
+    Return these disks, keyed by their device paths in the layout.
 
     Raises:
         NodeFailedError: "data-disk-differs": data on a disk might be lost.
@@ -72,8 +75,11 @@ def check_kept_disks(node: str, layout: Layout, present_disks: Sequence[Disk]) -
 
 
 async def read_devices_to_format(host: Host, layout: Layout, present_disks: Sequence[Disk]) -> list[DeviceToFormat]:
-    """Return the data disks (`destroy = false`) and their partitions that disko would format because they have no
-    signature. Each result says whether the device is blank, which is read on `host`. Raises CommandError."""
+    """Return the data disks (`destroy = false`) and their partitions that disko would format.
+
+    It would format them because they have no signature. Each result says whether the device is blank, which is read on
+    `host`. Raises CommandError.
+    """
 
     async def read(disk: Disk, device: BlockDevice) -> DeviceToFormat:
         is_blank = await read_device_occupancy(host, device) is Occupancy.BLANK

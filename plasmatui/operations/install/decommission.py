@@ -49,8 +49,10 @@ FORGET_HOST_KEY_STEP = Step(
 
 
 def plan_steps(order: DecommissionOrder, node: str, site: SiteAccess) -> tuple[Step, ...]:
-    """Return the steps: drain, leave the groups, erase, power off, remove from the inventory. If an earlier run
-    already removed the node from the inventory, only that last step is left."""
+    """Return the steps: drain, leave the groups, erase, power off, remove from the inventory.
+
+    If an earlier run already removed the node from the inventory, only that last step is left.
+    """
     last = edit_inventory_step("Remove it from the inventory")
     if node not in site.inventory().nodes:
         return (last,)
@@ -75,8 +77,10 @@ def _leave_cluster_steps(node: str, site: SiteAccess) -> tuple[Step, ...]:
 async def complete_plans(
     order: DecommissionOrder, plans: tuple[NodePlan, ...], site: SiteAccess
 ) -> tuple[Order, tuple[NodePlan, ...]]:
-    """Add to each plan where VMs would move, how the inventory would change, and what must be removed by hand
-    elsewhere."""
+    """Add the effects of the decommissioning to each plan.
+
+    They say where VMs would move, how the inventory would change, and what must be removed by hand elsewhere.
+    """
     plans = await drain.with_drain_preview(plans, site)
     if order.erase:
         seen: dict[str, tuple[Disk, ...]] = {}
@@ -103,8 +107,10 @@ def _removal_edit(node: str) -> InventoryEdit:
 
 
 def manual_cleanup_tasks(inventory: Inventory, node: str) -> tuple[str, ...]:
-    """Return the cleanup tasks that the user must do by hand after the node is removed, such as DNS, monitoring,
-    certificates and secrets. Reads files."""
+    """Return the cleanup tasks that the user must do by hand after the node is removed.
+
+    Examples are DNS, monitoring, certificates and secrets. This reads files.
+    """
     entry = inventory.nodes[node]
     name = f"{node}.{inventory.domain}" if inventory.domain else node
     found = []
@@ -118,18 +124,22 @@ def manual_cleanup_tasks(inventory: Inventory, node: str) -> tuple[str, ...]:
     targets = [f"{name}:{each.port}" for each in services if each.health_port is not None]
     if targets:
         found.append(f"remove {', '.join(targets)} from your monitoring")
-    from plasmatui.certs.files import in_secrets  # cryptography is too slow to import at every engine start
-    from plasmatui.flake.generated import is_generated, place_of
+    from plasmatui.certs.files import (
+        list_local_certificates,  # cryptography is too slow to import at every engine start
+    )
+    from plasmatui.flake.generated import generated_flake_directory, uses_generated_flake
 
-    for certificate in in_secrets(inventory, (node,)):
+    for certificate in list_local_certificates(inventory, (node,)):
         if certificate.node == node and not certificate.problem:
             found.append(f"revoke the certificate {Path(certificate.place).name}, which goes with its secrets")
     if inventory.secrets:
         found.append(f"delete its secrets in {inventory.secrets}/_retired, whose key works until then")
     elif any((top / node).is_dir() for top in node_secrets(inventory)):
         found.append(f"delete its host key, which moves to {node_secrets(inventory)[0]}/_retired")
-    if is_generated(inventory) and (place_of(inventory) / "nodes" / node).is_dir():
-        found.append(f"keep or delete its folder of the flake, which moves to {place_of(inventory)}.retired")
+    if uses_generated_flake(inventory) and (generated_flake_directory(inventory) / "nodes" / node).is_dir():
+        found.append(
+            f"keep or delete its folder of the flake, which moves to {generated_flake_directory(inventory)}.retired"
+        )
     return tuple(found)
 
 
@@ -153,8 +163,11 @@ def manual_cleanup_tasks(inventory: Inventory, node: str) -> tuple[str, ...]:
     ),
 )
 async def decommission(work: NodeWork, order: DecommissionOrder) -> None:
-    """Drain the node, remove it from its raft groups, erase its disks if requested, power it off, and remove it from
-    the inventory."""
+    """Take a node out of the site for good.
+
+    Drain it, remove it from its raft groups, erase its disks if requested, power it off, and remove it from the
+    inventory.
+    """
     node, site = work.node, work.site
     await work.check_records_writable()
     if node in site.inventory().nodes:
@@ -201,8 +214,10 @@ async def _log_cleanup_tasks(work: NodeWork) -> str:
 
 
 async def _why_no_drain_needed(work: NodeWork) -> str:
-    """Return "is off" or "is running its installer" if the node therefore needs no drain, or "" if its services and VMs
-    may be running."""
+    """Return "is off" or "is running its installer" if the node therefore needs no drain.
+
+    Return "" if its services and VMs may be running.
+    """
     try:
         off = await work.controller().power() is Power.OFF
     except BmcError as error:

@@ -26,9 +26,11 @@ class _DiskFingerprint(NamedTuple):
 
 @dataclass(frozen=True)
 class LayoutDisksSnapshot:
-    """The state of a layout's disks at one moment, for a later comparison. For each device of the layout,
-    `disks_by_device` identifies its disks, and `uuids_by_device` has the UUIDs of their contents. `non_blank_devices`
-    names the devices that disko would format and that are not known to be blank."""
+    """The state of a layout's disks at one moment, for a later comparison.
+
+    For each device of the layout, `disks_by_device` identifies its disks, and `uuids_by_device` has the UUIDs of their
+    contents. `non_blank_devices` names the devices that disko would format and that are not known to be blank.
+    """
 
     disks_by_device: dict[str, list[_DiskFingerprint]]
     uuids_by_device: dict[str, list[tuple[str, ...]]]
@@ -48,18 +50,20 @@ async def read_layout_disks(work: NodeWork, layout: Layout) -> LayoutDisksSnapsh
     return LayoutDisksSnapshot(by_name, uuids, frozenset(each.name for each in formatted if not each.is_blank))
 
 
-async def why_disks_differ(work: NodeWork, layout: Layout, checked: LayoutDisksSnapshot) -> str:
-    """Read the layout's disks again. Return a message that names those which have changed since the snapshot `checked`,
+async def why_disks_differ(work: NodeWork, layout: Layout, snapshot: LayoutDisksSnapshot) -> str:
+    """Read the layout's disks again.
+
+    Return a message that names those which have changed since the snapshot `snapshot`,
     or "" if none has. Raises `NodeFailedError`."""
     is_repeated = work.history.was_started_earlier("disko")
     try:
         now = await read_layout_disks(work, layout)
     except CommandError as error:
         raise error_from_command(error) from None
-    changed = {name for name, disks in now.disks_by_device.items() if disks != checked.disks_by_device[name]}
+    changed = {name for name, disks in now.disks_by_device.items() if disks != snapshot.disks_by_device[name]}
     if not is_repeated:  # an interrupted wipe may have continued after the check
-        changed |= {name for name, uuids in now.uuids_by_device.items() if uuids != checked.uuids_by_device[name]}
-        changed |= now.non_blank_devices - checked.non_blank_devices
+        changed |= {name for name, uuids in now.uuids_by_device.items() if uuids != snapshot.uuids_by_device[name]}
+        changed |= now.non_blank_devices - snapshot.non_blank_devices
     if not changed:
         return ""
     return f"these disks have changed since they were checked: {', '.join(sorted(changed))}"

@@ -1,5 +1,7 @@
-"""Checks the disks that an installation will wipe. It reads them in the installer, and compares them with the
-inventory, the flake and the confirmed plan."""
+"""Checks the disks that an installation will wipe.
+
+It reads them in the installer, and compares them with the inventory, the flake and the confirmed plan.
+"""
 
 from __future__ import annotations
 
@@ -72,8 +74,9 @@ WIPE_ANSWER = "wipe"
 
 
 async def check_installer(work: NodeWork) -> None:
-    """Check that the node is running a NixOS installer, and record the machine's identity. Any other system may be in
-    use, and disko would wipe it.
+    """Check that the node is running a NixOS installer, and record the machine's identity.
+
+    Any other system may be in use, and disko would wipe it.
 
     Raises:
         NodeFailedError: "not-an-installer".
@@ -117,8 +120,10 @@ async def read_disks(node: str, host: Host) -> tuple[nix_disks.Disk, ...]:
 
 
 async def disks_from_running_system(node: str, site: SiteAccess) -> tuple[Disk, ...]:
-    """Return the node's disks from the inventory, with details from its running system. Return only the names if it
-    does not answer in time."""
+    """Return the node's disks from the inventory, with details from its running system.
+
+    Return only the names if it does not answer in time.
+    """
     wanted = site.inventory().nodes[node].disks
     try:
         async with asyncio.timeout(PLAN_READ_TIMEOUT):
@@ -154,8 +159,9 @@ def _failing_disk_warnings(disks: Sequence[Disk]) -> tuple[str, ...]:
 
 
 async def disks_from_installer(node: str, site: SiteAccess) -> tuple[tuple[Disk, ...], tuple[str, ...]]:
-    """Read the disks that an installation would wipe from the node's installer, for the user to confirm. Also return
-    notes that warn of failing disks and suggest stable names for unstable ones in the inventory.
+    """Read the disks that an installation would wipe from the node's installer, for the user to confirm.
+
+    Also return notes that warn of failing disks and suggest stable names for unstable ones in the inventory.
 
     Raises:
         CommandError: the installer cannot be reached.
@@ -178,8 +184,9 @@ async def disks_from_installer(node: str, site: SiteAccess) -> tuple[tuple[Disk,
 async def check_disks_to_wipe(
     work: NodeWork, layout: Layout, confirmed: tuple[Disk, ...], *, wiped: bool
 ) -> tuple[nix_disks.Disk, ...]:
-    """Check that the disks that disko would wipe match the inventory and the `confirmed` disks, and return them. Ask
-    the operator about unstable disk names, and about data disks that may not be blank.
+    """Check that the disks that disko would wipe match the inventory and the `confirmed` disks, and return them.
+
+    Ask the operator about unstable disk names, and about data disks that may not be blank.
 
     Args:
         wiped: an earlier run wiped them already; nothing is asked then.
@@ -267,8 +274,10 @@ def check_label_clashes(node: str, layout: Layout, present_disks: tuple[nix_disk
 
 
 async def clear_disks(host: Host, layout: Layout, confirmed: Sequence[nix_disks.Disk]) -> None:
-    """Zero the old signatures on the confirmed disks before disko runs. This destroys their data. It also keeps disko
-    from finding an old volume group, which disko would remove by name."""
+    """Zero the old signatures on the confirmed disks before disko runs.
+
+    This destroys their data. It also keeps disko from finding an old volume group, which disko would remove by name.
+    """
     argv = ("bash", "-s", "clear", *clear_signatures_arguments(layout, confirmed))
     ran = await run_with_retries(host, argv, input=erasing.read_erase_script(), timeout=CLEAR_TIMEOUT)
     if ran.status != 0:
@@ -291,8 +300,10 @@ def check_layout_fits(node: str, layout: Layout, sizes: Mapping[str, int]) -> No
 
 
 def unstable_names_question(names: Sequence[str]) -> str:
-    """Return the text for `NodePlan.asks` that announces a question about disk names that may change at a reboot, or ""
-    if `names` is empty."""
+    """Return the text that announces a question about disk names that may change at a reboot.
+
+    The text is for `NodePlan.asks`. Return "" if `names` is empty.
+    """
     remedy = "To avoid that, name the disks by /dev/disk/by-id in the inventory"
     return f"which disk is meant by {', '.join(names)}. {remedy}" if names else ""
 
@@ -300,8 +311,9 @@ def unstable_names_question(names: Sequence[str]) -> str:
 async def _is_confirmed_disk(
     host: Host, disk: nix_disks.Disk, confirmed: Disk, spared: Sequence[nix_disks.Disk]
 ) -> bool:
-    """Whether `disk`, whose kernel name may have changed, is certainly the disk that the user confirmed. `spared` lists
-    all disks that are not wiped.
+    """Whether `disk`, whose kernel name may have changed, is certainly the disk that the user confirmed.
+
+    `spared` lists all disks that are not wiped.
 
     VMware's disks have no serial numbers. If a disk in `spared` has the same model and size, only the contents tell the
     two apart.
@@ -341,9 +353,9 @@ def _raise_if_problems(node: str, problems: tuple[DiskProblem, ...]) -> None:
         )
 
 
-def _with_inventory_names(wanted: tuple[str, ...], found: DiskMatch) -> tuple[Disk, ...]:
+def _with_inventory_names(wanted: tuple[str, ...], disk_match: DiskMatch) -> tuple[Disk, ...]:
     """Return the matched disks, each under its name from the inventory, in the inventory's order."""
-    return tuple(_to_model_disk(name, disk) for name, disk in zip(wanted, found.disks, strict=True))
+    return tuple(_to_model_disk(name, disk) for name, disk in zip(wanted, disk_match.disks, strict=True))
 
 
 def _to_model_disk(name: str, disk: nix_disks.Disk) -> Disk:

@@ -45,7 +45,7 @@ from plasmatui.operations.runner.plans import find_powered_off
 from plasmatui.operations.runner.polling import PollLoop
 from plasmatui.operations.runner.site_access import SiteAccess
 from plasmatui.operations.runner.ssh import running_installer_host
-from plasmatui.trace.unexpected_answers import check_skipped
+from plasmatui.trace.unexpected_answers import report_skipped_check
 
 if TYPE_CHECKING:
     from plasmatui.remote.host import Host
@@ -69,8 +69,10 @@ ERASE_ANSWER, KEEP_ANSWER = "erase", "keep"
 
 
 class EraseSummary(msgspec.Struct, frozen=True):
-    """Descriptions of all disks of a machine, with serial numbers. `erased` lists those that the erase covers, and
-    `rest` lists the others, each with the reason."""
+    """Descriptions of all disks of a machine, with serial numbers.
+
+    `erased` lists those that the erase covers, and `rest` lists the others, each with the reason.
+    """
 
     erased: tuple[str, ...] = ()
     rest: tuple[str, ...] = ()
@@ -119,8 +121,10 @@ def erase_steps(node: str, site: SiteAccess) -> tuple[Step, ...]:
 
 
 async def with_disks_to_erase(plan: NodePlan, site: SiteAccess, seen: dict[str, tuple[Disk, ...]]) -> NodePlan:
-    """Return the plan with the disks that would be erased, as the running system shows them if it answers. Add all of
-    the node's disks to `seen`."""
+    """Return the plan with the disks that would be erased, as the running system shows them if it answers.
+
+    Add all of the node's disks to `seen`.
+    """
     node = plan.node
     if plan.skipped or node not in site.inventory().nodes:
         return plan
@@ -176,8 +180,10 @@ def _disk_choice_error(node: str, problems: Sequence[str]) -> NodeFailedError:
 
 
 async def erase(work: NodeWork, confirmed: NodeDisks) -> None:
-    """Boot the installer, find the confirmed disks, and erase them. If an earlier run has already started the erase,
-    only wait for it to finish."""
+    """Boot the installer, find the confirmed disks, and erase them.
+
+    If an earlier run has already started the erase, only wait for it to finish.
+    """
     tasks: tuple[EraseTask, ...] = ()
     if work.history.was_started_earlier(ERASE_STEP):
         account = erase_summary_of(work)
@@ -210,8 +216,10 @@ def erase_summary_of(work: NodeWork) -> EraseSummary:
 
 
 async def _prepare_erase_tasks(work: NodeWork, confirmed: NodeDisks) -> tuple[tuple[EraseTask, ...], EraseSummary]:
-    """Return an erase task for each disk to erase, and the summary of all disks. Ask the operator about disks that are
-    not in the inventory, have unstable names, or have disappeared since planning."""
+    """Return an erase task for each disk to erase, and the summary of all disks.
+
+    Ask the operator about disks that are not in the inventory, have unstable names, or have disappeared since planning.
+    """
     node, host = work.node, running_installer_host(work)
     names = [disk.name for disk in confirmed.disks]
     choice = select_disks(names, confirmed.disks, await read_disks(node, host), confirmed.seen)
@@ -256,8 +264,11 @@ async def _confirm_erase(work: NodeWork, why: str, disks: Sequence[nix_disks.Dis
 
 
 async def read_erase_task(host: Host, disk: nix_disks.Disk) -> EraseTask:
-    """Query a drive's built-in erase commands, and return its `EraseTask`. ATA drives are queried only on the machine's
-    own SATA ports, because a controller or USB bridge may reset the drive during an ATA erase."""
+    """Query a drive's built-in erase commands, and return its `EraseTask`.
+
+    ATA drives are queried only on the machine's own SATA ports, because a controller or USB bridge may reset the drive
+    during an ATA erase.
+    """
 
     async def output(*argv: str) -> bytes:
         ran = await host.run(argv, timeout=COMMAND_TIMEOUT)
@@ -287,8 +298,9 @@ async def read_erase_jobs(host: Host) -> tuple[EraseJob, ...]:
 
 
 async def _wait_for_erase(work: NodeWork, cancelled: asyncio.Event, expected: int) -> bool:
-    """Wait until all erase jobs have finished, and write each result to the audit log. Fail if the installer knows
-    fewer than `expected` jobs.
+    """Wait until all erase jobs have finished, and write each result to the audit log.
+
+    Fail if the installer knows fewer than `expected` jobs.
 
     Raises:
         NodeFailedError: a disk was not erased. CommandError: the installer is unreachable.
@@ -361,8 +373,11 @@ def _log_and_audit(work: NodeWork, disk: str, result: str) -> None:
 
 
 def _unknown_outcome_error(work: NodeWork, why: str) -> NodeFailedError:
-    """Return the error for an erase whose outcome is unknown. The operator is not asked whether the step succeeded,
-    since a yes would retire a machine whose disks nobody has checked."""
+    """Return the error for an erase whose outcome is unknown.
+
+    The operator is not asked whether the step succeeded, since a yes would retire a machine whose disks nobody has
+    checked.
+    """
     again = f"To erase them again, run `plasmatui decommission {work.node} --erase`."
     text = f"{work.node}: it is unknown whether its disks are erased, because {why}"
     return NodeFailedError(ERASE_FAILED_FINDING, text, remedy=again)
@@ -381,7 +396,7 @@ async def runs_idle_installer(work: NodeWork) -> bool:
         await check_installer(work)
         jobs = await read_erase_jobs(running_installer_host(work))
     except (CommandError, NodeFailedError) as error:
-        check_skipped(work.node, "whether a disk is still being erased", error.message)
+        report_skipped_check(work.node, "whether a disk is still being erased", error.message)
         return False
     if running := [job.title for job in jobs if job.state == "running"]:
         text = f"{work.node} is still erasing {'; '.join(running)}"

@@ -15,9 +15,11 @@ from plasmatui.operations.runner.node_work import NodeWork
 
 @contextlib.contextmanager
 def restore_state_unless_wiped(work: NodeWork) -> Iterator[None]:
-    """Context manager for an operation that reinstalls a node. If the block fails or is cancelled before the wipe,
-    restore the node's lifecycle state. If a cancel finds the machine already stopped, its message says how to boot the
-    old system."""
+    """Context manager for an operation that reinstalls a node.
+
+    If the block fails or is cancelled before the wipe, restore the node's lifecycle state. If a cancel finds the
+    machine already stopped, its message says how to boot the old system.
+    """
     found = work.site.state(work.node)
     try:
         yield
@@ -35,8 +37,10 @@ def _has_begun(work: NodeWork, *effects: Effect) -> bool:
 
 
 def _restore_lifecycle(work: NodeWork, earlier_state: NodeState) -> None:
-    """Restore the node's lifecycle state from before the operation. Do nothing if the drain has moved workloads or
-    stopped services, because the node then needs an `undrain`."""
+    """Restore the node's lifecycle state from before the operation.
+
+    Do nothing if the drain has moved workloads or stopped services, because the node then needs an `undrain`.
+    """
     if not _has_begun(work, Effect.MOVES_WORK, Effect.STOPS_SERVICE):
         flags = (CORDONED_FLAG,) if CORDONED_FLAG in earlier_state.flags else ()
         work.record_event(LifecycleChanged(earlier_state.lifecycle, flags))

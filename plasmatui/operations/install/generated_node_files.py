@@ -1,5 +1,8 @@
-"""Makes an installation build from the flake as it was locked for the confirmed plan, plus the node's files that
-plasmatui has generated since. Also records the installed layout and system."""
+"""Makes an installation build from the locked flake plus the node's generated files.
+
+The flake is used as it was locked for the confirmed plan, and the files are those that plasmatui has generated since.
+This module also records the installed layout and system.
+"""
 
 from __future__ import annotations
 
@@ -7,9 +10,9 @@ import asyncio
 import contextlib
 from pathlib import Path
 
-from plasmatui.flake.deployed import layouts_in, text_of
-from plasmatui.flake.edits import CONFLICT_ADVICE, State, conflict_text, state_of
-from plasmatui.flake.generated import files_of, is_generated
+from plasmatui.flake.deployed import layouts_in, read_text_or_empty
+from plasmatui.flake.edits import CONFLICT_ADVICE, GeneratedFileState, conflict_message, state_of
+from plasmatui.flake.generated import render_flake_files, uses_generated_flake
 from plasmatui.inventory.inventory import Inventory
 from plasmatui.nix.hardware import GENERATED_FILE_MARKER
 from plasmatui.operations.install.hardware import HARDWARE_FILE
@@ -23,14 +26,16 @@ from plasmatui.operations.runner.flake_locking import (
 from plasmatui.operations.runner.flake_regeneration import regenerate_flake
 from plasmatui.operations.runner.local_jobs import last_job_argv
 from plasmatui.operations.runner.node_work import NodeWork
-from plasmatui.pxe.render.quoting import RefusedError
+from plasmatui.pxe.render.quoting import UnquotableTextError
 from plasmatui.pxe.render.site import SiteError
 
 
 async def add_node_files_to_locked_flake(work: NodeWork, *, written: bool) -> bool:
-    """Make later builds use a copy of the locked flake plus the files that plasmatui has written for the node: its
-    hardware file, and its configuration if the flake is generated. Return whether that changes the source. The flake is
-    copied because locking it again would also pick up other people's edits.
+    """Make later builds use a copy of the locked flake plus the files written for the node.
+
+    These are the files that plasmatui has written: the node's hardware file, and its configuration if the flake is
+    generated. Return whether that changes the source. The flake is copied because locking it again would also pick up
+    other people's edits.
 
     Args:
         written: one of these files has just changed. This is the result if the flake is not locked.
@@ -59,26 +64,35 @@ async def add_node_files_to_locked_flake(work: NodeWork, *, written: bool) -> bo
 
 def _changed_node_files(node: str, inventory: Inventory, directory: Path, locked: Path) -> dict[str, str]:
     """Return the node's generated files whose content differs from the `locked` flake, by relative path.
-    `configuration.nix` is generated for the disk layout that was confirmed."""
+
+    `configuration.nix` is generated for the disk layout that was confirmed.
+    """
     hardware, configuration = f"nodes/{node}/{HARDWARE_FILE}", f"nodes/{node}/configuration.nix"
-    files = {hardware: text} if (text := text_of(directory / hardware)).startswith(GENERATED_FILE_MARKER) else {}
-    if is_generated(inventory):
-        with contextlib.suppress(SiteError, RefusedError, KeyError):  # then the locked one stays
-            wanted = files_of(inventory, layouts_in(locked, [node]))[configuration]
+    files = (
+        {hardware: text} if (text := read_text_or_empty(directory / hardware)).startswith(GENERATED_FILE_MARKER) else {}
+    )
+    if uses_generated_flake(inventory):
+        with contextlib.suppress(SiteError, UnquotableTextError, KeyError):  # then the locked one stays
+            wanted = render_flake_files(inventory, layouts_in(locked, [node]))[configuration]
             # The locked copy alone cannot show an edit: it also differs from its record after we have written to it.
             state = state_of(locked, configuration, wanted)
-            if state is State.CONFLICT and state_of(directory, configuration, wanted) is State.CONFLICT:
+            if (
+                state is GeneratedFileState.CONFLICT
+                and state_of(directory, configuration, wanted) is GeneratedFileState.CONFLICT
+            ):
                 raise NodeFailedError(
-                    "install-failed", f"{node}: {conflict_text(configuration)}", remedy=CONFLICT_ADVICE
+                    "install-failed", f"{node}: {conflict_message(configuration)}", remedy=CONFLICT_ADVICE
                 )
-            if state not in (State.CURRENT, State.EDITED):
+            if state not in (GeneratedFileState.CURRENT, GeneratedFileState.EDITED):
                 files[configuration] = wanted
-    return {path: text for path, text in files.items() if text != text_of(locked / path)}
+    return {path: text for path, text in files.items() if text != read_text_or_empty(locked / path)}
 
 
 async def record_installed_layout(work: NodeWork) -> None:
-    """Write into a generated flake the layout with which the node's disks were just formatted. The flake keeps that
-    layout from then on."""
+    """Write into a generated flake the layout with which the node's disks were just formatted.
+
+    The flake keeps that layout from then on.
+    """
     flake = work.flake
     source = Path(flake.path, flake.directory) if flake else work.site.inventory().flake_directory
     installed = await asyncio.to_thread(layouts_in, source, [work.node])
@@ -88,8 +102,10 @@ async def record_installed_layout(work: NodeWork) -> None:
 
 
 def record_installed_system(work: NodeWork, built: str) -> str:
-    """Return the store path of the system that the `install` step put on the disk, and save it as that step's value. It
-    may differ from `built` if an earlier engine or attempt ran the step."""
+    """Return the store path of the system that the `install` step put on the disk, and save it as that step's value.
+
+    It may differ from `built` if an earlier engine or attempt ran the step.
+    """
     if (recorded := work.saved_step_value("install", str)) is not None:
         return recorded
     argv = last_job_argv(work, "install")

@@ -13,7 +13,7 @@ from typing import TYPE_CHECKING
 import msgspec
 
 from plasmatui.base.files import write_atomic
-from plasmatui.flake.git import tell_git
+from plasmatui.flake.git import track_in_git
 from plasmatui.inventory.inventory import Inventory
 from plasmatui.model.command import CommandError
 from plasmatui.model.system import Disk
@@ -47,8 +47,11 @@ HARDWARE_FILE = "hardware.nix"
 
 
 class DetectedHardware(msgspec.Struct, frozen=True):
-    """A machine's detected hardware, and the output of nixos-generate-config in `generated`. `file` is the
-    `hardware.nix` to write in the flake, or None if the flake does not import one or the user has written their own."""
+    """A machine's detected hardware, and the output of nixos-generate-config in `generated`.
+
+    `file` is the `hardware.nix` to write in the flake, or None if the flake does not import one or the user has written
+    their own.
+    """
 
     hardware: Hardware
     generated: str
@@ -86,18 +89,20 @@ def _is_generated_or_missing(path: Path) -> bool:
         return True
 
 
-def hardware_note(reading: DetectedHardware, disks: Collection[str], macs: Collection[str]) -> str:
-    """Return a note about the hardware for a plan. `disks` are the kernel names of the disks to install on, and `macs`
-    the addresses of the NICs in the inventory."""
-    there = {card.mac for card in reading.hardware.cards}
+def hardware_note(hardware: DetectedHardware, disks: Collection[str], macs: Collection[str]) -> str:
+    """Return a note about the hardware for a plan.
+
+    `disks` are the kernel names of the disks to install on, and `macs` the addresses of the NICs in the inventory.
+    """
+    there = {card.mac for card in hardware.hardware.cards}
     missing = ", ".join(mac for mac in macs if there and mac not in there)
     where = (
-        f"; it goes into nodes/{reading.file.parent.name}/{HARDWARE_FILE} of the flake"
-        if reading.file is not None
+        f"; it goes into nodes/{hardware.file.parent.name}/{HARDWARE_FILE} of the flake"
+        if hardware.file is not None
         else ""
     )
     lacks = f"; the inventory's {missing} is not among them, so the new system will not use it" if missing else ""
-    return f"hardware: {reading.hardware.describe(disks)}{lacks}{where}"
+    return f"hardware: {hardware.hardware.describe(disks)}{lacks}{where}"
 
 
 async def running_hardware_note(node: str, site: SiteAccess, disks: Iterable[Disk]) -> str:
@@ -114,42 +119,44 @@ async def running_hardware_note(node: str, site: SiteAccess, disks: Iterable[Dis
 def boot_warnings(
     node: str,
     configuration: Configuration,
-    reading: DetectedHardware,
+    hardware: DetectedHardware,
     disks: Collection[str],
     present_disks: Sequence[nix_disks.Disk] = (),
 ) -> tuple[str, ...]:
     """Return plan warnings with the reasons why the machine might not boot the new system."""
-    if reading.file is not None:
-        configuration = _with_detected_drivers(configuration, reading)
+    if hardware.file is not None:
+        configuration = _with_detected_drivers(configuration, hardware)
     return tuple(
         f"{node} would not boot the new system: {why}"
-        for why in boot_obstacles(configuration, reading.hardware, disks, present_disks)
+        for why in boot_obstacles(configuration, hardware.hardware, disks, present_disks)
     )
 
 
-def _with_detected_drivers(configuration: Configuration, seen: DetectedHardware) -> Configuration:
-    return msgspec.structs.replace(configuration, modules=(*configuration.modules, *seen.hardware.drivers))
+def _with_detected_drivers(configuration: Configuration, hardware: DetectedHardware) -> Configuration:
+    return msgspec.structs.replace(configuration, modules=(*configuration.modules, *hardware.hardware.drivers))
 
 
-async def write_hardware_file(work: NodeWork, reading: DetectedHardware) -> bool:
-    """Write the detected hardware to the node's `hardware.nix` in the flake. Return whether the file changed. Errors
-    are only logged."""
-    if reading.file is None:
+async def write_hardware_file(work: NodeWork, hardware: DetectedHardware) -> bool:
+    """Write the detected hardware to the node's `hardware.nix` in the flake.
+
+    Return whether the file changed. Errors are only logged.
+    """
+    if hardware.file is None:
         work.log(
             "its hardware configuration is not written, because nodes/NODE/hardware.nix was edited or is not "
             "imported by the flake"
         )
         return False
     try:
-        text = render_hardware_module(work.node, reading.generated, reading.hardware)
+        text = render_hardware_module(work.node, hardware.generated, hardware.hardware)
         async with work.site.flake_write_lock:
-            changed = await asyncio.to_thread(_write_if_changed, reading.file, text)
+            changed = await asyncio.to_thread(_write_if_changed, hardware.file, text)
             if changed:
-                await asyncio.to_thread(tell_git, reading.file.parent, [HARDWARE_FILE])
+                await asyncio.to_thread(track_in_git, hardware.file.parent, [HARDWARE_FILE])
     except (OSError, ValueError, CommandError) as error:
         work.log(f"its hardware configuration is not written into the flake: {error}")
         return False
-    work.log(f"{reading.file}: {'written' if changed else 'stays as it is'}")
+    work.log(f"{hardware.file}: {'written' if changed else 'stays as it is'}")
     return changed
 
 
@@ -167,8 +174,10 @@ def _write_if_changed(path: Path, text: str) -> bool:
 
 
 async def write_hardware_before_build(work: NodeWork) -> None:
-    """Read the hardware from the node's running installer, and write its `hardware.nix`. Errors are only logged, since
-    later steps report them."""
+    """Read the hardware from the node's running installer, and write its `hardware.nix`.
+
+    Errors are only logged, since later steps report them.
+    """
     try:
         await write_hardware_file(
             work, await read_hardware(work.node, running_installer_host(work), work.site.inventory())
@@ -181,19 +190,20 @@ async def check_hardware(
     work: NodeWork,
     configuration: Configuration,
     disks: Collection[str],
-    reading: DetectedHardware,
+    hardware: DetectedHardware,
     present_disks: Sequence[nix_disks.Disk] = (),
 ) -> None:
-    """Check that the new system would be reachable and could boot on this hardware. If it might not boot, ask the
-    operator whether to install it anyway.
+    """Check that the new system would be reachable and could boot on this hardware.
+
+    If it might not boot, ask the operator whether to install it anyway.
 
     Raises:
         NodeFailedError: it could not be reached.
         NodeCancelledError: a person declined.
     """
     if not work.history.was_started_earlier("disko"):
-        check_login_nic(work.site.inventory().nodes[work.node], configuration, reading.hardware)
-    found = tuple(boot_obstacles(configuration, reading.hardware, disks, present_disks))
+        check_login_nic(work.site.inventory().nodes[work.node], configuration, hardware.hardware)
+    found = tuple(boot_obstacles(configuration, hardware.hardware, disks, present_disks))
     if found and not work.history.was_started_earlier("disko"):
         answer = await work.ask_operator(
             f"{work.node}: the new system would not boot: {'; '.join(found)}. Nothing was wiped",

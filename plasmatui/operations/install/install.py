@@ -50,7 +50,7 @@ from plasmatui.operations.install.installer_programs import check_programs, kexe
 from plasmatui.operations.install.kexec import RunningSystem, kexec_steps, start_installer, with_running_system
 from plasmatui.operations.install.lockout_check import check_reachable, lockout_notes
 from plasmatui.operations.install.new_system_check import verify_system_steps, wait_for_new_system
-from plasmatui.operations.install.nix_calls import NixRunner, PlanProgress
+from plasmatui.operations.install.nix_calls import NixProgressLine, NixRunner
 from plasmatui.operations.install.nixos_anywhere import NixosAnywhereRunner, nixos_anywhere_steps
 from plasmatui.operations.install.prerequisites import (
     RunningOs,
@@ -110,15 +110,17 @@ def prepare_steps(node: str, site: SiteAccess) -> tuple[Step, ...]:
         Step(
             "check-secrets",
             "Check the secrets that are installed on the node",
-            private.command(site.inventory().install.command) or "local files",
+            private.format_private_command(site.inventory().install.command) or "local files",
             SECRETS_TIMEOUT,
         ),
     )
 
 
 def prepare_during_boot_steps(node: str, site: SiteAccess, boot: Iterable[Step]) -> tuple[Step, ...]:
-    """Return the preparation steps interleaved with the `boot` steps, so that the system is built while the machine
-    boots."""
+    """Return the preparation steps interleaved with the `boot` steps.
+
+    In this way, the system is built while the machine boots.
+    """
     check, built, secrets = prepare_steps(node, site)
     begin = Step("begin-build", f"Begin to {built.text[0].lower()}{built.text[1:]}", built.command, CHECK_TIMEOUT)
     wait = msgspec.structs.replace(built, text="Wait for the build, which started during the boot", phase=Phase.BUILD)
@@ -156,8 +158,10 @@ def install_steps(node: str, site: SiteAccess, *, kexec: bool = False) -> tuple[
 async def complete_plans(
     order: InstallOrder, plans: tuple[NodePlan, ...], site: SiteAccess
 ) -> tuple[Order, tuple[NodePlan, ...]]:
-    """Add the disks from each node's installer (with `--kexec`, its running system) to its plan, so that the user
-    confirms real disks and not just names in a file. Skip nodes that cannot be installed."""
+    """Add the disks from each node's installer (with `--kexec`, its running system) to its plan.
+
+    The user then confirms real disks and not just names in a file. Skip nodes that cannot be installed.
+    """
     plans = skip_answer_file_nodes(plans, site, "this operation installs NixOS")
     if order.kexec:
         return _with_confirmed_disks(order, await _complete_kexec_plans(plans, site))
@@ -228,8 +232,10 @@ def _kernel_names(disks: Iterable[Disk | nix_disks.Disk]) -> tuple[str, ...]:
 
 @dataclass(frozen=True)
 class PreparedInstall:
-    """The tools, configuration, built system and secrets for an installation. They are read and built again after an
-    engine restart."""
+    """The tools, configuration, built system and secrets for an installation.
+
+    They are read and built again after an engine restart.
+    """
 
     tools: InstallTools
     configuration: Configuration
@@ -282,8 +288,10 @@ async def prepare(work: NodeWork, *, boots: bool = True, kexec: bool = False) ->
 
 
 async def prepare_during_boot(work: NodeWork, boot: Callable[[], Awaitable[None]]) -> PreparedInstall:
-    """Prepare an installation like `prepare`, but build the system in the background while `boot` runs. The build is
-    cancelled if the node's work ends or the engine stops."""
+    """Prepare an installation like `prepare`, but build the system in the background while `boot` runs.
+
+    The build is cancelled if the node's work ends or the engine stops.
+    """
     tools = await find_tools(work)
     configuration = await work.run_read_step(
         "check-flake", lambda: _read_checked_configuration(work, boots=True, kexec=False)
@@ -307,7 +315,7 @@ async def prepare_during_boot(work: NodeWork, boot: Callable[[], Awaitable[None]
 
     await work.run_read_step("begin-build", lambda: asyncio.sleep(0))
     beside = dataclasses.replace(work.site, show_plan_progress=show, show_plan_output=partial(work.log, own=False))
-    nix = NixRunner(work.node, work.site, PlanProgress(beside), work.flake, gc_roots_dir=work.gc_roots_dir)
+    nix = NixRunner(work.node, work.site, NixProgressLine(beside), work.flake, gc_roots_dir=work.gc_roots_dir)
     building = asyncio.create_task(build_for_install(nix, configuration))
     try:
         await boot()
@@ -318,8 +326,9 @@ async def prepare_during_boot(work: NodeWork, boot: Callable[[], Awaitable[None]
 
 
 async def install_prepared(work: NodeWork, prepared: PreparedInstall, confirmed: tuple[Disk, ...]) -> str:
-    """Check the installer and the disks, wipe them, install the prepared system, and reboot. Return the store path of
-    the installed system.
+    """Check the installer and the disks, wipe them, install the prepared system, and reboot.
+
+    Return the store path of the installed system.
 
     Args:
         confirmed: the disks that a person confirmed. If they have only names, the operator is asked about each name
@@ -369,8 +378,11 @@ async def _check_installer(work: NodeWork) -> None:
 async def _adapt_to_hardware(
     work: NodeWork, prepared: PreparedInstall, disks: tuple[nix_disks.Disk, ...]
 ) -> PreparedInstall:
-    """Write the detected hardware, and what else was learned about the machine during the boot, into the node's
-    configuration. Check that the system can boot, and rebuild it if the configuration has changed."""
+    """Write the detected hardware into the node's configuration.
+
+    Also write what else was learned about the machine during the boot. Check that the system can boot, and rebuild it
+    if the configuration has changed.
+    """
     # Begun by 0.1.0.
     without = work.history.was_started_earlier("install") and not work.history.was_started_earlier("check-hardware")
     if work.history.was_done_earlier("install") or without:

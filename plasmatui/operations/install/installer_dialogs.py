@@ -1,5 +1,7 @@
-"""Detects an installer dialog that waits for input on a console. It is recognised by its shape: a title in a border or
-below a horizontal line, followed by buttons or a prompt."""
+"""Detects an installer dialog that waits for input on a console.
+
+It is recognised by its shape: a title in a border or below a horizontal line, followed by buttons or a prompt.
+"""
 
 from __future__ import annotations
 
@@ -8,7 +10,7 @@ from dataclasses import dataclass
 from typing import Final
 
 from plasmatui.text import clean_line
-from plasmatui.watch.console.screen import SerialScreen
+from plasmatui.watch.console.screen import SerialLineSplitter
 
 _MAX_LINE_CHARS: Final = 240
 _MAX_DIALOG_LINES: Final = 120
@@ -30,7 +32,7 @@ _LOGIN_PROMPT_RE: Final = re.compile(r"(?:login|Password): *$")
 
 
 @dataclass(frozen=True)
-class Screen:
+class ConsoleTail:
     """The end of a console's output.
 
     Attributes:
@@ -41,7 +43,7 @@ class Screen:
     dialog_title: str = ""
     lines_without_digits: frozenset[str] = frozenset()
 
-    def has_changed_since(self, earlier: Screen) -> bool:
+    def has_changed_since(self, earlier: ConsoleTail) -> bool:
         return not self.lines_without_digits <= earlier.lines_without_digits or self.dialog_title not in (
             "",
             earlier.dialog_title,
@@ -60,17 +62,17 @@ class _LineCollector:
         for raw in lines.splitlines():
             self.on_line(raw, first)
 
-    def on_glance(self, raw: bytes, line: int) -> None:
+    def on_overwrite(self, raw: bytes, line: int) -> None:
         pass
 
-    def on_pause(self, raw: bytes, line: int) -> None:
+    def on_partial_line(self, raw: bytes, line: int) -> None:
         self.unfinished_line = raw[:_MAX_LINE_CHARS].decode(errors="replace").strip()
 
 
-def parse_screen(output: bytes) -> Screen:
-    """Parse the last bytes of console output into a `Screen`, with the title of any dialog at its end."""
+def parse_screen(output: bytes) -> ConsoleTail:
+    """Parse the last bytes of console output into a `ConsoleTail`, with the title of any dialog at its end."""
     sink = _LineCollector()
-    serial = SerialScreen(sink)
+    serial = SerialLineSplitter(sink)
     serial.feed(output)
     serial.finish()
     lines: list[str] = []
@@ -81,7 +83,7 @@ def parse_screen(output: bytes) -> Screen:
             lines.append(line)
             texts.append(text)
     # The first line may have lost its beginning.
-    return Screen(
+    return ConsoleTail(
         clean_line(_find_dialog_title(lines[-_MAX_DIALOG_LINES:], sink.unfinished_line), 100).strip(),
         frozenset(texts[1:]),
     )

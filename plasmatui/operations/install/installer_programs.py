@@ -49,8 +49,10 @@ def check_programs(node: str, missing: frozenset[str], configuration: Configurat
 
 
 def kexec_warnings(configuration: Configuration, *, uefi: bool | None, image: str) -> list[str]:
-    """Return the warnings about missing programs for a plan, when the installer is not running yet. `image` is the
-    inventory's own kexec image, if any."""
+    """Return the warnings about missing programs for a plan, when the installer is not running yet.
+
+    `image` is the inventory's own kexec image, if any.
+    """
     if uefi is False or configuration.has_efibootmgr:
         return []
     who = (

@@ -1,5 +1,7 @@
-"""Monitors an unattended installer: shows its progress, asks the operator when it waits at a dialog, and detects when
-it has died."""
+"""Monitors an unattended installer.
+
+It shows the installer's progress, asks the operator when the installer waits at a dialog, and detects when it has died.
+"""
 
 from __future__ import annotations
 
@@ -10,7 +12,7 @@ from typing import Final
 
 from plasmatui.model.boot import BootTimeline
 from plasmatui.model.words import Power
-from plasmatui.operations.install.installer_dialogs import Screen, parse_screen
+from plasmatui.operations.install.installer_dialogs import ConsoleTail, parse_screen
 from plasmatui.operations.power.boot_goals import is_ipxe_iso_still_trying
 from plasmatui.operations.power.boot_wait import stopped_boot_error
 from plasmatui.operations.runner.errors import ANSWER_STOP, NodeCancelledError, NodeFailedError
@@ -52,7 +54,7 @@ class InstallerMonitor:
     def __init__(self, work: NodeWork, state_if_cancelled: str) -> None:
         self._work = work
         self._state_if_cancelled = state_if_cancelled
-        self._screen = Screen()
+        self._screen = ConsoleTail()
         self._output = b""
         self._has_asked_operator = False
         self._console_read_at = 0.0
@@ -61,8 +63,9 @@ class InstallerMonitor:
     async def poll(
         self, boot: BootTimeline | None, doing: str, *, installing: bool = False, is_done: Callable[[], bool] = bool
     ) -> None:
-        """Show the installer's progress and check once whether it waits at a dialog or has died. Then wait up to a
-        second for a change.
+        """Show the installer's progress and check once whether it waits at a dialog or has died.
+
+        Then wait up to a second for a change.
 
         Args:
             doing: a progress text to show before the boot stage.
@@ -91,8 +94,10 @@ class InstallerMonitor:
         await work.site.boots.wait_for_change(work.node, 1.0)
 
     async def hold_at_dialog(self, is_done: Callable[[], bool]) -> None:
-        """If the console has shown the same dialog for `DIALOG_IDLE_TIMEOUT`, ask the operator, and wait for a reply or
-        for the console to change. For `is_done` and the errors, see `poll`."""
+        """Ask the operator if the console has shown the same dialog for `DIALOG_IDLE_TIMEOUT`.
+
+        Then wait for a reply or for the console to change. For `is_done` and the errors, see `poll`.
+        """
         if time.monotonic() - self._console_read_at >= CONSOLE_READ_INTERVAL:
             await self._read_console()
         if (

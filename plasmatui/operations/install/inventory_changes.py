@@ -1,5 +1,7 @@
-"""Edits the inventory file as a step of an operation. The plan shows the edit as a diff, and the step applies it to the
-file's latest content."""
+"""Edits the inventory file as a step of an operation.
+
+The plan shows the edit as a diff, and the step applies it to the file's latest content.
+"""
 
 from __future__ import annotations
 
@@ -48,8 +50,9 @@ def _diff(change: InventoryEdit, site: SiteAccess) -> str:
 
 
 async def run_inventory_edit(work: NodeWork, change: InventoryEdit) -> None:
-    """Run the step that applies `change` to the current inventory file. Parts of the change that are already there are
-    not written again.
+    """Run the step that applies `change` to the current inventory file.
+
+    Parts of the change that are already there are not written again.
 
     Raises:
         NodeFailedError: "inventory".

@@ -21,7 +21,7 @@ from plasmatui.nix.failures import explain_failure
 from plasmatui.nix.flake import BuildResult
 from plasmatui.nix.install_configuration import Configuration
 from plasmatui.nix.nixos_anywhere import OS_RELEASE_ARGV, InstallPhase, InstallSettings, is_nixos_installer, phase_argv
-from plasmatui.nix.output_lines import LineSplitter, display_line
+from plasmatui.nix.output_lines import OutputLineSplitter, display_line
 from plasmatui.operations.install.closures import pinned_ssh_environment
 from plasmatui.operations.install.disk_checks import disks_from_running_system, read_disks
 from plasmatui.operations.install.lockout_check import CurrentConnection, check_reachable, kexec_notes, read_connection
@@ -47,8 +47,11 @@ _STATE_IF_INTERRUPTED = "no disk was changed. If the node is running the install
 
 @dataclass(frozen=True)
 class RunningSystem:
-    """The connection and disks of a node's running system, read during planning. `disks` is read only for an SSH-only
-    node such as a rented server, whose rescue system may have assembled old RAID arrays."""
+    """The connection and disks of a node's running system, read during planning.
+
+    `disks` is read only for an SSH-only node such as a rented server, whose rescue system may have assembled old RAID
+    arrays.
+    """
 
     connection: CurrentConnection
     disks: tuple[Disk, ...]
@@ -76,8 +79,10 @@ def kexec_steps(node: str) -> tuple[Step, ...]:
 
 
 async def with_running_system(plan: NodePlan, site: SiteAccess, seen: dict[str, RunningSystem]) -> NodePlan:
-    """Return the plan with the node's disks and notes about its running system, or skip the node if it cannot be
-    installed by kexec. Also store its `RunningSystem` in `seen`."""
+    """Return the plan with the node's disks and notes about its running system.
+
+    Skip the node instead if it cannot be installed by kexec. Also store its `RunningSystem` in `seen`.
+    """
     if plan.skipped:
         return plan
     try:
@@ -99,8 +104,9 @@ async def with_running_system(plan: NodePlan, site: SiteAccess, seen: dict[str, 
 
 
 async def _read_checked_host_key(host: Host) -> str:
-    """Return the SSH host key of a running system, after checking that it is stored in /etc/ssh, from where the kexec
-    installer copies it.
+    """Return the SSH host key of a running system, after checking that it is stored in /etc/ssh.
+
+    The kexec installer copies it from there.
 
     Raises:
         NodeFailedError: "kexec-failed": the installer would not get it. CommandError: no login, or no root.
@@ -125,7 +131,7 @@ async def start_installer(
         return await _read_checked_host_key(system_host(work))
 
     await work.run_cached_read_step("check-running", check_running, str)
-    lines = LineSplitter()
+    lines = OutputLineSplitter()
 
     def listen(data: bytes) -> None:
         for line in lines.feed(data):
@@ -141,7 +147,7 @@ async def start_installer(
     )
 
 
-async def _run_kexec(work: NodeWork, run: StepJob, tools: InstallTools, built: BuildResult) -> None:
+async def _run_kexec(work: NodeWork, job: StepJob, tools: InstallTools, built: BuildResult) -> None:
     host, settings = system_host(work), work.site.inventory().install
     env = await pinned_ssh_environment(work, host, later_port=settings.kexec_port)
     target = host.target
@@ -149,16 +155,18 @@ async def _run_kexec(work: NodeWork, run: StepJob, tools: InstallTools, built: B
         tools.nixos_anywhere, tools.features, target.address, built.script, built.toplevel, user=target.user,
         port=target.port, kexec_image=settings.kexec, kexec_port=settings.kexec_port, from_flake=built.from_flake,
     )  # fmt: skip
-    ending = await run.start(phase_argv(installation, InstallPhase.KEXEC), env)
+    ending = await job.start(phase_argv(installation, InstallPhase.KEXEC), env)
     await host.abort_connection()
     if ending.code != 0 and not (ending.uncertain and await _runs_installer(work)):
-        raise error_from_nix_failure(work.node, explain_failure(ending.code, run.tail(), Stage.KEXEC))
+        raise error_from_nix_failure(work.node, explain_failure(ending.code, job.tail(), Stage.KEXEC))
 
 
-async def _did_earlier_kexec_succeed(work: NodeWork, run: StepJob) -> bool:
-    """Wait for a kexec job from before the engine restarted, and return whether the node now runs the installer. If
-    not, the step can safely be repeated."""
-    await run.attach()
+async def _did_earlier_kexec_succeed(work: NodeWork, job: StepJob) -> bool:
+    """Wait for a kexec job from before the engine restarted, and return whether the node now runs the installer.
+
+    If not, the step can safely be repeated.
+    """
+    await job.attach()
     return await _runs_installer(work)
 
 

@@ -57,10 +57,12 @@ class CurrentConnection:
 
 
 async def read_connection(node: str, host: Host, site: SiteAccess) -> CurrentConnection:
-    """Read the network and login details of the current SSH connection to `host`, which may be an installed system or
-    an installer. Raises CommandError."""
-    from plasmatui.certs.sshkeys import public_half
-    from plasmatui.remote.target import Role
+    """Read the network and login details of the current SSH connection to `host`.
+
+    The host may be an installed system or an installer. Raises CommandError.
+    """
+    from plasmatui.certs.sshkeys import public_key_or_empty
+    from plasmatui.remote.target import TargetRole
 
     output = (await run_with_retries(host, READ_NETWORK_ARGV, timeout=COMMAND_TIMEOUT, sudo=False)).out
     network, problem = None, ""
@@ -69,16 +71,17 @@ async def read_connection(node: str, host: Host, site: SiteAccess) -> CurrentCon
         network_as_interfaces(network)
     except ValueError as error:
         network, problem = None, str(error)
-    target = await site.hosts().resolve_target(node, Role.SYSTEM)
+    target = await site.hosts().resolve_target(node, TargetRole.SYSTEM)
     files = (target.key,) if target.key else target.settings.identity_files
-    keys = await asyncio.to_thread(lambda: tuple(filter(None, map(public_half, files))))
+    keys = await asyncio.to_thread(lambda: tuple(filter(None, map(public_key_or_empty, files))))
     is_strict = await asyncio.to_thread(_is_generated_rented_server, node, site.inventory())
     return CurrentConnection(network, problem, target.user, keys, not _is_ip(target.address), is_strict)
 
 
 def lockout_notes(node: str, configuration: Configuration, connection: CurrentConnection) -> tuple[str, ...]:
-    """Return plan notes on whether the new network will be tested, and on why the new system may be unreachable or
-    exposed.
+    """Return plan notes on why the new system may be unreachable or exposed.
+
+    The notes also say whether the new network will be tested.
 
     Raises:
         NodeFailedError: "install-unreachable".
@@ -101,8 +104,10 @@ def lockout_notes(node: str, configuration: Configuration, connection: CurrentCo
 
 
 def kexec_notes(connection: CurrentConnection) -> tuple[str, ...]:
-    """Return plan warnings if the kexec installer may not come up on this machine, because of too little memory or an
-    unsupported network setup."""
+    """Return plan warnings if the kexec installer may not come up on this machine.
+
+    The reason is too little memory or an unsupported network setup.
+    """
     if connection.network is None:
         return ()
     outcome = "If the installer does not answer, nothing is wiped, and a reset brings the old system back"
@@ -110,9 +115,11 @@ def kexec_notes(connection: CurrentConnection) -> tuple[str, ...]:
 
 
 def _kexec_installer_risks(network: RunningNetwork) -> Iterator[str]:
-    """Yield the reasons why the kexec installer may not answer. The installer restores addresses only on NICs. Each NIC
-    gets those of the first interface, in name order, that had the same MAC address (nixos-images,
-    restore_routes.py)."""
+    """Yield the reasons why the kexec installer may not answer.
+
+    The installer restores addresses only on NICs. Each NIC gets those of the first interface, in name order, that had
+    the same MAC address (nixos-images, restore_routes.py).
+    """
     if network.memory_bytes is not None and network.memory_bytes < MIN_MEMORY_BYTES:
         yield f"it has {units.size(network.memory_bytes)} of memory, and the installer of nixos-images needs 1.5 GB"
     found = network.find_address(network.login.server_address)
@@ -135,8 +142,9 @@ def _would_kexec_treat_bridge_as_nic(bridge: Link, network: RunningNetwork) -> b
 
 
 async def check_reachable(work: NodeWork, host: Host, configuration: Configuration, *, has_trial: bool) -> None:
-    """Check that the new system would accept the current login, and ask the operator if it certainly would not. This
-    repeats the plan's check, which is skipped if the evaluation is slow.
+    """Check that the new system would accept the current login, and ask the operator if it certainly would not.
+
+    This repeats the plan's check, which is skipped if the evaluation is slow.
 
     Args:
         has_trial: the operation will try the new network, if that can be tried.
@@ -152,8 +160,10 @@ async def check_reachable(work: NodeWork, host: Host, configuration: Configurati
 
 
 async def confirm_wipe(work: NodeWork, risk: str) -> None:
-    """Ask the operator whether to wipe the disks and install despite `risk`. Raises `NodeCancelledError` if they
-    decline."""
+    """Ask the operator whether to wipe the disks and install despite `risk`.
+
+    Raises `NodeCancelledError` if they decline.
+    """
     answer = await work.ask_operator(
         f"{work.node}: {risk}. Nothing was wiped",
         {INSTALL_ANYWAY_ANSWER: "wipe the disks and install it anyway", **STOP_CHOICE},
@@ -219,8 +229,10 @@ def _find_obstacles(configuration: Configuration, connection: CurrentConnection)
 
 
 def _describe_lost_settings(access: ssh_lockout_prediction.AccessSettings, network: RunningNetwork) -> Iterator[str]:
-    """Yield a note for each part of the running network, such as an address or a route, that the new system will
-    lack."""
+    """Yield a note for each part of the running network that the new system will lack.
+
+    Such a part is, for example, an address or a route.
+    """
     reproduced, kept = network_as_interfaces(network), ssh_lockout_prediction.static_addresses(access)
     yield from (text.removesuffix(".") for text in reproduced.omissions)
     lost = [str(own.ip) for each in reproduced.interfaces for own in each.addresses if own.ip not in kept]
@@ -229,9 +241,9 @@ def _describe_lost_settings(access: ssh_lockout_prediction.AccessSettings, netwo
 
 
 def _is_generated_rented_server(node: str, inventory: Inventory) -> bool:
-    from plasmatui.flake.generated import is_generated
+    from plasmatui.flake.generated import uses_generated_flake
 
-    return inventory.is_ssh_only(node) and node not in inventory.configurations and is_generated(inventory)
+    return inventory.is_ssh_only(node) and node not in inventory.configurations and uses_generated_flake(inventory)
 
 
 def _is_ip(address: str) -> bool:

@@ -97,8 +97,10 @@ _UNSUPPORTED_OUTCOME: Final = TrialOutcome(untried="the installer does not use s
 
 @dataclass
 class NetworkTrial:
-    """Runs one test of the new system's network in an installer. `show_progress` gets a status line for the user.
-    Setting `cancelled` ends the trial early."""
+    """Runs one test of the new system's network in an installer.
+
+    `show_progress` gets a status line for the user. Setting `cancelled` ends the trial early.
+    """
 
     host: Host
     show_progress: Callable[[str], None]
@@ -109,8 +111,9 @@ class NetworkTrial:
         self.cancelled = True
 
     async def run(self, access: AccessSettings) -> TrialOutcome:
-        """Apply the network of `access` in the installer, try to log in, restore the installer's own network, and
-        return the outcome.
+        """Apply the network of `access` in the installer, try to log in, and return the outcome.
+
+        The installer's own network is restored before this returns.
 
         Raises:
             NodeFailedError: "install-unreachable". NodeCancelledError: it was cancelled.
@@ -197,8 +200,9 @@ class NetworkTrial:
 
 
 async def try_network(work: NodeWork, configuration: Configuration) -> None:
-    """Test the new system's network in the installer, if that step is planned. If the trial fails or aborts, ask the
-    operator whether to install anyway.
+    """Test the new system's network in the installer, if that step is planned.
+
+    If the trial fails or aborts, ask the operator whether to install anyway.
 
     Raises:
         NodeFailedError: "install-unreachable". NodeCancelledError: the operation was cancelled.
@@ -238,8 +242,10 @@ async def try_network(work: NodeWork, configuration: Configuration) -> None:
 
 
 async def _ask_to_install_despite_trial(work: NodeWork, error: NoLoginError) -> TrialOutcome:
-    """Ask the operator whether to install despite the failed trial. Raise the trial's error if they decline, or if the
-    operation is unattended."""
+    """Ask the operator whether to install despite the failed trial.
+
+    Raise the trial's error if they decline, or if the operation is unattended.
+    """
     if work.unattended:
         remedy = (
             "Make the node's `interfaces` match `ip address` and `ip route` on the server. If you know that the trial "
@@ -254,8 +260,10 @@ async def _ask_to_install_despite_trial(work: NodeWork, error: NoLoginError) -> 
 
 
 def add_trial_warning(work: NodeWork) -> None:
-    """Append the network trial's warning, if there is one, to the node's result message. The trial may have run before
-    an engine restart."""
+    """Append the network trial's warning, if there is one, to the node's result message.
+
+    The trial may have run before an engine restart.
+    """
     if (
         work.is_planned(TRY_NETWORK_STEP.id)
         and (outcome := work.saved_step_value(TRY_NETWORK_STEP.id, TrialOutcome))
@@ -266,7 +274,9 @@ def add_trial_warning(work: NodeWork) -> None:
 
 async def end_interrupted_trial(work: NodeWork) -> None:
     """If the engine stopped during the network trial, end the trial and wait until the installer is reachable again.
-    The trial may have left it without a network."""
+
+    The trial may have left it without a network.
+    """
     if work.history.was_started_earlier(TRY_NETWORK_STEP.id) and not work.history.was_done_earlier(TRY_NETWORK_STEP.id):
         with work.pause_timeout():
             await NetworkTrial(running_installer_host(work), work.show_progress).end()

@@ -1,5 +1,7 @@
-"""Runs nix evaluations and builds for one node on this host: queues and caches them, shows their progress, and explains
-failures."""
+"""Runs nix evaluations and builds for one node on this host.
+
+It queues and caches them, shows their progress, and explains failures.
+"""
 
 from __future__ import annotations
 
@@ -55,7 +57,7 @@ ArgvBuilder = Callable[[str, ConfigurationLocation], tuple[str, ...]]
 
 
 class NixListener(Protocol):
-    """Receives the progress and log lines of nix. It is either a node's `NodeWork` or a `PlanProgress`."""
+    """Receives the progress and log lines of nix. It is either a node's `NodeWork` or a `NixProgressLine`."""
 
     def show_progress(self, text: str, percent: float | None = None) -> None: ...
 
@@ -65,9 +67,11 @@ class NixListener(Protocol):
         """Suspend the listener's own timeout while nix waits in a queue."""
 
 
-class PlanProgress:
-    """Shows nix's progress in one line while a plan is made, or during a background build. `systems` is the number of
-    systems to build."""
+class NixProgressLine:
+    """Shows nix's progress in one line while a plan is made, or during a background build.
+
+    `systems` is the number of systems to build.
+    """
 
     def __init__(self, site: SiteAccess, systems: int = 0) -> None:
         self.built_count = 0
@@ -94,8 +98,10 @@ class PlanProgress:
 
 @dataclass(frozen=True)
 class NixRunner:
-    """Runs nix for one node. Its methods raise `NodeFailedError` with the finding that explains a failure,
-    `CommandError` if nix is missing, and `TimeoutError`.
+    """Runs nix for one node.
+
+    Its methods raise `NodeFailedError` with the finding that explains a failure, `CommandError` if nix is missing, and
+    `TimeoutError`.
 
     Attributes:
         locked_flake: the operation's flake, if it could be locked.
@@ -118,8 +124,9 @@ class NixRunner:
     async def build(
         self, parts: Sequence[str], options: Sequence[str] = (), known: tuple[str, ...] = ()
     ) -> tuple[BuildResult, dict[str, Any]]:
-        """Build `parts`, which are attributes of `system.build`. Return the result, and the values of `options` from
-        the same evaluation.
+        """Build `parts`, which are attributes of `system.build`.
+
+        Return the result, and the values of `options` from the same evaluation.
 
         The build holds no slot in the evaluation queue, so no node's evaluation waits for another node's compiler.
         `known`: the derivations of `parts`, if they have been evaluated already.
@@ -163,8 +170,10 @@ class NixRunner:
         return self.gc_roots_dir / "result"
 
     def _cached_build(self, command: tuple[str, ...]) -> BuildResult | None:
-        """Return the cached result of the build `command`, or None if there is none or its paths are no longer in this
-        host's store."""
+        """Return the cached result of the build `command`.
+
+        Return None if there is none, or if its paths are no longer in this host's store.
+        """
         if self.build_host or (output := self._cached_output(command)) is None:
             return None
         built = self.parse_output(flake.parse_build_result, output)
@@ -173,8 +182,10 @@ class NixRunner:
     async def evaluate_derivations(
         self, parts: Sequence[str], options: Sequence[str]
     ) -> evaluate_and_build.EvaluatedSystem:
-        """Evaluate the derivation paths of `parts`, which are attributes of `system.build`, and the values of
-        `options`."""
+        """Evaluate the derivation paths of `parts` and the values of `options`.
+
+        The parts are attributes of `system.build`.
+        """
         output = await self.evaluate(
             lambda program, at: evaluate_and_build.evaluate_argv(program, at, parts, options),
             lambda program, at: evaluate_and_build.evaluate_argv(program, at, parts, ()),
@@ -283,7 +294,7 @@ class NixRunner:
             self.listener.log(line)
         return ran, log
 
-    async def _output_or_raise(self, ran: ProgramResult, log: BuildLog) -> bytes:
-        if ran.code != 0:
-            raise await error_from_nix_output(self.node, ran.code, log.plain_text)
-        return ran.out
+    async def _output_or_raise(self, result: ProgramResult, log: BuildLog) -> bytes:
+        if result.code != 0:
+            raise await error_from_nix_output(self.node, result.code, log.plain_text)
+        return result.out

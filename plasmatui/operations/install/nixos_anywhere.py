@@ -18,7 +18,7 @@ from plasmatui.model.step import Phase as StepPhase
 from plasmatui.model.words import Lifecycle, Power, Stage
 from plasmatui.nix.disks.disks import Disk
 from plasmatui.nix.disks.layout import Layout
-from plasmatui.nix.failures import Failure, explain_failure, find_ignored_boot_loader_failure, last_clean_lines
+from plasmatui.nix.failures import NixFailure, explain_failure, find_ignored_boot_loader_failure, last_clean_lines
 from plasmatui.nix.flake import BuildResult
 from plasmatui.nix.job import JobResult
 from plasmatui.nix.nixos_anywhere import (
@@ -31,7 +31,7 @@ from plasmatui.nix.nixos_anywhere import (
     phase_argv,
 )
 from plasmatui.nix.nixos_anywhere_progress import NixosAnywhereParser
-from plasmatui.nix.output_lines import LineSplitter, display_line
+from plasmatui.nix.output_lines import OutputLineSplitter, display_line
 from plasmatui.operations.install import boot_order
 from plasmatui.operations.install.bootstrap_or_join import secrets_adapted_for_join
 from plasmatui.operations.install.closures import pinned_ssh_environment
@@ -205,9 +205,11 @@ class NixosAnywhereRunner:
         return parse_root_mount(ran.out.decode(errors="replace"))
 
     async def _uses_caches(self) -> bool:
-        """Whether the node should download from binary caches. Return False if it booted from the PXE server, since
-        this host is then nearby and has the whole system. Also return False if the caches are unreachable, since nix
-        would wait for them at each store path."""
+        """Whether the node should download from binary caches.
+
+        Return False if it booted from the PXE server, since this host is then nearby and has the whole system. Also
+        return False if the caches are unreachable, since nix would wait for them at each store path.
+        """
         host, boot = running_installer_host(self.work), self.work.site.boots.current_boot(self.work.node)
         served = boot is not None and any(span.stage is Stage.HTTP_INITRD and not span.inferred for span in boot.stages)
         if served and not host.target.jump and not self.built.from_flake:
@@ -215,13 +217,13 @@ class NixosAnywhereRunner:
         ran = await run_with_retries(host, PROBE_CACHES_ARGV, timeout=COMMAND_TIMEOUT)
         return can_reach_caches(ran.out.decode(errors="replace"))
 
-    async def _mount(self, run: StepJob) -> None:
+    async def _mount(self, job: StepJob) -> None:
         script = (
             await build_for_install(
                 NixRunner.of(self.work), await read_configuration(NixRunner.of(self.work)), wipe=False
             )
         ).script
-        await self._run_phase(run, InstallPhase.MOUNT, mount=script)
+        await self._run_phase(job, InstallPhase.MOUNT, mount=script)
 
     def _make_job(self, phase: InstallPhase) -> StepJob:
         return StepJob(
@@ -234,7 +236,7 @@ class NixosAnywhereRunner:
 
     def _make_output_handler(self, phase: InstallPhase) -> Callable[[bytes], None]:
         progress = NixosAnywhereParser()
-        lines = LineSplitter()
+        lines = OutputLineSplitter()
         stages: list[Stage] = []
 
         def take(data: bytes) -> None:
@@ -254,15 +256,17 @@ class NixosAnywhereRunner:
         return take
 
     def _monitor_copy(self, phase: InstallPhase) -> contextlib.AbstractAsyncContextManager[None]:
-        """Return a context manager that shows the progress of copying the system during the `install` phase, and does
-        nothing in other phases."""
+        """Return a context manager that shows the progress of copying the system in the `install` phase.
+
+        It does nothing in other phases.
+        """
         return self._copy_monitor.monitoring() if phase is InstallPhase.INSTALL else contextlib.nullcontext()
 
     def _finish_last_stage(self, stages: list[Stage]) -> None:
         if stages:
             self.work.site.boots.record_stage(self.work.node, stages[-1], "done", "nixos-anywhere continued")
 
-    async def _run_phase(self, run: StepJob, phase: InstallPhase, *, mount: str = "") -> None:
+    async def _run_phase(self, job: StepJob, phase: InstallPhase, *, mount: str = "") -> None:
         from plasmatui.nix.extra_files import build_extra_files_tree as build_tree
 
         work = self.work
@@ -296,28 +300,30 @@ class NixosAnywhereRunner:
         mask = [Path(here) for _, here in self.secrets.keys]
         remove = [Path(tree.path), self._copy_monitor.log_path] if tree is not None else []
         async with self._monitor_copy(phase):
-            ending = await run.start(argv, env, remove=remove, mask=mask)
-        await self._raise_if_failed(run, ending, phase)
+            ending = await job.start(argv, env, remove=remove, mask=mask)
+        await self._raise_if_failed(job, ending, phase)
 
-    async def _did_earlier_call_succeed(self, run: StepJob, phase: InstallPhase) -> bool | None:
-        """Wait for a nixos-anywhere job from before the engine restarted. Return True if it succeeded, and False if it
-        has to be run again. Return None if the outcome of a wipe is unknown, so that it is never repeated
-        automatically."""
+    async def _did_earlier_call_succeed(self, job: StepJob, phase: InstallPhase) -> bool | None:
+        """Wait for a nixos-anywhere job from before the engine restarted.
+
+        Return True if it succeeded, and False if it has to be run again. Return None if the outcome of a wipe is
+        unknown, so that it is never repeated automatically.
+        """
         async with self._monitor_copy(phase):
-            ending = await run.attach()
+            ending = await job.attach()
         if ending is None:
             return False
         if ending.uncertain:
             return None if phase is InstallPhase.DISKO else False
-        await self._raise_if_failed(run, ending, phase)
+        await self._raise_if_failed(job, ending, phase)
         return True
 
-    async def _raise_if_failed(self, run: StepJob, ending: JobResult, phase: InstallPhase) -> None:
-        if ending.uncertain:
+    async def _raise_if_failed(self, job: StepJob, result: JobResult, phase: InstallPhase) -> None:
+        if result.uncertain:
             raise NodeFailedError(
                 "uncertain", f"{self.work.node}: nixos-anywhere was killed by another process on this host"
             )
-        found = await asyncio.to_thread(_find_failure, ending.code, run.tail(), phase)
+        found = await asyncio.to_thread(_find_failure, result.code, job.tail(), phase)
         if found is not None:
             stage, failure = found
             self._failed_stage = stage
@@ -325,7 +331,7 @@ class NixosAnywhereRunner:
             raise error_from_nix_failure(self.work.node, failure)
 
 
-def _find_failure(code: int | None, output: bytes, phase: InstallPhase) -> tuple[Stage, Failure] | None:
+def _find_failure(code: int | None, output: bytes, phase: InstallPhase) -> tuple[Stage, NixFailure] | None:
     """Return in which stage a call failed, and why, or None if it did not fail."""
     if code != 0:
         stage = NixosAnywhereParser().feed(output).stage or _FIRST_STAGE_BY_PHASE[phase]

@@ -1,5 +1,4 @@
-"""Checks what an installation needs besides the machine: keys, secrets, disk space, and a login that will be
-accepted.
+"""Checks what an installation needs besides the machine: keys, secrets, disk space, and a login that will be accepted.
 
 The plan checks what it can within a short time. Everything is checked again before the machine is changed.
 """
@@ -14,7 +13,7 @@ from typing import TYPE_CHECKING
 import msgspec
 
 from plasmatui.flake.generated import layout_to_install
-from plasmatui.flake.ignored_keys import IgnoredKeys
+from plasmatui.flake.ignored_keys import IgnoredKeyFinder
 from plasmatui.inventory import initrd
 from plasmatui.model.command import CommandError
 from plasmatui.model.consequences import DiskLayout
@@ -25,7 +24,7 @@ from plasmatui.nix.install_configuration import Configuration
 from plasmatui.nix.shadowed_networks import ignored_network_warnings
 from plasmatui.operations.install.data_disks import DeviceToFormat, explain_not_blank, read_devices_to_format
 from plasmatui.operations.install.disk_checks import PLAN_READ_TIMEOUT, check_layout_fits, read_disks
-from plasmatui.operations.install.nix_calls import NixRunner, PlanProgress
+from plasmatui.operations.install.nix_calls import NixProgressLine, NixRunner
 from plasmatui.operations.install.system_build import read_configuration
 from plasmatui.operations.runner.errors import NodeFailedError, message_with_remedy
 from plasmatui.operations.runner.site_access import SiteAccess
@@ -59,8 +58,9 @@ async def check_prerequisites(
     extra_notes: ExtraNotes = lambda *_: (),
     running: RunningOs | None = None,
 ) -> tuple[NodePlan, ...]:
-    """Check each node's configuration, login, secrets and disk sizes. Return the plans with notes added, and skip the
-    nodes whose installation could not succeed.
+    """Check each node's configuration, login, secrets and disk sizes.
+
+    Return the plans with notes added, and skip the nodes whose installation could not succeed.
 
     Args:
         boots: the nodes have yet to boot their installers. extra_notes: adds other notes about a configuration, or
@@ -70,7 +70,7 @@ async def check_prerequisites(
     end = asyncio.get_running_loop().time() + (
         PLAN_TIMEOUT if site.show_plan_progress is None else INTERACTIVE_PLAN_TIMEOUT
     )
-    progress = PlanProgress(site)
+    progress = NixProgressLine(site)
     checks = (
         _check_node_prerequisites(plan, NixRunner(plan.node, site, progress), end, extra_notes, boots, system, running)
         for plan in plans
@@ -136,8 +136,10 @@ async def _with_layout(plan: NodePlan, site: SiteAccess, configuration: Configur
 
 
 async def _with_data_disks(plan: NodePlan, layout: Layout, site: SiteAccess, running: RunningOs | None) -> NodePlan:
-    """Remove the disks that the layout keeps from the plan's disks to wipe, and add notes on whether each will be
-    formatted or left untouched."""
+    """Remove the disks that the layout keeps from the plan's disks to wipe.
+
+    Also add notes on whether each will be formatted or left untouched.
+    """
     kept = {device.device: device.name for device in layout.devices if not device.destroy}
     if not kept:
         return plan
@@ -165,8 +167,10 @@ async def _with_data_disks(plan: NodePlan, layout: Layout, site: SiteAccess, run
 async def _read_data_disks(
     node: str, layout: Layout, site: SiteAccess, running: RunningOs | None
 ) -> tuple[list[Disk], list[DeviceToFormat]]:
-    """Return the node's disks, and the devices on kept disks that disko would format. Both are empty if the node cannot
-    be queried. They are checked again in the installer."""
+    """Return the node's disks, and the devices on kept disks that disko would format.
+
+    Both are empty if the node cannot be queried. They are checked again in the installer.
+    """
     if running is None:
         return [], []
     host = installer_host(site, node, "plan") if running is RunningOs.INSTALLER else site.hosts().system(node)
@@ -187,16 +191,19 @@ async def with_ignored_settings_notes(plan: NodePlan, site: SiteAccess, *, boots
     Raises:
         NodeFailedError: "refused": the node would be unreachable or unencrypted.
     """
-    ignored = await asyncio.to_thread(lambda: IgnoredKeys(site.inventory()).of(plan.node, boots=boots))
-    if harmful := next((each for each in ignored if each.harmful), None):
-        result = "unencrypted" if harmful.of_profile else "unreachable"
+    ignored = await asyncio.to_thread(
+        lambda: IgnoredKeyFinder(site.inventory()).find_for_node(plan.node, will_netboot=boots)
+    )
+    if harmful := next((each for each in ignored if each.is_harmful), None):
+        result = "unencrypted" if harmful.is_profile_key else "unreachable"
         raise NodeFailedError("refused", f"{plan.node}: it would be {result} after the wipe: {harmful}.")
     return msgspec.structs.replace(plan, notes=(*plan.notes, *map(str, ignored)))
 
 
 async def check_login(node: str, site: SiteAccess, configuration: Configuration | None, *, boots: bool) -> None:
-    """Check that the installer and the new system would accept the SSH key, that disko needs no typed passphrase, and
-    that the disks are encrypted if the profile requires it.
+    """Check that the installer and the new system would accept the SSH key.
+
+    Also check that disko needs no typed passphrase, and that the disks are encrypted if the profile requires it.
 
     Args:
         configuration: the node's NixOS configuration; None if it is not evaluated yet.

@@ -1,5 +1,7 @@
-"""Provisions a new or retired machine as a healthy cluster member: boot, install, first boot, join. Also
-reprovisions nodes."""
+"""Provisions a new or retired machine as a healthy cluster member: boot, install, first boot, join.
+
+Also reprovisions nodes.
+"""
 
 from __future__ import annotations
 
@@ -45,15 +47,19 @@ Preparation = install.PreparedInstall | answer_file_install.RenderedAnswerFiles
 
 
 def prepare_steps(node: str, site: SiteAccess) -> tuple[Step, ...]:
-    """Return the steps that run before the machine is touched: building NixOS, or filling in the answer files of
-    another installer."""
+    """Return the steps that run before the machine is touched.
+
+    They build NixOS, or fill in the answer files of another installer.
+    """
     installer = site.inventory().installer_of(node)
     return install.prepare_steps(node, site) if installer is None else answer_file_install.fill_answers_steps(installer)
 
 
 async def prepare(work: NodeWork) -> Preparation:
-    """Prepare the installation without touching the machine: build NixOS, or fill in the answer files of another
-    installer."""
+    """Prepare the installation without touching the machine.
+
+    This builds NixOS, or fills in the answer files of another installer.
+    """
     if work.site.inventory().installer_of(work.node) is None:
         return await install.prepare(work)
     return await answer_file_install.prepare(work)
@@ -121,9 +127,11 @@ async def _check_plans(
 
 
 def _with_disk_question(plan: NodePlan) -> NodePlan:
-    """Return the plan with a notice that the operator will be asked about its disks, if none of them has a
-    /dev/disk/by-id name. If at least one has, no notice is added, since the others may be data disks that are not
-    wiped."""
+    """Return the plan with a notice about its disks, if none of them has a /dev/disk/by-id name.
+
+    The notice says that the operator will be asked about the disks. If at least one has such a name, no notice is
+    added, since the others may be data disks that are not wiped.
+    """
     names = [disk.name for disk in plan.disks]
     lasting = any(name.startswith(BY_ID_PREFIX) for name in names)
     return plan if lasting or plan.asks else msgspec.structs.replace(plan, asks=unstable_names_question(names))
@@ -200,15 +208,19 @@ def _inventory_disks(node: str, site: SiteAccess) -> tuple[Disk, ...]:
     needs_unused_node=True,
 )
 async def provision(work: NodeWork, order: ProvisionOrder) -> None:
-    """Provision the node and let it join the cluster. The machine is not in use, so it can boot while its system is
-    still being built."""
+    """Provision the node and let it join the cluster.
+
+    The machine is not in use, so it can boot while its system is still being built.
+    """
     nixos = work.site.inventory().installer_of(work.node) is None
     await boot_and_install(work, order, None if nixos else await prepare(work))
 
 
 async def boot_and_install(work: NodeWork, order: ProvisionOrder, prepared: Preparation | None) -> None:
-    """Boot the installer, install the system, wait for the node to join, and run the `installed` hook. If `prepared` is
-    None, NixOS is built during the boot."""
+    """Boot the installer, install the system, wait for the node to join, and run the `installed` hook.
+
+    If `prepared` is None, NixOS is built during the boot.
+    """
     if isinstance(prepared, answer_file_install.RenderedAnswerFiles):
         await answer_file_install.install(work, prepared, order.uefi)
     else:
@@ -242,8 +254,10 @@ async def _boot(work: NodeWork, order: ProvisionOrder) -> None:
     absence=RaftAbsence.REJOINS,
 )
 async def reprovision(work: NodeWork, order: ReprovisionOrder) -> None:
-    """Remove the node from the cluster and install it as a new member. The build and the other preparations run first,
-    before the node is touched."""
+    """Remove the node from the cluster and install it as a new member.
+
+    The build and the other preparations run first, before the node is touched.
+    """
     prepared = await prepare(work)
     await work.check_records_writable()
     with restore_state_unless_wiped(work):

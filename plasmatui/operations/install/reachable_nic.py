@@ -10,8 +10,9 @@ from plasmatui.operations.runner.errors import NodeFailedError
 
 
 def check_login_nic(node: Node, configuration: Configuration, hardware: Hardware) -> None:
-    """Refuse a configuration that would certainly not set up the NIC through which the installer is reached. It is
-    accepted if the node has a `production_ip` and another NIC with a link is set up.
+    """Refuse a configuration that would certainly not set up the NIC through which the installer is reached.
+
+    It is accepted if the node has a `production_ip` and another NIC with a link is set up.
 
     Raises:
         NodeFailedError: "install-card-unused".

@@ -13,7 +13,7 @@ import re
 import msgspec
 
 from plasmatui.bmc.controller import BmcError
-from plasmatui.cluster.request_descriptions import members_call
+from plasmatui.cluster.request_descriptions import describe_member_list_requests
 from plasmatui.inventory.text.edit import Editor
 from plasmatui.model.operation import NodePlan, Order, ProvisionOrder, ReplaceOrder, Step
 from plasmatui.operations.install import provision
@@ -45,13 +45,15 @@ POLL_INTERVAL = 2.0
 
 
 def plan_steps(order: ReplaceOrder, node: str, site: SiteAccess) -> tuple[Step, ...]:
-    """Return the steps: prepare, check that the node is dead, power off, leave the groups, wait for the new machine,
-    provision."""
+    """Return the steps of a replacement.
+
+    They prepare, check that the node is dead, power off, leave the groups, wait for the new machine, and provision.
+    """
     rest = provision.boot_and_install_steps(ProvisionOrder(order.uefi), node, site)
     out = Step(
         "see-out",
         "Check that the raft groups report the node as lost, or else ask you to confirm that",
-        members_call(site.inventory()),
+        describe_member_list_requests(site.inventory()),
         CHECK_TIMEOUT,
     )
     new = (
@@ -78,8 +80,10 @@ def plan_steps(order: ReplaceOrder, node: str, site: SiteAccess) -> tuple[Step, 
 
 
 def _with_new_bmc_address(step: Step, order: ReplaceOrder, node: str, site: SiteAccess) -> Step:
-    """Return `step` with the old BMC address in its displayed command replaced by the new machine's, if `order` gives
-    one."""
+    """Return `step` with the new machine's BMC address, if `order` gives one.
+
+    It replaces the old BMC address in the step's displayed command.
+    """
     entry = site.inventory().bmcs.get(node)
     if entry is None or not order.bmc:
         return step
@@ -90,8 +94,10 @@ def _with_new_bmc_address(step: Step, order: ReplaceOrder, node: str, site: Site
 async def complete_plans(
     order: ReplaceOrder, plans: tuple[NodePlan, ...], site: SiteAccess
 ) -> tuple[Order, tuple[NodePlan, ...]]:
-    """Add to each plan a warning if the node is still a healthy raft member, the leader through which it will join, and
-    the inventory diff. Skip nodes that cannot be installed."""
+    """Add to each plan the leader through which the node will join, and the inventory diff.
+
+    Also add a warning if the node is still a healthy raft member. Skip nodes that cannot be installed.
+    """
     if _has_new_addresses(order) and len(plans) > 1:
         text = "--mac and --bmc describe one machine. With them, replace one node at a time."
         return order, tuple(NodePlan(plan.node, skipped=f"{plan.node}: {text}") for plan in plans)
@@ -166,8 +172,9 @@ def _address_edit(order: ReplaceOrder, node: str) -> InventoryEdit:
 
 
 async def _wait_for_bmc(work: NodeWork) -> None:
-    """Wait for the BMC of the machine to install. If it does not answer in time, ask a person: the machine may not
-    be in the rack yet.
+    """Wait for the BMC of the machine to install.
+
+    If it does not answer in time, ask a person: the machine may not be in the rack yet.
 
     Raises:
         NodeCancelledError: the person gave up.

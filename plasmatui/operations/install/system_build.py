@@ -106,8 +106,9 @@ def tool_environment(inventory: Inventory) -> dict[str, str]:
 
 
 async def read_configuration(nix: NixRunner, *, system: bool = True) -> Configuration:
-    """Evaluate the parts of the node's configuration that an installation needs. With `system`, also evaluate the
-    derivations for its build.
+    """Evaluate the parts of the node's configuration that an installation needs.
+
+    With `system`, also evaluate the derivations for its build.
 
     Raises:
         NodeFailedError: "install-flake-missing": the flake does not contain the node, or it cannot be evaluated.
@@ -121,8 +122,10 @@ async def read_configuration(nix: NixRunner, *, system: bool = True) -> Configur
 
 
 async def build_for_install(nix: NixRunner, configuration: Configuration, *, wipe: bool = True) -> BuildResult:
-    """Build the node's system and a disko script: the one that wipes the disks if `wipe` is true, or else the one that
-    only mounts them. If the node builds its own system, nothing is built here.
+    """Build the node's system and a disko script.
+
+    The script is the one that wipes the disks if `wipe` is true, or else the one that only mounts them. If the node
+    builds its own system, nothing is built here.
 
     Raises:
         NodeFailedError: with the finding that explains why it cannot be built.

@@ -38,8 +38,10 @@ class SystemCopyMonitor:
         self.log_path = log
 
     def feed(self, data: bytes) -> None:
-        """Update the progress from a chunk of nixos-anywhere's output. This has an effect only with a nix that has no
-        JSON log."""
+        """Update the progress from a chunk of nixos-anywhere's output.
+
+        This has an effect only with a nix that has no JSON log.
+        """
         if self._path_counter is not None:
             self._copied = self._path_counter.feed(data)
 
@@ -53,8 +55,10 @@ class SystemCopyMonitor:
 
     @contextlib.asynccontextmanager
     async def monitoring(self) -> AsyncIterator[None]:
-        """Poll nix's JSON log for the copy's progress during the `async with` block. If nix is too old for that log,
-        read the path sizes instead, so that `feed` can calculate the progress."""
+        """Poll nix's JSON log for the copy's progress during the `async with` block.
+
+        If nix is too old for that log, read the path sizes instead, so that `feed` can calculate the progress.
+        """
         if not self._tools.supports_json_log:
             ran = await run_local(closure_argv(self._tools.nix, self._toplevel), self._tools.env, lambda _: None)
             self._path_counter = PlainCopyParser(parse_path_sizes(ran.out.decode(errors="replace")))

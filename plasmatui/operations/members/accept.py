@@ -32,8 +32,10 @@ def plan_steps(order: AcceptOrder, node: str, site: SiteAccess) -> tuple[Step, .
 async def complete_plans(
     order: AcceptOrder, plans: tuple[NodePlan, ...], site: SiteAccess
 ) -> tuple[Order, tuple[NodePlan, ...]]:
-    """Read each machine's identity, and add notes to its plan that describe the machine and any mismatches with the
-    node."""
+    """Read each machine's identity, and add notes about it to its plan.
+
+    The notes describe the machine and any mismatches with the node.
+    """
     await site.identities.read_identities([plan.node for plan in plans], IdentityCheckDepth.FULL, len(plans))
     return order, tuple(replace(plan, notes=(*plan.notes, *_plan_notes(plan.node, site))) for plan in plans)
 

@@ -23,9 +23,9 @@ _CHECK_CLUSTER_ADVICE = "Check the cluster with `plasmatui health`."
 
 async def read_raft_groups(site: SiteAccess) -> tuple[RaftGroup, ...]:
     """Return the raft groups as their members report them now."""
-    from plasmatui.cluster.members import read_groups
+    from plasmatui.cluster.members import read_all_raft_groups
 
-    return await read_groups(site.cluster())
+    return await read_all_raft_groups(site.cluster())
 
 
 def groups_for_node(groups: tuple[RaftGroup, ...], node: str, site: SiteAccess) -> tuple[RaftGroup, ...]:
@@ -37,14 +37,14 @@ def groups_for_node(groups: tuple[RaftGroup, ...], node: str, site: SiteAccess) 
 def why_not_join(groups: tuple[RaftGroup, ...], node: str) -> NodeFailedError | None:
     """Return why a node cannot join as a new member, or None. Pure."""
     for group in groups:
-        member = group.member(node)
+        member = group.member_on_node(node)
         if member is not None:
-            text = f"{node}: {group.name} already has a member {member.id} ({member.condition})"
+            text = f"{node}: {group.name} already has a member {member.id} ({member.condition_text})"
             remedy = "To reinstall a member, use `plasmatui reprovision` or `plasmatui replace`."
             return NodeFailedError("refused", text, remedy=remedy)
     for group in groups:
-        if not group.readable or not group.leader:
-            causes = "; ".join(f"{asked}: {cause}" for asked, cause in list(group.unknown.items())[:3])
+        if not group.is_readable or not group.leader:
+            causes = "; ".join(f"{asked}: {cause}" for asked, cause in list(group.error_by_node.items())[:3])
             text = f"{group.name} has no leader that its members agree on" + (f" ({causes})" if causes else "")
             remedy = f"{_CHECK_CLUSTER_ADVICE} For the first voters of a new cluster, use `plasmatui provision`."
             return NodeFailedError("quorum-lost", f"{node}: {text}", remedy=remedy)
@@ -52,8 +52,9 @@ def why_not_join(groups: tuple[RaftGroup, ...], node: str) -> NodeFailedError | 
 
 
 async def check_join(work: NodeWork) -> str:
-    """Check that the node can join: every group has a leader, and no member with the node's name. Log and return a
-    summary of the groups.
+    """Check that the node can join: every group has a leader, and no member with the node's name.
+
+    Log and return a summary of the groups.
 
     Raises:
         NodeFailedError: "quorum-lost" or "refused".
@@ -69,21 +70,22 @@ async def check_join(work: NodeWork) -> str:
 
 def groups_where_healthy(groups: tuple[RaftGroup, ...], node: str) -> tuple[str, ...]:
     """Return the groups that list the node as healthy. Pure."""
-    found = ((group.name, group.member(node)) for group in groups)
-    return tuple(name for name, member in found if member is not None and member.healthy)
+    found = ((group.name, group.member_on_node(node)) for group in groups)
+    return tuple(name for name, member in found if member is not None and member.is_healthy)
 
 
 def why_not_leave(groups: tuple[RaftGroup, ...], node: str) -> str:
     """Return why a node cannot be removed from these groups now, or "". Pure."""
     for group in groups:
-        if not group.readable or (group.member(node) is not None and not group.leader):
+        if not group.is_readable or (group.member_on_node(node) is not None and not group.leader):
             return f"{node}: it cannot be removed from {group.name}, which has no leader that its members agree on"
     return ""
 
 
 async def check_node_is_lost(work: NodeWork) -> None:
-    """Check that the groups can remove the node, and that they report it as lost. If a group calls it healthy, a person
-    must confirm.
+    """Check that the groups can remove the node, and that they report it as lost.
+
+    If a group calls it healthy, a person must confirm.
 
     Raises:
         NodeFailedError: "quorum-lost".
@@ -100,8 +102,8 @@ async def check_node_is_lost(work: NodeWork) -> None:
             raise NodeFailedError("quorum-lost", why, remedy=_CHECK_CLUSTER_ADVICE)
         work.show_progress(why)
     for group in groups:
-        member = group.member(node)
-        work.log(f"{group.name}: {node} is {'not a member' if member is None else member.condition}")
+        member = group.member_on_node(node)
+        work.log(f"{group.name}: {node} is {'not a member' if member is None else member.condition_text}")
     alive = groups_where_healthy(groups, node)
     if not alive:
         return

@@ -6,7 +6,7 @@ from functools import partial
 
 import msgspec
 
-from plasmatui.cluster.request_descriptions import remove_call
+from plasmatui.cluster.request_descriptions import describe_member_removal
 from plasmatui.model.operation import Step
 from plasmatui.model.step import Effect, Phase
 from plasmatui.operations.install.cluster_join_wait import raft_groups_that_may_list
@@ -20,13 +20,15 @@ POLL_INTERVAL = 1.0
 
 
 def leave_steps(node: str, site: SiteAccess) -> tuple[Step, ...]:
-    """Return a removal step for each raft group that may list the node. The last step has `settles` set, so that a
-    retry does not go back and drain a node that was already removed."""
+    """Return a removal step for each raft group that may list the node.
+
+    The last step has `settles` set, so that a retry does not go back and drain a node that was already removed.
+    """
     steps = tuple(
         Step(
             f"leave-{group}",
             f"Remove it from the members of {group}",
-            f"{remove_call(site.inventory(), group, node)} at the leader of {group}",
+            f"{describe_member_removal(site.inventory(), group, node)} at the leader of {group}",
             LEAVE_TIMEOUT,
             proof=f"{group} does not list it",
             effect=Effect.LEAVES_GROUP,
@@ -47,10 +49,10 @@ async def leave_groups(work: NodeWork) -> None:
 
 
 async def _has_left_group(work: NodeWork, name: str) -> bool:
-    from plasmatui.cluster.members import read_group
+    from plasmatui.cluster.members import read_raft_group
 
-    group = await read_group(work.site.cluster(), name)
-    return group.readable and group.member(work.node) is None
+    group = await read_raft_group(work.site.cluster(), name)
+    return group.is_readable and group.member_on_node(work.node) is None
 
 
 async def _leave_group(work: NodeWork, name: str) -> None:
@@ -61,15 +63,15 @@ async def _leave_group(work: NodeWork, name: str) -> None:
             guard, which is asked again, does not allow it.
     """
     from plasmatui.cluster.errors import ServiceError
-    from plasmatui.cluster.members import read_group, remove_member
+    from plasmatui.cluster.members import read_raft_group, remove_member
 
     clients = work.site.cluster()
     text = ""
     async for _ in PollLoop(POLL_INTERVAL, LEAVE_TIMEOUT * 0.9):
-        group = await read_group(clients, name)
+        group = await read_raft_group(clients, name)
         listed = [member for member in group.members if member.node == work.node]
-        member = min(listed, key=lambda each: each.healthy, default=None)  # first one that was never removed
-        if group.readable and member is None:
+        member = min(listed, key=lambda each: each.is_healthy, default=None)  # first one that was never removed
+        if group.is_readable and member is None:
             work.log(f"{name}: {work.node} is not a member")
             return
         if member is not None:

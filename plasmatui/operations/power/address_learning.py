@@ -27,7 +27,7 @@ from plasmatui.operations.runner.node_work import NodeWork
 from plasmatui.operations.runner.polling import PollLoop
 from plasmatui.operations.runner.site_access import SiteAccess
 from plasmatui.pxe.builtin.sightings import without_sightings
-from plasmatui.pxe.builtin.status import Mode, last_status
+from plasmatui.pxe.builtin.status import DhcpMode, last_status
 from plasmatui.pxe.installers.arrivals import Arrival
 
 CONSOLE_MAC_TIMEOUT: Final = 8.0
@@ -54,8 +54,10 @@ def ownership_of(evidence: NicOwnerEvidence, node: str) -> NicOwnership:
 
 
 def evidence_for(arrivals: list[Arrival], site: SiteAccess) -> dict[Arrival, NicOwnerEvidence]:
-    """Return for each NIC in `arrivals` the nodes that may own it, according to BMC UUIDs and MACs shown on
-    consoles."""
+    """Return for each NIC in `arrivals` the nodes that may own it.
+
+    The evidence is BMC UUIDs, and MACs shown on consoles.
+    """
     by_uuid: dict[str, list[str]] = defaultdict(list)
     by_console: dict[str, list[str]] = defaultdict(list)
     for name in site.inventory().nodes:
@@ -80,15 +82,17 @@ def evidence_for(arrivals: list[Arrival], site: SiteAccess) -> dict[Arrival, Nic
 
 def _is_waiting_and_unassigned(arrival: Arrival, inventory: Inventory) -> bool:
     """Whether a NIC is waiting at the boot service, and no node of the inventory has its MAC."""
-    if not arrival.waits:
+    if not arrival.may_be_waiting:
         return False
     nodes = inventory.nodes.values()
     return not any(arrival.mac in node.macs for node in nodes)
 
 
 class AddressLearner:
-    """Watches the network boot requests during one boot of a node, and writes the node's MAC and address into the
-    inventory. `since` is the Unix time of the power command."""
+    """Writes a node's MAC and address into the inventory, learned from network boot requests.
+
+    It watches the requests during one boot of the node. `since` is the Unix time of the power command.
+    """
 
     def __init__(self, work: NodeWork, since: float) -> None:
         self._work = work
@@ -100,6 +104,7 @@ class AddressLearner:
 
     async def poll(self) -> bool:
         """Process new boot requests: write this node's NICs into the inventory, and dismiss those of other nodes.
+
         Return whether the owner of a NIC is still undecided.
 
         Raises:
@@ -127,8 +132,10 @@ class AddressLearner:
         return bool(undecided)
 
     async def _handle_nics_of_unknown_owner(self, undecided: list[Arrival]) -> None:
-        """Handle the NICs whose owner is still unknown after `CONSOLE_MAC_TIMEOUT`. Dismiss them if the node already
-        has a MAC in the inventory, else ask the operator."""
+        """Handle the NICs whose owner is still unknown after `CONSOLE_MAC_TIMEOUT`.
+
+        Dismiss them if the node already has a MAC in the inventory, else ask the operator.
+        """
         now = time.monotonic()
         due = [
             each for each in undecided if now - self._first_seen_by_mac.setdefault(each.mac, now) >= CONSOLE_MAC_TIMEOUT
@@ -197,8 +204,10 @@ class AddressLearner:
         )
 
     async def _withdraw_question_when_obsolete(self, mac: str) -> None:
-        """Withdraw the question about `mac` when that machine stops trying to boot, or when evidence answers the
-        question."""
+        """Withdraw the question about `mac` when it becomes obsolete.
+
+        That happens when that machine stops trying to boot, or when evidence answers the question.
+        """
         async for _ in PollLoop(1.0):
             waiting = {
                 each.mac: ownership_of(evidence, self._work.node) for each, evidence in self._candidate_nics().items()
@@ -212,8 +221,10 @@ class AddressLearner:
                 return
 
     def _address_to_write(self, arrival: Arrival) -> str:
-        """Return the IP address to write into the inventory, or "" for none. An existing address is kept, unless a
-        router assigns the addresses (proxy DHCP)."""
+        """Return the IP address to write into the inventory, or "" for none.
+
+        An existing address is kept, unless a router assigns the addresses (proxy DHCP).
+        """
         inventory = without_sightings(self._site.inventory())
         pxe, known = inventory.pxe, inventory.nodes[self._work.node].provisioning_ip
         if arrival.address == known or (known and not _is_dhcp_proxy(inventory)):
@@ -269,4 +280,4 @@ class AddressLearner:
 
 
 def _is_dhcp_proxy(inventory: Inventory) -> bool:
-    return inventory.pxe.builtin and last_status(inventory.pxe).mode is Mode.PROXY
+    return inventory.pxe.builtin and last_status(inventory.pxe).mode is DhcpMode.PROXY

@@ -12,8 +12,10 @@ from plasmatui.pxe.service.install_once import StateFileError
 
 
 def check_architecture(work: NodeWork) -> None:
-    """Raise `NodeFailedError` if the boot service has refused to serve the installer because the machine has another
-    CPU architecture."""
+    """Raise `NodeFailedError` if the installer was refused because of the machine's CPU architecture.
+
+    The boot service refuses to serve the installer to a machine that has another architecture.
+    """
     inventory, found = work.site.inventory(), ""
     with contextlib.suppress(StateFileError):  # the boot then fails by what its logs show
         if (offers := open_installer_offers(inventory)) is not None and (offer := offers.get(work.node)) is not None:

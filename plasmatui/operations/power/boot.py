@@ -1,5 +1,7 @@
-"""Boots a node: sets and verifies the boot override, switches power, and watches the stages until installer or
-login."""
+"""Boots a node, and watches the stages until the installer or the login.
+
+Before that, it sets and verifies the boot override, and switches the power.
+"""
 
 from __future__ import annotations
 
@@ -59,7 +61,7 @@ from plasmatui.operations.runner.polling import PollLoop
 from plasmatui.operations.runner.site_access import SiteAccess
 from plasmatui.operations.runner.ssh import running_installer_host
 from plasmatui.operations.runner.timeouts import BMC_CALL_TIMEOUT, POWER_CYCLE_TIMEOUT
-from plasmatui.pxe.iso.location import has_virtual_cd, iso_path
+from plasmatui.pxe.iso.location import has_virtual_cd, iso_url_path
 
 if TYPE_CHECKING:
     from plasmatui.remote.console_fingerprints import Fingerprint
@@ -103,12 +105,14 @@ def installer_boot_device(uefi: bool | None, image: str) -> BootDevice:
 
 
 def _with_node_boot_medium(boot: BootDevice, node: str, site: SiteAccess) -> BootDevice:
-    """Return `boot`, with a network boot replaced by a CD boot if the node starts iPXE from an ISO (`boot: cd`). The
-    ISO is given only as a path, since the URL for the BMC is looked up later."""
+    """Return `boot`, with a network boot replaced by a CD boot if the node starts iPXE from an ISO (`boot: cd`).
+
+    The ISO is given only as a path, since the URL for the BMC is looked up later.
+    """
     inventory = site.inventory()
     if boot.device is not Device.PXE or node not in inventory.nodes or inventory.boot_way(node) is not BootWay.CD:
         return boot
-    image = iso_path(node) if has_virtual_cd(inventory, node) else None
+    image = iso_url_path(node) if has_virtual_cd(inventory, node) else None
     return msgspec.structs.replace(boot, device=Device.CD, image=image)
 
 
@@ -168,8 +172,10 @@ def _boot_watch_step(id_: str, goal: str, retries: int = 0) -> Step:
 async def complete_plans(
     order: BootOrder, plans: tuple[NodePlan, ...], site: SiteAccess
 ) -> tuple[Order, tuple[NodePlan, ...]]:
-    """Check the plans of a network boot. Skip nodes that cannot boot the chosen image, or whose unattended installer
-    would wipe them."""
+    """Check the plans of a network boot.
+
+    Skip nodes that cannot boot the chosen image, or whose unattended installer would wipe them.
+    """
     if order.netboot:
         return await netboot_image_check.pin_image_and_check_plans(order, plans, site.inventory())
     return order, plans if order.disk or order.image else boot_service_control.skip_answer_file_nodes(
@@ -212,7 +218,7 @@ async def power_up(work: NodeWork, boot_device: BootDevice) -> None:
         await work.wait_until_restart_allowed("power-up")
         await work.recheck_plan()  # a build may have taken hours, and these steps prepare the next boot
     boot_device = _with_node_boot_medium(boot_device, work.node, work.site)
-    own_iso = boot_device.image == iso_path(work.node)
+    own_iso = boot_device.image == iso_url_path(work.node)
     if boot_device.device is not Device.DISK and (
         work.netboot_image or not work.site.inventory().installer_of(work.node)
     ):
@@ -271,8 +277,10 @@ async def _ask_to_press_power_button(work: NodeWork) -> None:
 
 
 async def boot_to_installer(work: NodeWork, boot_device: BootDevice) -> None:
-    """Boot the node into the installer, and wait until that answers on SSH. This runs `power_up_steps` and
-    `installer_wait_steps`."""
+    """Boot the node into the installer, and wait until that answers on SSH.
+
+    This runs `power_up_steps` and `installer_wait_steps`.
+    """
     while True:
         await power_up(work, boot_device)
         learner = AddressLearner(work, work.history.started_at("power-up"))
@@ -290,9 +298,11 @@ async def boot_to_installer(work: NodeWork, boot_device: BootDevice) -> None:
 
 
 async def wait_for_network_boot(work: NodeWork, step: str, goal: NetworkBootGoal) -> bool:
-    """Run `step`, which waits until the boot that `power_up` started reaches `goal`, and return True. Return False if
-    iPXE got no address and the caller should boot again: iPXE gives up after about 15 s, and a switch port may block
-    for longer."""
+    """Run `step`, which waits until the boot that `power_up` started reaches `goal`, and return True.
+
+    Return False if iPXE got no address and the caller should boot again: iPXE gives up after about 15 s, and a switch
+    port may block for longer.
+    """
     try:
         await work.run_read_step(step, lambda: wait_for_boot(work, goal, "power-up"))
     except NodeFailedError as error:
@@ -314,8 +324,10 @@ def _boot_after_power_up(work: NodeWork) -> BootTimeline | None:
 
 
 async def _did_power_up_take_effect(work: NodeWork) -> bool | None:
-    """Return whether an interrupted power command took effect, or None if that is unknown. It did if a boot began after
-    it. It did not if the machine is off, or its one-time boot override is still set."""
+    """Return whether an interrupted power command took effect, or None if that is unknown.
+
+    It did if a boot began after it. It did not if the machine is off, or its one-time boot override is still set.
+    """
     async for _ in PollLoop(0.5, FIRST_SIGN_OF_BOOT_TIMEOUT):
         if _boot_after_power_up(work) is not None:
             return True
@@ -327,8 +339,10 @@ async def _did_power_up_take_effect(work: NodeWork) -> bool | None:
 
 
 async def _wait_for_trusted_ssh(work: NodeWork, learner: AddressLearner) -> bool:
-    """Wait until the installer answers on SSH with a trusted host key. Return False if the node must be booted again to
-    show its key."""
+    """Wait until the installer answers on SSH with a trusted host key.
+
+    Return False if the node must be booted again to show its key.
+    """
     begin = time.monotonic()
     end = begin + work.timeout_of("wait-ssh") * 0.9
     while True:
@@ -362,16 +376,17 @@ async def _wait_for_trusted_ssh(work: NodeWork, learner: AddressLearner) -> bool
 
 
 async def _should_reboot_for_host_key(work: NodeWork) -> bool:
-    """Whether to boot the node again because the console capture has missed the installer's host key, which is printed
-    only once. This happens if the BMC shares the host's network port: its console drops out while Linux loads the NIC's
-    driver.
+    """Whether to boot the node again because the console capture has missed the installer's host key.
+
+    The key is printed only once. It is missed if the BMC shares the host's network port: its console drops out while
+    Linux loads the NIC's driver.
 
     Raises:
         CommandError: sshd has not started, so the key is still to come.
     """
-    from plasmatui.remote.target import Role
+    from plasmatui.remote.target import TargetRole
 
-    await work.site.hosts().read_host_fingerprint(work.node, Role.INSTALLER)
+    await work.site.hosts().read_host_fingerprint(work.node, TargetRole.INSTALLER)
     if is_powered_by_hand(work.node, work.site) or work.history.was_started_earlier("check-installer"):
         return False
     with work.pause_timeout():
@@ -386,8 +401,10 @@ async def _should_reboot_for_host_key(work: NodeWork) -> bool:
 
 
 async def _wait_for_ssh_while_learning(work: NodeWork, learner: AddressLearner, timeout: float) -> None:
-    """Wait until the installer answers on SSH, and keep polling `learner` meanwhile. If that writes a new address into
-    the inventory, SSH uses it."""
+    """Wait until the installer answers on SSH, and keep polling `learner` meanwhile.
+
+    If that writes a new address into the inventory, SSH uses it.
+    """
 
     def report(attempt: FailedAttempt) -> None:
         elsewhere = _wrong_address_error(work)
@@ -408,15 +425,17 @@ async def _wait_for_ssh_while_learning(work: NodeWork, learner: AddressLearner, 
 
 
 async def _confirm_host_key(work: NodeWork) -> None:
-    """Ask a person to confirm the host key, because the console showed no fingerprint in this boot: nobody was
-    reading it, or the image prints none. A fingerprint that arrives late, from a slow BMC, answers the question too.
+    """Ask a person to confirm the host key, because the console showed no fingerprint in this boot.
+
+    Either nobody was reading the console, or the image prints none. A fingerprint that arrives late, from a slow BMC,
+    answers the question too.
 
     Raises:
         NodeCancelledError: the person rejects the key.
     """
-    from plasmatui.remote.target import Role
+    from plasmatui.remote.target import TargetRole
 
-    shown = await work.site.hosts().read_host_fingerprint(work.node, Role.INSTALLER)
+    shown = await work.site.hosts().read_host_fingerprint(work.node, TargetRole.INSTALLER)
     seen = asyncio.create_task(_answer_when_key_appears(work, shown.sha256), name=f"host key of {work.node}")
     try:
         answer = await _ask_to_trust_key(work, shown)

@@ -20,7 +20,9 @@ server logs are timed by another clock."""
 
 def remember_current_boot(work: NodeWork) -> None:
     """Store the number of the node's current boot in `work.previous_boot`, so that the next boot can be told from it.
-    Call this right before each power command or reboot."""
+
+    Call this right before each power command or reboot.
+    """
     work.history.save_clock_offset()
     former = work.site.boots.current_boot(work.node)
     work.previous_boot = former.number if former is not None else 0
@@ -29,8 +31,9 @@ def remember_current_boot(work: NodeWork) -> None:
 
 
 def boot_started_by(work: NodeWork, *boot_steps: str) -> BootTimeline | None:
-    """Return the timeline of the boot that the most recent of `boot_steps` has started, or None if that boot has not
-    begun yet.
+    """Return the timeline of the boot that the most recent of `boot_steps` has started.
+
+    Return None if that boot has not begun yet.
 
     Setting the boot override does not count as the start of a boot, since it may have been set long before.
     """
@@ -49,8 +52,10 @@ def boot_started_by(work: NodeWork, *boot_steps: str) -> BootTimeline | None:
 
 
 def _machine_start_time(boot: BootTimeline) -> tuple[float | None, bool]:
-    """Return when the machine began this boot, in Unix seconds, and whether that time is from this host's clock. The
-    time is None if the timeline has only our own boot override or reboot request."""
+    """Return when the machine began this boot, in Unix seconds, and whether that time is from this host's clock.
+
+    The time is None if the timeline has only our own boot override or reboot request.
+    """
     own = [span for span in boot.stages if span.stage not in (Stage.OVERRIDE_SET, Stage.REBOOT)]
     if boot.stages and not own:
         return None, False

@@ -1,5 +1,7 @@
-"""The goals that `wait_for_boot` can wait for: installer, login prompt or SSH. Each goal detects when it is reached,
-and when the boot has failed."""
+"""The goals that `wait_for_boot` can wait for: installer, login prompt or SSH.
+
+Each goal detects when it is reached, and when the boot has failed.
+"""
 
 from __future__ import annotations
 
@@ -41,8 +43,10 @@ failed."""
 
 
 class _DiskBootGoal(BootGoal):
-    """Base class of the goals for a boot from disk. Such a boot counts as stopped only when it cannot continue, not at
-    its first error, because firmware may try the network first, and a system recovers from many errors.
+    """Base class of the goals for a boot from disk.
+
+    Such a boot counts as stopped only when it cannot continue, not at its first error, because firmware may try the
+    network first, and a system recovers from many errors.
 
     Args:
         toplevel: the store path of the system; "" for the one that the node was last known to boot next.
@@ -82,8 +86,9 @@ class _DiskBootGoal(BootGoal):
 
 
 class SystemSshGoal(_DiskBootGoal):
-    """Boot goal: the node's installed system answers on SSH. An encrypted disk is unlocked on the way, or the node is
-    held for its passphrase; see `wait_for_system`.
+    """Boot goal: the node's installed system answers on SSH.
+
+    An encrypted disk is unlocked on the way, or the node is held for its passphrase; see `wait_for_system`.
 
     Args:
         previous_boot_id: the id of the boot before.
@@ -202,8 +207,11 @@ class InstallerGoal(NetworkBootGoal):
 async def poll_until_reached(
     work: NodeWork, is_reached: Callable[[], Awaitable[bool]], timeout: float, follow: Callable[[], None]
 ) -> None:
-    """Poll `is_reached` until it returns True, and call `follow` between polls. Raise `TimeoutError` after `timeout`
-    seconds. Time spent in `is_reached` does not count, because it may ask the operator."""
+    """Poll `is_reached` until it returns True, and call `follow` between polls.
+
+    Raise `TimeoutError` after `timeout` seconds. Time spent in `is_reached` does not count, because it may ask the
+    operator.
+    """
     waited = 0.0
     while waited < timeout:
         work.check_identity()
@@ -217,8 +225,10 @@ async def poll_until_reached(
 
 
 def is_ipxe_iso_still_trying(work: NodeWork, boot: BootTimeline) -> bool:
-    """Whether the iPXE script on the node's ISO may still reach the boot server. It tries the NICs in turn, and prints
-    an error for each that fails."""
+    """Whether the iPXE script on the node's ISO may still reach the boot server.
+
+    It tries the NICs in turn, and prints an error for each that fails.
+    """
     gave_up = any(finding.id == "iso-no-network" for finding in boot.findings)
     if gave_up or not boot.stages or work.site.inventory().boot_way(work.node) is not BootWay.CD:
         return False
@@ -228,14 +238,14 @@ def is_ipxe_iso_still_trying(work: NodeWork, boot: BootTimeline) -> bool:
 
 async def _probe_installer_ssh(work: NodeWork) -> None:
     """Wait until SSH answers at the installer's address. This detects machines that boot without console output."""
-    from plasmatui.remote.target import NoAddressError, Role
+    from plasmatui.remote.target import NoAddressError, TargetRole
 
     while boot_started_by(work, "power-up") is None:
         await work.site.boots.wait_for_change(work.node, SSH_PROBE_INTERVAL)
     await asyncio.sleep(SSH_PROBE_INTERVAL)
     async for _ in PollLoop(SSH_PROBE_INTERVAL):
         try:
-            await work.site.hosts().read_host_fingerprint(work.node, Role.INSTALLER)
+            await work.site.hosts().read_host_fingerprint(work.node, TargetRole.INSTALLER)
         except NoAddressError:
             continue  # it may be learnt yet
         except CommandError as error:

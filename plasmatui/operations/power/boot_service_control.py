@@ -14,9 +14,9 @@ from plasmatui.model.operation import NodePlan
 from plasmatui.operations.runner.installer_offer_cleanup import LEGACY_UNIT_STATE_DIR as LEGACY_UNIT_STATE_DIR
 from plasmatui.operations.runner.installer_offer_cleanup import withdraw_boot_offer as withdraw_boot_offer
 from plasmatui.operations.runner.installer_offer_cleanup import writable_boot_state_files
-from plasmatui.pxe.installers.arrivals import Arrival, Arrivals
-from plasmatui.pxe.installers.offers import Offer, Offers
-from plasmatui.pxe.service.install_once import INSTALLED, BootStates, StateFileError
+from plasmatui.pxe.installers.arrivals import Arrival, ArrivalStore
+from plasmatui.pxe.installers.offers import InstallerOffer, OfferStore
+from plasmatui.pxe.service.install_once import INSTALLED, InstallStateStore, StateFileError
 
 if TYPE_CHECKING:
     from plasmatui.operations.runner.node_work import NodeWork
@@ -24,8 +24,10 @@ if TYPE_CHECKING:
 
 
 def skip_answer_file_nodes(plans: Iterable[NodePlan], site: SiteAccess, why: str) -> tuple[NodePlan, ...]:
-    """Return `plans` with those nodes skipped whose profile installs from an answer file. `why` is added to the
-    message, and explains why the operation does not suit such nodes."""
+    """Return `plans` with those nodes skipped whose profile installs from an answer file.
+
+    `why` is added to the message, and explains why the operation does not suit such nodes.
+    """
     text = "{0}: its profile installs from an answer file, and {1}. To install it, run `plasmatui provision {0}`"
     return tuple(
         NodePlan(plan.node, skipped=text.format(plan.node, why), error="refused")
@@ -35,23 +37,32 @@ def skip_answer_file_nodes(plans: Iterable[NodePlan], site: SiteAccess, why: str
     )
 
 
-def open_installer_offers(inventory: Inventory) -> Offers | None:
-    """Return the store of installer offers that this host's boot service reads, or None if no boot service has run
-    here."""
-    return next((Offers(path) for path in writable_boot_state_files(inventory)), None)
+def open_installer_offers(inventory: Inventory) -> OfferStore | None:
+    """Return the store of installer offers that this host's boot service reads.
+
+    Return None if no boot service has run here.
+    """
+    return next((OfferStore(path) for path in writable_boot_state_files(inventory)), None)
 
 
 def read_arrivals(inventory: Inventory) -> tuple[Arrival, ...]:
-    """Return the network boot requests that the boot service has recorded while operations were waiting for
-    machines."""
-    return tuple(each for path in writable_boot_state_files(inventory) for each in Arrivals(path).all())
+    """Return the network boot requests recorded while operations were waiting for machines.
+
+    The boot service records them.
+    """
+    return tuple(each for path in writable_boot_state_files(inventory) for each in ArrivalStore(path).read_all())
 
 
 async def offer_installer(work: NodeWork, seconds: float) -> None:
-    """Tell the boot service to serve the node its netboot image for the next `seconds`, whatever the node's state. At
-    the latest, the runner withdraws this offer when the operation has finished with the node."""
+    """Tell the boot service to serve the node its netboot image for the next `seconds`, whatever the node's state.
+
+    At the latest, the runner withdraws this offer when the operation has finished with the node.
+    """
     await _change_installer_offer(
-        work, lambda _: Offer(work.unique_operation_mark, time.time() + seconds, learns=True, image=work.netboot_image)
+        work,
+        lambda _: InstallerOffer(
+            work.unique_operation_mark, time.time() + seconds, learns=True, image=work.netboot_image
+        ),
     )
 
 
@@ -67,24 +78,31 @@ async def dismiss_nics(work: NodeWork, *macs: str) -> None:
     )
 
 
-async def _change_installer_offer(work: NodeWork, change: Callable[[Offer | None], Offer | None]) -> None:
+async def _change_installer_offer(
+    work: NodeWork, change: Callable[[InstallerOffer | None], InstallerOffer | None]
+) -> None:
     """Change the node's offer. Does nothing if no boot service ever served this inventory here. Never fails."""
     for path in writable_boot_state_files(work.site.inventory()):
         try:
             with work.defer_cancel():  # so that nothing is written after the runner has withdrawn the offer
-                await asyncio.to_thread(Offers(path).change, work.node, change)
+                await asyncio.to_thread(OfferStore(path).update, work.node, change)
         except StateFileError as error:
             work.log(f"the boot service cannot be notified: {error}")
 
 
 async def tell_boot_service_installed(work: NodeWork) -> None:
-    """Tell the boot service that the node is installed, so that its next network boot continues to its disk instead of
-    the installer. Does nothing if no boot service ever served this inventory here. Never fails."""
+    """Tell the boot service that the node is installed.
+
+    The node's next network boot then continues to its disk instead of the installer. This does nothing if no boot
+    service ever served this inventory here, and it never fails.
+    """
     inventory = work.site.inventory()
     macs = inventory.nodes[work.node].macs
     for path in writable_boot_state_files(inventory):
         try:
-            if await asyncio.to_thread(BootStates(path).set, macs, INSTALLED, f"operation {work.operation_number}"):
+            if await asyncio.to_thread(
+                InstallStateStore(path).set_state, macs, INSTALLED, f"operation {work.operation_number}"
+            ):
                 work.log(f"the boot service was notified that {work.node} is {INSTALLED}")
         except StateFileError as error:
             work.log(f"the boot service cannot be notified that {work.node} is {INSTALLED}: {error}")

@@ -1,5 +1,7 @@
-"""Waits for a boot, for all operations: follows the boot's timeline until a goal is reached. The goals are in
-`boot_goals.py`."""
+"""Waits for a boot, for all operations: follows the boot's timeline until a goal is reached.
+
+The goals are in `boot_goals.py`.
+"""
 
 from __future__ import annotations
 
@@ -56,8 +58,9 @@ _SEE_CONSOLE_ADVICE: Final = (
 
 
 class BootGoal(ABC):
-    """The state that a boot must reach, such as the installer or SSH. Each call of `wait_for_boot` needs its own
-    instance.
+    """The state that a boot must reach, such as the installer or SSH.
+
+    Each call of `wait_for_boot` needs its own instance.
 
     Attributes:
         grace_after_halt: see `StallTimer`.
@@ -79,8 +82,10 @@ class BootGoal(ABC):
 
     @abstractmethod
     def check_boot(self, work: NodeWork, boot: BootTimeline) -> None:
-        """Raise `NodeFailedError` if the node has booted something other than this goal, such as its disk instead of
-        the installer."""
+        """Raise `NodeFailedError` if the node has booted something other than this goal.
+
+        For example, it may have booted its disk instead of the installer.
+        """
 
     @abstractmethod
     def has_stopped(self, work: NodeWork, boot: BootTimeline) -> bool:
@@ -111,8 +116,10 @@ async def wait_for_boot(work: NodeWork, goal: BootGoal, *boot_steps: str) -> Non
 
 
 def is_powered_by_hand(node: str, site: SiteAccess) -> bool:
-    """Whether a person must press the node's power button, because it has no BMC or other power control. This needs the
-    built-in boot servers, since only they are sure to see it boot."""
+    """Whether a person must press the node's power button, because it has no BMC or other power control.
+
+    This needs the built-in boot servers, since only they are sure to see it boot.
+    """
     inventory = site.inventory()
     return (
         inventory.pxe.builtin and node in inventory.nodes and node not in inventory.bmcs and node not in inventory.power
@@ -161,8 +168,7 @@ class _BootWait:
         return boot_started_by(self._work, *self._boot_steps)
 
     async def poll_console_tail(self) -> None:
-        """Poll the console until cancelled, and keep the last lines that it has printed since the boot was
-        requested."""
+        """Poll the console until cancelled, and keep its last lines since the boot was requested."""
         work = self._work
         async for poll in PollLoop(CONSOLE_READ_INTERVAL):
             if poll.elapsed:

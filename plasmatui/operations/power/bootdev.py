@@ -90,8 +90,9 @@ async def set_boot_device(work: NodeWork, order: BootDeviceOrder) -> None:
 async def set_and_verify_override(
     work: NodeWork, wanted: BootDevice, on_reading: Callable[..., None], *, restarts: bool = False
 ) -> str:
-    """Set the boot override and read it back, which runs `boot_override_steps`. If neither the operation nor the
-    inventory sets a firmware mode, the BMC's mode is kept.
+    """Set the boot override and read it back, which runs `boot_override_steps`.
+
+    If neither the operation nor the inventory sets a firmware mode, the BMC's mode is kept.
 
     Some BMCs (sushy-emulator) have no one-time override. Their permanent one is accepted, and the returned note says
     so.
@@ -158,8 +159,10 @@ async def set_and_verify_override(
 
 
 def _firmware_mode_note(chosen: bool | None, seen: BootDevice) -> str:
-    """Return a note about the firmware mode that was read back. `chosen` is the mode that the operation or the
-    inventory has set, or None."""
+    """Return a note about the firmware mode that was read back.
+
+    `chosen` is the mode that the operation or the inventory has set, or None.
+    """
     if chosen is None:
         return STILL_BIOS_MODE_NOTE if seen.uefi is False else ""
     return MODE_NOT_SETTABLE_NOTE if seen.uefi is None else ""

@@ -1,5 +1,7 @@
-"""Powers off a machine that must stay off. Its BMC or the operator must confirm that it is off, so that it cannot
-return to the cluster unnoticed."""
+"""Powers off a machine that must stay off.
+
+Its BMC or the operator must confirm that it is off, so that it cannot return to the cluster unnoticed.
+"""
 
 from __future__ import annotations
 
@@ -24,8 +26,10 @@ ANSWER_OFF = "off"
 
 
 def switch_off_steps(node: str, site: SiteAccess, *, soft: bool) -> tuple[Step, ...]:
-    """Return the steps that power the machine off and verify that. With `soft`, the operating system is asked to shut
-    down first."""
+    """Return the steps that power the machine off and verify that.
+
+    With `soft`, the operating system is asked to shut down first.
+    """
     first = f"{_describe_bmc_call(node, site, PowerAction.SOFT)}, then " if soft else ""
     return (
         Step(
@@ -68,8 +72,10 @@ async def switch_off(work: NodeWork, *, soft: bool) -> None:
 
 
 async def _send_power_off(work: NodeWork, soft: bool, on_unsent: Callable[[str], None]) -> None:
-    """Send the power command and ignore errors. The next step checks the result. `on_unsent` gets the reason if the BMC
-    could not be asked at all."""
+    """Send the power command and ignore errors.
+
+    The next step checks the result. `on_unsent` gets the reason if the BMC could not be asked at all.
+    """
     machines, node = work.site.bmcs, work.node
     try:
         power = await work.controller().power()

@@ -1,5 +1,7 @@
-"""Detects that this host's firewall probably blocks a network boot: the built-in DHCP server made an offer, and no
-request followed."""
+"""Detects that this host's firewall probably blocks a network boot.
+
+The sign is that the built-in DHCP server made an offer, and no request followed.
+"""
 
 from __future__ import annotations
 
@@ -31,8 +33,10 @@ these."""
 
 
 class FirewallMonitor:
-    """Watches one boot for DHCP offers that no request follows, which points to this host's firewall. `since` is the
-    Unix time of the power command."""
+    """Watches one boot for DHCP offers that no request follows, which points to this host's firewall.
+
+    `since` is the Unix time of the power command.
+    """
 
     def __init__(self, work: NodeWork, since: float) -> None:
         self._work = work
@@ -42,8 +46,10 @@ class FirewallMonitor:
         self._is_finding_raised = False
 
     def poll(self) -> bool:
-        """Raise or clear the firewall finding, and return whether it is active. Raises `NodeFailedError` once the
-        request is overdue."""
+        """Raise or clear the firewall finding, and return whether it is active.
+
+        Raises `NodeFailedError` once the request is overdue.
+        """
         before, self._unfollowed_offer = self._unfollowed_offer, self._find_unfollowed_dhcp_offer()
         if self._unfollowed_offer is None:
             self.clear_finding()
@@ -65,7 +71,7 @@ class FirewallMonitor:
                         cause,
                         remedy,
                         time.time(),
-                        (self._unfollowed_offer.line,),
+                        (self._unfollowed_offer.log_line,),
                     )
                 )
             )
@@ -75,8 +81,10 @@ class FirewallMonitor:
         return True
 
     def refine_error(self, error: NodeFailedError) -> NodeFailedError:
-        """Return the firewall error in place of `error` if the boot stalled after an unfollowed DHCP offer, else
-        `error`. Firmware that cannot reach the DHCP proxy's port 4011 only reports that DHCP got no answer."""
+        """Return the firewall error if the boot stalled after an unfollowed DHCP offer, else `error`.
+
+        Firmware that cannot reach the DHCP proxy's port 4011 only reports that DHCP got no answer.
+        """
         return (
             self._firewall_error(self._unfollowed_offer)
             if self._unfollowed_offer and error.id in ("no-dhcp-answer", "stalled")
@@ -109,7 +117,7 @@ class FirewallMonitor:
     def _cause_and_remedy(self, offer: BootOffer) -> tuple[str, str]:
         pxe = self._work.site.inventory().pxe
         nic = offer.mac if offer.mac in self._own_macs() else f"the unknown NIC {offer.mac}"
-        ports = f"TCP {pxe.http_port}" if offer.to_ipxe else f"UDP 69 and 4011, and TCP {pxe.http_port}"
+        ports = f"TCP {pxe.http_port}" if offer.is_to_ipxe else f"UDP 69 and 4011, and TCP {pxe.http_port}"
         return (
             f"Our DHCP server offered {nic} a boot, and no request has reached this host since.",
             (
@@ -120,4 +128,4 @@ class FirewallMonitor:
 
     def _firewall_error(self, offer: BootOffer) -> NodeFailedError:
         cause, remedy = self._cause_and_remedy(offer)
-        return NodeFailedError(NO_REQUEST_AFTER_OFFER_FINDING, f"{self._work.node}: {cause}", (offer.line,), remedy)
+        return NodeFailedError(NO_REQUEST_AFTER_OFFER_FINDING, f"{self._work.node}: {cause}", (offer.log_line,), remedy)

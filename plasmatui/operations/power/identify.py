@@ -31,8 +31,10 @@ def plan_steps(order: IdentifyOrder, node: str, site: SiteAccess) -> tuple[Step,
 
 @implements(IdentifyOrder, plan_steps, is_resumable=False)
 async def identify(work: NodeWork, order: IdentifyOrder) -> None:
-    """Switch the identify light on or off. If `order.seconds` is positive, the BMC switches it off again after that
-    time."""
+    """Switch the identify light on or off.
+
+    If `order.seconds` is positive, the BMC switches it off again after that time.
+    """
     await work.run_change_step("identify", lambda: work.controller().identify(order.seconds))
     work.update_record(after="off" if order.seconds == 0 else "on")
     work.record_event(IdentifySeen(order.seconds != 0))

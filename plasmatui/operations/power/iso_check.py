@@ -1,5 +1,6 @@
-"""Checks that the boot service can deliver a node's ISO, by requesting it as the BMC will, before the power is
-switched.
+"""Checks that the boot service can deliver a node's ISO, before the power is switched.
+
+It requests the ISO as the BMC will.
 
 Only the service knows whether it can make the ISO: it may have other programs and variables than the engine.
 """
@@ -17,7 +18,7 @@ from plasmatui.inventory.machines import BootWay
 from plasmatui.model.operation import NodePlan
 from plasmatui.operations.runner.errors import NodeFailedError
 from plasmatui.pxe.iso import IsoError
-from plasmatui.pxe.iso.location import has_virtual_cd, iso_path, iso_urls
+from plasmatui.pxe.iso.location import has_virtual_cd, iso_url_path, iso_urls
 from plasmatui.pxe.iso.script import iso_script
 from plasmatui.text import clean_line
 
@@ -45,8 +46,10 @@ async def prepare_iso(inventory: Inventory, node: str) -> str:
 
 
 async def skip_nodes_without_iso(plans: Sequence[NodePlan], inventory: Inventory) -> tuple[NodePlan, ...]:
-    """Skip the nodes with `boot: cd` that cannot get their ISO. The boot service is asked only once for nodes with the
-    same server address, firmware mode and architecture."""
+    """Skip the nodes with `boot: cd` that cannot get their ISO.
+
+    The boot service is asked only once for nodes with the same server address, firmware mode and architecture.
+    """
     nodes = [plan.node for plan in plans if not plan.skipped and inventory.boot_way(plan.node) is BootWay.CD]
     errors: dict[str, IsoError | None] = {}
     for node in nodes:
@@ -80,7 +83,7 @@ async def _find_iso_errors(inventory: Inventory, nodes: Sequence[str]) -> dict[s
     answers: dict[object, IsoError | None] = {}
     found = {}
     for node, url in urls.items():
-        kind = url.removesuffix(iso_path(node)), inventory.bmcs[node].firmware, inventory.profile_of(node).arch
+        kind = url.removesuffix(iso_url_path(node)), inventory.bmcs[node].firmware, inventory.profile_of(node).arch
         if kind not in answers:
             try:
                 await _request_first_byte(url)
@@ -92,8 +95,10 @@ async def _find_iso_errors(inventory: Inventory, nodes: Sequence[str]) -> dict[s
 
 
 async def _request_first_byte(url: str) -> None:
-    """Request the first byte of `url`, and raise `IsoError` if that fails. A HEAD request would not return the error's
-    text."""
+    """Request the first byte of `url`, and raise `IsoError` if that fails.
+
+    A HEAD request would not return the error's text.
+    """
     import httpx  # it takes a fifth of a second
 
     transport = httpx.AsyncHTTPTransport(verify=False, retries=CONNECT_RETRIES)  # there is no TLS

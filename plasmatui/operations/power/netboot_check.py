@@ -1,5 +1,7 @@
-"""Checks while planning whether each node's network boot can reach the installer. A definite obstacle skips the node,
-and a likely one becomes a note."""
+"""Checks while planning whether each node's network boot can reach the installer.
+
+A definite obstacle skips the node, and a likely one becomes a note.
+"""
 
 from __future__ import annotations
 
@@ -20,9 +22,17 @@ from plasmatui.operations.power.boot_service_control import open_installer_offer
 from plasmatui.operations.power.iso_check import skip_nodes_without_iso
 from plasmatui.pxe.builtin import pool
 from plasmatui.pxe.builtin.leases import read_leases
-from plasmatui.pxe.builtin.status import FRESH, Fault, Mode, Status, other_version, read_status, surveyed_status
-from plasmatui.pxe.images.choice import image_fault, missing_image
-from plasmatui.pxe.render.ipxe import pending_in
+from plasmatui.pxe.builtin.status import (
+    MAX_SURVEY_AGE_SECONDS,
+    BootServerFault,
+    BootServerStatus,
+    DhcpMode,
+    other_version_fault,
+    read_status,
+    status_after_survey,
+)
+from plasmatui.pxe.images.choice import find_missing_image_file, why_image_is_unusable
+from plasmatui.pxe.render.ipxe import parse_pending_machines
 from plasmatui.pxe.render.site import SiteError, make_site
 
 HTTP_TIMEOUT: Final = 3.0
@@ -49,8 +59,11 @@ async def check_netboot_plans(
     boots: bool,
     progress: Callable[[str], None] | None = None,
 ) -> tuple[tuple[NodePlan, ...], tuple[str, ...]]:
-    """Check whether each node can get its installer. Return the updated plans, and the notes that apply to all nodes.
-    `boots` is False if the operation uses an installer that is already running."""
+    """Check whether each node can get its installer.
+
+    Return the updated plans, and the notes that apply to all nodes. `boots` is False if the operation uses an installer
+    that is already running.
+    """
     if getattr(order, "disk", False) or getattr(order, "image", "") or all(plan.skipped for plan in plans):
         return tuple(plans), ()
     chosen = bool(getattr(order, "netboot", ""))  # such an image was checked when it was looked up
@@ -65,7 +78,7 @@ async def check_netboot_plans(
         return await asyncio.to_thread(_check_with_builtin_servers, plans, inventory, status, chosen)
     if boots and (fault := await _version_mismatch_fault(inventory)) is not None:
         return tuple(plan if plan.skipped else _unbootable_plan(plan, fault) for plan in plans), ()
-    pending = pending_in(await _fetch_boot_script(inventory)) if boots else None
+    pending = parse_pending_machines(await _fetch_boot_script(inventory)) if boots else None
     if chosen and pending is not None:
         why = (
             "its boot script is a static file, so no image can be chosen. Set pxe.boot_service, and run `plasmatui "
@@ -77,12 +90,14 @@ async def check_netboot_plans(
 
 
 async def starts_nixos_installer(inventory: Inventory) -> bool:
-    """Whether the boot server is known to start the NixOS installer. Another tool's boot server might wipe the node
-    without asking."""
+    """Whether the boot server is known to start the NixOS installer.
+
+    Another tool's boot server might wipe the node without asking.
+    """
     if inventory.pxe.builtin:
         return True
     script = await _fetch_boot_script(inventory)
-    if pending_in(script) is not None or _NIXOS_NETBOOT_RE.search(script):
+    if parse_pending_machines(script) is not None or _NIXOS_NETBOOT_RE.search(script):
         return True
     return await _read_boot_service_health(inventory) is not None
 
@@ -91,43 +106,43 @@ def _skip_if_image_unusable(plan: NodePlan, inventory: Inventory) -> NodePlan:
     node = inventory.nodes.get(plan.node)
     if plan.skipped or node is None or inventory.installer_of(node.name):
         return plan
-    fault = image_fault(node, inventory, Path(inventory.pxe.assets))
+    fault = why_image_is_unusable(node, inventory, Path(inventory.pxe.assets))
     return _refused_plan(plan, fault) if fault else plan
 
 
-def _nodes_needing_pool_address(plans: Sequence[NodePlan], inventory: Inventory, status: Status) -> list[str]:
+def _nodes_needing_pool_address(plans: Sequence[NodePlan], inventory: Inventory, status: BootServerStatus) -> list[str]:
     """Return the nodes that would get a new address from the built-in DHCP server."""
-    if status.mode is Mode.PROXY or inventory.pxe.dhcp != BUILTIN:
+    if status.mode is DhcpMode.PROXY or inventory.pxe.dhcp != BUILTIN:
         return []
     nodes = (plan.node for plan in plans if not plan.skipped and plan.node in inventory.nodes)
-    return [node for node in nodes if pool.needs_address(inventory, node)]
+    return [node for node in nodes if pool.needs_pool_address(inventory, node)]
 
 
 async def _read_server_status(
     plans: Sequence[NodePlan], inventory: Inventory, progress: Callable[[str], None] | None
-) -> Status:
+) -> BootServerStatus:
     status = await asyncio.to_thread(read_status, inventory.pxe)
     if not _nodes_needing_pool_address(plans, inventory, status):
         return status
     if progress is not None:
         progress(f"looking for other DHCP servers and for addresses in use on {inventory.pxe.interface}")
-    return await surveyed_status(inventory.pxe, FRESH)
+    return await status_after_survey(inventory.pxe, MAX_SURVEY_AGE_SECONDS)
 
 
 def _check_with_builtin_servers(
-    plans: Sequence[NodePlan], inventory: Inventory, status: Status, chosen: bool
+    plans: Sequence[NodePlan], inventory: Inventory, status: BootServerStatus, chosen: bool
 ) -> tuple[tuple[NodePlan, ...], tuple[str, ...]]:
     def checked(plan: NodePlan) -> NodePlan:
-        if status.error is not None:
-            return _unbootable_plan(plan, status.error)
+        if status.blocking_fault is not None:
+            return _unbootable_plan(plan, status.blocking_fault)
         node = inventory.nodes.get(plan.node)
         if node is None or inventory.installer_of(node.name):
             return plan
-        if not chosen and (missing := missing_image(node, inventory, Path(inventory.pxe.assets))):
+        if not chosen and (missing := find_missing_image_file(node, inventory, Path(inventory.pxe.assets))):
             return _refused_plan(
                 plan, f"there is no installer to boot ({missing} is missing). Run `plasmatui images fetch`"
             )
-        advice = "; reserve that address on the router" if status.mode is Mode.PROXY else ""
+        advice = "; reserve that address on the router" if status.mode is DhcpMode.PROXY else ""
         note = f"its MAC and address will be detected and written into the inventory{advice}"
         return plan if node.macs else _with_note(plan, note)
 
@@ -141,35 +156,46 @@ def _check_with_builtin_servers(
 
 
 def _find_nodes_without_address(
-    nodes: list[str], inventory: Inventory, status: Status
+    nodes: list[str], inventory: Inventory, status: BootServerStatus
 ) -> tuple[dict[str, str], tuple[str, ...]]:
-    """Return the nodes for which the DHCP pool certainly has no address, each with the reason. Also return a note if
-    further nodes might get none."""
+    """Return the nodes for which the DHCP pool certainly has no address, each with the reason.
+
+    Also return a note if further nodes might get none.
+    """
     if not nodes:
         return {}, ()
     try:
         site = make_site(inventory)
     except SiteError:  # the NIC has just lost its address, which `serve` reports in a moment
         return {}, ()
-    left = pool.supply(inventory, site, map(IPv4Address, status.in_use), read_leases(Path(inventory.pxe.directory)))
-    nodes = [node for node in nodes if node not in left.holders]
+    left = pool.count_pool_capacity(
+        inventory, site, map(IPv4Address, status.in_use), read_leases(Path(inventory.pxe.directory))
+    )
+    nodes = [node for node in nodes if node not in left.nodes_with_lease]
     if status.closed is not None:
         return dict.fromkeys(nodes, f"it would get no address. {status.closed}"), ()
     # A node with an address of its own only borrows one until its MAC is learnt, so all such nodes can share one.
     borrowing = [node for node in nodes if inventory.nodes[node].provisioning_ip]
     keeping = [node for node in nodes if not inventory.nodes[node].provisioning_ip]
-    most = left.free + left.lent
+    most = left.free_count + left.leased_to_unknown_count
     without = keeping[most:] + (borrowing if len(keeping) >= most else [])
-    counts = f"The operation needs {len(nodes)} of the DHCP pool's addresses, and the pool has {left.free} left."
-    if left.lent:
-        counts += f" Another {left.lent} of its addresses are leased to machines that are not in the inventory."
-    why = f"the DHCP pool has no address left for it. {pool.ENLARGE}"
-    return dict.fromkeys(without, why), (f"{counts} {pool.ENLARGE}",) if len(nodes) > left.free else ()
+    counts = f"The operation needs {len(nodes)} of the DHCP pool's addresses, and the pool has {left.free_count} left."
+    if left.leased_to_unknown_count:
+        counts += (
+            f" Another {left.leased_to_unknown_count} of its addresses are "
+            "leased to machines that are not in the inventory."
+        )
+    why = f"the DHCP pool has no address left for it. {pool.ENLARGE_POOL_REMEDY}"
+    return dict.fromkeys(without, why), (f"{counts} {pool.ENLARGE_POOL_REMEDY}",) if len(
+        nodes
+    ) > left.free_count else ()
 
 
 def _check_with_site_servers(plan: NodePlan, inventory: Inventory, pending: frozenset[str] | None) -> NodePlan:
-    """Check one node's plan against the site's own DHCP and boot servers. `pending` has the nodes that a static boot
-    script sends to the installer, or is None if the script is not static."""
+    """Check one node's plan against the site's own DHCP and boot servers.
+
+    `pending` has the nodes that a static boot script sends to the installer, or is None if the script is not static.
+    """
     node = inventory.nodes.get(plan.node)
     if plan.skipped or node is None:
         return plan
@@ -210,8 +236,10 @@ def _unmanaged_boot_service_note(inventory: Inventory) -> str:
 
 
 async def _fetch_boot_script(inventory: Inventory) -> str:
-    """Download the iPXE script that the rendered DHCP configuration points to. Return "" if this host cannot get it,
-    although the nodes still might."""
+    """Download the iPXE script that the rendered DHCP configuration points to.
+
+    Return "" if this host cannot get it, although the nodes still might.
+    """
     try:
         url = make_site(inventory).script_url
     except SiteError:
@@ -219,10 +247,10 @@ async def _fetch_boot_script(inventory: Inventory) -> str:
     return await _http_get(url)
 
 
-async def _version_mismatch_fault(inventory: Inventory) -> Fault | None:
+async def _version_mismatch_fault(inventory: Inventory) -> BootServerFault | None:
     """Return a fault if the boot service on this host runs a different version of plasmatui, else None."""
     service = await _read_boot_service_health(inventory) if open_installer_offers(inventory) is not None else None
-    return other_version(service.version) if service is not None and service.version != __version__ else None
+    return other_version_fault(service.version) if service is not None and service.version != __version__ else None
 
 
 async def _read_boot_service_health(inventory: Inventory) -> _BootServiceHealth | None:
@@ -258,7 +286,7 @@ async def _http_get(url: str) -> str:
     return script.decode(errors="replace") if answer.is_success else ""
 
 
-def _unbootable_plan(plan: NodePlan, fault: Fault) -> NodePlan:
+def _unbootable_plan(plan: NodePlan, fault: BootServerFault) -> NodePlan:
     return _refused_plan(plan, f"it cannot boot from the network. {fault}")
 
 

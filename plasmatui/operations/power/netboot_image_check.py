@@ -1,5 +1,7 @@
-"""Supports `boot --netboot IMAGE`: checks in the plan that each node can boot the image, and verifies afterwards that
-the machine runs it."""
+"""Supports `boot --netboot IMAGE`.
+
+It checks in the plan that each node can boot the image, and verifies afterwards that the machine runs it.
+"""
 
 from __future__ import annotations
 
@@ -17,9 +19,9 @@ from plasmatui.operations.runner.errors import NodeFailedError
 from plasmatui.operations.runner.node_work import NodeWork
 from plasmatui.operations.runner.ssh import running_installer_host
 from plasmatui.operations.runner.timeouts import BMC_CALL_TIMEOUT
-from plasmatui.pxe.images.choice import login_fault
+from plasmatui.pxe.images.choice import why_login_would_fail
 from plasmatui.pxe.images.chosen import ChosenImage, find_image
-from plasmatui.pxe.images.store import Store, StoreError
+from plasmatui.pxe.images.store import ImageStore, ImageStoreError
 from plasmatui.remote.retrying import run_with_retries
 
 
@@ -36,11 +38,14 @@ def check_image_step(node: str) -> Step:
 async def pin_image_and_check_plans(
     order: BootOrder, plans: Sequence[NodePlan], inventory: Inventory
 ) -> tuple[BootOrder, tuple[NodePlan, ...]]:
-    """Return the order with its image pinned to the current version, so that a later deployment does not change what
-    was confirmed. Also return the plans, with nodes skipped that cannot boot the image."""
+    """Return the order with its image pinned to the current version, and the checked plans.
+
+    The image is pinned so that a later deployment does not change what was confirmed. In the plans, nodes that cannot
+    boot the image are skipped.
+    """
     try:
         image = await _find_image(inventory, order.netboot)
-    except StoreError as error:
+    except ImageStoreError as error:
         return order, tuple(_refused_plan(plan, f"{error}; {error.hint}") for plan in plans)
     if not inventory.pxe.builtin and open_installer_offers(inventory) is None:
         why = "only plasmatui serve can give it a chosen image. Run that on this host, as the engine's user"
@@ -50,7 +55,7 @@ async def pin_image_and_check_plans(
         profile = inventory.profiles.get(inventory.nodes[plan.node].profile)
         if profile is not None and not ARCHITECTURES[profile.arch].startswith(image.architecture):
             return _refused_plan(plan, f"its profile is for {profile.arch}, and {image.name} for {image.architecture}")
-        if fault := login_fault(image.netboot, image.profile, inventory.nodes[plan.node], inventory):
+        if fault := why_login_would_fail(image.netboot, image.profile, inventory.nodes[plan.node], inventory):
             return _refused_plan(plan, fault)
         return msgspec.structs.replace(
             plan, notes=(*plan.notes, f"it will boot the image {image.name} for this boot only")
@@ -60,17 +65,21 @@ async def pin_image_and_check_plans(
 
 
 async def expected_init_path(work: NodeWork, name: str) -> str:
-    """Return the `init=` path on the kernel command line of the image `name`. Raises `NodeFailedError` if the image has
-    been removed since the plan."""
+    """Return the `init=` path on the kernel command line of the image `name`.
+
+    Raises `NodeFailedError` if the image has been removed since the plan.
+    """
     try:
         return (await _find_image(work.site.inventory(), name)).netboot.init
-    except StoreError as error:
+    except ImageStoreError as error:
         raise NodeFailedError("other-image", f"{work.node}: {error}") from None
 
 
 async def check_running_image(work: NodeWork, name: str, init: str) -> None:
-    """Raise `NodeFailedError` unless the machine's kernel command line has the image's `init` path. An older boot
-    service ignores the choice of image."""
+    """Raise `NodeFailedError` unless the machine's kernel command line has the image's `init` path.
+
+    An older boot service ignores the choice of image.
+    """
     done = await run_with_retries(
         running_installer_host(work), ("cat", "/proc/cmdline"), timeout=work.timeout_of("check-image") * 0.9, check=True
     )
@@ -82,7 +91,7 @@ async def check_running_image(work: NodeWork, name: str, init: str) -> None:
 
 
 async def _find_image(inventory: Inventory, name: str) -> ChosenImage:
-    return await asyncio.to_thread(find_image, Store(Path(inventory.pxe.assets)), name)
+    return await asyncio.to_thread(find_image, ImageStore(Path(inventory.pxe.assets)), name)
 
 
 def _refused_plan(plan: NodePlan, why: str) -> NodePlan:

@@ -1,5 +1,6 @@
-"""Waits for the next boot of a node that is in a loop of kernel panics and restarts, as a generated system is with
-`panic=30`.
+"""Waits for the next boot of a node that is in a loop of kernel panics and restarts.
+
+A generated system loops in this way with `panic=30`.
 
 A diagnosis between two panics would mistake the firmware's output for a file system check, or expect the next boot to
 succeed.
@@ -39,8 +40,10 @@ async def wait_for_boot_after_panic(work: NodeWork) -> bool:
 
 
 async def _boot_that_panicked(work: NodeWork) -> BootTimeline | None:
-    """Return the last finished boot if it ended in a kernel panic, else None. A panic after the system had come up does
-    not count, because the machine may be writing a crash dump."""
+    """Return the last finished boot if it ended in a kernel panic, else None.
+
+    A panic after the system had come up does not count, because the machine may be writing a crash dump.
+    """
     boots = await work.site.boots.timelines(work.node, 2)
     last = next((boot for boot in boots if boot.outcome != "running"), None)
     if last is None or last.has_crashed or not last.halted:

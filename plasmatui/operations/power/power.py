@@ -93,14 +93,19 @@ def plan_steps(order: PowerOrder, node: str, site: SiteAccess) -> tuple[Step, ..
 
 
 def wait_power_on_step(command: str, text: str = "Wait until the BMC reports on") -> Step:
-    """Return the step of `wait_for_power_on`. With its retries it lasts more than two minutes, because a BMC that
-    shares the host's network port is unreachable while that port comes up and the switch still blocks it."""
+    """Return the step of `wait_for_power_on`.
+
+    With its retries it lasts more than two minutes, because a BMC that shares the host's network port is unreachable
+    while that port comes up and the switch still blocks it.
+    """
     return Step("wait-on", text, command, POWER_ON_TIMEOUT, retries=2)
 
 
 async def wait_for_power_on(work: NodeWork, has_booted: Callable[[], bool] = bool) -> bool:
-    """Wait until the BMC reports power on, and return whether it did before the step's timeout. If the BMC does not
-    respond, a true result of `has_booted` counts as on."""
+    """Wait until the BMC reports power on, and return whether it did before the step's timeout.
+
+    If the BMC does not respond, a true result of `has_booted` counts as on.
+    """
     timeout = work.timeout_of("wait-on") * _WAIT_SHARE_OF_TIMEOUT
 
     async def ask() -> bool | None:
@@ -198,8 +203,11 @@ async def cycle_or_power_on(work: NodeWork, before: Power) -> None:
 
 
 async def restart_from_device(work: NodeWork, before: Power, boot: BootDevice) -> None:
-    """Set the boot override to `boot`, and power-cycle or power on the node. If the BMC refuses the override during the
-    self-test (POST), set it while the machine is off: a machine that finds nothing to boot never leaves POST."""
+    """Set the boot override to `boot`, and power-cycle or power on the node.
+
+    If the BMC refuses the override during the self-test (POST), set it while the machine is off: a machine that finds
+    nothing to boot never leaves POST.
+    """
     set_it = partial(virtual_cd.set_boot_device, work, boot)
     try:
         await set_it()
@@ -212,8 +220,10 @@ async def restart_from_device(work: NodeWork, before: Power, boot: BootDevice) -
 
 
 async def _wait_for_power_state(work: NodeWork, wanted: Power, timeout: float, *, brief: bool) -> bool:
-    """Whether the BMC reports `wanted` within `timeout` seconds. With `brief`, the state may last only a moment, so
-    poll fast."""
+    """Whether the BMC reports `wanted` within `timeout` seconds.
+
+    With `brief`, the state may last only a moment, so poll fast.
+    """
     begin = time.monotonic()
     async for _ in PollLoop(FAST_POLL_INTERVAL, min(FAST_POLL_SECONDS, timeout)):
         if not brief:
@@ -227,8 +237,10 @@ async def _wait_for_power_state(work: NodeWork, wanted: Power, timeout: float, *
 
 
 async def _wait_for_off_in_cycle(work: NodeWork) -> str:
-    """Wait until the BMC reports "off" during a power cycle. Missing a very short "off" is not a failure if the
-    power is on afterwards. Return a note in that case, or ""."""
+    """Wait until the BMC reports "off" during a power cycle.
+
+    Missing a very short "off" is not a failure if the power is on afterwards. Return a note in that case, or "".
+    """
     timeout = work.timeout_of("wait-off")
     look = work.run_read_step(
         "wait-off", lambda: _wait_for_power_state(work, Power.OFF, timeout * _WAIT_SHARE_OF_TIMEOUT, brief=True)

@@ -1,5 +1,7 @@
-"""Final checks of the plans of operations that need an installer: boot servers, images and Secure Boot. See
-`OperationKind.preflight`."""
+"""Final checks of the plans of operations that need an installer: boot servers, images and Secure Boot.
+
+See `OperationKind.preflight`.
+"""
 
 from __future__ import annotations
 

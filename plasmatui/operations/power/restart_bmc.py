@@ -51,8 +51,10 @@ async def restart_bmc(work: NodeWork, order: RestartBmcOrder) -> None:
 
 
 async def _wait_for_bmc(work: NodeWork) -> Power:
-    """Poll the restarted BMC until it answers, and return the power state that it reports. The step's timeout is the
-    only time limit."""
+    """Poll the restarted BMC until it answers, and return the power state that it reports.
+
+    The step's timeout is the only time limit.
+    """
     await asyncio.sleep(FIRST_POLL_DELAY)
     async for _ in PollLoop(FIRST_POLL_DELAY):
         with contextlib.suppress(BmcError):

@@ -1,5 +1,7 @@
-"""Adds a warning to the plan for machines whose Secure Boot would refuse the installer. Only Redfish reports Secure
-Boot."""
+"""Adds a warning to the plan for machines whose Secure Boot would refuse the installer.
+
+Only Redfish reports Secure Boot.
+"""
 
 from __future__ import annotations
 
@@ -15,9 +17,9 @@ from plasmatui.inventory.inventory import Inventory
 from plasmatui.model.bios import SECURE_BOOT, same_value
 from plasmatui.model.operation import NodePlan, Order
 from plasmatui.operations.runner.site_access import SiteAccess
-from plasmatui.pxe.images.choice import published_name
+from plasmatui.pxe.images.choice import published_image_name
 from plasmatui.pxe.images.signing import certificate_fingerprint
-from plasmatui.pxe.images.store import Store, StoreError
+from plasmatui.pxe.images.store import ImageStore, ImageStoreError
 
 BIOS_READ_TIMEOUT: Final = 8.0
 """Seconds that a plan waits for the BIOS settings, which take about six requests. If the BMC is slower, the plan has no
@@ -60,13 +62,13 @@ def _warnings_by_node(order: Order, nodes: Sequence[str], inventory: Inventory) 
     unsigned = f"Secure Boot is on, and refuses iPXE and NixOS, which are not signed. {turn_off}"
     if getattr(order, "image", ""):
         return dict.fromkeys(nodes, f"Secure Boot is on, and refuses the image unless that is signed. {turn_off}")
-    key, store = inventory.pxe.secure_boot, Store(Path(inventory.pxe.assets))
+    key, store = inventory.pxe.secure_boot, ImageStore(Path(inventory.pxe.assets))
     if key is None:
         return dict.fromkeys(nodes, unsigned)
     try:
-        fingerprint, active = certificate_fingerprint(key), store.active()
+        fingerprint, active = certificate_fingerprint(key), store.active_by_profile()
         signers = {each.name: each.manifest.signed_by for each in store.versions() if each.manifest is not None}
-    except StoreError as error:
+    except ImageStoreError as error:
         return dict.fromkeys(nodes, f"Secure Boot is on, and it is unknown whether the image is signed: {error}")
 
     chosen = getattr(order, "netboot", "")
@@ -74,7 +76,7 @@ def _warnings_by_node(order: Order, nodes: Sequence[str], inventory: Inventory) 
     def warning(node: str) -> str:
         if not chosen and (installer := inventory.installer_of(node)) is not None:
             return f"Secure Boot is on, and plasmatui does not sign {installer.kernel}. Sign it with sbsign. {turn_off}"
-        name = chosen or published_name(inventory.nodes[node], inventory, store.root)
+        name = chosen or published_image_name(inventory.nodes[node], inventory, store.root)
         version = active.get(name, name)
         if not active or signers.get(version) == fingerprint:  # without images, the server is another host
             return ""

@@ -8,8 +8,10 @@ from plasmatui.operations.runner.node_work import NodeWork
 
 
 async def learn_serial_port(work: NodeWork) -> None:
-    """Write the serial port that the installer printed on the console into the inventory, if the inventory names a
-    different one. Never fails, because the installer works on any port."""
+    """Write the serial port that the installer printed on the console into the inventory.
+
+    This is done only if the inventory names a different one. It never fails, because the installer works on any port.
+    """
     known, shown = work.site.inventory().serial_port(work.node), work.site.boots.serial_ports(work.node)
     if not shown or known.device in shown:
         return

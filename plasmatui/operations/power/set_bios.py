@@ -34,7 +34,7 @@ def _wanted_settings(order: SetBiosOrder, node: str, site: SiteAccess) -> dict[s
 
 
 def _format_settings(settings: dict[str, str]) -> str:
-    return ", ".join(private.setting(name, value) for name, value in settings.items())
+    return ", ".join(private.format_private_setting(name, value) for name, value in settings.items())
 
 
 def plan_steps(order: SetBiosOrder, node: str, site: SiteAccess) -> tuple[Step, ...]:
@@ -66,8 +66,11 @@ def _why_not_settable(bios: Bios, wanted: dict[str, str]) -> str:
 
 
 def _settings_to_send(bios: Bios, wanted: dict[str, str]) -> dict[str, str]:
-    """Return the `wanted` settings that differ from the current or the pending ones. A value that is already pending is
-    sent again, because an iDRAC may hold it without having scheduled the job that applies it."""
+    """Return the `wanted` settings that differ from the current or the pending ones.
+
+    A value that is already pending is sent again, because an iDRAC may hold it without having scheduled the job that
+    applies it.
+    """
     undone = bios.differing(wanted)
     return {
         name: value for name, value in wanted.items() if name in undone or not same_value(bios.settings[name], value)

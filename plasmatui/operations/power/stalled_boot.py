@@ -1,5 +1,7 @@
-"""Decides when a stalled boot counts as failed: not at its first error message, but after a grace period without
-progress."""
+"""Decides when a stalled boot counts as failed.
+
+It does not fail at its first error message, but after a grace period without progress.
+"""
 
 from __future__ import annotations
 
@@ -29,8 +31,10 @@ _STAGES_THAT_RETRY = frozenset(
 
 
 class StallTimer:
-    """Counts down the time that a stalled boot has left to make progress. `grace_after_halt` is that time in seconds
-    after a kernel panic or emergency mode."""
+    """Counts down the time that a stalled boot has left to make progress.
+
+    `grace_after_halt` is that time in seconds after a kernel panic or emergency mode.
+    """
 
     def __init__(self, grace_after_halt: float = INSTALLER_HALT_GRACE) -> None:
         self._grace_after_halt = grace_after_halt

@@ -54,8 +54,10 @@ async def complete_plans(
 
 
 async def power_on_if_off(work: NodeWork, order: UndrainOrder) -> None:
-    """If the plan found the node off, power it on and wait for SSH. These are the steps that `with_power_on_first`
-    adds."""
+    """If the plan found the node off, power it on and wait for SSH.
+
+    These are the steps that `with_power_on_first` adds.
+    """
     if work.node not in order.off:
         return
 

@@ -23,8 +23,10 @@ _KERNEL_RUNNING_STAGES: Final = frozenset((Stage.KERNEL_START, Stage.INITRD_STAR
 
 
 def record_iso_insertion(work: NodeWork, url: str) -> None:
-    """Record in the journal that the ISO at `url` is about to be inserted, so that it is ejected even after an engine
-    restart."""
+    """Record in the journal that the ISO at `url` is about to be inserted.
+
+    This ensures that it is ejected even after an engine restart.
+    """
     work.site.memory.put(
         VIRTUAL_CD_KEY_PREFIX + work.node, msgspec.json.encode(InsertedIso(url, work.unique_operation_mark))
     )
@@ -58,8 +60,10 @@ async def eject_if_kernel_runs(work: NodeWork) -> None:
 
 
 async def eject(work: NodeWork) -> None:
-    """Eject the ISO, if the operation has inserted one. A failure does not stop the operation: `eject_leftover_iso`
-    tries again."""
+    """Eject the ISO, if the operation has inserted one.
+
+    A failure does not stop the operation: `eject_leftover_iso` tries again.
+    """
     inserted = find_inserted_iso(work.site, work.node, work.unique_operation_mark)
     if inserted is None or inserted.stuck:
         return

@@ -55,8 +55,10 @@ def find_pending_kernel(printed: str) -> PendingKernel | None:
 
 
 def _parse_boot_time(printed: str) -> int | None:
-    """Return the boot time in Unix seconds: the later of the kernel's `btime` and the start of PID 1. `btime` is too
-    early in a container, and the start of PID 1 is too early on a board without a clock."""
+    """Return the boot time in Unix seconds: the later of the kernel's `btime` and the start of PID 1.
+
+    `btime` is too early in a container, and the start of PID 1 is too early on a board without a clock.
+    """
     found = re.findall(r"(?m)^btime (\d{1,12})$", printed) + re.findall(r"(?m)^(\d{1,12}) \d+ /proc/1$", printed)
     return max(map(int, found), default=None)
 

@@ -41,8 +41,10 @@ REBOOT_NEED_ARGVS: Final = (
 
 
 class RebootNeed(msgspec.Struct, frozen=True):
-    """Whether a node needs a reboot, and why. `has_newer_kernel` means that a newer kernel than the running one is
-    installed."""
+    """Whether a node needs a reboot, and why.
+
+    `has_newer_kernel` means that a newer kernel than the running one is installed.
+    """
 
     answer: Reboot
     reason: str
@@ -54,8 +56,10 @@ class RebootNeed(msgspec.Struct, frozen=True):
 
 
 async def read_reboot_need(node: str, site: SiteAccess, *, after_command: bool = False) -> RebootNeed:
-    """Ask a node whether it needs a reboot. `after_command` means that a command of `--run` has just succeeded on it.
-    Raises `CommandError`."""
+    """Ask a node whether it needs a reboot.
+
+    `after_command` means that a command of `--run` has just succeeded on it. Raises `CommandError`.
+    """
     facts = await read_system_facts(node, site)
     need = parse_reboot_need(
         facts, await run_batch_with_retries(site.hosts().system(node), REBOOT_NEED_ARGVS, timeout=2 * QUERY_TIMEOUT)
@@ -70,8 +74,10 @@ async def read_reboot_need(node: str, site: SiteAccess, *, after_command: bool =
 
 
 def parse_reboot_need(facts: SystemFacts, results: Sequence[Completed]) -> RebootNeed:
-    """Decide from the results of `REBOOT_NEED_ARGVS` whether the node needs a reboot. Any "yes" wins, and "unknown"
-    wins over "no"."""
+    """Decide from the results of `REBOOT_NEED_ARGVS` whether the node needs a reboot.
+
+    Any "yes" wins, and "unknown" wins over "no".
+    """
     sentinel, debian, boot, needs_restarting, dnf, zypper = results
     if sentinel.status == 0:
         return RebootNeed(Reboot.YES, f"{REBOOT_REQUIRED_FILE} exists")
@@ -96,8 +102,10 @@ def parse_reboot_need(facts: SystemFacts, results: Sequence[Completed]) -> Reboo
 
 
 def _reboot_need_for_new_kernel(kernel: pending_kernel.PendingKernel) -> RebootNeed:
-    """Return whether a node needs a reboot for the newer `kernel` that is installed. This check is needed because the
-    kernel package of a minimal Debian writes no `REBOOT_REQUIRED_FILE`."""
+    """Return whether a node needs a reboot for the newer `kernel` that is installed.
+
+    This check is needed because the kernel package of a minimal Debian writes no `REBOOT_REQUIRED_FILE`.
+    """
     if not kernel.has_initrd:
         answer, reason = Reboot.UNKNOWN, f"Linux {kernel.release} is installed, but /boot has no initrd for it"
     elif kernel.was_installed_after_boot:
@@ -111,9 +119,11 @@ def _reboot_need_for_new_kernel(kernel: pending_kernel.PendingKernel) -> RebootN
 
 
 def _parse_needs_restarting(program: str, ran: Completed) -> RebootNeed:
-    """Return whether a reboot is needed according to `needs-restarting`. Exit status 1 means yes
-    (dnf-needs-restarting(8)). But the dnf and zypper variants also exit with 1 on an error, so the output must also say
-    that a reboot is required or suggested."""
+    """Return whether a reboot is needed according to `needs-restarting`.
+
+    Exit status 1 means yes (dnf-needs-restarting(8)). But the dnf and zypper variants also exit with 1 on an error, so
+    the output must also say that a reboot is required or suggested.
+    """
     if ran.status == 0:
         return RebootNeed(Reboot.NO, f"{program} says so")
     if ran.status == 1 and re.search(rb"Reboot is (required|suggested)", ran.out):

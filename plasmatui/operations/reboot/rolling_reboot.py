@@ -1,5 +1,7 @@
-"""Rolling reboot of any Linux with systemd: drains each node, runs a command if there is one, reboots the node, watches
-the boot, and checks its health."""
+"""Rolling reboot of any Linux with systemd.
+
+It drains each node, runs a command if there is one, reboots the node, watches the boot, and checks the node's health.
+"""
 
 from __future__ import annotations
 
@@ -217,8 +219,10 @@ async def reboot_in_turn(work: NodeWork, order: RebootOrder) -> None:
 
 
 async def _warn_if_still_needed(work: NodeWork) -> None:
-    """Record a warning if the node still needs a reboot after rebooting. Otherwise every run would silently reboot it
-    again. The node is healthy, so this is not a failure."""
+    """Record a warning if the node still needs a reboot after rebooting.
+
+    Otherwise every run would silently reboot it again. The node is healthy, so this is not a failure.
+    """
     try:
         need = await read_reboot_need(work.node, work.site, after_command=True)
     except CommandError as error:
@@ -233,8 +237,10 @@ def _earlier_nodes_unfit_as_canary(work: NodeWork, order: RebootOrder) -> set[st
 
 
 async def _needs_reboot_else_finish(work: NodeWork, step: str) -> bool:
-    """Ask the node, before it is changed, whether it needs a reboot, and return that. If not, record it as not
-    rebooted. Raises `NodeFailedError` if the node cannot tell."""
+    """Ask the node, before it is changed, whether it needs a reboot, and return that.
+
+    If not, record it as not rebooted. Raises `NodeFailedError` if the node cannot tell.
+    """
     need = await _run_reboot_check_step(work, step)
     if need.answer is not Reboot.YES:
         work.update_record(wave=0)
@@ -248,8 +254,10 @@ async def _run_reboot_check_step(work: NodeWork, step: str, *, after_command: bo
 
 
 async def _recheck_reboot_need(work: NodeWork) -> RebootNeed:
-    """Ask again whether the node needs a reboot. A drain can take hours, in which somebody may have rebooted the
-    node."""
+    """Ask again whether the node needs a reboot.
+
+    A drain can take hours, in which somebody may have rebooted the node.
+    """
     try:
         return await read_reboot_need(work.node, work.site)
     except CommandError as error:
@@ -264,10 +272,12 @@ def _end_without_reboot(work: NodeWork, need: RebootNeed) -> None:
 
 
 async def _run_maintenance_steps(
-    work: NodeWork, order: RebootOrder, before: HealthBaseline, soak: int
+    work: NodeWork, order: RebootOrder, baseline: HealthBaseline, soak: int
 ) -> RebootNeed | None:
-    """Run the steps between the drain and the return to service: command, reboot and health gate. With both `--run` and
-    `--if-needed`, return whether the node needed a reboot after the command, else None."""
+    """Run the steps between the drain and the return to service: command, reboot and health gate.
+
+    With both `--run` and `--if-needed`, return whether the node needed a reboot after the command, else None.
+    """
     need = None
     try:
         if order.run:
@@ -287,7 +297,7 @@ async def _run_maintenance_steps(
         # Only a boot starts the services that a person's drain has stopped.
         judge = find_regressions if was_drained_by_user(work.node, work.site) and not reboots else find_health_problems
         await work.run_read_step(
-            "see-health-again", lambda: _pass_gate_and_mark_good(work, order, subject, before, soak, judge)
+            "see-health-again", lambda: _pass_gate_and_mark_good(work, order, subject, baseline, soak, judge)
         )
     except NodeFailedError as error:
         if not work.committed or error.id == "refused":
@@ -311,8 +321,10 @@ async def _read_next_system(work: NodeWork) -> str:
 
 
 async def _check_booted_system(work: NodeWork, *, has_rebooted: bool) -> SystemAndBootId:
-    """Check that a NixOS node booted the system that its system profile points to, and return that system and the boot
-    id. On other distributions, only the new boot id is known."""
+    """Check that a NixOS node booted the system that its system profile points to.
+
+    Return that system and the boot id. On other distributions, only the new boot id is known.
+    """
     facts = await read_system_facts(work.node, work.site)
     is_known = has_rebooted and facts.kind is SystemKind.NIXOS and facts.next
     if is_known and facts.next not in (facts.booted, facts.base):
@@ -328,11 +340,11 @@ async def _pass_gate_and_mark_good(
     work: NodeWork,
     order: RebootOrder,
     subject: SystemAndBootId,
-    before: HealthBaseline,
+    baseline: HealthBaseline,
     soak: int,
     judge: ProblemFinder,
 ) -> None:
-    work.log(await wait_for_healthy_node(work, subject, before, order.settle, soak, judge))
+    work.log(await wait_for_healthy_node(work, subject, baseline, order.settle, soak, judge))
     if subject.system and not why_not_working(await read_health_sample(work.node, work.site)):
         facts = await read_system_facts(work.node, work.site)
         await require_same_system_and_boot(work, subject, facts)

@@ -1,5 +1,7 @@
-"""Runs the command of `reboot --run` on a node. The command may be flashing firmware, so it is started at most once,
-and is never killed."""
+"""Runs the command of `reboot --run` on a node.
+
+The command may be flashing firmware, so it is started at most once, and is never killed.
+"""
 
 from __future__ import annotations
 
@@ -111,8 +113,11 @@ async def _check_idle_and_read_boot_id(work: NodeWork) -> str:
 
 
 async def _release_earlier_command_unit(work: NodeWork) -> None:
-    """Release the systemd unit of an earlier command, so that a new one can start. Raise `NodeFailedError` if the node
-    is still busy. All commands share one unit, which stays active while an earlier one has child processes."""
+    """Release the systemd unit of an earlier command, so that a new one can start.
+
+    Raise `NodeFailedError` if the node is still busy. All commands share one unit, which stays active while an earlier
+    one has child processes.
+    """
     if work.hazard_check.ignores_busy_node or not await read_command_blockers(system_host(work)):
         await release_earlier_command(system_host(work))
     else:
@@ -172,8 +177,11 @@ class _CommandFollower:
         return "it exited with status 0"
 
     async def _poll_command(self) -> CommandProgress:
-        """Read the command's state, and log its new output. If the node does not answer, assume that the command is
-        still running, since the command itself may have restarted sshd or the network."""
+        """Read the command's state, and log its new output.
+
+        If the node does not answer, assume that the command is still running, since the command itself may have
+        restarted sshd or the network.
+        """
         work = self._work
         try:
             if self._may_ignore_children and self._children:
@@ -190,8 +198,8 @@ class _CommandFollower:
         work.show_progress(self._describe_progress(reading))
         return reading
 
-    async def _log_output(self, reading: CommandProgress) -> None:
-        output = reading.output
+    async def _log_output(self, progress: CommandProgress) -> None:
+        output = progress.output
         self._output_position = output.next_position
         if output.missed_bytes:
             self._log_gap(f"{output.missed_bytes} bytes of output are omitted here")
@@ -200,18 +208,18 @@ class _CommandFollower:
             self._work.log("\n".join(lines))
             self._last_lines.extend(filter(None, lines))
             await asyncio.sleep(0)
-        if reading.is_output_truncated and reading.state is not CommandState.RUNS:
+        if progress.is_output_truncated and progress.state is not CommandState.RUNS:
             self._log_gap("the rest of the output is omitted, because it could not be written to /run")
 
     def _log_gap(self, text: str) -> None:
         self._work.log(f"... {text}")
         self._last_lines.append(f"... {text}")
 
-    def _describe_progress(self, reading: CommandProgress) -> str:
-        if reading.children:
-            return f"waiting for the command's children: {describe_children(reading.children)}"
+    def _describe_progress(self, progress: CommandProgress) -> str:
+        if progress.children:
+            return f"waiting for the command's children: {describe_children(progress.children)}"
         last_line = self._last_lines[-1] if self._last_lines else "it has printed nothing yet"
-        return _apply_carriage_returns(reading.output.unfinished_line) or last_line
+        return _apply_carriage_returns(progress.output.unfinished_line) or last_line
 
     async def _ask_whether_to_wait(self, why: str) -> None:
         work = self._work

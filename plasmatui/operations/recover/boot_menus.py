@@ -58,8 +58,9 @@ class BootMenu:
 async def read_boot_menus(
     host: Host, disk_names: Sequence[str], known_systems: Collection[str], expected: str = ""
 ) -> list[BootMenu]:
-    """Return the boot menus of the node's current installation, the most recent first. Menus of an old installation on
-    another disk are left out.
+    """Return the boot menus of the node's current installation, the most recent first.
+
+    Menus of an old installation on another disk are left out.
 
     Args:
         disk_names: the node's `disks` in the inventory. known_systems: the store paths of its known generations.
@@ -115,8 +116,10 @@ async def _read_menus_on_disks(
 
 
 async def select_for_one_boot(host: Host, menus: Sequence[BootMenu], entry_id: str) -> None:
-    """Select the entry `entry_id` for the next boot only, and verify that by reading it back. The first of `menus`
-    determines the boot loader. Raises `NodeFailedError`."""
+    """Select the entry `entry_id` for the next boot only, and verify that by reading it back.
+
+    The first of `menus` determines the boot loader. Raises `NodeFailedError`.
+    """
     if obstacle := menus[0].loader.why_no_boot_once:
         raise _bootloader_error(host, obstacle)
     if menus[0].loader.kind is LoaderKind.SYSTEMD_BOOT:
@@ -158,8 +161,10 @@ async def _select_in_grub(host: Host, menu: BootMenu, entry_id: str) -> None:
 async def _run_while_mounted(
     host: Host, file_system: FileSystem, options: str, programs: Sequence[Sequence[str]]
 ) -> list[Completed]:
-    """Mount `file_system` at /boot, run `programs`, and unmount it. Return their results, or an empty list if the mount
-    fails."""
+    """Mount `file_system` at /boot, run `programs`, and unmount it.
+
+    Return their results, or an empty list if the mount fails.
+    """
     mount = StopIfFails(("mount", "-t", file_system.kind, "-o", options, "--", file_system.path, "/boot"))
     before = (("mkdir", "-p", "/boot"), mount, _BIND_NESTED_BOOT_ARGV)
     after = (_UNMOUNT_ARGV, _UNMOUNT_ARGV)  # `_BIND_NESTED_BOOT_ARGV` may have added a second mount

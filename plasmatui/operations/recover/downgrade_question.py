@@ -1,5 +1,7 @@
-"""Asks the operator before `recover` downgrades from a generation that has worked, because that generation may have
-migrated the node's data."""
+"""Asks the operator before `recover` downgrades from a generation that has worked.
+
+That generation may have migrated the node's data.
+"""
 
 from __future__ import annotations
 
@@ -17,29 +19,29 @@ ANSWER_DOWNGRADE: Final = "downgrade"
 DOWNGRADE_RISK_TEXT: Final = "Its last known generation has worked, so an older one would run on newer data"
 
 
-def was_started_for_failed_boot(work: NodeWork, found: NodeCondition) -> bool:
+def was_started_for_failed_boot(work: NodeWork, condition: NodeCondition) -> bool:
     """Whether the person ran `recover` because the node does not boot, and so has accepted a downgrade.
 
     Args:
-        found: the node's condition when the operation began.
+        condition: the node's condition when the operation began.
     """
     state = work.site.state(work.node)
-    if found.cause in (Cause.HOSTERS_RESCUE, Cause.BROKEN_DEFAULT):
+    if condition.cause in (Cause.HOSTERS_RESCUE, Cause.BROKEN_DEFAULT):
         return True
-    if found.cause in (Cause.BOOT, Cause.BOOT_STALLED):
+    if condition.cause in (Cause.BOOT, Cause.BOOT_STALLED):
         return not state.has_crashed
-    if found.evidence.is_off:
+    if condition.evidence.is_off:
         boot = work.site.boots.current_boot(work.node)
         if boot is not None and boot.dead_end:
             return not boot.has_crashed
     # If no console has shown the failed boot, a script is taken at its word. No suggested command gets here.
-    if found.cause is Cause.POWER:  # a person may have powered it off because it does not boot
+    if condition.cause is Cause.POWER:  # a person may have powered it off because it does not boot
         return work.unattended
-    is_unclear = found.cause in (Cause.SILENT, Cause.BOOTING, Cause.INSTALLER)
+    is_unclear = condition.cause in (Cause.SILENT, Cause.BOOTING, Cause.INSTALLER)
     return work.unattended and is_unclear and may_be_booting(state)
 
 
-async def confirm_downgrade(work: NodeWork, now: NodeCondition) -> None:
+async def confirm_downgrade(work: NodeWork, condition: NodeCondition) -> None:
     """Ask the operator whether an older generation may be booted, if the node's default generation has worked before.
 
     Raises:
@@ -47,7 +49,10 @@ async def confirm_downgrade(work: NodeWork, now: NodeCondition) -> None:
     """
     if not work.site.state(work.node).default_has_worked:
         return
-    text = f"{work.node} does not boot: {now.boot_problem.removesuffix('.') or now.ssh_problem}. {DOWNGRADE_RISK_TEXT}"
+    text = (
+        f"{work.node} does not boot: {condition.boot_problem.removesuffix('.') or condition.ssh_problem}. "
+        f"{DOWNGRADE_RISK_TEXT}"
+    )
     if await work.ask_operator(text, {ANSWER_DOWNGRADE: "boot an older generation", **STOP_CHOICE}) == ANSWER_STOP:
         advice = f"Check its disks. To downgrade it on purpose, run `plasmatui recover {work.node}` again."
-        raise NodeFailedError(NOT_RECOVERED, text, now.lines(), advice)
+        raise NodeFailedError(NOT_RECOVERED, text, condition.lines(), advice)

@@ -146,9 +146,11 @@ class BootAttempt(msgspec.Struct, frozen=True):
 
 
 class BootedGeneration(msgspec.Struct, frozen=True):
-    """The chosen generation after it has booted. `system` is its store path; the running system in `subject` may be a
-    specialisation of it. `is_missing` means that the system profile lacks it, since it was deleted or belongs to
-    another profile."""
+    """The chosen generation after it has booted.
+
+    `system` is its store path; the running system in `subject` may be a specialisation of it. `is_missing` means that
+    the system profile lacks it, since it was deleted or belongs to another profile.
+    """
 
     system: str
     subject: SystemAndBootId
@@ -180,8 +182,10 @@ def _expected_default_system(node: str, site: SiteAccess) -> str:
 
 
 def why_last_good_impossible(node: str, site: SiteAccess) -> str:
-    """Return why the node's inventory entry rules out booting our installer to select a generation, or "" if it does
-    not."""
+    """Return why the node's inventory entry rules out booting our installer to select a generation.
+
+    Return "" if it does not.
+    """
     inventory = site.inventory()
     if inventory.installer_of(node) is not None:
         return "its profile installs a system other than NixOS"  # its network boot would wipe it
@@ -205,8 +209,11 @@ async def why_cannot_netboot(node: str, site: SiteAccess) -> str:
 
 
 async def why_netboot_needs_consent(site: SiteAccess) -> str:
-    """Return why the operator must approve a network boot, or "" if the boot server is known to start the NixOS
-    installer. An unknown installer might wipe the node, and `recover` must keep its data."""
+    """Return why the operator must approve a network boot.
+
+    Return "" if the boot server is known to start the NixOS installer. An unknown installer might wipe the node, and
+    `recover` must keep its data.
+    """
     from plasmatui.operations.power.netboot_check import starts_nixos_installer
 
     inventory = site.inventory()
@@ -301,8 +308,9 @@ def last_good_steps(node: str, site: SiteAccess) -> tuple[Step, ...]:
 
 
 async def boot_last_good(work: NodeWork) -> None:
-    """Boot the node's other generations until one comes up, and make that the default if it is healthy. This runs
-    `last_good_steps`.
+    """Boot the node's other generations until one comes up, and make that the default if it is healthy.
+
+    This runs `last_good_steps`.
 
     Raises:
         NodeFailedError, NodeCancelledError: with the reason, and the state in which the node is left.
@@ -322,8 +330,9 @@ async def boot_last_good(work: NodeWork) -> None:
 
 
 async def keep_running_generation(work: NodeWork) -> None:
-    """Make the running generation the default if it is healthy. This finishes an earlier `recover`, which booted that
-    generation once and left the broken default in place.
+    """Make the running generation the default if it is healthy.
+
+    This finishes an earlier `recover`, which booted that generation once and left the broken default in place.
 
     Raises: as `boot_last_good`.
     """
@@ -344,8 +353,10 @@ async def keep_running_generation(work: NodeWork) -> None:
 
 
 async def _boot_next_candidate(work: NodeWork, attempt: BootAttempt) -> BootAttempt | None:
-    """Boot the most promising untried generation. Return None if it comes up, or the state for the next attempt if its
-    boot fails."""
+    """Boot the most promising untried generation.
+
+    Return None if it comes up, or the state for the next attempt if its boot fails.
+    """
     choice = await _select_from_installer(work, attempt)
     await work.run_change_step(
         "boot-good", lambda: _boot_from_disk(work), took_effect=lambda: _has_left_installer(work)
@@ -408,8 +419,10 @@ def _note_failed_generation(work: NodeWork) -> None:
 
 
 def describe_outcome(work: NodeWork) -> str:
-    """Return the message that says which generation a recovered node now runs, or "" if no other generation was
-    needed."""
+    """Return the message that says which generation a recovered node now runs.
+
+    Return "" if no other generation was needed.
+    """
     choice = work.saved_step_value("choose-good", GenerationChoice)
     if choice is None:
         return ""
@@ -427,8 +440,10 @@ def describe_outcome(work: NodeWork) -> str:
 
 
 def _generations_that_failed(work: NodeWork, *, may_boot: bool) -> tuple[GenerationChoice, ...]:
-    """Return the generations whose boot has failed in this operation. `may_boot` means that the chosen one was not seen
-    to fail."""
+    """Return the generations whose boot has failed in this operation.
+
+    `may_boot` means that the chosen one was not seen to fail.
+    """
     earlier = (work.saved_step_value(CHECK_NETBOOT_STEP, BootAttempt) or BootAttempt()).failed
     choice = work.saved_step_value("choose-good", GenerationChoice)
     has_come_up = work.history.last_record("check-good") is not None
@@ -532,8 +547,10 @@ def _choose_generation(work: NodeWork, loader: BootLoader, attempt: BootAttempt)
 
 
 async def _require_netboot_allowed(work: NodeWork, *, is_allowed: bool) -> bool:
-    """Check that the node can and may boot from the network. Return whether a person has allowed the network boot, now
-    or for an earlier attempt."""
+    """Check that the node can and may boot from the network.
+
+    Return whether a person has allowed the network boot, now or for an earlier attempt.
+    """
     if why := await why_cannot_netboot(work.node, work.site):
         raise NodeFailedError(NOT_RECOVERED, f"{work.node} does not boot, and cannot start the installer either: {why}")
     doubt = await why_netboot_needs_consent(work.site)
@@ -549,9 +566,11 @@ async def _require_netboot_allowed(work: NodeWork, *, is_allowed: bool) -> bool:
 
 
 async def _boot_from_disk(work: NodeWork) -> None:
-    """Restart the node into its own boot loader. The boot override is set to "disk" only if the BMC would otherwise
-    start the installer again. It is avoided because the BMC may pick the wrong disk, whereas the firmware's boot order
-    leads to the right one."""
+    """Restart the node into its own boot loader.
+
+    The boot override is set to "disk" only if the BMC would otherwise start the installer again. It is avoided because
+    the BMC may pick the wrong disk, whereas the firmware's boot order leads to the right one.
+    """
     if _is_rented(work):
         await provider_rescue.reboot(work)
         return
@@ -597,8 +616,9 @@ async def _check_booted_generation(work: NodeWork, choice: GenerationChoice) -> 
 
 
 async def _pass_health_gate(work: NodeWork, subject: SystemAndBootId) -> None:
-    """Wait until the node is healthy. Nothing is known of its health before, so every service and the site's own checks
-    must pass.
+    """Wait until the node is healthy.
+
+    Nothing is known of its health before, so every service and the site's own checks must pass.
 
     Other failed units are ignored, because failing the gate would leave the unbootable default in place. Monitoring
     reports them.

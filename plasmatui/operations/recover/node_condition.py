@@ -98,14 +98,18 @@ class NodeCondition:
 
     @property
     def is_fully_working(self) -> bool:
-        """Whether the node is serving and none of its other units is down. It may still have a hardware fault, or fail
-        its next boot."""
+        """Whether the node is serving and none of its other units is down.
+
+        It may still have a hardware fault, or fail its next boot.
+        """
         return self.is_serving and not self.down_units
 
     @property
     def cause(self) -> Cause | None:
-        """The diagnosed cause of the node's trouble. None if it works, and has at most faults that no repair of
-        `recover` can fix, such as a dead disk."""
+        """The diagnosed cause of the node's trouble.
+
+        None if it works, and has at most faults that no repair of `recover` can fix, such as a dead disk.
+        """
         causes = (each for each in causes_of(self.evidence) if not TREATMENTS[each].is_beside_repairs)
         cause = next(causes, None)
         return None if cause is None or (self.is_fully_working and not self._possible_repairs(cause)) else cause
@@ -147,8 +151,9 @@ class NodeCondition:
 async def read_condition(
     node: str, site: SiteAccess, *, with_storage: bool = True, stopped_boot: str = ""
 ) -> NodeCondition:
-    """Query BMC, node, services and raft groups at the same time. Raises nothing: missing answers are part of the
-    result.
+    """Query BMC, node, services and raft groups at the same time.
+
+    Raises nothing: missing answers are part of the result.
 
     Args:
         with_storage: if services or units are down, first let monitoring check that their storage is present.
@@ -218,7 +223,7 @@ async def _read_signs_of_life(node: str, site: SiteAccess, power: Power) -> None
     if power is Power.OFF:
         await site.monitoring.read_why_off(node)
     # A cluster that does not answer takes a minute, so it is asked before the signs of life and the boot are read.
-    await site.workloads.facts_of((node,))
+    await site.workloads.read_facts_by_node((node,))
     if site.state(node).in_rescue:
         return
     signs = await read_liveness(node, site)
@@ -237,17 +242,21 @@ def _checkable_services(node: str, site: SiteAccess) -> tuple[ServiceState, ...]
 
 
 def _failing_service_names(node: str, site: SiteAccess, failed: Collection[str], units: UnitsDown) -> set[str]:
-    """Return the node's services that fail their health check, are not running, or have a problem in their raft
-    group."""
+    """Return the node's services that are failing.
+
+    These fail their health check, are not running, or have a problem in their raft group.
+    """
     of_units = (name for name, each in site.inventory().services.items() if each.unit_name in units.of_services)
     groups = (group for group in site.raft_groups() if _raft_problems((group,), node, voting_groups_of(node, site)))
     return {*failed, *of_units, *(group.name for group in groups)}
 
 
 def _expected_state(state: NodeState) -> Expected:
-    """Return the state that `recover` expects the node to be in: serving, unless it is in a rescue session. This holds
-    even for a node that was switched off, since whoever runs `recover` wants it back. An installer that an operation
-    has booted does not count as a rescue session."""
+    """Return the state that `recover` expects the node to be in: serving, unless it is in a rescue session.
+
+    This holds even for a node that was switched off, since whoever runs `recover` wants it back. An installer that an
+    operation has booted does not count as a rescue session.
+    """
     is_rescue = state.in_rescue and state.finding(IN_INSTALLER) is None and not state.expected.is_changing
     return Expected.RESCUE if is_rescue else Expected.SERVING
 
@@ -267,8 +276,10 @@ def _describe_fault(fault: Fault) -> str:
 
 
 async def _is_default_broken(node: str, site: SiteAccess) -> bool:
-    """Whether the boot loader's default is still the system that an earlier `recover` saw fail, while the node runs
-    another generation that it has booted."""
+    """Whether the boot loader's default is still the system that an earlier `recover` saw fail.
+
+    This applies only while the node runs another generation that it has booted.
+    """
     broken = load_known_generations(node, site.memory).broken
     if not broken:
         return False

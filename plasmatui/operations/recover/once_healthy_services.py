@@ -1,5 +1,7 @@
-"""Records which services have been healthy on a node's current system. They may have migrated their data, which makes a
-rollback risky."""
+"""Records which services have been healthy on a node's current system.
+
+They may have migrated their data, which makes a rollback risky.
+"""
 
 from __future__ import annotations
 
@@ -26,32 +28,34 @@ class _OnceHealthyServices(msgspec.Struct, frozen=True):
 _DECODER: Final = msgspec.msgpack.Decoder(_OnceHealthyServices)
 
 
-def note_working_services(state: NodeState, services: Collection[str], memory: KeyValueStore) -> None:
+def note_working_services(state: NodeState, services: Collection[str], kv_store: KeyValueStore) -> None:
     """Record in the journal that `services` have been healthy on the node's current system."""
     system = state.facts.system
     if system is None or not system.running:
         return
-    known = _load_once_healthy_services(state.name, system.running, memory)
+    known = _load_once_healthy_services(state.name, system.running, kv_store)
     if not known.issuperset(services):
-        memory.put(
+        kv_store.put(
             ONCE_HEALTHY_SERVICES_KEY_PREFIX + state.name,
             msgspec.msgpack.encode(_OnceHealthyServices(system.running, known.union(services))),
         )
 
 
-def has_worked_on_system(state: NodeState, services: Collection[str], memory: KeyValueStore) -> bool:
-    """Whether any of `services` has been healthy on the node's running system, or that system has passed a health
-    gate."""
+def has_worked_on_system(state: NodeState, services: Collection[str], kv_store: KeyValueStore) -> bool:
+    """Whether any of `services` has been healthy on the node's running system.
+
+    Also return True if that system has passed a health gate.
+    """
     system = state.facts.system
     if system is None:
         return False
-    has_passed_gate = load_known_generations(state.name, memory).marks.get(system.base) is Mark.GOOD
-    return has_passed_gate or not _load_once_healthy_services(state.name, system.running, memory).isdisjoint(services)
+    has_passed_gate = load_known_generations(state.name, kv_store).marks.get(system.base) is Mark.GOOD
+    return has_passed_gate or not _load_once_healthy_services(state.name, system.running, kv_store).isdisjoint(services)
 
 
-def _load_once_healthy_services(node: str, system: str, memory: KeyValueStore) -> frozenset[str]:
+def _load_once_healthy_services(node: str, system: str, kv_store: KeyValueStore) -> frozenset[str]:
     try:
-        stored = _DECODER.decode(memory.get(ONCE_HEALTHY_SERVICES_KEY_PREFIX + node) or b"")
+        stored = _DECODER.decode(kv_store.get(ONCE_HEALTHY_SERVICES_KEY_PREFIX + node) or b"")
     except msgspec.DecodeError:
         return frozenset()
     return stored.services if stored.system == system else frozenset()

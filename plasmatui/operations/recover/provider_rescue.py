@@ -37,8 +37,11 @@ def is_ssh_only_without_bmc(node: str, site: SiteAccess) -> bool:
 
 
 async def may_be_running(node: str, site: SiteAccess) -> bool:
-    """Whether the provider's rescue system may be running: the node's address answers with a host key that is not the
-    installed system's. This does not log in to that system."""
+    """Whether the provider's rescue system may be running.
+
+    That is the case if the node's address answers with a host key that is not the installed system's. This does not log
+    in to that system.
+    """
     if not is_ssh_only_without_bmc(node, site):
         return False
     try:
@@ -49,8 +52,10 @@ async def may_be_running(node: str, site: SiteAccess) -> bool:
 
 
 async def _read_foreign_host_key(node: str, site: SiteAccess) -> str | None:
-    """Return the fingerprint of the SSH host key at the node's address, or None if that key belongs to the node's
-    installed system."""
+    """Return the fingerprint of the SSH host key at the node's address.
+
+    Return None if that key belongs to the node's installed system.
+    """
     from plasmatui.remote.console_fingerprints import fingerprint_of
 
     hosts = site.hosts()
@@ -85,8 +90,11 @@ def plan_steps(node: str) -> tuple[Step, ...]:
 
 
 async def trust_and_check(work: NodeWork) -> None:
-    """Ask the operator to trust the rescue system's host key, and check that it is the right machine and that its disks
-    are not mounted. Raises `NodeFailedError`, `NodeCancelledError` or `CommandError`."""
+    """Ask the operator to trust the rescue system's host key, and check the machine.
+
+    It must be the right machine, and its disks must not be mounted. Raises `NodeFailedError`, `NodeCancelledError` or
+    `CommandError`.
+    """
     await work.run_cached_read_step("trust-rescue", lambda: _ask_to_trust_host_key(work), str)
     await work.run_read_step("check-rescue", lambda: _check_machine_and_disks(work))
 

@@ -1,5 +1,7 @@
-"""Repairs a node with the least disruptive action that works: restart its units, reboot, roll back, or boot the last
-good generation."""
+"""Repairs a node with the least disruptive action that works.
+
+The actions are to restart its units, reboot, roll back, or boot the last good generation.
+"""
 
 from __future__ import annotations
 
@@ -12,7 +14,7 @@ from typing import assert_never
 import msgspec
 
 from plasmatui.bmc.controller import BmcError
-from plasmatui.cluster.request_descriptions import members_calls
+from plasmatui.cluster.request_descriptions import member_list_requests
 from plasmatui.model.bmc import BootDevice, Device
 from plasmatui.model.command import CommandError
 from plasmatui.model.diagnosis import Cause, Installer
@@ -111,7 +113,7 @@ _CHANGE_METHOD = ChangeMethod(
 def plan_steps(order: RecoverOrder, node: str, site: SiteAccess) -> tuple[Step, ...]:
     """Return the steps: observe the node, then try each action from the smallest, until the node is healthy."""
     ssh = f"ssh {node} "
-    looks = "; ".join(("power; SSH; failed units; GET /health of each", *members_calls(site.inventory())))
+    looks = "; ".join(("power; SSH; failed units; GET /health of each", *member_list_requests(site.inventory())))
     diagnose = Step("diagnose", "Check what is wrong with it", looks, DIAGNOSE_TIMEOUT, phase=Phase.PREPARE)
     start_units = (
         Step(
@@ -263,19 +265,21 @@ async def _complete_node_plan(order: RecoverOrder, plan: NodePlan, site: SiteAcc
     return with_note(plan, _new_nic_advice(node, site, now))
 
 
-def _suggestion_lines(node: str, now: NodeCondition, repairs: list[Repair]) -> tuple[str, ...]:
+def _suggestion_lines(node: str, condition: NodeCondition, repairs: list[Repair]) -> tuple[str, ...]:
     """Return the plan's lines that name the first repair to try, and the last resort."""
     if not repairs:
-        return (f"nothing can be done: {_manual_advice(node, now)}",)
-    first = f"suggested: {_describe_repair(repairs[0], now)}"
-    return (first, f"as a last resort: {_describe_repair(repairs[-1], now)}") if repairs[1:] else (first,)
+        return (f"nothing can be done: {_manual_advice(node, condition)}",)
+    first = f"suggested: {_describe_repair(repairs[0], condition)}"
+    return (first, f"as a last resort: {_describe_repair(repairs[-1], condition)}") if repairs[1:] else (first,)
 
 
-def _seems_blank(node: str, site: SiteAccess, now: NodeCondition) -> bool:
-    """Whether the machine is off, and no installed system was ever seen on it. `recover` must not power on such a
-    machine, because it might boot an installer."""
+def _seems_blank(node: str, site: SiteAccess, condition: NodeCondition) -> bool:
+    """Whether the machine is off, and no installed system was ever seen on it.
+
+    `recover` must not power on such a machine, because it might boot an installer.
+    """
     record_systems_with_host_keys((node,), site)
-    return now.power is Power.OFF and not site.state(node).holds_system
+    return condition.power is Power.OFF and not site.state(node).holds_system
 
 
 def _blank_disk_advice(node: str) -> str:
@@ -300,12 +304,14 @@ async def _last_good_note(node: str, site: SiteAccess) -> str:
     return f"{node}: if its system does not boot, {last_good_generation.describe_planned_attempts(node, site)}"
 
 
-def _new_nic_advice(node: str, site: SiteAccess, now: NodeCondition) -> str:
-    """Return advice on how to bring back an unreachable node whose NIC may have been replaced, or "". The advice is
-    given for any dead network, because a replaced NIC cannot be told from other causes remotely."""
-    has_dead_network = now.cause in (Cause.SILENT, Cause.NEVER_SEEN, Cause.OUT_OF_REACH, Cause.BOOTING)
-    has_dead_network |= now.evidence.is_off
-    has_dead_network |= now.cause is Cause.LOGIN and not now.evidence.signs.answers
+def _new_nic_advice(node: str, site: SiteAccess, condition: NodeCondition) -> str:
+    """Return advice on how to bring back an unreachable node whose NIC may have been replaced, or "".
+
+    The advice is given for any dead network, because a replaced NIC cannot be told from other causes remotely.
+    """
+    has_dead_network = condition.cause in (Cause.SILENT, Cause.NEVER_SEEN, Cause.OUT_OF_REACH, Cause.BOOTING)
+    has_dead_network |= condition.evidence.is_off
+    has_dead_network |= condition.cause is Cause.LOGIN and not condition.evidence.signs.answers
     needs_console = provider_rescue.is_ssh_only_without_bmc(node, site)
     return new_hardware_advice(node, site) if has_dead_network and not needs_console else ""
 
@@ -317,39 +323,39 @@ def _out_of_service_notes(node: str, site: SiteAccess) -> tuple[str, ...]:
     return (left,) if node in site.cordoned_nodes() else ()
 
 
-def _describe_repair(repair: Repair, now: NodeCondition) -> str:
+def _describe_repair(repair: Repair, condition: NodeCondition) -> str:
     """Return a phrase that describes `repair` for the user, such as "powering it on"."""
-    if now.cause is Cause.BROKEN_DEFAULT:
+    if condition.cause is Cause.BROKEN_DEFAULT:
         return "making the running generation its default"
-    if now.cause is Cause.HOSTERS_RESCUE:
+    if condition.cause is Cause.HOSTERS_RESCUE:
         return "a boot of its last good generation, once you have confirmed the host key of the rescue system"
     return {
         Repair.POWER_ON: "powering it on",
         Repair.UNLOCK: "entering its disk's passphrase, from the secrets or on its console",
         Repair.RESTART: "starting its units",
-        Repair.REBOOT: "a drain and a reboot" if now.accepts_login else "a boot",
+        Repair.REBOOT: "a drain and a reboot" if condition.accepts_login else "a boot",
         Repair.ROLLBACK: "a rollback to its previous generation",
         Repair.LAST_GOOD: "a boot of its last good generation",
     }[repair]
 
 
-def _describe_cause(node: str, now: NodeCondition) -> str:
-    if now.cause is None:
-        return "; ".join(now.raft_problems)  # as during an election
-    if now.cause is Cause.UNIT and now.down_units:
-        return f"Units that are not running: {', '.join(now.down_units)}."
-    return TREATMENTS[now.cause].fact.replace("NODE", node)
+def _describe_cause(node: str, condition: NodeCondition) -> str:
+    if condition.cause is None:
+        return "; ".join(condition.raft_problems)  # as during an election
+    if condition.cause is Cause.UNIT and condition.down_units:
+        return f"Units that are not running: {', '.join(condition.down_units)}."
+    return TREATMENTS[condition.cause].fact.replace("NODE", node)
 
 
-def _work_by_hand(node: str, now: NodeCondition) -> str:
-    if now.cause is Cause.LOGIN and now.login_defect is not None:
-        return FOR_LOGIN[now.login_defect]
-    return "" if now.cause is None else TREATMENTS[now.cause].by_hand.replace("NODE", node)
+def _work_by_hand(node: str, condition: NodeCondition) -> str:
+    if condition.cause is Cause.LOGIN and condition.login_defect is not None:
+        return FOR_LOGIN[condition.login_defect]
+    return "" if condition.cause is None else TREATMENTS[condition.cause].by_hand.replace("NODE", node)
 
 
-def _manual_advice(node: str, now: NodeCondition) -> str:
+def _manual_advice(node: str, condition: NodeCondition) -> str:
     """Describe the fault that automatic repair cannot fix, and how to fix it by hand."""
-    return f"{_describe_cause(node, now)} {_work_by_hand(node, now)}".rstrip(". ")
+    return f"{_describe_cause(node, condition)} {_work_by_hand(node, condition)}".rstrip(". ")
 
 
 @implements(
@@ -398,8 +404,11 @@ async def recover(work: NodeWork, order: RecoverOrder) -> None:
 
 
 async def _read_condition_after_panic(work: NodeWork, *, needs_stopped_boot: bool = False) -> NodeCondition:
-    """Read the node's condition. If it is restarting after a kernel panic, wait for that boot to end and read again,
-    because a reading taken during the self-test would suggest no repair."""
+    """Read the node's condition.
+
+    If it is restarting after a kernel panic, wait for that boot to end and read again, because a reading taken during
+    the self-test would suggest no repair.
+    """
     now = await read_condition(work.node, work.site)
     may_be_restarting = now.cause is Cause.BUSY or (needs_stopped_boot and now.cause is Cause.BOOTING)
     if may_be_restarting and await wait_for_boot_after_panic(work):
@@ -407,14 +416,19 @@ async def _read_condition_after_panic(work: NodeWork, *, needs_stopped_boot: boo
     return now
 
 
-def _next_repair(now: NodeCondition, tried: set[Repair], *, was_down: bool) -> Repair | None:
-    """Return the repair to try next, or None. A node that `was_down` and now accepts logins is not restarted or rolled
-    back, because its services may only be slow to start."""
-    return now.next_untried_repair(tried | _REPAIRS_OF_RUNNING_SYSTEM if was_down and now.accepts_login else tried)
+def _next_repair(condition: NodeCondition, tried: set[Repair], *, was_down: bool) -> Repair | None:
+    """Return the repair to try next, or None.
+
+    A node that `was_down` and now accepts logins is not restarted or rolled back, because its services may only be slow
+    to start.
+    """
+    return condition.next_untried_repair(
+        tried | _REPAIRS_OF_RUNNING_SYSTEM if was_down and condition.accepts_login else tried
+    )
 
 
 def _why_not_recovered(
-    work: NodeWork, order: RecoverOrder, now: NodeCondition, untried: Repair | None
+    work: NodeWork, order: RecoverOrder, condition: NodeCondition, untried: Repair | None
 ) -> tuple[str, str]:
     """Return why the node is still unhealthy, and what a person can do about it."""
     node = work.node
@@ -422,23 +436,23 @@ def _why_not_recovered(
         why = last_good_generation.why_last_good_impossible(node, work.site) or "its boot device cannot be set"
         text = f"It does not boot, and no other generation can be tried, because {why}."
         return text, last_good_generation.MANUAL_RECOVERY_ADVICE
-    reason, advice = _describe_cause(node, now), [_work_by_hand(node, now)]
+    reason, advice = _describe_cause(node, condition), [_work_by_hand(node, condition)]
     if untried is not None and order.reboots:  # its step came before the one that led to it, or has no means
-        reason, advice = f"This operation has not tried {_describe_repair(untried, now)}.", []
-    elif now.has_worked_on_system and work.history.started_at("read-boot"):
+        reason, advice = f"This operation has not tried {_describe_repair(untried, condition)}.", []
+    elif condition.has_worked_on_system and work.history.started_at("read-boot"):
         reason += " It has worked on this generation, so an older one was not activated on its data."
-    advice.append(_new_nic_advice(node, work.site, now))
+    advice.append(_new_nic_advice(node, work.site, condition))
     if not work.site.state(node).holds_system:
         reason += " No installed system is known on it."
         advice.append(_blank_disk_advice(node))
-    return f"{now.why_off} {reason}".lstrip(), " ".join(filter(None, advice))
+    return f"{condition.why_off} {reason}".lstrip(), " ".join(filter(None, advice))
 
 
-def _record_success(work: NodeWork, now: NodeCondition, done: str) -> None:
+def _record_success(work: NodeWork, condition: NodeCondition, done: str) -> None:
     state = "well"
     remarks = [last_good_generation.describe_outcome(work), *_out_of_service_notes(work.node, work.site)]
-    failed_units = (f"units that are not running: {', '.join(now.down_units)}",) if now.down_units else ()
-    if faults := (*now.lasting_faults, *failed_units, *now.unhealthy_services):
+    failed_units = (f"units that are not running: {', '.join(condition.down_units)}",) if condition.down_units else ()
+    if faults := (*condition.lasting_faults, *failed_units, *condition.unhealthy_services):
         state = "running"
         remarks.append(_describe_lasting_faults(faults))
     work.update_record(after=f"{state} after: {done}" if done else state, message=" ".join(filter(None, remarks)))
@@ -453,16 +467,24 @@ def _was_repair_interrupted(work: NodeWork, repair: Repair) -> bool:
 
 
 async def _try_repair(
-    work: NodeWork, order: RecoverOrder, repair: Repair, now: NodeCondition, tried: set[Repair], *, may_downgrade: bool
+    work: NodeWork,
+    order: RecoverOrder,
+    repair: Repair,
+    condition: NodeCondition,
+    tried: set[Repair],
+    *,
+    may_downgrade: bool,
 ) -> NodeCondition:
-    """Run `repair` and add it to `tried`, unless a new reading shows that it is no longer needed. Return the node's
-    condition afterwards."""
-    latest = now
+    """Run `repair` and add it to `tried`, unless a new reading shows that it is no longer needed.
+
+    Return the node's condition afterwards.
+    """
+    latest = condition
 
     async def why_not() -> str:
         nonlocal latest
         latest = await _read_condition_after_panic(work, needs_stopped_boot=repair is Repair.LAST_GOOD)
-        is_same = latest.next_untried_repair(tried) is repair and latest.accepts_login == now.accepts_login
+        is_same = latest.next_untried_repair(tried) is repair and latest.accepts_login == condition.accepts_login
         if is_same and (repair is not Repair.REBOOT or latest.accepts_login or await _may_restart(work)):
             return ""
         return "it is healthy again" if latest.cause is None else _describe_cause(work.node, latest).rstrip(".")
@@ -470,8 +492,8 @@ async def _try_repair(
     try:
         with contextlib.nullcontext() if _was_repair_interrupted(work, repair) else work.require_precondition(why_not):
             if repair is Repair.LAST_GOOD and not may_downgrade and not _was_repair_interrupted(work, repair):
-                await confirm_downgrade(work, now)
-            after = await _run_repair(work, order, repair, now)
+                await confirm_downgrade(work, condition)
+            after = await _run_repair(work, order, repair, condition)
     except NotNeededError as error:
         _skip_repair(work, repair, without_node(error.message, work.node))
         _log_condition(work, latest)
@@ -481,14 +503,16 @@ async def _try_repair(
 
 
 async def _may_restart(work: NodeWork) -> bool:
-    """Whether a node that accepts no login may be restarted: it is confirmed to be down, or has shown no sign of life
-    for as long as a self-test can take."""
+    """Whether a node that accepts no login may be restarted.
+
+    It may if it is confirmed to be down, or has shown no sign of life for as long as a self-test can take.
+    """
     if await is_confirmed_down(work.node, work.site):
         return True
     return work.site.monitoring.seconds_without_sign_of_life(work.node) >= MAX_SELF_TEST_SECONDS
 
 
-async def _run_repair(work: NodeWork, order: RecoverOrder, repair: Repair, now: NodeCondition) -> NodeCondition:
+async def _run_repair(work: NodeWork, order: RecoverOrder, repair: Repair, condition: NodeCondition) -> NodeCondition:
     """Run one action, then observe the node again."""
     match repair:
         case Repair.POWER_ON:
@@ -496,12 +520,12 @@ async def _run_repair(work: NodeWork, order: RecoverOrder, repair: Repair, now: 
         case Repair.UNLOCK:
             pass  # the wait for its boot does that
         case Repair.RESTART:
-            await work.run_change_step("restart-units", lambda: _restart_units(work, _units_to_start(order, now)))
+            await work.run_change_step("restart-units", lambda: _restart_units(work, _units_to_start(order, condition)))
         case Repair.REBOOT:
-            return await _reboot_gently(work, now)
+            return await _reboot_gently(work, condition)
         case Repair.ROLLBACK:
             await _try_previous_generation(work)
-        case Repair.LAST_GOOD if now.cause is Cause.BROKEN_DEFAULT and not _was_repair_interrupted(work, repair):
+        case Repair.LAST_GOOD if condition.cause is Cause.BROKEN_DEFAULT and not _was_repair_interrupted(work, repair):
             await last_good_generation.keep_running_generation(work)
         case Repair.LAST_GOOD:
             await last_good_generation.boot_last_good(work)
@@ -510,10 +534,13 @@ async def _run_repair(work: NodeWork, order: RecoverOrder, repair: Repair, now: 
     return await _check_repair_result(work, repair, "" if repair in (Repair.POWER_ON, Repair.UNLOCK) else None)
 
 
-def _units_to_start(order: RecoverOrder, now: NodeCondition) -> tuple[str, ...]:
-    """Return the units to start. With `--no-reboot`, only the units of failed services are started if there are any, so
-    that no unrelated failed job runs again."""
-    return now.down_units if order.reboots else now.evidence.units_down.of_services or now.down_units
+def _units_to_start(order: RecoverOrder, condition: NodeCondition) -> tuple[str, ...]:
+    """Return the units to start.
+
+    With `--no-reboot`, only the units of failed services are started if there are any, so that no unrelated failed job
+    runs again.
+    """
+    return condition.down_units if order.reboots else condition.evidence.units_down.of_services or condition.down_units
 
 
 async def _check_repair_result(work: NodeWork, repair: Repair, previous_boot: str | None) -> NodeCondition:
@@ -527,13 +554,13 @@ async def _power_on(work: NodeWork) -> None:
     await work.controller().request_power_action(PowerAction.ON)
 
 
-async def _reboot_gently(work: NodeWork, now: NodeCondition) -> NodeCondition:
+async def _reboot_gently(work: NodeWork, condition: NodeCondition) -> NodeCondition:
     """Reboot the node in the gentlest way that works."""
     resumed = work.history.was_started_earlier("reboot")
-    if now.evidence.installer is Installer.SEEN and not resumed:
+    if condition.evidence.installer is Installer.SEEN and not resumed:
         await work.run_change_step("reboot", lambda: _leave_installer(work))
         return await _check_repair_result(work, Repair.REBOOT, "")
-    is_by_bmc = not work.history.was_done_earlier("read-boot") if resumed else not now.accepts_login
+    is_by_bmc = not work.history.was_done_earlier("read-boot") if resumed else not condition.accepts_login
     if is_by_bmc:
         if not resumed:
             signs = await _wait_out_self_test(work)
@@ -552,17 +579,18 @@ async def _reboot_gently(work: NodeWork, now: NodeCondition) -> NodeCondition:
             "reboot", lambda: request_reboot(work, boot), took_effect=lambda: has_rebooted_since(work, boot)
         )
         work.one_at_a_time.stopped_by = work.node  # until it is seen to have helped
-        now = await _check_repair_result(work, Repair.REBOOT, boot)
-        if now.is_serving or now.cause is Cause.OTHER_VOTERS:
+        condition = await _check_repair_result(work, Repair.REBOOT, boot)
+        if condition.is_serving or condition.cause is Cause.OTHER_VOTERS:
             work.one_at_a_time.stopped_by = ""
     work.uncommit()
-    return now
+    return condition
 
 
 @contextlib.asynccontextmanager
 async def _one_node_at_a_time(work: NodeWork, *, is_resumed: bool) -> AsyncIterator[None]:
-    """Hold a lock so that running nodes are rebooted one at a time. Refuse further reboots once one has not helped,
-    because the nodes then probably share a cause.
+    """Hold a lock so that running nodes are rebooted one at a time.
+
+    Refuse further reboots once one has not helped, because the nodes then probably share a cause.
 
     Raises:
         NodeFailedError: "not-recovered": it has not helped another node.
@@ -583,8 +611,9 @@ async def _leave_installer(work: NodeWork) -> None:
 
 
 async def _wait_out_self_test(work: NodeWork) -> LivenessReading:
-    """Wait until the node answers, is dead, or has shown no sign of life for long enough. If a person restarts it
-    meanwhile, its new self-test gets the whole time again.
+    """Wait until the node answers, is dead, or has shown no sign of life for long enough.
+
+    If a person restarts it meanwhile, its new self-test gets the whole time again.
 
     Raises:
         NodeFailedError: "not-recovered": a person has switched it off.
@@ -611,8 +640,10 @@ async def _wait_out_self_test(work: NodeWork) -> LivenessReading:
 
 
 async def _try_previous_generation(work: NodeWork) -> None:
-    """Switch the node to its previous generation. The switch is undone if it does not help; the caller's next check
-    shows the result."""
+    """Switch the node to its previous generation.
+
+    The switch is undone if it does not help; the caller's next check shows the result.
+    """
     try:
         target, _ = await choose_target_once(work)
         # The reboot before has used some of the same steps.
@@ -639,8 +670,10 @@ async def _restart_units(work: NodeWork, units: tuple[str, ...]) -> None:
 
 
 async def _wait_until_settled(work: NodeWork, repair: Repair, previous_boot: str | None) -> NodeCondition:
-    """Wait until the node is healthy or its condition stops changing, and return that condition. Unless `previous_boot`
-    is None, first wait for a boot with a different id."""
+    """Wait until the node is healthy or its condition stops changing, and return that condition.
+
+    Unless `previous_boot` is None, first wait for a boot with a different id.
+    """
     if previous_boot is not None:
         try:
             await wait_for_boot(work, SystemSshGoal(previous_boot_id=previous_boot), repair)
@@ -661,8 +694,8 @@ async def _wait_until_settled(work: NodeWork, repair: Repair, previous_boot: str
     return now if now.is_fully_working else await read_condition(work.node, work.site)
 
 
-def _log_condition(work: NodeWork, now: NodeCondition) -> None:
-    for line in now.lines():
+def _log_condition(work: NodeWork, condition: NodeCondition) -> None:
+    for line in condition.lines():
         work.log(line)
 
 

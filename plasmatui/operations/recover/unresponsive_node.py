@@ -65,7 +65,7 @@ class LivenessReading:
 
 async def read_liveness(node: str, site: SiteAccess) -> LivenessReading:
     """Find out how responsive a node is, from SSH, its services, its BMC and the timeline of its last boot."""
-    from plasmatui.cluster.health import HealthChecks
+    from plasmatui.cluster.health import ServiceHealthChecker
     from plasmatui.remote.connection_errors import ConnectError, ConnectFailure, is_locked_out
 
     try:
@@ -79,8 +79,8 @@ async def read_liveness(node: str, site: SiteAccess) -> LivenessReading:
         is_refused = isinstance(error, ConnectError) and error.why is ConnectFailure.REFUSED
     else:
         return LivenessReading(Liveness.ACCEPTS_LOGIN)
-    for each in await HealthChecks(site.cluster()).node(node):
-        if each.askable and each.status is not Health.UNKNOWN:
+    for each in await ServiceHealthChecker(site.cluster()).check_node(node):
+        if each.can_be_checked and each.status is not Health.UNKNOWN:
             return LivenessReading(Liveness.RUNS_WITHOUT_SSH, f"its service {each.service} answers")
     if await _read_power(node, site) is Power.OFF:
         return LivenessReading(Liveness.DEAD, "it is off")
@@ -146,12 +146,14 @@ async def wait_until_up_or_dead(work: NodeWork, alive_timeout: float, unresponsi
     return signs
 
 
-def require_restartable(work: NodeWork, signs: LivenessReading) -> None:
-    """Raise `NodeFailedError` if the node must not be restarted through its BMC: it only refuses our login, or it has
-    no usable BMC."""
-    if signs.liveness is Liveness.LOCKED_OUT:
+def require_restartable(work: NodeWork, reading: LivenessReading) -> None:
+    """Raise `NodeFailedError` if the node must not be restarted through its BMC.
+
+    That is the case if it only refuses our login, or if it has no usable BMC.
+    """
+    if reading.liveness is Liveness.LOCKED_OUT:
         text = "it refuses our login and may still be running, so its power was not cut"
-        raise NodeFailedError("ssh-refused", text, (signs.text,))
+        raise NodeFailedError("ssh-refused", text, (reading.text,))
     if (problem := work.site.bmcs.why_unusable(work.node)) is not None:
         raise NodeFailedError(
             problem.id, f"it is not responding, and has no BMC to switch its power: {problem.message}"
@@ -161,13 +163,14 @@ def require_restartable(work: NodeWork, signs: LivenessReading) -> None:
 async def restart_for_rollback(
     work: NodeWork,
     id_: str,
-    signs: LivenessReading,
+    reading: LivenessReading,
     observe: Callable[[], Awaitable[LivenessReading]],
     *,
     took_effect: Callable[[], Awaitable[bool | None]] | None = None,
 ) -> None:
-    """Run the step `id_`, which restarts through its BMC a node that became unreachable during an update. `observe`
-    takes a new reading, to check that `signs` still holds.
+    """Run the step `id_`, which restarts through its BMC a node that became unreachable during an update.
+
+    `observe` takes a new reading, to check that `reading` still holds.
 
     Raises:
         NotNeededError: the node has changed while the step waited.
@@ -176,28 +179,32 @@ async def restart_for_rollback(
 
     async def why_not() -> str:
         now = await observe()
-        is_same = now.liveness in (signs.liveness, Liveness.DEAD)
+        is_same = now.liveness in (reading.liveness, Liveness.DEAD)
         return "" if is_same else f"it has changed meanwhile: {now.text or 'it answers'}"
 
-    if signs.liveness is not Liveness.DEAD and not work.history.was_started_earlier(id_):
+    if reading.liveness is not Liveness.DEAD and not work.history.was_started_earlier(id_):
         state = work.site.state(work.node)
         if state.signs.console_moves and may_be_booting(state):
             text = "its console is still printing, as during a file system check, so its power was not cut"
-            raise NodeFailedError("ssh-lost", text, (signs.text,))
+            raise NodeFailedError("ssh-lost", text, (reading.text,))
     with work.require_precondition(why_not):
-        await work.run_change_step(id_, lambda: restart_by_bmc(work, signs), took_effect=took_effect, restores=True)
+        await work.run_change_step(id_, lambda: restart_by_bmc(work, reading), took_effect=took_effect, restores=True)
 
 
 def may_be_booting(state: NodeState) -> bool:
-    """Whether the node may be in a boot that has not finished. A boot may also have begun unseen, if the console was
-    opened only after the last login."""
+    """Whether the node may be in a boot that has not finished.
+
+    A boot may also have begun unseen, if the console was opened only after the last login.
+    """
     last_login = state.facts.system.at if state.facts.system is not None else 0.0
     return state.console.since > last_login or (state.stage is not None and state.stage.outcome != "healthy")
 
 
-async def restart_by_bmc(work: NodeWork, signs: LivenessReading) -> None:
-    """Restart an unresponsive node through its BMC. Unless it is known to be dead, press its power button first. Cut
-    the power only if it ignores the button and is still unresponsive.
+async def restart_by_bmc(work: NodeWork, reading: LivenessReading) -> None:
+    """Restart an unresponsive node through its BMC.
+
+    Unless it is known to be dead, press its power button first. Cut the power only if it ignores the button and is
+    still unresponsive.
 
     Raises:
         NodeFailedError: "ssh-lost": it is alive, and did not shut down.
@@ -205,14 +212,14 @@ async def restart_by_bmc(work: NodeWork, signs: LivenessReading) -> None:
     """
     controller = work.controller()
     power = await controller.power()
-    if signs.liveness is not Liveness.DEAD and power is not Power.OFF:
+    if reading.liveness is not Liveness.DEAD and power is not Power.OFF:
         work.show_progress("pressing its power button")
         with contextlib.suppress(BmcError):  # a power strip has no button
             await controller.request_power_action(PowerAction.SOFT)
             await work.site.bmcs.wait_for_power(work.node, Power.OFF, SHUTDOWN_TIMEOUT)
-        signs, power = await read_liveness(work.node, work.site), await controller.power()
-        if signs.liveness not in (Liveness.UNRESPONSIVE, Liveness.DEAD) and power is not Power.OFF:
+        reading, power = await read_liveness(work.node, work.site), await controller.power()
+        if reading.liveness not in (Liveness.UNRESPONSIVE, Liveness.DEAD) and power is not Power.OFF:
             text = "it is still running and did not shut down, so its power was not cut"
-            raise NodeFailedError("ssh-lost", text, (signs.text,), f"Look at `plasmatui console {work.node}`.")
-    work.log(f"{work.node} is being restarted through its BMC: {signs.text}")
+            raise NodeFailedError("ssh-lost", text, (reading.text,), f"Look at `plasmatui console {work.node}`.")
+    work.log(f"{work.node} is being restarted through its BMC: {reading.text}")
     await cycle_or_power_on(work, power)

@@ -19,8 +19,10 @@ generation."""
 
 
 async def wait_for_voters(work: NodeWork) -> None:
-    """Wait while a raft group of the node has no leader, and this operation still boots another of its voters. That
-    time does not count against the running step."""
+    """Wait while a raft group of the node has no leader, and this operation still boots another of its voters.
+
+    That time does not count against the running step.
+    """
     with work.pause_timeout():
         async for _ in PollLoop(POLL_INTERVAL, VOTER_BOOT_TIMEOUT):
             booting = await _booting_voters(work)

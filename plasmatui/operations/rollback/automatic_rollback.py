@@ -123,8 +123,9 @@ self-tests differ in length."""
 
 
 class RollbackReason(msgspec.Struct, frozen=True):
-    """Why a node is rolled back: the id and the message of an error. `untried` means that the new system did not cause
-    it.
+    """Why a node is rolled back: the id and the message of an error.
+
+    `untried` means that the new system did not cause it.
 
     `faults` made the health gate fail. `earlier_mark` is the mark that the new system had before this change.
     """
@@ -230,16 +231,21 @@ def _restart_by_bmc_steps(node: str, site: SiteAccess, boot_id: str) -> tuple[St
     )
 
 
-async def roll_back_automatically(work: NodeWork, change: SystemChange, why: NodeFailedError | None) -> NodeFailedError:
-    """Return the node to its old system after a failed change, which runs `automatic_rollback_steps`. Return the error
-    to report: a `LeftOutOfServiceError` unless it is as healthy as before.
+async def roll_back_automatically(
+    work: NodeWork, change: SystemChange, failure: NodeFailedError | None
+) -> NodeFailedError:
+    """Return the node to its old system after a failed change, which runs `automatic_rollback_steps`.
+
+    Return the error to report: a `LeftOutOfServiceError` unless it is as healthy as before.
 
     Args:
-        why: the reason; None after a restart of the engine, which reads it from the journal.
+        failure: the reason; None after a restart of the engine, which reads it from the journal.
     """
-    reason = await work.run_cached_read_step("check-why", lambda: _rollback_reason(work, change, why), RollbackReason)
-    if why is not None:
-        work.update_record(evidence=why.evidence, remedy=why.remedy)
+    reason = await work.run_cached_read_step(
+        "check-why", lambda: _rollback_reason(work, change, failure), RollbackReason
+    )
+    if failure is not None:
+        work.update_record(evidence=failure.evidence, remedy=failure.remedy)
     work.update_record(message="")
     try:
         if not work.history.was_started_earlier("reboot-back"):
@@ -285,8 +291,10 @@ def _name_of_change(change: SystemChange) -> str:
 
 
 def _advice_after_rollback(work: NodeWork, change: SystemChange, reason: RollbackReason) -> str:
-    """Return what to do about a node that runs its old system again. Most remedies are for a node that still has the
-    fault, and no longer apply."""
+    """Return what to do about a node that runs its old system again.
+
+    Most remedies are for a node that still has the fault, and no longer apply.
+    """
     if reason.id == POWER_CUT or work.machine_faults.get(reason.id) == POWER_LOST:
         return FOR_POWER_LOSS
     if not _is_rejected(change, reason):
@@ -296,8 +304,10 @@ def _advice_after_rollback(work: NodeWork, change: SystemChange, reason: Rollbac
 
 
 async def _preexisting_faults(work: NodeWork, change: SystemChange, reason: RollbackReason) -> GateFaults:
-    """Return the faults that the old system had before the change and still has after the rollback. The new system did
-    not cause these."""
+    """Return the faults that the old system had before the change and still has after the rollback.
+
+    The new system did not cause these.
+    """
     # A drain stops services, and some of them end with an error.
     if not reason.faults.subjects or was_drained_by_user(work.node, work.site):
         return GateFaults()
@@ -312,8 +322,9 @@ async def _preexisting_faults(work: NodeWork, change: SystemChange, reason: Roll
 async def _unmark_rejected_if_not_at_fault(
     work: NodeWork, change: SystemChange, reason: RollbackReason, innocent: GateFaults
 ) -> bool:
-    """Undo the new system's "rejected" mark if it caused none of the faults that failed its health gate, which means
-    that all of them are in `innocent`. Return whether that is the case.
+    """Undo the new system's "rejected" mark if it caused none of the faults that failed its health gate.
+
+    This means that all of those faults are in `innocent`. Return whether that is the case.
 
     Args:
         innocent: faults from before the change, or of hardware. It is not enough that the old system has a fault
@@ -336,8 +347,11 @@ async def read_facts_if_connected(work: NodeWork) -> SystemFacts | None:
 
 
 async def _refine_reason(work: NodeWork, change: SystemChange, reason: RollbackReason) -> RollbackReason:
-    """Correct the rollback's `reason` now that the node answers again, return it, and add evidence to the node's
-    record. For example, what looked like a lost SSH connection may turn out to have been a crash."""
+    """Correct the rollback's `reason` now that the node answers again, and return it.
+
+    Also add evidence to the node's record. For example, what looked like a lost SSH connection may turn out to have
+    been a crash.
+    """
     if reason.untried:
         return reason
     if work.history.started_at("power-cycle"):
@@ -384,16 +398,16 @@ async def _failed_rollback_error(
     return LeftOutOfServiceError(reason.id, reason.message, work.record.evidence, remedy)
 
 
-async def _rollback_reason(work: NodeWork, change: SystemChange, why: NodeFailedError | None) -> RollbackReason:
-    if why is None:
+async def _rollback_reason(work: NodeWork, change: SystemChange, error: NodeFailedError | None) -> RollbackReason:
+    if error is None:
         return RollbackReason("uncertain", "the engine was restarted during the rollback")
     boot = trial_boot_timeline(work) if _has_step_failed(work, "wait-system") else None
     stopped_in_firmware = boot is not None and boot.dead_end and not boot.is_past_firmware and not boot.halted
-    faults = why.faults if isinstance(why, UnhealthyError) else GateFaults()
+    faults = error.faults if isinstance(error, UnhealthyError) else GateFaults()
     earlier = load_known_generations(work.node, work.site.memory).marks.get(change.new.system, Mark.NONE)
     if earlier is Mark.UNTRIED:  # it has been tried now
         earlier = Mark.NONE
-    return RollbackReason(why.id, why.message, untried=stopped_in_firmware, faults=faults, earlier_mark=earlier)
+    return RollbackReason(error.id, error.message, untried=stopped_in_firmware, faults=faults, earlier_mark=earlier)
 
 
 def _has_step_failed(work: NodeWork, step: str) -> bool:
@@ -403,7 +417,9 @@ def _has_step_failed(work: NodeWork, step: str) -> bool:
 
 async def _attribute_to_power_cut(work: NodeWork, reason: RollbackReason, *, was_off: bool) -> RollbackReason:
     """Return a power cut as the rollback's reason if this node and others went down together without a command.
-    Otherwise return `reason`."""
+
+    Otherwise return `reason`.
+    """
     went_down = was_off or reason.id in (UNEXPECTED_RESET_ERROR, POWER_CUT) or _has_step_failed(work, "check-system")
     if reason.untried or not went_down:
         return reason
@@ -412,7 +428,7 @@ async def _attribute_to_power_cut(work: NodeWork, reason: RollbackReason, *, was
     victims = await find_other_downed_nodes(work, since=max(trial_began, failed_step - POWER_CUT_TOLERANCE))
     if not victims:
         return reason
-    named = units.first_few(victims)
+    named = units.join_first_few(victims)
     text = f"{work.node} went down together with {named}, as in a power cut"
     # Scripts know a restart by that id, whatever caused it.
     id_ = UNEXPECTED_RESET_ERROR if reason.id == UNEXPECTED_RESET_ERROR else POWER_CUT
@@ -425,8 +441,10 @@ async def _attribute_to_power_cut(work: NodeWork, reason: RollbackReason, *, was
 def _attribute_to_kernel_lock_up(
     work: NodeWork, reason: RollbackReason, lock_up: MachineFault | None
 ) -> RollbackReason:
-    """Return `reason` with the message of a kernel `lock_up`, if that explains why contact was lost. The reason needs
-    this correction because the health gate fails before monitoring has detected the lock-up."""
+    """Return `reason` with the message of a kernel `lock_up`, if that explains why contact was lost.
+
+    The reason needs this correction because the health gate fails before monitoring has detected the lock-up.
+    """
     if lock_up is None or not may_have_lost_machine(reason.id):
         return reason
     reason = msgspec.structs.replace(reason, message=lock_up.message)
@@ -437,9 +455,11 @@ def _attribute_to_kernel_lock_up(
 
 
 async def _make_reachable(work: NodeWork, change: SystemChange) -> _StateBeforeRestart:
-    """Wait until the node answers on SSH, and restart it through its BMC if it does not. Return its state before that
-    restart. While its rollback timer is armed, it first gets time to come back by itself. After a failed wait for its
-    boot, it gets no more time."""
+    """Wait until the node answers on SSH, and restart it through its BMC if it does not.
+
+    Return its state before that restart. While its rollback timer is armed, it first gets time to come back by itself.
+    After a failed wait for its boot, it gets no more time.
+    """
     if work.history.was_started_earlier("power-cycle") or _has_step_failed(work, "wait-system"):
         ssh_timeout = 0.0
         # A system that came up and then crashed has begun another boot, for which nobody has waited.
@@ -472,15 +492,20 @@ async def _make_reachable(work: NodeWork, change: SystemChange) -> _StateBeforeR
 
 
 async def _was_power_cycled(work: NodeWork) -> bool:
-    """Whether the power was cycled before the engine restarted. A boot that began after the command shows that it
-    was."""
+    """Whether the power was cycled before the engine restarted.
+
+    A boot that began after the command shows that it was.
+    """
     return boot_started_by(work, "power-cycle") is not None
 
 
 async def _restore_old_system(work: NodeWork, change: SystemChange, reason: RollbackReason) -> None:
-    """Mark the new system as rejected or untried if that applies, activate the old system, and make it the boot default
-    again. The activation comes first, since it needs no free space. It runs even if the old system is already active,
-    because a failed activation may have left services stopped."""
+    """Activate the old system, and make it the boot default again.
+
+    Before that, mark the new system as rejected or untried if that applies. The activation precedes the change of the
+    default, since it needs no free space. It runs even if the old system is already active, because a failed activation
+    may have left services stopped.
+    """
     old = change.old
     cause = reason.id
     await disarm_rollback_timer(work)
@@ -498,8 +523,10 @@ async def _restore_old_system(work: NodeWork, change: SystemChange, reason: Roll
 
 
 def _should_reject(change: SystemChange, cause: str) -> bool:
-    """Whether the error with the id `cause` marks the new system as rejected. A system that merely failed to cure an
-    unhealthy node is not rejected."""
+    """Whether the error with the id `cause` marks the new system as rejected.
+
+    A system that merely failed to cure an unhealthy node is not rejected.
+    """
     return cause not in ("", NOT_RECOVERED, *_ERRORS_THAT_DO_NOT_REJECT) and change.new.system != change.old.default
 
 
@@ -513,9 +540,11 @@ def note_unsure_boot_default(work: NodeWork) -> None:
 
 
 async def restore_boot_default(work: NodeWork, change: SystemChange, cause: str = "") -> None:
-    """Point the system profile and the boot loader's default back to the old system, if this change has touched them or
-    they point to a rejected system. A default that somebody else has set is kept. `cause` is the id of the change's
-    error."""
+    """Point the system profile and the boot loader's default back to the old system.
+
+    This is done only if this change has touched them or they point to a rejected system. A default that somebody else
+    has set is kept. `cause` is the id of the change's error.
+    """
     facts = await read_nixos_facts(work.node, work.site)
     boots_new = facts.next == change.new.system
     if not (_has_touched_boot_default(work) or (boots_new and _should_reject(change, cause))):
@@ -536,8 +565,11 @@ async def restore_boot_default(work: NodeWork, change: SystemChange, cause: str 
 
 
 async def _delete_added_generation(work: NodeWork, change: SystemChange, old: TargetSystem) -> bool:
-    """Delete the generation that the change has added, and return whether there was one. Each boot loader update copies
-    the kernels of all generations to /boot, so a kernel that does not fit would make all later updates fail."""
+    """Delete the generation that the change has added, and return whether there was one.
+
+    Each boot loader update copies the kernels of all generations to /boot, so a kernel that does not fit would make all
+    later updates fail.
+    """
     host = system_host(work)
     own = [each for each in await read_marked_generations(host) if not each.profile and not change.new.generation]
     if added := [each.number for each in own if each.system == change.new.system and each.number > old.generation]:
@@ -549,8 +581,10 @@ async def _delete_added_generation(work: NodeWork, change: SystemChange, old: Ta
 
 
 async def _boot_id_if_reboot_needed(work: NodeWork, change: SystemChange) -> str:
-    """Return the current boot id if the rollback needs a reboot, else "". It needs one if the old system could not be
-    activated live, or if the node still runs the new system's kernel."""
+    """Return the current boot id if the rollback needs a reboot, else "".
+
+    It needs one if the old system could not be activated live, or if the node still runs the new system's kernel.
+    """
     facts = await require_no_foreign_change(work, change)
     new_kernel = work.history.started_at("reboot") and facts.booted in (change.new.system, change.system_to_run)
     needed = facts.running != change.old.running or (

@@ -12,7 +12,7 @@ from plasmatui.operations.runner.site_access import SiteAccess
 from plasmatui.operations.update.generation_queries import QUERY_TIMEOUT
 from plasmatui.remote.batch import run_batch_with_retries
 from plasmatui.text import clean_line
-from plasmatui.units import first_few
+from plasmatui.units import join_first_few
 
 _AUTHORIZED_KEY_RE: Final = re.compile(r"^([^:\n]+):(?!\s*#)(?:.*?\s)??((?:ssh|ecdsa|sk)-\S+ AAAA\S+) ?(.*)")
 _DECLARED_KEYS_ARGV: Final = ("sh", "-c", 'grep -sH . "$1"/etc/ssh/authorized_keys.d/*', "sh")
@@ -21,9 +21,11 @@ MAX_LISTED_KEYS: Final = 3
 
 
 async def ssh_key_warnings(node: str, site: SiteAccess, running: str, earlier: str) -> list[str]:
-    """Return warnings if the system `earlier` would accept SSH keys that `running` has retired, or would lock our own
-    key out. Raises `CommandError`."""
-    from plasmatui.certs.sshkeys import public_half  # cryptography would slow the engine's start
+    """Return warnings if the system `earlier` would accept SSH keys that `running` has retired.
+
+    Also warn if it would lock our own key out. Raises `CommandError`.
+    """
+    from plasmatui.certs.sshkeys import public_key_or_empty  # cryptography would slow the engine's start
 
     host, notes = site.hosts().system(node), []
     results = await run_batch_with_retries(
@@ -34,9 +36,9 @@ async def ssh_key_warnings(node: str, site: SiteAccess, running: str, earlier: s
     )
     now, then, in_home = (_parse_authorized_keys(each.out) for each in results)
     if retired := [f"...{key[-8:]} {then[user, key]} for {user}" for user, key in then if (user, key) not in now]:
-        named = clean_line(first_few(retired, MAX_LISTED_KEYS), 400)
+        named = clean_line(join_first_few(retired, MAX_LISTED_KEYS), 400)
         notes.append(f"{node}: that system accepts SSH keys that have since been retired: {named}")
-    ours = await asyncio.to_thread(public_half, host.target.key) if host.target.key else ""
+    ours = await asyncio.to_thread(public_key_or_empty, host.target.key) if host.target.key else ""
     if (host.target.user, ours) in now.keys() - then.keys():
         if ("authorized_keys", ours) not in in_home:
             notes.append(

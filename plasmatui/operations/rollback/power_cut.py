@@ -1,5 +1,7 @@
-"""Detects whether a power cut, and not the new system, took a node down. The evidence is that other nodes went down
-with it."""
+"""Detects whether a power cut, and not the new system, took a node down.
+
+The evidence is that other nodes went down with it.
+"""
 
 from __future__ import annotations
 
@@ -21,8 +23,10 @@ UPTIME_TIMEOUT: Final = 10.0
 
 
 async def find_other_downed_nodes(work: NodeWork, since: float) -> list[str]:
-    """Return other nodes that went off or restarted after `since` (Unix seconds) without a command. Nodes that already
-    have the new system are left out, because that system may crash them all."""
+    """Return other nodes that went off or restarted after `since` (Unix seconds) without a command.
+
+    Nodes that already have the new system are left out, because that system may crash them all.
+    """
     changed = {*work.turns.nodes_before(work.node), *work.turns.wave_of(work.node)}
     others = [
         node for node in work.site.inventory().nodes if node not in changed and _had_no_command_since(work, node, since)

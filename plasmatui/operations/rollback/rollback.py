@@ -126,8 +126,10 @@ async def complete_plans(
 
 
 def _stored_targets(order: RollbackOrder) -> dict[str, RollbackTarget]:
-    """Return the rollback targets that an earlier plan has chosen, by node. Leave out those that differ from a
-    generation that the user has named with `--to`."""
+    """Return the rollback targets that an earlier plan has chosen, by node.
+
+    Leave out those that differ from a generation that the user has named with `--to`.
+    """
     return {each.node: each for each in order.targets if order.to in (0, each.generation)}
 
 
@@ -170,8 +172,9 @@ async def _complete_node_plan(
 async def _choose_generation(
     node: str, site: SiteAccess, number: int, stored: RollbackTarget | None
 ) -> tuple[SystemFacts, HistoryEntry]:
-    """Return the node's system facts, and the generation to roll back to: `stored` if it is given, else generation
-    `number`, or the previous one if that is 0.
+    """Return the node's system facts, and the generation to roll back to.
+
+    That generation is `stored` if it is given, else generation `number`, or the previous one if that is 0.
 
     Raises:
         NodeFailedError: "generation-missing", "not-nixos".
@@ -201,8 +204,10 @@ async def _choose_generation(
 async def choose_target_once(
     work: NodeWork, number: int = 0, stored: RollbackTarget | None = None
 ) -> tuple[TargetSystem, bool]:
-    """Choose the generation to roll back to, and save the choice, because "the previous one" may differ after an engine
-    restart. Return it, and whether it is known to have been healthy.
+    """Choose the generation to roll back to, and save the choice.
+
+    It is saved because "the previous one" may differ after an engine restart. Return the generation, and whether it is
+    known to have been healthy.
 
     Raises:
         NodeFailedError: "generation-missing", "not-nixos".
@@ -221,8 +226,10 @@ async def choose_target_once(
 
 
 async def _generation_chosen_by_0_2_0(work: NodeWork) -> int:
-    """Return the target generation of a rollback that plasmatui 0.2.0 began. Wait for its activation or reboot to
-    finish first."""
+    """Return the target generation of a rollback that plasmatui 0.2.0 began.
+
+    Wait for its activation or reboot to finish first.
+    """
     await system_host(work).wait_until_up(REBOOT_TIMEOUT, on_try=lambda each: work.log_ssh_wait(each.reason))
     await wait_for_activation(work, f"plasmatui-rollback-{work.unique_operation_mark}.service")
     return (await read_nixos_facts(work.node, work.site)).generation

@@ -1,5 +1,6 @@
-"""Rolls out a change to BMCs gradually: one node goes first, each success allows one more in parallel, and a failure
-stops the rest.
+"""Rolls out a change to BMCs gradually.
+
+One node goes first, each success allows one more in parallel, and a failure stops the rest.
 
 Unlike `rollout.py` it has no waves. The operation's own pace stays in force, and a node whose BMC cannot be reached
 delays no other.
@@ -49,8 +50,9 @@ _CANARY_BY_OPERATION: Final[weakref.WeakKeyDictionary[WaveScheduler, _Canary]] =
 
 @contextlib.asynccontextmanager
 async def take_turn(work: NodeWork, *, was_started: bool = False) -> AsyncIterator[None]:
-    """Wait for the node's turn in the step `WAIT_TURN_STEP`, and then run the block, which must make the change and
-    verify it. If the block fails, no further node starts.
+    """Wait for the node's turn in the step `WAIT_TURN_STEP`, and then run the block.
+
+    The block must make the change and verify it. If it fails, no further node starts.
 
     Args:
         was_started: the change was started before the engine restarted, so it is finished at once.

@@ -1,5 +1,7 @@
-"""Wraps a node's BMC controller so that the machine's identity is checked again before each power or boot device
-command. A step may run hours after the plan was checked."""
+"""Wraps a node's BMC controller so that the machine's identity is checked again.
+
+The check runs before each power or boot device command, since a step may run hours after the plan was checked.
+"""
 
 from __future__ import annotations
 
@@ -27,7 +29,7 @@ class IdentityCheckingBmc:
         await self._controller.set_boot_device(boot)
 
     async def _run_check(self) -> None:
-        with sent_commands.listening(None):  # what the check reads is not the step's command
+        with sent_commands.reporting_commands_to(None):  # what the check reads is not the step's command
             await self._check_identity()
 
     def __getattr__(self, name: str) -> object:

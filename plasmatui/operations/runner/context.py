@@ -32,7 +32,7 @@ class OperationContext:
         wait_while_held: awaited before a step starts; blocks while the operation is held. is_held: whether it is held.
         wait_while_lent: awaited after `wait_while_held`; blocks while the node is lent to another operation. If it was,
             returns its steps as they are now. Raises `NodeFailedError` if another engine has taken it.
-        contract: compares a node with the confirmed plan. unattended: nobody can answer if it differs.
+        assumptions: compares a node with the confirmed plan. unattended: nobody can answer if it differs.
     """
 
     number: int
@@ -52,7 +52,7 @@ class OperationContext:
     wait_while_held: Callable[[], Awaitable[None]]
     wait_while_lent: Callable[[], Awaitable[tuple[Step, ...] | None]]
     is_held: Callable[[], bool]
-    contract: PlanAssumptions
+    assumptions: PlanAssumptions
     unattended: bool
     overridden_workloads: frozenset[str]
     break_lock: bool

@@ -1,5 +1,6 @@
-"""Checks that no command of an earlier `reboot --run` is still running, before a node is rebooted over SSH or gets
-another system.
+"""Checks that no command of an earlier `reboot --run` is still running.
+
+The check is made before a node is rebooted over SSH or gets another system.
 
 No override skips this. The processes that a command leaves behind only make its node busy (`hazard_check.py`).
 """
@@ -24,7 +25,9 @@ async def require_no_running_command(work: NodeWork) -> None:
 
 
 async def require_earlier_command_ended(work: NodeWork) -> None:
-    """Raise `NodeFailedError` if a command of `reboot --run` is still running. The node is asked only if it has had
-    such a command, and has not been seen healthy since."""
+    """Raise `NodeFailedError` if a command of `reboot --run` is still running.
+
+    The node is asked only if it has had such a command, and has not been seen healthy since.
+    """
     if work.site.state(work.node).may_write_firmware:
         await require_no_running_command(work)

@@ -11,7 +11,7 @@ from plasmatui.model.words import Stage
 from plasmatui.text import clean_line
 
 if TYPE_CHECKING:
-    from plasmatui.nix.failures import Failure
+    from plasmatui.nix.failures import NixFailure
     from plasmatui.nix.rules.failure_rule_types import FailurePlace
 
 MAX_EVIDENCE_LINES = 8
@@ -60,8 +60,10 @@ class NotNeededError(NodeFailedError):
 
 
 class LastingHazardError(NodeFailedError):
-    """A step was refused because of a lasting hazard on the node, such as a service that somebody stopped. No rollback
-    may follow, since it would undo that state."""
+    """A step was refused because of a lasting hazard on the node, such as a service that somebody stopped.
+
+    No rollback may follow, since it would undo that state.
+    """
 
     def __init__(self, message: str, remedy: str = "") -> None:
         super().__init__("refused", message, remedy=remedy)
@@ -90,7 +92,7 @@ def as_sentence(text: str) -> str:
     return f"{text.rstrip('. ')}." if text else ""
 
 
-def error_from_nix_failure(node: str, failure: Failure) -> NodeFailedError:
+def error_from_nix_failure(node: str, failure: NixFailure) -> NodeFailedError:
     """Return the error for a node on which a nix program failed."""
     return NodeFailedError(failure.id, f"{node}: {failure.message}", failure.evidence, failure.remedy)
 
@@ -98,16 +100,20 @@ def error_from_nix_failure(node: str, failure: Failure) -> NodeFailedError:
 async def error_from_nix_output(
     node: str, code: int | None, output: bytes | str, stage: Stage | FailurePlace | None = None
 ) -> NodeFailedError:
-    """Return the error for a nix program that failed on a node, given its exit code and output. Runs in a thread,
-    because parsing a long output takes time."""
+    """Return the error for a nix program that failed on a node, given its exit code and output.
+
+    Runs in a thread, because parsing a long output takes time.
+    """
     from plasmatui.nix.failures import explain_failure  # its rules are loaded when something fails
 
     return error_from_nix_failure(node, await asyncio.to_thread(explain_failure, code, output, stage))
 
 
 def explain_hanging_step(message: str, output: bytes | str) -> tuple[str, tuple[str, ...], str]:
-    """Return message, evidence and remedy for a step that hangs. If its `output` has suspicious lines, they are the
-    evidence, and their likely cause is added to `message`."""
+    """Return message, evidence and remedy for a step that hangs.
+
+    If its `output` has suspicious lines, they are the evidence, and their likely cause is added to `message`.
+    """
     from plasmatui.nix.failures import (  # its rules are loaded when something fails
         explain_unfinished_output,
         last_clean_lines,

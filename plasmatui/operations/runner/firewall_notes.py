@@ -29,8 +29,11 @@ async def firewall_notes_for_plan(order: Order, nodes: Collection[str], site: Si
 async def firewall_warnings(
     site: SiteAccess, nodes: Collection[str], running: Collection[str], host_of: Callable[[str], Host]
 ) -> list[str]:
-    """Return warnings about lockouts and missing rules in the generated firewall. The `running` nodes are asked which
-    address this host connects from. For the others, that address is derived from this host's routes."""
+    """Return warnings about lockouts and missing rules in the generated firewall.
+
+    The `running` nodes are asked which address this host connects from. For the others, that address is derived from
+    this host's routes.
+    """
     inventory = site.inventory()
     firewall = await asyncio.to_thread(generated_firewall, inventory)
     if firewall is None:

@@ -51,8 +51,11 @@ def builds_from_flake(order: Order) -> bool:
 
 
 async def lock_flake_for_order(order: Order, nodes: tuple[str, ...], site: SiteAccess) -> tuple[Order, str]:
-    """Regenerate the flake if plasmatui generated it, and return the order with the flake locked to its current
-    content. Also return a note for the user if it was regenerated, or cannot be locked. Raises `EditConflictError`."""
+    """Return the order with the flake locked to its current content.
+
+    First regenerate the flake if plasmatui generated it. Also return a note for the user if it was regenerated, or
+    cannot be locked. Raises `EditConflictError`.
+    """
     if not builds_from_flake(order):
         return order, ""
     inventory = site.inventory()
@@ -60,7 +63,7 @@ async def lock_flake_for_order(order: Order, nodes: tuple[str, ...], site: SiteA
     if nodes and others and not isinstance(order, UpdateOrder):
         return with_flake(order, None), ""  # their own installers build nothing
     from plasmatui.flake.deployed import layouts_in
-    from plasmatui.flake.generated import draft_of, files_to_install, unchecked_copies
+    from plasmatui.flake.generated import copies_with_lost_edits, files_to_install, make_draft
 
     if isinstance(order, UpdateOrder):  # its nodes are installed, whoever has done that
         installed = await asyncio.to_thread(layouts_in, inventory.flake_directory, nodes)
@@ -76,7 +79,7 @@ async def lock_flake_for_order(order: Order, nodes: tuple[str, ...], site: SiteA
             if renewed := [node for node in nodes if f"nodes/{node}/disko.nix" in files]:
                 generated = f"{generated} {_NEW_LAYOUT_NOTE.format(fold(renewed))}".strip()
         elif is_ours and site.read_only:
-            files = (await asyncio.to_thread(draft_of, latest, installed)).changes
+            files = (await asyncio.to_thread(make_draft, latest, installed)).outdated_texts
         if files or (site.read_only and found.unlocked):
             found = await _copy_with_files(found, files, latest)
         if isinstance(order, UpdateOrder):
@@ -90,7 +93,7 @@ async def lock_flake_for_order(order: Order, nodes: tuple[str, ...], site: SiteA
         site.evaluation_cache.pop(found.reference, None)  # so an evaluation lasts only from a plan to its operation
         generated = f"{generated} {_NOT_LOCKED_NOTE}{_describe_unlocked_inputs(found)}".strip()
     if is_ours:
-        found = msgspec.structs.replace(found, copies=await asyncio.to_thread(unchecked_copies, inventory, nodes))
+        found = msgspec.structs.replace(found, copies=await asyncio.to_thread(copies_with_lost_edits, inventory, nodes))
         generated = " ".join((generated, *found.warnings)).strip()
     # Otherwise it lacks their files, and is only shown.
     if not (is_ours and nodes_with_pending_moves(site).intersection(nodes)):
@@ -119,8 +122,10 @@ def _nix_path_of(order: Order | None) -> str:
 
 
 def with_nix_path(order: Order, given: str | None, planned: Order | None = None) -> Order:
-    """Return `order` with the NIX_PATH of the `planned` order, or else the client's `given` one. If `given` is None,
-    the client may not set a NIX_PATH, and the order gets none."""
+    """Return `order` with the NIX_PATH of the `planned` order, or else the client's `given` one.
+
+    If `given` is None, the client may not set a NIX_PATH, and the order gets none.
+    """
     path = "" if given is None else _nix_path_of(planned) or given
     return msgspec.structs.replace(order, nix_path=path or msgspec.UNSET) if hasattr(order, "nix_path") else order
 
@@ -227,8 +232,10 @@ async def _lock_flake(site: SiteAccess) -> LockedFlake:
 
 
 async def _copy_to_own_checkout(flake: LockedFlake, site: SiteAccess) -> LockedFlake:
-    """Copy a flake with uncommitted changes into a private git checkout, which nobody edits, and return the flake with
-    a reference to that. Return any other flake unchanged."""
+    """Copy a flake with uncommitted changes into a private git checkout, which nobody edits.
+
+    Return the flake with a reference to that checkout. Return any other flake unchanged.
+    """
     from plasmatui.nix import dirty_git_checkouts
 
     if not (flake.dirty and flake.revision):
@@ -246,8 +253,10 @@ async def _copy_to_own_checkout(flake: LockedFlake, site: SiteAccess) -> LockedF
 
 
 async def turn_into_git_checkout(copy: Path, flake: LockedFlake, inventory: Inventory) -> bool:
-    """Turn a copy of a flake into a git checkout, so that nix provides its revision as `self.dirtyRev`. Return whether
-    nix accepts the checkout."""
+    """Turn a copy of a flake into a git checkout, so that nix provides its revision as `self.dirtyRev`.
+
+    Return whether nix accepts the checkout.
+    """
     from plasmatui.nix import dirty_git_checkouts
 
     if not await _make_checkout(copy, flake, inventory):
@@ -271,21 +280,28 @@ async def _make_checkout(copy: Path, flake: LockedFlake, inventory: Inventory) -
 
 
 def _with_nixpkgs_date_and_origin(flake: LockedFlake) -> LockedFlake:
-    """Return `flake` with the date of its nixpkgs and whether plasmatui generated it, if its lock file can be read. The
-    plan uses these to suggest `--renew-lock`."""
-    from plasmatui.flake.deployed import was_rendered
+    """Return `flake` with the date of its nixpkgs and whether plasmatui generated it, if its lock file can be read.
+
+    The plan uses these to suggest `--renew-lock`.
+    """
+    from plasmatui.flake.deployed import is_generated_flake
     from plasmatui.nix import lockfile
 
     try:
         date = lockfile.pinned_inputs(lockfile.read_stored_lock(flake)).get("nixpkgs", Pin()).date
     except (OSError, ValueError):
         return flake
-    return msgspec.structs.replace(flake, generated=was_rendered(Path(flake.path, flake.directory)), packages_date=date)
+    return msgspec.structs.replace(
+        flake, generated=is_generated_flake(Path(flake.path, flake.directory)), packages_date=date
+    )
 
 
 async def _with_renewed_lock(flake: LockedFlake, site: SiteAccess) -> LockedFlake:
-    """Return a copy of `flake` with its inputs updated, as by `nix flake update`. If no input is newer or the update
-    fails, return the original with that outcome in `renewal`. The user's files are not changed."""
+    """Return a copy of `flake` with its inputs updated, as by `nix flake update`.
+
+    If no input is newer or the update fails, return the original with that outcome in `renewal`. The user's files are
+    not changed.
+    """
     from plasmatui.nix import lockfile
 
     inventory = site.inventory()
@@ -341,7 +357,9 @@ async def _lock_copy(
 
 def copy_flake(flake: LockedFlake, source: Path, target: Path, files: Mapping[str, str | None]) -> str:
     """Copy the flake from `source` to `target`, and write `files` into the copy; a value of None deletes that file.
-    Return a flake reference to the copy."""
+
+    Return a flake reference to the copy.
+    """
     if not source.is_absolute():  # an empty path would be the working directory
         raise FileNotFoundError("nix has named no copy of the flake in its store")
     if source != target:

@@ -1,5 +1,7 @@
-"""Regenerates a flake that plasmatui generated before anything is built from it, since the inventory may have
-changed."""
+"""Regenerates a flake that plasmatui generated, before anything is built from it.
+
+This is needed because the inventory may have changed.
+"""
 
 from __future__ import annotations
 
@@ -22,26 +24,33 @@ async def regenerate_flake(
     wiping: Collection[str] = (),
     building: Collection[str] = (),
 ) -> tuple[bool, str]:
-    """Regenerate the flake if plasmatui generated it; see `generate_again`. Return whether it is a generated flake that
+    """Regenerate the flake if plasmatui generated it; see `update_generated_flake`.
+
+    Return whether it is a generated flake that
     is now up to date, and a note for the user. For a read-only plan, only check and write nothing. Raises
     `EditConflictError`."""
-    from plasmatui.flake.generated import draft_of, generate_again, is_generated, place_of
-    from plasmatui.flake.user_modules import module_notes
+    from plasmatui.flake.generated import (
+        generated_flake_directory,
+        make_draft,
+        update_generated_flake,
+        uses_generated_flake,
+    )
+    from plasmatui.flake.user_modules import unused_module_warnings
     from plasmatui.pxe.render.files import WriteError
-    from plasmatui.pxe.render.quoting import RefusedError
+    from plasmatui.pxe.render.quoting import UnquotableTextError
     from plasmatui.pxe.render.site import SiteError
 
-    if not await asyncio.to_thread(is_generated, site.inventory()):
+    if not await asyncio.to_thread(uses_generated_flake, site.inventory()):
         return False, ""
     async with site.flake_write_lock:
         inventory = (site.latest_inventory or site.inventory)()
         try:
             if site.read_only:
-                notes = (await asyncio.to_thread(draft_of, inventory, installed or {})).check_edits(building)
-                notes += await asyncio.to_thread(module_notes, place_of(inventory))
+                notes = (await asyncio.to_thread(make_draft, inventory, installed or {})).check_edits(building)
+                notes += await asyncio.to_thread(unused_module_warnings, generated_flake_directory(inventory))
             else:
                 notes = await asyncio.to_thread(
-                    generate_again,
+                    update_generated_flake,
                     inventory,
                     installed,
                     wiping,
@@ -49,13 +58,15 @@ async def regenerate_flake(
                     untouched=nodes_with_pending_moves(site),
                 )
             return True, " ".join(notes)
-        except (SiteError, RefusedError, WriteError, OSError) as error:
+        except (SiteError, UnquotableTextError, WriteError, OSError) as error:
             return False, f"The flake could not be regenerated, and is used as it is: {error}"
 
 
 def nodes_with_pending_moves(site: SiteAccess) -> set[str]:
-    """Return the old and new names of renamed nodes whose folders in the flake have not been renamed yet. This includes
-    renames that take effect only when a running operation ends."""
+    """Return the old and new names of renamed nodes whose folders in the flake have not been renamed yet.
+
+    This includes renames that take effect only when a running operation ends.
+    """
     names = old_and_new_names(decode_pending_moves(site.memory.get(PENDING_MOVES_KEY)))
     if site.latest_inventory is not None and site.latest_inventory().nodes is not site.inventory().nodes:
         names |= old_and_new_names(new_names(machines_of(site.inventory()), machines_of(site.latest_inventory())))

@@ -1,5 +1,7 @@
-"""Checks for the hazards that block a node's steps (`model/hazards.py`): for its plan, and directly before each
-step."""
+"""Checks for the hazards that block a node's steps (`model/hazards.py`).
+
+They are checked for the node's plan, and directly before each step.
+"""
 
 from __future__ import annotations
 
@@ -46,7 +48,7 @@ from plasmatui.operations.runner.rollout_hazards import (
 )
 from plasmatui.operations.runner.site_access import SiteAccess
 from plasmatui.remote.inconclusive_results import retry_while_inconclusive
-from plasmatui.trace.unexpected_answers import check_skipped
+from plasmatui.trace.unexpected_answers import report_skipped_check
 
 BUSY_TIMEOUT: Final = 1800.0
 """Seconds for which a busy node is waited for. unattended-upgrades gives itself as long to finish at a shutdown
@@ -65,14 +67,17 @@ _POWER_SWITCHING_EFFECTS: Final = (Effect.POWERS_ON, Effect.STOPS_MACHINE)
 
 
 async def read_node_blockers(node: str, site: SiteAccess) -> tuple[Blocker, ...] | None:
-    """Ask a node over SSH what keeps it busy, such as a package upgrade, and return these blockers. Return None if it
-    cannot be asked. That is no error, because an unreachable node may be the one that most needs a restart."""
+    """Ask a node over SSH what keeps it busy, such as a package upgrade, and return these blockers.
+
+    Return None if it cannot be asked. That is no error, because an unreachable node may be the one that most needs a
+    restart.
+    """
     from plasmatui.remote.reboot_blockers import read_blockers
 
     state = site.state(node)
     if not state.holds_system:
         return None
-    log_skipped = partial(check_skipped, node, f"whether {node} is busy")
+    log_skipped = partial(report_skipped_check, node, f"whether {node} is busy")
     if not accepts_login(state) and not _has_just_logged_in(state):
         log_skipped("it does not accept a login")
         return None
@@ -87,8 +92,10 @@ async def read_node_blockers(node: str, site: SiteAccess) -> tuple[Blocker, ...]
 
 
 def _has_just_logged_in(state: NodeState) -> bool:
-    """Whether an SSH login succeeded a moment ago, although an older console line still marks the node's boot as
-    stopped."""
+    """Whether an SSH login succeeded a moment ago, although the node's boot is marked as stopped.
+
+    That mark still comes from an older console line.
+    """
     system, stopped = state.facts.system, boot_fault(state)
     if system is None or stopped is None:
         return False
@@ -96,8 +103,10 @@ def _has_just_logged_in(state: NodeState) -> bool:
 
 
 def _needs_idle_node(step: Step) -> bool:
-    """Whether `step` must wait until the node is no longer busy. That applies to a reboot or power-off, and also to a
-    user's command, which may run the package manager."""
+    """Whether `step` must wait until the node is no longer busy.
+
+    That applies to a reboot or power-off, and also to a user's command, which may run the package manager.
+    """
     is_command = step.phase is Phase.RUN and step.effect is Effect.INTERRUPTS
     return is_command or (step.effect is Effect.STOPS_MACHINE and step.case is None)
 
@@ -150,9 +159,10 @@ class HoldableNodeWork(RolloutNodeWork, Protocol):
 
 
 class HazardCheck:
-    """Holds one node's steps while a hazard blocks them. The steps of a rollout, and steps that an operation chooses
-    automatically, are held for every hazard that the plan did not name. Any other step waits only while the node is
-    busy.
+    """Holds one node's steps while a hazard blocks them.
+
+    The steps of a rollout, and steps that an operation chooses automatically, are held for every hazard that the plan
+    did not name. Any other step waits only while the node is busy.
 
     Attributes:
         has_stopped_for_lost_storage: the node lost storage after its plan, and nobody has answered "continue".
@@ -200,11 +210,13 @@ class HazardCheck:
             was_held = True
 
     def _skip_if_storage_is_lost(self, hazards: Iterable[Hazard]) -> None:
-        """In an unattended rollout, skip a node that has lost storage by raising `NodeFailedError`, because nobody has
-        read the plan and accepted the risk. The node is not skipped if the command named it alone. A retry with only
-        this node does not count as that."""
+        """In an unattended rollout, skip a node that has lost storage by raising `NodeFailedError`.
+
+        The reason is that nobody has read the plan and accepted the risk. The node is not skipped if the command named
+        it alone. A retry with only this node does not count as that.
+        """
         node, context = self._work.node, self._context
-        traits, state = traits_of(context.contract.order), self._work.site.state(node)
+        traits, state = traits_of(context.assumptions.order), self._work.site.state(node)
         is_named_alone = len(context.all_nodes) == 1 and not context.is_retry
         if not (traits.skips_lost_storage and context.unattended) or is_named_alone:
             return
@@ -247,8 +259,11 @@ class HazardCheck:
     async def _wait_until_clear(
         self, step: Step, find_hazards: Callable[[], Awaitable[Sequence[Hazard]]], deadline: float
     ) -> bool:
-        """Wait until `find_hazards` finds none. A busy node is polled until the monotonic `deadline`; after that, and
-        for any other hazard, the operator is asked. Return whether there was a wait."""
+        """Wait until `find_hazards` finds none.
+
+        A busy node is polled until the monotonic `deadline`; after that, and for any other hazard, the operator is
+        asked. Return whether there was a wait.
+        """
         work = self._work
         has_waited = False
         try:
@@ -311,14 +326,19 @@ class HazardCheck:
         return tuple(each for each in open_ if self._blocks_automatic_step(each, is_untouched=is_untouched))
 
     def _was_interrupted(self, step: Step) -> bool:
-        """Whether an earlier run started `step` and left its result uncertain. The node may then be off only because
-        the earlier engine stopped in the middle of a power cycle."""
+        """Whether an earlier run started `step` and left its result uncertain.
+
+        The node may then be off only because the earlier engine stopped in the middle of a power cycle.
+        """
         earlier = self._work.history.from_earlier_run(step.id)
         return earlier is not None and earlier.result in (None, StepResult.UNCERTAIN)
 
     async def _refresh_blockers(self) -> bool:
-        """Ask the node what keeps it busy, store the answer, and return whether it answered. Without an answer, the old
-        blockers are kept until the node is confirmed down, since an upgrade may restart sshd or the network."""
+        """Ask the node what keeps it busy, store the answer, and return whether it answered.
+
+        Without an answer, the old blockers are kept until the node is confirmed down, since an upgrade may restart sshd
+        or the network.
+        """
         node, site = self._work.node, self._work.site
         answer = await read_node_blockers(node, site)
         if answer is not None:
@@ -347,14 +367,18 @@ class HazardCheck:
         return 0.0 if typist is None else typist.typed_at
 
     def _typed_command_may_be_running(self, typed_at: float) -> bool:
-        """Whether a command that was typed on the console may still be running. A person who has left a console may
-        have started a long repair there."""
+        """Whether a command that was typed on the console may still be running.
+
+        A person who has left a console may have started a long repair there.
+        """
         is_recent = abs(time.time() - typed_at) < TYPING_TIMEOUT
         return bool(typed_at) and (is_recent or self._work.site.state(self._work.node).signs.console_moves)
 
     async def _may_be_behind_dead_switch(self) -> bool:
-        """Whether an unreachable node may only be cut off by a failed network switch: its neighbours are unreachable
-        too, and it is not confirmed to be down."""
+        """Whether an unreachable node may only be cut off by a failed network switch.
+
+        That is the case if its neighbours are unreachable too, and it is not confirmed to be down.
+        """
         node, site = self._work.node, self._work.site
         return not await is_confirmed_down(node, site) and await site.monitoring.are_neighbours_unreachable_too(node)
 

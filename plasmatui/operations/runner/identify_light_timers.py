@@ -1,5 +1,7 @@
-"""Timers that record when a BMC switches an identify light off again, which happens after the `identify` operation has
-ended."""
+"""Timers that record when a BMC switches an identify light off again.
+
+That happens after the `identify` operation has ended.
+"""
 
 from __future__ import annotations
 

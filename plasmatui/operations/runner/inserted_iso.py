@@ -14,8 +14,10 @@ from plasmatui.operations.runner.site_access import SiteAccess
 
 
 class InsertedIso(msgspec.Struct, frozen=True):
-    """An ISO that may be in a node's virtual CD drive. `owner` is the mark of the operation that inserted it. `stuck`
-    means that an attempt to eject it has failed."""
+    """An ISO that may be in a node's virtual CD drive.
+
+    `owner` is the mark of the operation that inserted it. `stuck` means that an attempt to eject it has failed.
+    """
 
     url: str
     owner: str
@@ -36,8 +38,10 @@ def has_inserted_iso(site: SiteAccess, node: str, operation: OperationRecord) ->
 
 
 async def eject_leftover_iso(site: SiteAccess, node: str, operation: OperationRecord) -> str:
-    """Eject the ISO that `operation` has left in the node's virtual CD drive, if there is one. Return the reason if
-    that fails, else an empty string."""
+    """Eject the ISO that `operation` has left in the node's virtual CD drive, if there is one.
+
+    Return the reason if that fails, else an empty string.
+    """
     inserted = find_inserted_iso(site, node, operation.mark)
     if inserted is None:
         return ""

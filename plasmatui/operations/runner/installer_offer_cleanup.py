@@ -1,5 +1,7 @@
-"""Finds the boot service's state files, and withdraws an operation's installer offers from them, however the operation
-ends."""
+"""Withdraws an operation's installer offers, however the operation ends.
+
+It finds the boot service's state files, and withdraws the offers from them.
+"""
 
 from __future__ import annotations
 
@@ -8,7 +10,7 @@ from pathlib import Path
 
 from plasmatui.inventory.inventory import Inventory
 from plasmatui.paths import boot_states
-from plasmatui.pxe.installers.offers import Offers
+from plasmatui.pxe.installers.offers import OfferStore
 from plasmatui.pxe.service.install_once import StateFileError
 
 LEGACY_UNIT_STATE_DIR = Path("/var/lib/plasmatui-serve/plasmatui/serve")
@@ -21,11 +23,13 @@ def writable_boot_state_files(inventory: Inventory) -> list[Path]:
 
 
 def withdraw_boot_offer(inventory: Inventory, node: str, mark: str) -> str:
-    """Withdraw the installer offer that the operation with this `mark` has made for a node. Return the reason if that
-    fails, else an empty string."""
+    """Withdraw the installer offer that the operation with this `mark` has made for a node.
+
+    Return the reason if that fails, else an empty string.
+    """
     try:
         for path in writable_boot_state_files(inventory):
-            Offers(path).change(node, lambda offer: None if offer is None or offer.owner == mark else offer)
+            OfferStore(path).update(node, lambda offer: None if offer is None or offer.owner == mark else offer)
     except StateFileError as error:
         return f"the boot service could not be notified, so it offers the installer until that offer expires: {error}"
     return ""

@@ -26,12 +26,16 @@ class BmcAccess(Protocol):
     """Gives operations access to the BMC of each node."""
 
     def controller(self, node: str, by: str = "") -> Controller:
-        """Return the node's controller. Power changes are recorded as requested by `by`. Raises `BmcError` without a
-        BMC."""
+        """Return the node's controller.
+
+        Power changes are recorded as requested by `by`. Raises `BmcError` without a BMC.
+        """
 
     def separate_session(self, node: str, password: Secret | None = None) -> Controller:
         """Return a controller with its own BMC session, which logs in with `password`, or else with the inventory's.
-        The caller must close it."""
+
+        The caller must close it.
+        """
 
     def pause_polling(self, node: str) -> AbstractContextManager[None]:
         """Keep the engine from polling the node's BMC, and so from logging in to it, within the block."""
@@ -47,22 +51,28 @@ class BmcAccess(Protocol):
 
     async def wait_for_power(self, node: str, wanted: Power, timeout: float) -> bool:
         """Wait up to `timeout` seconds until the BMC reports the power state `wanted`, and return whether it did.
-        Raises `BmcError` if it cannot be queried."""
+
+        Raises `BmcError` if it cannot be queried.
+        """
 
 
 class OperationRecorder(Protocol):
     """Where operations record what they do."""
 
     async def flush_journal(self) -> bool:
-        """Wait until all saved records are on disk, before a step starts. Return True once they are, or False if they
-        cannot be written."""
+        """Wait until all saved records are on disk, before a step starts.
+
+        Return True once they are, or False if they cannot be written.
+        """
 
     async def why_unwritable(self) -> str:
         """Return why the journal cannot be written now, or "" if it can."""
 
     def save_operation(self, record: OperationRecord) -> None:
-        """Save an operation's header and send it to the clients. `record.nodes` is either empty, or has the records of
-        all its nodes."""
+        """Save an operation's header and send it to the clients.
+
+        `record.nodes` is either empty, or has the records of all its nodes.
+        """
 
     def save_node_record(self, number: int, index: int, row: NodeRecord) -> None:
         """Save one node's record and send it to the clients. `index` is the node's position in the operation."""
@@ -124,15 +134,19 @@ class NodeLocks(Protocol):
 
 
 class Monitoring(Protocol):
-    """Lets operations request checks from the engine's monitoring, and report their own logins to it. The results are
-    published in `NodeState`."""
+    """Lets operations request checks from the engine's monitoring, and report their own logins to it.
+
+    The results are published in `NodeState`.
+    """
 
     async def read_system(self, node: str) -> None:
         """Log in to a node now, and compare its storage and its units with what it should have."""
 
     async def read_why_off(self, node: str) -> None:
-        """Ask the BMC now why the machine is off, and publish `NodeState.why_off`. Do nothing unless the machine is
-        off."""
+        """Ask the BMC now why the machine is off, and publish `NodeState.why_off`.
+
+        Do nothing unless the machine is off.
+        """
 
     async def read_services(self, node: str) -> None:
         """Check a node's services and its raft groups now. See `SiteAccess.services` and `SiteAccess.raft_groups`."""
@@ -149,8 +163,10 @@ class Monitoring(Protocol):
         """Return for how many seconds a node has shown no sign of life."""
 
     async def are_neighbours_unreachable_too(self, node: str) -> bool:
-        """Try SSH logins to some neighbours of an unreachable node. Return whether other nodes became unreachable
-        together with it."""
+        """Try SSH logins to some neighbours of an unreachable node.
+
+        Return whether other nodes became unreachable together with it.
+        """
 
 
 class NoMonitoring:
@@ -196,12 +212,16 @@ class BootObserver(Protocol):
         """Return the SSH host keys (SHA256:...) that the machine printed on its serial console in the current boot."""
 
     def serial_ports(self, node: str) -> frozenset[str]:
-        """Return the serial port names, such as ttyS1, that the installer printed on the console in the current
-        boot."""
+        """Return the serial port names that the installer printed on the console in the current boot.
+
+        An example of such a name is ttyS1.
+        """
 
     def dhcp_offers_without_download(self, since: float, own_address: str) -> list[BootOffer]:
-        """Return the DHCP boot offers made after `since` (Unix seconds) that no request for a boot file has
-        followed."""
+        """Return the DHCP boot offers that no request for a boot file has followed.
+
+        Only offers made after `since` (Unix seconds) count.
+        """
 
     def last_address(self, node: str) -> str:
         """Return the IPv4 address that the machine had last in its current boot, "" if none was seen."""
@@ -210,16 +230,22 @@ class BootObserver(Protocol):
         """Trust this host key for the node's current boot, because a person confirmed it; `text` says who."""
 
     def record_stage(self, node: str, stage: Stage, state: str, text: str) -> None:
-        """Record that an operation saw a stage begin ("running"), end ("done") or fail ("failed"). `text` is the
-        evidence."""
+        """Record that an operation saw a stage begin ("running"), end ("done") or fail ("failed").
+
+        `text` is the evidence.
+        """
 
     def expect_system(self, node: str, toplevel: str, hostname: str) -> None:
-        """Set which system the node should boot from its disk, so that a different one is detected. `toplevel` is its
-        store path, and `hostname` is the node's host name so far. Each is "" if there is none."""
+        """Set which system the node should boot from its disk, so that a different one is detected.
+
+        `toplevel` is its store path, and `hostname` is the node's host name so far. Each is "" if there is none.
+        """
 
     def record_power_cycle(self, node: str, text: str) -> None:
-        """Record that a power cycle ended the node's boot. Polling the BMC could miss it, because the machine is off
-        only briefly. `text` is the evidence."""
+        """Record that a power cycle ended the node's boot.
+
+        Polling the BMC could miss it, because the machine is off only briefly. `text` is the evidence.
+        """
 
     def netboot_bytes(self, node: str) -> int:
         """Return the bytes that a network boot of the node's profile transferred in past boots, 0 if unknown."""
@@ -242,23 +268,31 @@ class IdentityCheckDepth(Enum):
 
 
 class Identities(Protocol):
-    """Tracks which physical machine each node is, from the ids that its BMC and its system report; see
-    `model.identity`."""
+    """Tracks which physical machine each node is, from the ids that its BMC and its system report.
+
+    See `model.identity`.
+    """
 
     async def read_identities(self, nodes: Collection[str], depth: IdentityCheckDepth, operation_size: int) -> None:
         """Read the hardware ids of `nodes` that `depth` requires and that are still missing, for a few seconds at most.
-        `operation_size` is the number of nodes in the whole operation."""
+
+        `operation_size` is the number of nodes in the whole operation.
+        """
 
     async def reread_bmc(self, node: str, since: float) -> None:
         """Read the machine's identity from its BMC again, because the BMC's address may lead to another machine by now.
-        Do nothing if the BMC has reported it after the monotonic time `since`, or has never reported one."""
+
+        Do nothing if the BMC has reported it after the monotonic time `since`, or has never reported one.
+        """
 
     def bmc_protocol(self, node: str) -> str:
         """Return by which protocol the BMC's hardware id was read."""
 
     def contradictions(self, node: str, system: str = "") -> tuple[Contradiction, ...]:
-        """Return the evidence that a node is not the machine that the inventory means. See
-        `identity.contradictions`."""
+        """Return the evidence that a node is not the machine that the inventory means.
+
+        See `identity.contradictions`.
+        """
 
     def is_own_host(self, node: str) -> bool:
         """Whether the engine itself runs on the node. See `identity.is_own_host`."""
@@ -270,12 +304,16 @@ class Identities(Protocol):
         """Return the UUIDs that the node's BMC and system report, "" if unknown."""
 
     def forget_wiped_system(self, node: str, *, replaced: bool) -> None:
-        """Forget the identity that the node's wiped system reported. With `replaced`, also forget that of its old
-        hardware."""
+        """Forget the identity that the node's wiped system reported.
+
+        With `replaced`, also forget that of its old hardware.
+        """
 
     async def accept_machine(self, node: str) -> None:
-        """Read the node's identity again, and accept that machine as the node from now on, unless a proven
-        contradiction remains."""
+        """Read the node's identity again, and accept that machine as the node from now on.
+
+        The machine is not accepted if a proven contradiction remains.
+        """
 
 
 class NoIdentities:
@@ -349,8 +387,10 @@ class Refusal:
 
 
 class GuardJudgement(NamedTuple):
-    """A guard's verdict on a plan. If no node at all may start, `refused` says why, and how to override that. Otherwise
-    it is empty."""
+    """A guard's verdict on a plan.
+
+    If no node at all may start, `refused` says why, and how to override that. Otherwise it is empty.
+    """
 
     refused: str = ""
     notes: tuple[str, ...] = ()
@@ -358,20 +398,25 @@ class GuardJudgement(NamedTuple):
 
 
 class Guard(Protocol):
-    """Refuses steps that would take a raft group below its majority, or disrupt more than Kubernetes, Slurm or Ceph can
-    tolerate."""
+    """Refuses steps that would take a raft group below its majority.
+
+    It also refuses steps that would disrupt more than Kubernetes, Slurm or Ceph can tolerate.
+    """
 
     async def check_workloads(
         self, nodes: frozenset[str], steps: Collection[Step], *, together: bool
     ) -> GuardJudgement:
-        """Return the nodes whose disruption Kubernetes, Slurm or Ceph would block now, with the evidence. `steps` are
-        the plan's disruptive steps. `together` means that the nodes do not take turns."""
+        """Return the nodes whose disruption Kubernetes, Slurm or Ceph would block now, with the evidence.
+
+        `steps` are the plan's disruptive steps. `together` means that the nodes do not take turns.
+        """
 
     async def check_plan(
         self, nodes: Collection[str], absence: RaftAbsence = RaftAbsence.STAYS_MEMBER, *, stay_out: bool = False
     ) -> GuardJudgement:
-        """Return the nodes whose disruption the quorum guard would refuse now, with the evidence. Nodes that retire are
-        checked together, because none of them comes back.
+        """Return the nodes whose disruption the quorum guard would refuse now, with the evidence.
+
+        Nodes that retire are checked together, because none of them comes back.
 
         Args:
             nodes: in the order in which they begin.
@@ -389,8 +434,10 @@ class Guard(Protocol):
         step: Step | None = None,
         overridden: Collection[str] = (),
     ) -> Refusal | None:
-        """Check a node right before it is disrupted. Return the refusal, or None if it may be disrupted. In that case,
-        the guard counts the node as unavailable until `release_node`.
+        """Check a node right before it is disrupted.
+
+        Return the refusal, or None if it may be disrupted. In that case, the guard counts the node as unavailable until
+        `release_node`.
 
         Only one voter at a time may change the members of a group, even if the majority check is overridden.
 
@@ -402,19 +449,27 @@ class Guard(Protocol):
         """
 
     def begin_disruption(self, node: str, *, delayed: bool) -> None:
-        """Record that a disruptive step begins. With `delayed` (see `Step.delayed`), a voter counts as unavailable even
-        after `release_node`, until it was seen down or a fixed time has passed."""
+        """Record that a disruptive step begins.
+
+        With `delayed` (see `Step.delayed`), a voter counts as unavailable even after `release_node`, until it was seen
+        down or a fixed time has passed.
+        """
 
     def end_disruption(self, node: str, *, effective: bool | None) -> None:
-        """Record that a disruptive step has ended. `effective` is False if the step certainly did nothing, and None if
-        that is unknown, which is treated like a delayed step."""
+        """Record that a disruptive step has ended.
+
+        `effective` is False if the step certainly did nothing, and None if that is unknown, which is treated like a
+        delayed step.
+        """
 
     async def describe_risk(self, node: str) -> str:
         """Return in a few words why the node's raft groups cannot spare it now, or "" if they can."""
 
     async def wait_for_release(self, node: str) -> bool:
-        """Wait until an operation releases another node that the guard counts as unavailable. Return False at once if
-        there is no such node."""
+        """Wait until an operation releases another node that the guard counts as unavailable.
+
+        Return False at once if there is no such node.
+        """
 
     def resume_as_lost(self, node: str, number: int) -> None:
         """Count a node as unavailable until `release_node`, because it was disrupted before the engine restarted."""

@@ -1,5 +1,7 @@
-"""Finds out whether a step failed because its machine lost power or locked up, so that the operation reports that fault
-instead of a symptom."""
+"""Finds out whether a step failed because its machine lost power or locked up.
+
+The operation then reports that fault instead of a symptom.
+"""
 
 from __future__ import annotations
 
@@ -49,8 +51,10 @@ def find_lock_up(node: str, site: SiteAccess) -> MachineFault | None:
 
 
 async def _refresh_power_state(node: str, site: SiteAccess, since: float) -> None:
-    """Ask the BMC whether the machine is off, and why, since the last poll may be older than the failure. Both answers
-    are published in the node's state."""
+    """Ask the BMC whether the machine is off, and why, since the last poll may be older than the failure.
+
+    Both answers are published in the node's state.
+    """
     if site.state(node).bmc.status is not BmcStatus.UP:
         return
     with contextlib.suppress(BmcError, TimeoutError):
@@ -61,7 +65,9 @@ async def _refresh_power_state(node: str, site: SiteAccess, since: float) -> Non
 
 
 def _has_lost_power(node: str, site: SiteAccess, since: float) -> bool:
-    """Whether the machine went off by itself after `since`. A machine that was off before, or that one of our commands
-    has switched off, has no new fault."""
+    """Whether the machine went off by itself after `since`.
+
+    A machine that was off before, or that one of our commands has switched off, has no new fault.
+    """
     power = site.state(node).power
     return power.value is Power.OFF and not power.by and power.since >= since

@@ -50,8 +50,10 @@ class PauseReason(Enum):
 
 @dataclass(frozen=True)
 class Claim:
-    """Whether a new operation may use a node now, must wait, or is refused. `holder` is the number of the operation
-    that holds the node, or 0. `text` explains this to the user."""
+    """Whether a new operation may use a node now, must wait, or is refused.
+
+    `holder` is the number of the operation that holds the node, or 0. `text` explains this to the user.
+    """
 
     access: NodeAccess = NodeAccess.FREE
     holder: int = 0
@@ -112,8 +114,10 @@ def waiting_claim(node: str, number: int) -> Claim:
 
 
 def has_touched_node(row: NodeRecord) -> bool:
-    """Whether an operation has started a step that disrupts the node, powers it on or switches its system. Preparation
-    does not count."""
+    """Whether an operation has started a step that disrupts the node, powers it on or switches its system.
+
+    Preparation does not count.
+    """
     return any(
         step.effect.disturbs or step.effect is Effect.POWERS_ON or (step.effect.changes and step.phase is Phase.SWITCH)
         for step in _started_steps(row)
@@ -121,8 +125,10 @@ def has_touched_node(row: NodeRecord) -> bool:
 
 
 def last_boot_ended_at(row: NodeRecord, end: float) -> float:
-    """Return when the operation's last boot of a node ended, in Unix seconds, or 0 if it never booted the node. A boot
-    counts as ended when the next step that changes the node starts, or else at the operation's `end`."""
+    """Return when the operation's last boot of a node ended, in Unix seconds, or 0 if it never booted the node.
+
+    A boot counts as ended when the next step that changes the node starts, or else at the operation's `end`.
+    """
     changes = [step for step in _started_steps(row) if step.effect.changes]
     last = max((index for index, step in enumerate(changes) if step.effect in _BOOT_EFFECTS), default=None)
     if last is None:

@@ -22,7 +22,7 @@ from plasmatui.operations.kind_registry import kind_of
 from plasmatui.operations.runner.interfaces import KeyValueStore, RaftAbsence
 from plasmatui.operations.runner.node_services import raft_groups_that_may_list
 from plasmatui.operations.runner.site_access import SiteAccess
-from plasmatui.trace.unexpected_answers import check_skipped
+from plasmatui.trace.unexpected_answers import report_skipped_check
 
 if TYPE_CHECKING:
     from plasmatui.cluster.clients import ClusterClients
@@ -77,18 +77,22 @@ class NodeUsageSnapshot:
 
 async def read_answering_services(clients: ClusterClients, node: str) -> tuple[str, ...]:
     """Return the services of a node that answer now."""
-    from plasmatui.cluster.health import HealthChecks
+    from plasmatui.cluster.health import ServiceHealthChecker
 
-    found = await HealthChecks(clients).node(node)
+    found = await ServiceHealthChecker(clients).check_node(node)
     # A service whose certificate is refused has no status, but it runs.
     return tuple(
-        each.service for each in found if each.status is not Health.UNKNOWN or each.finding.startswith("certificate-")
+        each.service
+        for each in found
+        if each.status is not Health.UNKNOWN or each.finding_id.startswith("certificate-")
     )
 
 
 async def read_node_usage(nodes: Collection[str], site: SiteAccess) -> dict[str, NodeUsageSnapshot]:
-    """Query the nodes' services and the raft groups, and return each node's use. If a query times out, its last known
-    result is used."""
+    """Query the nodes' services and the raft groups, and return each node's use.
+
+    If a query times out, its last known result is used.
+    """
     services = {node: () if _is_off(node, site) else _last_answering_services(node, site) for node in nodes}
     members: list[tuple[str, str, bool]] = []
     groups_answer = False
@@ -99,20 +103,20 @@ async def read_node_usage(nodes: Collection[str], site: SiteAccess) -> dict[str,
         services[node] = await read_answering_services(site.cluster(), node)
 
     async def ask_groups() -> None:
-        from plasmatui.cluster.members import read_groups
+        from plasmatui.cluster.members import read_all_raft_groups
 
         nonlocal groups_answer
-        groups = [group for group in await read_groups(site.cluster()) if group.readable]
+        groups = [group for group in await read_all_raft_groups(site.cluster()) if group.is_readable]
         groups_answer = bool(groups)
         members[:] = [
-            (group.name, each.node, each.voter and each.healthy) for group in groups for each in group.members
+            (group.name, each.node, each.is_voter and each.is_healthy) for group in groups for each in group.members
         ]
 
     async def ask_ssh(node: str) -> None:
-        from plasmatui.remote.target import Role
+        from plasmatui.remote.target import TargetRole
 
         with contextlib.suppress(CommandError):  # without an address, it was never reached
-            if site.hosts().knows_host_key(await site.hosts().resolve_target(node, Role.SYSTEM)):
+            if site.hosts().knows_host_key(await site.hosts().resolve_target(node, TargetRole.SYSTEM)):
                 known_hosts.add(node)
 
     asked = [ask(node) for node in nodes if _has_services(node, site) and not _is_off(node, site)]
@@ -127,7 +131,7 @@ async def read_node_usage(nodes: Collection[str], site: SiteAccess) -> dict[str,
             await asyncio.gather(*asked)
     except TimeoutError:
         for node in nodes:
-            check_skipped(node, "whether the node is in use now", f"no answer within {USAGE_QUERY_TIMEOUT:g} s")
+            report_skipped_check(node, "whether the node is in use now", f"no answer within {USAGE_QUERY_TIMEOUT:g} s")
     uses = {node: _build_node_usage(node, services[node], members, site) for node in nodes}
     return {
         node: replace(use, any_group_answers=groups_answer, is_known_host=node in known_hosts)
@@ -136,9 +140,11 @@ async def read_node_usage(nodes: Collection[str], site: SiteAccess) -> dict[str,
 
 
 def record_systems_with_host_keys(nodes: Collection[str], site: SiteAccess) -> None:
-    """Record each of `nodes` that has a stored host key as having an installed system. When a colleague installs a
-    node, its host key in the site's folder is this engine's only sign of that, and may appear while the engine is
-    running."""
+    """Record each of `nodes` that has a stored host key as having an installed system.
+
+    When a colleague installs a node, its host key in the site's folder is this engine's only sign of that, and may
+    appear while the engine is running.
+    """
     for node in nodes:
         if (
             _is_system_unknown(site.state(node))
@@ -161,60 +167,67 @@ def _can_read_host_keys(node: str, site: SiteAccess) -> bool:
     return True
 
 
-def last_known_usage(node: str, site: SiteAccess, observed: NodeUsageSnapshot | None) -> NodeUsageSnapshot:
-    """Return what a node is used for, without querying anything. If `observed` is given, it is preferred to
-    monitoring's last checks, which are older."""
-    if observed is None:
+def last_known_usage(node: str, site: SiteAccess, usage: NodeUsageSnapshot | None) -> NodeUsageSnapshot:
+    """Return what a node is used for, without querying anything.
+
+    If `usage` is given, it is preferred to monitoring's last checks, which are older.
+    """
+    if usage is None:
         return _build_node_usage(
             node, () if _is_off(node, site) else _last_answering_services(node, site), _last_seen_members(site), site
         )
-    members = [(group, node, group in observed.voter_of) for group in observed.member_of]
-    use = _build_node_usage(node, observed.services, members, site)
-    return replace(use, any_group_answers=observed.any_group_answers, is_known_host=observed.is_known_host)
+    members = [(group, node, group in usage.voter_of) for group in usage.member_of]
+    use = _build_node_usage(node, usage.services, members, site)
+    return replace(use, any_group_answers=usage.any_group_answers, is_known_host=usage.is_known_host)
 
 
-def why_in_use(node: str, use: NodeUsageSnapshot, site: SiteAccess, *, takes_over: bool = False) -> str:
-    """Return why a node must not be installed over, or "" if it may be. `takes_over` means that the operation is meant
-    to replace a running system, as with `--kexec`."""
+def why_in_use(node: str, usage: NodeUsageSnapshot, site: SiteAccess, *, takes_over: bool = False) -> str:
+    """Return why a node must not be installed over, or "" if it may be.
+
+    `takes_over` means that the operation is meant to replace a running system, as with `--kexec`.
+    """
     state, off = site.state(node), _is_off(node, site)
-    use = last_known_usage(node, site, use)
+    usage = last_known_usage(node, site, usage)
     ready = not off and any(each.ready for each in state.facts.workloads)
-    if (use.services or ready) and not _runs_installer(state):
-        return "; ".join(use.descriptions) or "its cluster reports it as ready"
+    if (usage.services or ready) and not _runs_installer(state):
+        return "; ".join(usage.descriptions) or "its cluster reports it as ready"
     if takes_over and state.lifecycle not in INSTALLED:
         return ""
-    if takes_over and state.is_drained and not use.member_of and site.inventory().is_ssh_only(node):
+    if takes_over and state.is_drained and not usage.member_of and site.inventory().is_ssh_only(node):
         return ""  # `reprovision` cannot boot it, so this is how a rented server is installed again on purpose
     if state.lifecycle is Lifecycle.RETIRED:  # `decommission` has given its system up, and `add` brings it back
         return ""
     if state.holds_system:
-        return _why_system_is_protected(state, use, site)
+        return _why_system_is_protected(state, usage, site)
     if not _is_system_unknown(state):
         return ""
     # The first voters of a new cluster list each other before all of them exist.
-    if use.member_of and not site.inventory().nodes[node].voter:
-        return f"member of {', '.join(use.member_of)}"
+    if usage.member_of and not site.inventory().nodes[node].voter:
+        return f"member of {', '.join(usage.member_of)}"
     if not _can_read_host_keys(node, site):
         return "it may have an installed system: the file of host keys cannot be read"
     return ""
 
 
-def _why_system_is_protected(state: NodeState, use: NodeUsageSnapshot, site: SiteAccess) -> str:
-    """Return why a machine with an installed system must not be installed over, or "" if its whole cluster is
-    unreachable."""
-    if use.member_of:
-        return f"member of {', '.join(use.member_of)}"
+def _why_system_is_protected(state: NodeState, usage: NodeUsageSnapshot, site: SiteAccess) -> str:
+    """Return why a machine with an installed system must not be installed over.
+
+    Return "" if its whole cluster is unreachable.
+    """
+    if usage.member_of:
+        return f"member of {', '.join(usage.member_of)}"
     if state.runs_installer:
         return "it is running the installer for a rescue, and has an installed system"
     if _is_system_running(state):
         return "its system is running" + (f", and it is {state.lifecycle}" if state.lifecycle in INSTALLED else "")
-    if raft_groups_that_may_list(state.name, site) and not use.any_group_answers:
+    if raft_groups_that_may_list(state.name, site) and not usage.any_group_answers:
         return ""  # see `lost_cluster_refusal`
     return f"it is {'off' if state.power.value is Power.OFF else 'not responding'}, and has an installed system"
 
 
 def lost_cluster_refusal(order: Order, nodes: Iterable[str], site: SiteAccess) -> str:
     """Return a refusal if `order` would install over cluster members while no raft group answers, else "".
+
     `--override-quorum` lifts it. Pass only nodes that `why_in_use` has accepted.
 
     `replace` needs a raft group that it can leave, so a cluster that is lost for good is rebuilt with `provision`. But
@@ -245,26 +258,28 @@ def _is_system_running(state: NodeState) -> bool:
 
 def _runs_installer(state: NodeState) -> bool:
     """Whether the node has booted its installer, and the installer answered more recently than the installed system.
+
     Answering services do not disprove that: an installer may run a service itself, and a cluster takes a while to
-    notice that a node is gone."""
+    notice that a node is gone.
+    """
     system, installer = state.facts.system, state.facts.identity("installer")
     return state.booted_installer and installer is not None and installer.at > (system.at if system else 0.0)
 
 
-def times_entered_service(node: str, memory: KeyValueStore) -> int:
+def times_entered_service(node: str, kv_store: KeyValueStore) -> int:
     """Return how many times the node has entered service."""
-    return int(memory.get(SERVICE_COUNT_KEY_PREFIX + node) or 0)
+    return int(kv_store.get(SERVICE_COUNT_KEY_PREFIX + node) or 0)
 
 
-def set_times_entered_service(node: str, times: int, memory: KeyValueStore) -> None:
-    memory.put(SERVICE_COUNT_KEY_PREFIX + node, b"%d" % times)
+def set_times_entered_service(node: str, times: int, kv_store: KeyValueStore) -> None:
+    kv_store.put(SERVICE_COUNT_KEY_PREFIX + node, b"%d" % times)
 
 
-def service_history(node: str, use: NodeUsageSnapshot, site: SiteAccess) -> ServiceHistory:
+def service_history(node: str, usage: NodeUsageSnapshot, site: SiteAccess) -> ServiceHistory:
     """Return whether a node is installed and in service now, and how many times it has entered service."""
     state = site.state(node)
     installed = state.lifecycle in INSTALLED
-    serving = bool(use.services or (installed and use.member_of)) and not _runs_installer(state)
+    serving = bool(usage.services or (installed and usage.member_of)) and not _runs_installer(state)
     return ServiceHistory(times_entered_service(node, site.memory), serving, installed)
 
 
@@ -273,7 +288,7 @@ def includes_drain(steps: Iterable[Step]) -> bool:
     return any(step.effect is Effect.MOVES_WORK for step in steps)
 
 
-def summarize_node(plan: NodePlan, use: NodeUsageSnapshot, site: SiteAccess, absence: RaftAbsence) -> Summary:
+def summarize_node(plan: NodePlan, usage: NodeUsageSnapshot, site: SiteAccess, absence: RaftAbsence) -> Summary:
     """Return the plan's summary of a node: which machine it is, what runs on it, and what it would lose."""
     state = site.state(plan.node)
     ssh, off = state.facts.identity("ssh"), _is_off(plan.node, site)
@@ -281,21 +296,21 @@ def summarize_node(plan: NodePlan, use: NodeUsageSnapshot, site: SiteAccess, abs
     installer = not off and state.booted_installer
     fresh = not off and system is not None and system.at >= state.power.since - MAX_SYSTEM_READING_AGE
     name = "its installer" if installer else system.name if fresh and system is not None else ""
-    running = (*use.descriptions, *filter(None, [name]))
+    running = (*usage.descriptions, *filter(None, [name]))
     effects = {step.effect for step in plan.steps if step.disruptive and not step.on_failure}
     cuts = not effects.isdisjoint((Effect.STOPS_MACHINE, Effect.DESTROYS))
     stopped = {step.service for step in plan.steps if step.effect is Effect.STOPS_SERVICE}
-    losses = [Loss(LossKind.WORK, work) for work in use.work if cuts and not includes_drain(plan.steps)]
-    if absence is not RaftAbsence.STAYS_MEMBER and use.member_of:
+    losses = [Loss(LossKind.WORK, work) for work in usage.work if cuts and not includes_drain(plan.steps)]
+    if absence is not RaftAbsence.STAYS_MEMBER and usage.member_of:
         kind = LossKind.RETIREMENT if absence is RaftAbsence.RETIRES else LossKind.MEMBERSHIP
-        losses.append(Loss(kind, groups=use.member_of))
-    elif votes := tuple(group for group in use.voter_of if cuts or group in stopped):
+        losses.append(Loss(kind, groups=usage.member_of))
+    elif votes := tuple(group for group in usage.voter_of if cuts or group in stopped):
         losses.append(Loss(LossKind.VOTE, groups=votes))
     if plan.disks and (state.holds_system or (running and not installer)):
         losses.append(Loss(LossKind.SYSTEM))
-    elif plan.disks and use.member_of:
-        losses.append(Loss(LossKind.POSSIBLE_SYSTEM, groups=use.member_of))
-    elif plan.disks and use.is_known_host:
+    elif plan.disks and usage.member_of:
+        losses.append(Loss(LossKind.POSSIBLE_SYSTEM, groups=usage.member_of))
+    elif plan.disks and usage.is_known_host:
         losses.append(Loss(LossKind.KNOWN_HOST))
     machine, agreement = site.identities.describe_machine(plan.node)
     return Summary(
@@ -304,9 +319,9 @@ def summarize_node(plan: NodePlan, use: NodeUsageSnapshot, site: SiteAccess, abs
         running,
         tuple(map(str, losses)),
         tuple(losses),
-        use.work,
-        use.voter_of,
-        use.services,
+        usage.work,
+        usage.voter_of,
+        usage.services,
         name,
         agreement,
     )

@@ -1,5 +1,7 @@
-"""Tracks which operation holds each node. An operation may lend a node to another one, and gets it back when that has
-finished with it."""
+"""Tracks which operation holds each node.
+
+An operation may lend a node to another one, and gets it back when that has finished with it.
+"""
 
 from __future__ import annotations
 
@@ -77,8 +79,10 @@ class NodeLending:
         return holder is not None and not node_claims.has_touched_node(holder.node_record(node))
 
     def check_claim(self, claimant: Claimant, node: str, now: float = 0.0) -> Claim:
-        """Return whether `claimant` may use the node now, must wait, or is refused, without changing anything. See
-        `node_claims.decide_claim`."""
+        """Return whether `claimant` may use the node now, must wait, or is refused, without changing anything.
+
+        See `node_claims.decide_claim`.
+        """
         if not (number := self._locks.holder(node)):
             return Claim()
         if (holder := self._running_operations.get(number)) is None:
@@ -105,8 +109,9 @@ class NodeLending:
         )
 
     def try_acquire(self, claimant: Claimant, node: str, taker: RunningOperation, *, cuts_into: int = 0) -> Claim:
-        """Give the node to `taker` if that is allowed, and return an empty claim. Otherwise return the claim that names
-        the blocking operation.
+        """Give the node to `taker` if that is allowed, and return an empty claim.
+
+        Otherwise return the claim that names the blocking operation.
 
         Args:
             cuts_into: the operation that a person has agreed to cut into.
@@ -121,8 +126,10 @@ class NodeLending:
         return found
 
     def hand_over(self, node: str, taker: RunningOperation) -> None:
-        """Make `taker` the node's holder, without any check. The previous holder becomes a lender, and gets the node
-        back later."""
+        """Make `taker` the node's holder, without any check.
+
+        The previous holder becomes a lender, and gets the node back later.
+        """
         number, holder = taker.header.number, self._locks.holder(node)
         self._remove_lender(node, number)
         self._locks.release(node, holder)
@@ -132,8 +139,10 @@ class NodeLending:
             self._running_operations[holder].on_node_lent(node, taker.header)
 
     def release(self, node: str, number: int, booted_until: float = 0.0) -> None:
-        """Release the node from operation `number`, and return it to the operation that lent it last, if any. For
-        `booted_until`, see `node_claims.last_boot_ended_at`."""
+        """Release the node from operation `number`, and return it to the operation that lent it last, if any.
+
+        For `booted_until`, see `node_claims.last_boot_ended_at`.
+        """
         if booted_until:
             self._last_boot_by_node[node] = booted_until, number
         self._remove_lender(node, number)
@@ -148,8 +157,10 @@ class NodeLending:
         self.wake_waiters()
 
     def last_boot(self, node: str) -> tuple[float, int]:
-        """Return when the last boot of the node by a finished operation ended, in Unix seconds, and that operation's
-        number. Both are 0 if there was none."""
+        """Return when the node's last boot by a finished operation ended, and that operation's number.
+
+        The time is in Unix seconds. Both are 0 if there was no such boot.
+        """
         return self._last_boot_by_node.get(node, (0.0, 0))
 
     def on_holder_progress(self, node: str) -> None:

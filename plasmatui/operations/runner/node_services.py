@@ -11,8 +11,10 @@ def cluster_raft_groups(site: SiteAccess) -> tuple[str, ...]:
 
 
 def raft_groups_that_may_list(node: str, site: SiteAccess) -> tuple[str, ...]:
-    """Return the raft groups that the node may be a member of: those of its profile's services, and Chainfire's, which
-    workers also join."""
+    """Return the raft groups that the node may be a member of.
+
+    These are the groups of its profile's services, and Chainfire's, which workers also join.
+    """
     services, known = services_of(node, site), site.inventory().services
     return tuple(group for group in cluster_raft_groups(site) if group in services or known[group].kind == "chainfire")
 

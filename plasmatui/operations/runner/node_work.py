@@ -61,7 +61,7 @@ from plasmatui.operations.runner.step_history import StepHistory, last_record_by
 from plasmatui.operations.runner.writability_check import why_records_unwritable
 from plasmatui.remote.fence import with_fencing_token
 from plasmatui.text import clean_line, clean_text, clean_value
-from plasmatui.trace.recording import Cause, caused_by
+from plasmatui.trace.recording import RequestCause, caused_by
 
 T = TypeVar("T")
 
@@ -89,8 +89,10 @@ async def _assume_no_effect() -> bool:
 
 
 class _SentCommands:
-    """Collects the commands that one step has sent, for the audit log. Duplicates are dropped, because a drain repeats
-    its commands for hours."""
+    """Collects the commands that one step has sent, for the audit log.
+
+    Duplicates are dropped, because a drain repeats its commands for hours.
+    """
 
     def __init__(self) -> None:
         self._commands: dict[str, None] = {}
@@ -162,9 +164,9 @@ class NodeWork:
         self.is_retry = context.is_retry
         self.pace = context.pace
         self.turns = context.turns
-        self.flake = flake_of(context.contract.order)
+        self.flake = flake_of(context.assumptions.order)
         # The image that was chosen for the boot.
-        self.netboot_image: str = getattr(context.contract.order, "netboot", "")
+        self.netboot_image: str = getattr(context.assumptions.order, "netboot", "")
         self.previous_boot: int | None = None
         self.has_begun_wipe = False
         self.machine_faults: dict[str, str] = {}  # the finding behind each error that the machine has caused
@@ -196,14 +198,15 @@ class NodeWork:
             self.site.inventory().policy.phase_times,
         )
         self._switch_steps = [
-            step for step in steps if step.phase is Phase.SWITCH and self._context.contract.depends_on_running_system
+            step for step in steps if step.phase is Phase.SWITCH and self._context.assumptions.depends_on_running_system
         ]
 
     # --- for the operations ----------------------------------------------------------------------------------------
 
     async def run_read_step(self, id_: str, action: Callable[[], Awaitable[T]]) -> T:
-        """Run `action` as the planned step `id_`, which must change nothing, and return its result. The step is
-        repeated after an engine restart, and if it failed while this host was suspended or paused.
+        """Run `action` as the planned step `id_`, which must change nothing, and return its result.
+
+        The step is repeated after an engine restart, and if it failed while this host was suspended or paused.
 
         Raises:
             NodeFailedError: the machine or service refused, cannot be reached, or did not answer in time.
@@ -231,10 +234,11 @@ class NodeWork:
         restores: bool = False,
         value: str = "",
     ) -> None:
-        """Run `action` as the planned step `id_`, which changes the machine. The step is audited and never run twice.
-        The guard is asked right before each disruptive step, and the node is compared with the plan before the first
-        one. The step is held while a hazard blocks it (`hazard_check.py`). After any wait, all these checks are
-        repeated, including that of `require_precondition`.
+        """Run `action` as the planned step `id_`, which changes the machine.
+
+        The step is audited and never run twice. The guard is asked right before each disruptive step, and the node is
+        compared with the plan before the first one. The step is held while a hazard blocks it (`hazard_check.py`).
+        After any wait, all these checks are repeated, including that of `require_precondition`.
 
         Args:
             took_effect: checks whether an interrupted step took effect. True: it did. False: it certainly did nothing.
@@ -276,7 +280,7 @@ class NodeWork:
             switches = step in self._switch_steps and not self._has_begun(self._switch_steps)
             await self.check_records_writable()
             self.refuse_if_own_host(id_)
-            if self._context.contract.uses_bmc and not self._has_begun(self._steps.values()):
+            if self._context.assumptions.uses_bmc and not self._has_begun(self._steps.values()):
                 with self._cancellable():
                     await self._plan_recheck.check_bmc_identity()
             await self._check_hazards(step)
@@ -301,7 +305,7 @@ class NodeWork:
                 self._precondition = None
             if step.destroys and not self.has_begun_wipe:
                 self.has_begun_wipe = True
-                self._context.contract.note_wipe(self.node)
+                self._context.assumptions.note_wipe(self.node)
             try:
                 with self._report_disruption_to_guard(step):
                     await self._execute_step(started, action, changes_node=True)
@@ -318,8 +322,9 @@ class NodeWork:
     def require_precondition(
         self, why_not: Callable[[], Awaitable[str]], *, has_waited: bool = False
     ) -> Iterator[None]:
-        """Within the block, call `why_not` before a disruptive step if the last observation of the node has expired,
-        and refuse the step if it is no longer needed.
+        """Within the block, refuse a disruptive step if it is no longer needed.
+
+        To find out, call `why_not` before the step if the last observation of the node has expired.
 
         Args:
             why_not: observes the node again, and returns why the steps are no longer needed, or "". `run_change_step`
@@ -334,7 +339,9 @@ class NodeWork:
 
     async def _recheck_precondition(self, step: Step) -> bool:
         """Check the precondition again if its last check has expired, and raise `NotNeededError` if it no longer holds.
-        Return whether it was checked again. That takes time, so the caller must then ask the guard again."""
+
+        Return whether it was checked again. That takes time, so the caller must then ask the guard again.
+        """
         precondition = self._precondition
         is_concerned = step.disruptive or step.destroys or step.effect in _EFFECTS_THAT_END_PRECONDITION
         if precondition is None or not is_concerned or precondition.holds_for(step.id, self.wait_count):
@@ -365,22 +372,29 @@ class NodeWork:
             self.site.guard.end_disruption(self.node, effective=effective)
 
     def _with_fencing(self, step: Step, action: Callable[[], Awaitable[object]]) -> Callable[[], Awaitable[object]]:
-        """Wrap `action` so that it first checks that no other engine has taken the node, and then runs with the node's
-        fencing token. This engine may have been suspended, and lost the node, since it asked the guard."""
+        """Wrap `action` so that it first checks that no other engine has taken the node.
+
+        The action then runs with the node's fencing token. This engine may have been suspended, and lost the node,
+        since it asked the guard.
+        """
 
         async def confirm_and_do() -> object:
-            with sent_commands.listening(None):
-                refused = await self.site.coordinator.confirm(self.node, self.operation_number, destroys=step.destroys)
+            with sent_commands.reporting_commands_to(None):
+                refused = await self.site.coordinator.confirm_reservation(
+                    self.node, self.operation_number, destroys_data=step.destroys
+                )
             if refused and not self._context.is_guard_overridden:
                 raise NodeFailedError("refused", f"{self.node}: {step.text} was not started: {refused}")
-            with with_fencing_token(self.node, self.site.coordinator.token(self.node)):
+            with with_fencing_token(self.node, self.site.coordinator.fencing_token(self.node)):
                 return await action()
 
         return confirm_and_do
 
     def set_target_system(self, system: str) -> None:
-        """Set the store path of the system that the node will get, so that the identity check can refuse a system built
-        for another host."""
+        """Set the store path of the system that the node will get.
+
+        This lets the identity check refuse a system built for another host.
+        """
         self._plan_recheck.target_system = system
 
     def note_in_footprint(self, **fields: object) -> None:
@@ -397,19 +411,22 @@ class NodeWork:
         Raises:
             NodeFailedError: "identity-mismatch".
         """
-        problem = self._context.contract.identity_problem(self.node, self._plan_recheck.target_system)
+        problem = self._context.assumptions.identity_problem(self.node, self._plan_recheck.target_system)
         if problem is not None:
             raise error_from_problem(problem)
 
     def refuse_if_own_host(self, id_: str) -> None:
-        """Raise `NodeFailedError` if the step `id_` would reboot, power off or wipe the engine's own host. This holds
-        even in a rollback or with an override."""
-        if (problem := self._context.contract.own_host_problem(self.node, (self._steps[id_].effect,))) is not None:
+        """Raise `NodeFailedError` if the step `id_` would reboot, power off or wipe the engine's own host.
+
+        This holds even in a rollback or with an override.
+        """
+        if (problem := self._context.assumptions.own_host_problem(self.node, (self._steps[id_].effect,))) is not None:
             raise error_from_problem(msgspec.structs.replace(problem, message=f"{self.node}: {problem.message}"))
 
     async def recheck_plan(self) -> None:
-        """Check that the node still matches the confirmed plan, unless it is already disrupted. Wait first if the
-        operation is held. `run_change_step` does this by itself.
+        """Check that the node still matches the confirmed plan, unless it is already disrupted.
+
+        Wait first if the operation is held. `run_change_step` does this by itself.
 
         Raises: as `run_read_step`.
         """
@@ -417,8 +434,10 @@ class NodeWork:
             await self._wait_and_recheck_plan()
 
     async def wait_until_restart_allowed(self, id_: str) -> None:
-        """Wait until no hazard blocks the restart step `id_`. Call this before preparing the boot: a busy node may
-        reboot by itself, and that reboot must neither use up our one-time boot choice, nor be mistaken for our restart.
+        """Wait until no hazard blocks the restart step `id_`.
+
+        Call this before preparing the boot: a busy node may reboot by itself, and that reboot must neither use up our
+        one-time boot choice, nor be mistaken for our restart.
 
         Raises: as `HazardCheck.check_before_step`.
         """
@@ -426,8 +445,10 @@ class NodeWork:
             await self._check_hazards(self._steps[id_])
 
     async def hold_for_new_hazards(self) -> bool:
-        """Hold the node for the hazards that its plan did not name, and return whether it was held. Disruptive steps do
-        this by themselves. See `HazardCheck.hold_for_new_hazards`."""
+        """Hold the node for the hazards that its plan did not name, and return whether it was held.
+
+        Disruptive steps do this by themselves. See `HazardCheck.hold_for_new_hazards`.
+        """
         with self._cancellable():
             return await self.hazard_check.hold_for_new_hazards(self._steps.values(), is_untouched=self._is_untouched)
 
@@ -436,8 +457,9 @@ class NodeWork:
             await self.hazard_check.check_before_step(step, self._steps.values(), is_untouched=self._is_untouched)
 
     async def check_records_writable(self) -> None:
-        """Check that the journal and the inventory can be written, if the node's steps need them. Skip the check once
-        the node is disrupted, because finishing is then safer than stopping.
+        """Check that the journal and the inventory can be written, if the node's steps need them.
+
+        Skip the check once the node is disrupted, because finishing is then safer than stopping.
 
         Raises:
             NodeFailedError: "journal", "inventory".
@@ -449,9 +471,11 @@ class NodeWork:
             raise NodeFailedError(problem.id, f"{self.node}: {problem.message}")
 
     async def run_cached_read_step(self, id_: str, action: Callable[[], Awaitable[T]], kind: object) -> T:
-        """Run a step as `run_read_step` does, and save its result. Later calls return the saved result, even after an
-        engine restart. `kind` is the result's type, which must be encodable as JSON. A string, or a value that has a
-        `__str__`, is shown as the step's message."""
+        """Run a step as `run_read_step` does, and save its result.
+
+        Later calls return the saved result, even after an engine restart. `kind` is the result's type, which must be
+        encodable as JSON. A string, or a value that has a `__str__`, is shown as the step's message.
+        """
         earlier = self.history.last_record(id_)
         if earlier is not None and earlier.result is StepResult.DONE and earlier.value:
             self.update_record(steps=(*self.record.steps, earlier))
@@ -463,8 +487,10 @@ class NodeWork:
         return found
 
     def save_step_value(self, id_: str, value: object, *, message: str = "") -> None:
-        """Save `value` in this run's last record of the step `id_`, for `saved_step_value` to read. `message` becomes
-        the step's message for users."""
+        """Save `value` in this run's last record of the step `id_`, for `saved_step_value` to read.
+
+        `message` becomes the step's message for users.
+        """
         steps = list(self.record.steps)
         index = max(index for index, step in enumerate(steps) if step.id == id_)
         encoded = msgspec.json.encode(value).decode()
@@ -472,8 +498,10 @@ class NodeWork:
         self.update_record(steps=tuple(steps))
 
     def saved_step_value(self, id_: str, kind: type[T]) -> T | None:
-        """Return the value that was saved for the finished step `id_`, in this run or an earlier one, or None if there
-        is none."""
+        """Return the value that was saved for the finished step `id_`, in this run or an earlier one.
+
+        Return None if there is none.
+        """
         step = self.history.last_record(id_)
         done = step is not None and step.result is StepResult.DONE and step.value
         return msgspec.json.decode(step.value, type=kind) if step is not None and done else None
@@ -501,8 +529,10 @@ class NodeWork:
         return self.site.jobs_dir / str(self.operation_number) / self.node / "gcroots"
 
     def controller(self) -> Controller:
-        """Return the node's controller, used on behalf of the user who started the operation. Raises `BmcError` without
-        a BMC."""
+        """Return the node's controller, used on behalf of the user who started the operation.
+
+        Raises `BmcError` without a BMC.
+        """
         return cast(
             Controller,
             IdentityCheckingBmc(self.site.bmcs.controller(self.node, self.user), self._plan_recheck.check_bmc_identity),
@@ -520,12 +550,14 @@ class NodeWork:
         return self._is_untouched and bool(self._remaining_plan_basis().lock)
 
     async def run(self, run_node: Callable[[NodeWork], Awaitable[None]]) -> None:
-        """Run the node's part. Its record always reaches an ended state, unless it is suspended. A failure affects
-        only this node."""
+        """Run the node's part.
+
+        Its record always reaches an ended state, unless it is suspended. A failure affects only this node.
+        """
         self._task = asyncio.current_task()
         self.update_record(state=OperationState.RUNNING)
         try:
-            with caused_by(Cause(operation=self.operation_number, node=self.node)) as scope:
+            with caused_by(RequestCause(operation=self.operation_number, node=self.node)) as scope:
                 await self.recheck_plan()  # also here, since harmless steps prepare the others: a boot device is set
                 await run_node(self)
         except NodeFailedError as error:
@@ -562,7 +594,7 @@ class NodeWork:
     # --- inside ---------------------------------------------------------------------------------------------------
 
     def _end_as_failed(self, *, message: str, **fields: object) -> None:
-        is_reboot = isinstance(self._context.contract.order, RebootOrder)
+        is_reboot = isinstance(self._context.assumptions.order, RebootOrder)
         footprint = footprint_of(
             self.full_record.steps, self._steps.values(), self._noted_footprint, is_reboot=is_reboot
         )
@@ -587,14 +619,18 @@ class NodeWork:
         return answer
 
     def _lend_count_and_lock(self) -> object:
-        """Return how often the node was lent, and its user lock. If this value changes during the checks before a step,
-        they must be repeated."""
+        """Return how often the node was lent, and its user lock.
+
+        If this value changes during the checks before a step, they must be repeated.
+        """
         return self.times_lent, self.site.state(self.node).lock
 
     def _remaining_plan_basis(self) -> Basis:
-        """Return the plan's assumptions about the node (its `Basis`) that must still hold. The running system no longer
-        counts once this operation has begun to switch it. A user's lock no longer counts once a non-disruptive
-        operation has begun, so that a new lock does not stop it halfway."""
+        """Return the plan's assumptions about the node (its `Basis`) that must still hold.
+
+        The running system no longer counts once this operation has begun to switch it. A user's lock no longer counts
+        once a non-disruptive operation has begun, so that a new lock does not stop it halfway.
+        """
         basis, steps = self.record.basis or Basis(), self._steps.values()
         if self._has_begun(self._switch_steps):
             basis = msgspec.structs.replace(basis, running="")
@@ -640,8 +676,11 @@ class NodeWork:
                 self._guard_check.monitor_quorum_risk(step.limit, self._show_quorum_risk),
                 asyncio.timeout(step.limit) as self._step_timeout,
             ):
-                cause = Cause(operation=self.operation_number, node=self.node, step=step.id)
-                with sent_commands.listening(self._sent_commands.add if changes_node else None), caused_by(cause):
+                cause = RequestCause(operation=self.operation_number, node=self.node, step=step.id)
+                with (
+                    sent_commands.reporting_commands_to(self._sent_commands.add if changes_node else None),
+                    caused_by(cause),
+                ):
                     return await action()
         except BmcError as error:
             raise self._record_failure(started, error.id, clean_line(error.message, own=True), changes_node) from None
@@ -673,8 +712,10 @@ class NodeWork:
 
     @contextlib.asynccontextmanager
     async def _attributing_errors_to_machine(self, step: Step) -> AsyncIterator[None]:
-        """If the enclosed step fails because the machine lost power or locked up, replace the error's message and
-        evidence with those of that fault. The error's id is kept."""
+        """Report the machine's fault if the enclosed step fails because the machine lost power or locked up.
+
+        The error's message and evidence are replaced with those of that fault. The error's id is kept.
+        """
         try:
             yield
         except (CommandError, NodeFailedError, TimeoutError) as error:
@@ -738,8 +779,10 @@ class NodeWork:
             raise NodeFailedError("refused", f"{self.node}: {refusal}")
 
     def _guard_wait_timeout(self) -> float:
-        """Return how many seconds a step may wait for the raft groups to become healthy. That is 0 for an operation
-        that has only just begun, so it is refused at once."""
+        """Return how many seconds a step may wait for the raft groups to become healthy.
+
+        That is 0 for an operation that has only just begun, so it is refused at once.
+        """
         if not set(self.site.inventory().raft_services).isdisjoint(self.history.stopped_services()):
             return STOPPED_SERVICE_TIMEOUT
         long = any(
@@ -774,8 +817,10 @@ class NodeWork:
     # --- cancelling, holding and asking ------------------------------------------------------------------------------
 
     def cancel(self, reason: str) -> None:
-        """Cancel the node's part: finish a command that was already sent, interrupt waits and queries, and start
-        nothing new."""
+        """Cancel the node's part.
+
+        Finish a command that was already sent, interrupt waits and queries, and start nothing new.
+        """
         self._cancel_reason = reason
         if self._must_finish and self._pending_answer is not None and self._cancel_answers_question:
             self.answer(ANSWER_STOP)
@@ -787,22 +832,28 @@ class NodeWork:
             self._stop_running_step()
 
     def suspend(self) -> None:
-        """Stop working on the node without changing its record, because the engine is stopping and the next one will
-        resume."""
+        """Stop working on the node without changing its record.
+
+        The engine is stopping, and the next one will resume the work.
+        """
         self._suspended = True
         if self._task is not None:
             self._task.cancel()
 
     @property
     def suspended(self) -> bool:
-        """Whether the engine is stopping, and the next engine will resume the operation. Detached jobs must then be
-        left running."""
+        """Whether the engine is stopping, and the next engine will resume the operation.
+
+        Detached jobs must then be left running.
+        """
         return self._suspended
 
     @property
     def cancel_reason_in_effect(self) -> str:
-        """Return why the operation was cancelled. Return "" if it was not, or if `commit` or `defer_cancel` keeps the
-        cancel from taking effect."""
+        """Return why the operation was cancelled.
+
+        Return "" if it was not, or if `commit` or `defer_cancel` keeps the cancel from taking effect.
+        """
         return "" if self._must_finish else self._cancel_reason
 
     @property
@@ -820,8 +871,10 @@ class NodeWork:
         self._must_finish = self._committed_explicitly = True
 
     def uncommit(self) -> None:
-        """Undo `commit`, so that the node's part can be cancelled or held again. Call this once the node is in a safe
-        state."""
+        """Undo `commit`, so that the node's part can be cancelled or held again.
+
+        Call this once the node is in a safe state.
+        """
         self._must_finish = self._committed_explicitly = False
 
     @contextlib.contextmanager
@@ -841,10 +894,11 @@ class NodeWork:
         destroying: tuple[str, ...] = (),
         undisturbed: bool = False,
     ) -> str:
-        """Hold the node until the operator gives one of `answers`, and return that answer. `answers` may map each to
-        what it does, such as "erase them". The TUI accepts the `destroying` answers only with the node's name typed.
-        The wait does not count against the step's timeout. `undisturbed` means that the node is still unchanged, so a
-        cancel counts as `ANSWER_STOP` even after `commit`.
+        """Hold the node until the operator gives one of `answers`, and return that answer.
+
+        `answers` may map each to what it does, such as "erase them". The TUI accepts the `destroying` answers only with
+        the node's name typed. The wait does not count against the step's timeout. `undisturbed` means that the node is
+        still unchanged, so a cancel counts as `ANSWER_STOP` even after `commit`.
 
         Raises:
             NodeCancelledError: the operation was cancelled instead.
@@ -879,8 +933,10 @@ class NodeWork:
         return answer
 
     def answer(self, answer: str) -> bool:
-        """Answer the open question of `ask_operator`. Return False if there is none, or if `answer` is not one of its
-        choices."""
+        """Answer the open question of `ask_operator`.
+
+        Return False if there is none, or if `answer` is not one of its choices.
+        """
         if self._pending_answer is None or self._pending_answer.done() or answer not in self.record.answers:
             return False
         self._pending_answer.set_result(answer)
@@ -902,8 +958,11 @@ class NodeWork:
             limit.reschedule(loop.time() + left)
 
     async def _wait_while_held_or_lent(self) -> None:
-        """Wait while the operation is held, and while the node is lent to another operation. A hold is ignored after
-        `commit` and within `defer_cancel`. Raises `NodeCancelledError` if the operation is cancelled."""
+        """Wait while the operation is held, and while the node is lent to another operation.
+
+        A hold is ignored after `commit` and within `defer_cancel`. Raises `NodeCancelledError` if the operation is
+        cancelled.
+        """
         try:
             if not self._must_finish:
                 self.wait_count += self._context.is_held()
@@ -950,7 +1009,9 @@ class NodeWork:
     @property
     def full_record(self) -> NodeRecord:
         """The node's record as it is saved, including the steps of an earlier run that this run has not reached yet.
-        Otherwise a further engine restart would lose those steps, such as that a disk was wiped."""
+
+        Otherwise a further engine restart would lose those steps, such as that a disk was wiped.
+        """
         steps = (*self.history.unreached_steps(), *self.record.steps)
         return msgspec.structs.replace(self.record, steps=steps, phases=self._phases.of(steps, self.record.state))
 
@@ -986,8 +1047,10 @@ class NodeWork:
         return self._context.unattended
 
     def should_retry(self, id_: str, fault: str) -> bool:
-        """Whether to try the step `id_` again after the transient `fault`. If so, count the attempt against the step's
-        retries, and log it."""
+        """Whether to try the step `id_` again after the transient `fault`.
+
+        If so, count the attempt against the step's retries, and log it.
+        """
         allowed = self._steps[id_].retries
         if self.cancel_reason_in_effect or self._retries_by_step[id_] >= allowed:
             return False
@@ -1021,14 +1084,18 @@ class NodeWork:
         self._context.publish_record(self.full_record)
 
     def _show_quorum_risk(self, risk: str) -> None:
-        """Show beside the step's progress which raft groups need the node back. The next disruptive step will wait for
-        them."""
+        """Show beside the step's progress which raft groups need the node back.
+
+        The next disruptive step will wait for them.
+        """
         self._quorum_risk, self._progress_sent_at = risk, 0.0
         self.show_progress(self._progress_text)
 
     def show_waiting_reason(self, text: str) -> None:
-        """Show `text` in place of the record's message while the node waits. An empty `text` restores the earlier
-        message."""
+        """Show `text` in place of the record's message while the node waits.
+
+        An empty `text` restores the earlier message.
+        """
         if not text:
             if self._message_before_waiting is not None:
                 self.record = msgspec.structs.replace(self.record, message=self._message_before_waiting)
@@ -1041,8 +1108,10 @@ class NodeWork:
             self.update_record(message=text)
 
     def log(self, text: str, *, own: bool = True) -> None:
-        """Send `text` to the clients as the step's output. Unless `own` is False, also keep it to diagnose a timeout of
-        the step."""
+        """Send `text` to the clients as the step's output.
+
+        Unless `own` is False, also keep it to diagnose a timeout of the step.
+        """
         text = clean_text(text, lines=len(text) + 1)
         self._step_output.extend(text.splitlines() if own else ())
         self.site.recorder.log(self.operation_number, self.node, text)
@@ -1076,8 +1145,10 @@ class NodeWork:
         self.update_record(steps=(*self.record.steps[:-1], ended))
 
     def _audit(self, step: Step, result: str) -> None:
-        """Write the commands that `step` has sent to the audit log, with `result`. If none were recorded, write its
-        planned command instead."""
+        """Write the commands that `step` has sent to the audit log, with `result`.
+
+        If none were recorded, write its planned command instead.
+        """
         text, result = self._sent_commands.pop_text() or step.command, clean_text(result, own=True)
         self.site.recorder.audit(
             self.user, self.node, text, result, origin=self._context.origin, operation=self.operation_number

@@ -50,8 +50,11 @@ MAX_STARTS_PER_TICK: Final = 64
 
 @dataclass
 class _QueuedNode:
-    """A node that has been queued behind other operations. `boot_when_queued` has its boot number and boot id at that
-    time. `last_holder` is the highest number of those operations."""
+    """A node that has been queued behind other operations.
+
+    `boot_when_queued` has its boot number and boot id at that time. `last_holder` is the highest number of those
+    operations.
+    """
 
     boot_when_queued: tuple[str, str]
     last_holder: int = 0
@@ -128,8 +131,10 @@ class OperationRun:
         return self._kind.waves(self._order, nodes, self._site) if self._kind.waves is not None else ()
 
     def _regroup_waves(self, without: Collection[str]) -> Waves:
-        """Plan the waves again, leaving out the nodes in `without`. Also update the wave numbers in the records, unless
-        a node has already been disrupted."""
+        """Plan the waves again, leaving out the nodes in `without`.
+
+        Also update the wave numbers in the records, unless a node has already been disrupted.
+        """
         waves = self._plan_waves(without)
         if not any(node.disturbed for node in self._node_records):
             turn = {node: number for number, wave in enumerate(waves, 1) for node in wave}
@@ -141,8 +146,10 @@ class OperationRun:
         return waves
 
     def publish_and_claim_nodes(self) -> None:
-        """Save and publish the operation's initial record, and acquire each node that is free. The other nodes are
-        marked as queued."""
+        """Save and publish the operation's initial record, and acquire each node that is free.
+
+        The other nodes are marked as queued.
+        """
         number = self.header.number
         for index, node in enumerate(self._node_records):
             if node.state.ended:
@@ -163,8 +170,10 @@ class OperationRun:
                 self._site.guard.resume_as_lost(node.node, number)
 
     def _was_last_to_work_on(self, node: NodeRecord) -> bool:
-        """Whether this operation had borrowed the node and was working on it when the previous engine stopped. In that
-        case, this operation takes the node back from the earlier operation that holds it."""
+        """Whether this operation had borrowed the node and was working on it when the previous engine stopped.
+
+        In that case, this operation takes the node back from the earlier operation that holds it.
+        """
         if not self._resumed or not node.steps or node.steps[-1].effect is Effect.QUEUES:
             return False
         return self._lending.is_untouched(node.node)
@@ -242,8 +251,10 @@ class OperationRun:
         self._not_held.set()
 
     def cancel_nodes(self, nodes: Collection[str], reason: str) -> None:
-        """Cancel some nodes, as `cancel` does for all. Where nodes depend on each other, as in a restore, the others
-        stop too."""
+        """Cancel some nodes, as `cancel` does for all.
+
+        Where nodes depend on each other, as in a restore, the others stop too.
+        """
         unended = [node for node in self.unfinished_nodes() if node in nodes]
         if self._order.turns(1):
             for node in unended:
@@ -277,8 +288,10 @@ class OperationRun:
         self.wake()
 
     def answer(self, node: str, answer: str) -> bool:
-        """Pass on a person's answer for a held node. Return False if the node asks nothing or does not accept this
-        answer."""
+        """Pass on a person's answer for a held node.
+
+        Return False if the node asks nothing or does not accept this answer.
+        """
         work = self._work_by_node.get(node)
         return work is not None and work.answer(answer)
 
@@ -322,8 +335,10 @@ class OperationRun:
                 self._finish()
 
     def _start_ready_nodes(self) -> float | None:
-        """Start every node that may start now. Return the seconds until another one may, or None if that depends on
-        an event."""
+        """Start every node that may start now.
+
+        Return the seconds until another one may, or None if that depends on an event.
+        """
         begun = 0
         passed: list[str] = []
         try:
@@ -352,8 +367,11 @@ class OperationRun:
             self._unstarted.extendleft(reversed(passed))
 
     def _try_acquire_node(self, node: NodeRecord) -> bool:
-        """Try to acquire the node, and return whether it may start. If another operation holds it, mark it as queued.
-        Fail the node if its claim is refused, or if the command has become obsolete."""
+        """Try to acquire the node, and return whether it may start.
+
+        If another operation holds it, mark it as queued. Fail the node if its claim is refused, or if the command has
+        become obsolete.
+        """
         name, had = node.node, self._lending.holder(node.node) == self.header.number
         claim = self._claim_node(node)
         if claim.access is NodeAccess.WAITS:
@@ -391,9 +409,11 @@ class OperationRun:
         return msgspec.structs.replace(node, message=claim.text, behind=claim.holder)
 
     def _plan_basis_after_queueing(self, node: NodeRecord) -> Basis | None:
-        """Return the plan's assumptions (`Basis`) for a node that was queued. If the node only waited for operations
-        that its plan named, accept the system that they left running. A rollback does not accept it, because its target
-        was chosen from the earlier system."""
+        """Return the plan's assumptions (`Basis`) for a node that was queued.
+
+        If the node only waited for operations that its plan named, accept the system that they left running. A rollback
+        does not accept it, because its target was chosen from the earlier system.
+        """
         basis = node.basis
         if (
             basis is None
@@ -406,17 +426,21 @@ class OperationRun:
         )
 
     def _is_back_in_service(self, node: NodeRecord) -> bool:
-        """Whether the node of a retry has entered service while it was queued, so that the steps kept from the failed
-        operation are no longer valid."""
+        """Whether the node of a retry has entered service while it was queued.
+
+        The steps kept from the failed operation are then no longer valid.
+        """
         if not self.header.retry_of or not node.steps or node.planned:
             return False
         service = ServiceHistory(times_entered_service(node.node, self._site.memory))
         return not kept_steps(self._plan_assumptions.steps_of(node.node), node, service)
 
     def _has_booted_since_request(self, node: str) -> bool:
-        """Whether a power command is obsolete, because the node has booted since it was requested. A spontaneous boot
-        counts only if the command was queued behind another operation. Otherwise no power command would ever reach a
-        machine in a boot loop."""
+        """Whether a power command is obsolete, because the node has booted since it was requested.
+
+        A spontaneous boot counts only if the command was queued behind another operation. Otherwise no power command
+        would ever reach a machine in a boot loop.
+        """
         if not isinstance(self._order, PowerOrder) or self._order.action is PowerAction.ON:
             return False
         if self._lending.last_boot(node)[0] > self.header.begin:
@@ -429,8 +453,10 @@ class OperationRun:
         return any(before and now and before != now for before, now in marks)
 
     def _boot_number_and_id(self, node: str) -> tuple[str, str]:
-        """Return the number and the boot id of the node's current boot. An unknown number is "0", and an unknown id is
-        ""."""
+        """Return the number and the boot id of the node's current boot.
+
+        An unknown number is "0", and an unknown id is "".
+        """
         boot, system = self._site.boots.current_boot(node), self._site.state(node).facts.system
         current = system is not None and (boot is None or system.at >= (boot.begin or 0.0))
         return str(boot.number) if boot is not None else "0", system.boot_id if system is not None and current else ""
@@ -470,8 +496,10 @@ class OperationRun:
         task.add_done_callback(self._on_node_task_done)
 
     def _why_locked(self, node: str) -> str:
-        """Return a message if another user has locked the node since the operation began, else "". A node that was
-        already started ignores the lock, so that its work is finished."""
+        """Return a message if another user has locked the node since the operation began, else "".
+
+        A node that was already started ignores the lock, so that its work is finished.
+        """
         record = self.header
         if record.break_lock or node in self._nodes_started_earlier:
             return ""
@@ -497,7 +525,7 @@ class OperationRun:
             wait_while_held=partial(self._wait_while_held, node.node),
             wait_while_lent=partial(self._wait_while_lent, node.node),
             is_held=lambda: not self._not_held.is_set(),
-            contract=self._plan_assumptions,
+            assumptions=self._plan_assumptions,
             unattended=record.unattended,
             overridden_workloads=frozenset(record.overridden),
             break_lock=record.break_lock,
@@ -531,7 +559,7 @@ class OperationRun:
             if not had:
                 self.on_node_acquired(node)
             self._lent_nodes.discard(node)
-            if held := await self._site.coordinator.hold(node, self.header):
+            if held := await self._site.coordinator.reserve_node(node, self.header):
                 raise NodeFailedError("locked", held)
         try:
             return self._kind.steps(self._order, node, self._site)
@@ -540,7 +568,7 @@ class OperationRun:
 
     async def _run_node(self, work: NodeWork) -> None:
         try:
-            if held := await self._site.coordinator.hold(
+            if held := await self._site.coordinator.reserve_node(
                 work.node, self.header, resumed=self._resumed and work.node in self._nodes_started_earlier
             ):
                 work.update_record(state=OperationState.FAILED, error="locked", message=held)
@@ -557,8 +585,10 @@ class OperationRun:
                 self._end_node(work.full_record)
 
     async def _run_steps_then_eject(self, work: NodeWork) -> None:
-        """Run the node's steps, and then eject any ISO from its virtual CD. If the engine stops first, the next engine
-        ejects it."""
+        """Run the node's steps, and then eject any ISO from its virtual CD.
+
+        If the engine stops first, the next engine ejects it.
+        """
         try:
             await self._kind.run_node(work, self._order)
         except Exception:
@@ -636,7 +666,7 @@ class OperationRun:
         self._update_node_state(node)
         ends_off = self._kind.final_state(self._order) is FinalState.POWERED_OFF
         self._lending.release(node.node, self.header.number, 0.0 if ends_off else last_boot_ended_at(node, time.time()))
-        self._site.coordinator.released()
+        self._site.coordinator.release_unlocked_nodes()
 
     def _audit(self, node: str, result: str, before: str = "", after: str = "") -> None:
         record = self.header
@@ -652,8 +682,10 @@ class OperationRun:
         )
 
     def _audit_end(self, node: NodeRecord) -> None:
-        """Write the node's result to the audit log, with the `before` and `after` of its record, or else with the
-        node's status before and after."""
+        """Write the node's result to the audit log.
+
+        The entry has the `before` and `after` of the node's record, or else the node's status before and after.
+        """
         state_before = self._status_before_by_node.pop(node.node, "")
         before, after = (
             (node.before, node.after) if node.before else (state_before, self._site.recorder.describe_status(node.node))
@@ -679,8 +711,11 @@ class OperationRun:
 
 
 def final_operation_state(nodes: tuple[NodeRecord, ...], *, cancelled: bool) -> OperationState:
-    """Return the state of an operation whose nodes have all ended. If some nodes were cancelled and others failed, the
-    state is FAILED, unless `cancelled` says that a person cancelled them. It is then CANCELLED."""
+    """Return the state of an operation whose nodes have all ended.
+
+    If some nodes were cancelled and others failed, the state is FAILED, unless `cancelled` says that a person cancelled
+    them. It is then CANCELLED.
+    """
     states = {node.state for node in nodes}
     first = (OperationState.CANCELLED, OperationState.FAILED)
     for state in first if cancelled else reversed(first):

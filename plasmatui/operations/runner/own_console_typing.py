@@ -1,5 +1,7 @@
-"""Keeps a user's own typing on a console from blocking their operation as "console in use". People often look around on
-a console before they run a command."""
+"""Keeps a user's own typing on a console from blocking their operation as "console in use".
+
+People often look around on a console before they run a command.
+"""
 
 from __future__ import annotations
 
@@ -13,8 +15,10 @@ from plasmatui.operations.runner.site_access import SiteAccess
 
 
 def without_own_typing(site: SiteAccess, user: str, origin: Origin, *, until: float) -> SiteAccess:
-    """Return a view of `site` whose node states hide the console keystrokes that `user` typed from this login up to
-    `until` (Unix seconds)."""
+    """Return a view of `site` whose node states hide the console keystrokes of `user`.
+
+    It hides those that were typed from this login up to `until` (Unix seconds).
+    """
 
     def state_of(node: str) -> NodeState:
         state = site.state(node)

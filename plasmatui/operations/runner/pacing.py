@@ -26,16 +26,20 @@ class BandwidthBudget:
         return max(0.0, self._link_free_at - self._clock())
 
     def spend(self, size: int, bandwidth: int) -> None:
-        """Reserve bandwidth for a network boot of `size` bytes that starts now, at `bandwidth` bits per second. A
-        `size` of 0 means unknown, and a `bandwidth` of 0 means no limit."""
+        """Reserve bandwidth for a network boot of `size` bytes that starts now, at `bandwidth` bits per second.
+
+        A `size` of 0 means unknown, and a `bandwidth` of 0 means no limit.
+        """
         if bandwidth:
             now = self._clock()
             self._link_free_at = max(now, self._link_free_at) + (size or DEFAULT_NETBOOT_BYTES) * 8 / bandwidth
 
 
 class CopyLimiter:
-    """Limits copies of closures to nodes. Bandwidth is shared as in `BandwidthBudget`; nix reports how much it has to
-    copy."""
+    """Limits copies of closures to nodes.
+
+    Bandwidth is shared as in `BandwidthBudget`; nix reports how much it has to copy.
+    """
 
     def __init__(self) -> None:
         self._running_count = 0
@@ -44,8 +48,10 @@ class CopyLimiter:
 
     @contextlib.asynccontextmanager
     async def slot(self, at_once: int) -> AsyncIterator[None]:
-        """Hold a slot for one copy during the block. Wait until fewer than `at_once` copies are running, and the
-        bandwidth budget is free."""
+        """Hold a slot for one copy during the block.
+
+        Wait until fewer than `at_once` copies are running, and the bandwidth budget is free.
+        """
         while self._running_count >= at_once or self._budget.seconds_until_free() > 0:
             news, pause = self._slot_freed, self._budget.seconds_until_free()
             with contextlib.suppress(TimeoutError):

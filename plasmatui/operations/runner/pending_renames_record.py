@@ -1,5 +1,7 @@
-"""Encodes which node folders of the flake must still be renamed after their nodes were renamed. The folders are renamed
-by the next command that is allowed to write to the flake."""
+"""Encodes which node folders of the flake must still be renamed after their nodes were renamed.
+
+The folders are renamed by the next command that is allowed to write to the flake.
+"""
 
 from __future__ import annotations
 
@@ -20,8 +22,10 @@ def decode_pending_moves(stored: bytes | None) -> dict[str, str]:
 
 
 def combine_moves(due: Mapping[str, str], moves: Mapping[str, str]) -> dict[str, str]:
-    """Merge the new node renames `moves` into the pending folder renames `due`. A rename that was reverted is
-    dropped."""
+    """Merge the new node renames `moves` into the pending folder renames `due`.
+
+    A rename that was reverted is dropped.
+    """
     combined = {folder: moves.get(owner, owner) for folder, owner in due.items()}
     unsettled = old_and_new_names(due)
     for old, new in moves.items():

@@ -1,5 +1,7 @@
-"""Records the facts that a plan assumes about each node (its basis), and checks whether they still hold. The engine
-checks at the start of an operation, and again before it disrupts a node."""
+"""Records the facts that a plan assumes about each node (its basis), and checks whether they still hold.
+
+The engine checks at the start of an operation, and again before it disrupts a node.
+"""
 
 from __future__ import annotations
 
@@ -62,8 +64,9 @@ _DIFFERENCE_TEXT_BY_FIELD: Final = {
 
 
 class PlanAssumptions:
-    """Records the facts that one operation's plan assumes about its nodes, and reports when a node no longer matches
-    them.
+    """Records the facts that one operation's plan assumes about its nodes.
+
+    It reports when a node no longer matches them.
 
     Args:
         count: the number of nodes in the operation.
@@ -86,8 +89,11 @@ class PlanAssumptions:
         self._usage_by_node: dict[str, tuple[float, NodeUsageSnapshot]] = {}
 
     async def read_identity_and_usage(self, nodes: Collection[str]) -> None:
-        """Read the hardware identity of `nodes`. Also read whether a node is in use if the operation destroys its data,
-        or is a retry that could keep finished steps."""
+        """Read the hardware identity of `nodes`.
+
+        Also read whether a node is in use if the operation destroys its data, or is a retry that could keep finished
+        steps.
+        """
         asked = [node for node in nodes if self._needs_identity_check(node)]
         if not asked:
             return
@@ -115,8 +121,10 @@ class PlanAssumptions:
         self._usage_by_node |= {node: (time.monotonic(), use) for node, use in uses.items()}
 
     def identity_problem(self, node: str, system: str = "") -> Problem | None:
-        """Return a problem if the node may be a different machine from the one in the inventory, or if the operation
-        would stop or wipe the engine's own host. Otherwise return None."""
+        """Return a problem if the node may be a different machine from the one in the inventory.
+
+        Also return one if the operation would stop or wipe the engine's own host. Otherwise return None.
+        """
         return _prefix_with_node(node, self._find_identity_problem(node, system))
 
     def _find_identity_problem(self, node: str, system: str) -> Problem | None:
@@ -140,8 +148,10 @@ class PlanAssumptions:
         return Problem(FINDING, f"{first.text}. {remedy}", remedy)
 
     def own_host_problem(self, node: str, effects: Collection[Effect]) -> Problem | None:
-        """Return a problem if the node is the engine's own host and `effects` would stop or wipe it, since the
-        operation could then never finish. Otherwise return None."""
+        """Return a problem if the node is the engine's own host and `effects` would stop or wipe it.
+
+        The operation could then never finish. Otherwise return None.
+        """
         if {Effect.STOPS_MACHINE, Effect.DESTROYS}.isdisjoint(effects) or not self._site.identities.is_own_host(node):
             return None
         way = f"Reboot it last, by hand: `plasmatui drain {node}`, `systemctl reboot`, `plasmatui undrain {node}`."
@@ -155,8 +165,9 @@ class PlanAssumptions:
         return Problem("refused", f"{why}. {way}", way)
 
     async def check_bmc_identity(self, node: str, since: float) -> Problem | None:
-        """Read the machine's identity from the node's BMC. Return a problem if it is a different machine from the one
-        in the inventory, else None.
+        """Read the machine's identity from the node's BMC.
+
+        Return a problem if it is a different machine from the one in the inventory, else None.
 
         Args:
             since: an answer after this monotonic time is new enough.
@@ -172,13 +183,17 @@ class PlanAssumptions:
         return self.identity_problem(node) or Problem(FINDING, f"{node}: {first.text}")
 
     def why_refused(self, node: str, system: str = "") -> Problem | None:
-        """Return why the operation must not start on the node, such as a wrong identity or a node in use, or None if it
-        may."""
+        """Return why the operation must not start on the node, or None if it may.
+
+        Examples are a wrong identity or a node in use.
+        """
         return _prefix_with_node(node, self.why_refused_without_name(node, system))
 
     def why_refused_without_name(self, node: str, system: str = "", *, begun: bool = False) -> Problem | None:
-        """Return the same as `why_refused`, in words that do not begin with the node's name. `begun` means that a retry
-        continues with the node."""
+        """Return the same as `why_refused`, in words that do not begin with the node's name.
+
+        `begun` means that a retry continues with the node.
+        """
         if (problem := self._find_identity_problem(node, system)) is not None:
             return problem
         if not self._kind.needs_unused_node or begun or node not in self._usage_by_node:
@@ -254,9 +269,11 @@ class PlanAssumptions:
         return tuple(each.kind.value for each in hazards)
 
     def describe_differences(self, node: str, confirmed: Basis, system: str = "") -> tuple[str, ...]:
-        """Describe each way in which the node now differs from the `confirmed` basis. Values that are unknown on either
-        side do not count. Neither do workloads that have left, a lock that has ended, or a switch to the target
-        `system`."""
+        """Describe each way in which the node now differs from the `confirmed` basis.
+
+        Values that are unknown on either side do not count. Neither do workloads that have left, a lock that has ended,
+        or a switch to the target `system`.
+        """
         now, state = self.current_plan_basis(node), self._site.state(node)
         if now.protocol != confirmed.protocol:
             now = msgspec.structs.replace(now, bmc="")
@@ -273,16 +290,20 @@ class PlanAssumptions:
         return tuple(found)
 
     def complete_plan_basis(self, node: str, confirmed: Basis) -> Basis:
-        """Return the `confirmed` basis with its unknown fields filled in from the node's current state. The running
-        system is not filled in, because its last reading may be old."""
+        """Return the `confirmed` basis with its unknown fields filled in from the node's current state.
+
+        The running system is not filled in, because its last reading may be old.
+        """
         now = msgspec.structs.replace(self.current_plan_basis(node), running="")
         if self._kind.is_rollout:
             now = msgspec.structs.replace(now, hazards=None)
         return msgspec.structs.replace(now, **msgspec.to_builtins(confirmed))
 
     def service_history_of(self, node: str) -> ServiceHistory:
-        """Return the node's `ServiceHistory`, which decides whether a retry may keep the steps that were already
-        done."""
+        """Return the node's `ServiceHistory`.
+
+        It decides whether a retry may keep the steps that were already done.
+        """
         return service_history(node, self._last_known_usage(node), self._site)
 
     def steps_kept_by_retry(self, row: NodeRecord) -> tuple[StepRecord, ...]:
@@ -318,8 +339,10 @@ class PlanAssumptions:
         return any(step.settles for step in self.steps_of(node))
 
     def steps_of(self, node: str) -> tuple[Step, ...]:
-        """Return the node's steps as planned from the order and the inventory alone, without the node's current
-        state."""
+        """Return the node's steps as planned from the order and the inventory alone.
+
+        The node's current state is not used.
+        """
         inventory, known = self._site.inventory(), self._steps_cache.get(node)
         if known is None or known[0] is not self.order or known[1] is not inventory:
             steps = self._kind.steps(self.order, node, self._stateless_site) if node in inventory.nodes else ()
@@ -343,17 +366,21 @@ def _active_lock_of(state: NodeState) -> NodeLock | None:
 
 
 def entry_is_outdated(node: str, site: SiteAccess) -> bool:
-    """Whether the node's entry has changed in the inventory file, while the engine still keeps the old entry for a
-    running operation."""
+    """Whether the engine still keeps an old entry of the node for a running operation.
+
+    The entry is old if it has changed in the inventory file.
+    """
     used = site.inventory()
     latest = site.latest_inventory() if site.latest_inventory is not None else used
     return latest is not used and _relevant_entry_parts(latest, node) != _relevant_entry_parts(used, node)
 
 
 class _DriverIndependentBmcs:
-    """A stand-in for `BmcAccess` that describes BMC calls without details that a driver learns at login, such as a
-    Redfish path. Those must not count as a change of the plan. The digest of the inventory entry covers the BMC's
-    address."""
+    """A stand-in for `BmcAccess` that describes BMC calls without details that a driver learns at login.
+
+    Those details, such as a Redfish path, must not count as a change of the plan. The digest of the inventory entry
+    covers the BMC's address.
+    """
 
     def why_unusable(self, node: str) -> None:
         return None
@@ -363,8 +390,10 @@ class _DriverIndependentBmcs:
 
 
 def _relevant_entry_parts(inventory: Inventory, name: str) -> object:
-    """Return the parts of a node's inventory entry that decide which machine is reached and what is done to it. Its
-    tags, its location and its BMC driver are left out. Its services and its installer have their own digests."""
+    """Return the parts of a node's inventory entry that decide which machine is reached and what is done to it.
+
+    Its tags, its location and its BMC driver are left out. Its services and its installer have their own digests.
+    """
     if (entry := inventory.entry(name)) is None:
         return None
     node = msgspec.structs.replace(inventory.nodes[name], tags=(), rack="", unit=None, bmc_driver="")
@@ -382,9 +411,9 @@ def _installer_digest(inventory: Inventory, node: str) -> str:
     installer = inventory.installer_of(node) if node in inventory.nodes else None
     if installer is None:
         return ""
-    from plasmatui.pxe.installers.answers import digest
+    from plasmatui.pxe.installers.answers import installer_digest
 
-    return digest(installer)
+    return installer_digest(installer)
 
 
 def _digest(value: object) -> str:
@@ -393,7 +422,10 @@ def _digest(value: object) -> str:
 
 
 def _command_as_in_0_10(command: str) -> str:
-    """Return a step's command as version 0.10.0 worded it. A confirmed plan stores a digest of its commands, so new
-    wording would make the waiting nodes of an older operation count as changed."""
+    """Return a step's command as version 0.10.0 worded it.
+
+    A confirmed plan stores a digest of its commands, so new wording would make the waiting nodes of an older operation
+    count as changed.
+    """
     command = command.replace("systemctl show --property=ActiveState ", "systemctl is-active ")
     return command.replace("cat /run/plasmatui-run-MARK/output.*", "journalctl --identifier=plasmatui-run-MARK")

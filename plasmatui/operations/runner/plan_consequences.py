@@ -30,8 +30,10 @@ class ConsequenceEstimator:
         self._phase_times_by_steps: dict[tuple[object, ...], dict[str, float]] = {}  # most nodes have the same steps
 
     def with_consequences(self, plan: NodePlan) -> NodePlan:
-        """Return the plan with its phase durations, and with whether the node reboots. If the operation has already
-        determined the reboot from the node's system, that answer is kept."""
+        """Return the plan with its phase durations, and with whether the node reboots.
+
+        If the operation has already determined the reboot from the node's system, that answer is kept.
+        """
         key = tuple((step.id, step.waits) for step in plan.steps)
         if key not in self._phase_times_by_steps:
             stated = self._site.inventory().policy.phase_times
@@ -54,9 +56,11 @@ class ConsequenceEstimator:
 
 
 def with_batch_suggestion(plan: Plan, site: SiteAccess) -> Plan:
-    """Add to a long rollout's plan the suggestion of a larger `--batch`. The batch is doubled until the rollout is
-    short, up to a quarter of the nodes. Nothing is suggested if no batch saves time, which can happen because voters
-    and canaries always go alone."""
+    """Add to a long rollout's plan the suggestion of a larger `--batch`.
+
+    The batch is doubled until the rollout is short, up to a quarter of the nodes. Nothing is suggested if no batch
+    saves time, which can happen because voters and canaries always go alone.
+    """
     order, waves_of = plan.order, kind_of(plan.order).waves
     if not isinstance(order, UpdateOrder | RebootOrder | RollbackOrder) or waves_of is None:
         return plan

@@ -45,7 +45,7 @@ class PlanRecheck:
         self.target_system = ""
         self._node = node
         self._site = site
-        self._plan_assumptions = context.contract
+        self._plan_assumptions = context.assumptions
         self._unattended = context.unattended
         self._is_guard_overridden = context.is_guard_overridden
         self._ask_operator = ask
@@ -63,8 +63,9 @@ class PlanRecheck:
             raise error_from_problem(problem)
 
     async def check_before_disruption(self, basis: Basis, accept: Callable[[Basis], None]) -> None:
-        """Check that the node still matches `basis`. If it differs, ask the operator, and pass the new basis to
-        `accept` if they continue.
+        """Check that the node still matches `basis`.
+
+        If it differs, ask the operator, and pass the new basis to `accept` if they continue.
 
         Raises:
             NodeFailedError: "identity-mismatch", "locked", "refused".

@@ -36,7 +36,7 @@ from plasmatui.operations.runner.plan_consequences import ConsequenceEstimator, 
 from plasmatui.operations.runner.site_access import SiteAccess
 from plasmatui.operations.runner.writability_check import why_records_unwritable
 from plasmatui.paths import agents
-from plasmatui.workloads.workload import snapshot
+from plasmatui.workloads.workload import caching_cluster_reads
 
 POWER_QUERY_TIMEOUT = 3.0
 """Seconds that a plan waits for a BMC to say whether a node is off."""
@@ -59,9 +59,12 @@ async def make_plan(
     *,
     retry: bool = False,
 ) -> Plan:
-    """Return the plan of `order` for each of `nodes`. This changes no node, but may query nodes and raft groups.
-    `claims` says for each node whether another operation holds it."""
-    with snapshot():
+    """Return the plan of `order` for each of `nodes`.
+
+    This changes no node, but may query nodes and raft groups. `claims` says for each node whether another operation
+    holds it.
+    """
+    with caching_cluster_reads():
         return await _make_plan(order, nodes, pace, site, claims, retry=retry)
 
 
@@ -74,14 +77,14 @@ async def _make_plan(
     flake, site = flake_of(order), site_for_order(site, order)
     inventory = site.inventory()  # what changes while the plan is made is not part of it
     unlooked = plans = tuple(_initial_node_plan(kind, order, node, site, claims[node]) for node in nodes)
-    contract = PlanAssumptions(
+    assumptions = PlanAssumptions(
         order, dataclasses.replace(site, inventory=lambda: inventory, latest_inventory=None), len(nodes), retry=retry
     )
     taking = tuple(plan.node for plan in plans if not plan.skipped)
     # Those: at their turn.
-    await contract.read_identity_and_usage([node for node in taking if claims[node].access is not NodeAccess.WAITS])
+    await assumptions.read_identity_and_usage([node for node in taking if claims[node].access is not NodeAccess.WAITS])
     plans = tuple(
-        plan if plan.skipped else _skip_if_refused(plan, contract.identity_problem(plan.node)) for plan in plans
+        plan if plan.skipped else _skip_if_refused(plan, assumptions.identity_problem(plan.node)) for plan in plans
     )
     problem = await why_records_unwritable((step for plan in plans for step in plan.steps), site)
     if problem is not None:
@@ -99,10 +102,10 @@ async def _make_plan(
             for plan in plans
         )
     if kind.needs_unused_node:  # in a rescue, the refusal counts, and not what the installer shows of a broken machine
-        rescued = {node for node in taking if site.state(node).in_rescue and contract.why_refused(node)}
+        rescued = {node for node in taking if site.state(node).in_rescue and assumptions.why_refused(node)}
         plans = tuple(NodePlan(plan.node) if plan.node in rescued else plan for plan in plans)
     plans = tuple(
-        _skip_if_refused(plan, contract.why_refused(plan.node)) if plan.node in taking else plan for plan in plans
+        _skip_if_refused(plan, assumptions.why_refused(plan.node)) if plan.node in taking else plan for plan in plans
     )
     boot_notes: tuple[str, ...] = ()
     if kind.preflight is not None:
@@ -119,14 +122,14 @@ async def _make_plan(
         notes += tuple(await firewall_notes_for_plan(order, [plan.node for plan in plans if not plan.skipped], site))
     notes += await _ssh_agent_notes(plans, site) if disturbed else ()
     notes += await logout_warning() if disturbed else ()
-    contract.order = order = with_flake(order, flake)
+    assumptions.order = order = with_flake(order, flake)
     level = confirmation_level_of(order)
     whole_plan = await with_guard_verdict(
         Plan(order, plans, pace, command_line(order, nodes), level, notes=notes), site
     )
     outlook = ConsequenceEstimator(order, site)
     plans = tuple(
-        plan if plan.skipped else outlook.with_consequences(contract.with_basis_and_summary(plan)) for plan in plans
+        plan if plan.skipped else outlook.with_consequences(assumptions.with_basis_and_summary(plan)) for plan in plans
     )
     taking = tuple(plan.node for plan in plans if plan.steps)
     phrase = (
@@ -139,7 +142,7 @@ async def _make_plan(
     if retry:
         plans = tuple(
             msgspec.structs.replace(
-                plan, steps=plan.steps or first.steps, service=contract.service_history_of(plan.node)
+                plan, steps=plan.steps or first.steps, service=assumptions.service_history_of(plan.node)
             )
             for plan, first in zip(plans, unlooked, strict=True)
         )
@@ -164,16 +167,19 @@ async def with_guard_verdict(plan: Plan, site: SiteAccess) -> Plan:
 async def find_refusals(
     order: Order, site: SiteAccess, claims: Mapping[str, Claim]
 ) -> dict[str, Problem | GuardRefusal]:
-    """Return why a plan would skip or refuse each node in `claims`. This applies the rules of `make_plan`, but queries
-    only the guards: it builds nothing, and logs in to a node only if a guard does."""
-    kind, contract = kind_of(order), PlanAssumptions(order, site, len(claims))
+    """Return why a plan would skip or refuse each node in `claims`.
+
+    This applies the rules of `make_plan`, but queries only the guards: it builds nothing, and logs in to a node only if
+    a guard does.
+    """
+    kind, assumptions = kind_of(order), PlanAssumptions(order, site, len(claims))
     found: dict[str, Problem | GuardRefusal] = {}
     for node, claim in claims.items():
-        if (problem := why_skipped(kind, node, site, claim) or contract.why_refused(node)) is not None:
+        if (problem := why_skipped(kind, node, site, claim) or assumptions.why_refused(node)) is not None:
             found[node] = problem
     plans = tuple(NodePlan(node, kind.steps(order, node, site)) for node in claims if node not in found)
     disturbed = _disrupted_nodes(plans)
-    with snapshot():
+    with caching_cluster_reads():
         refused, _, verdict = await _ask_guards(order, plans, disturbed, site)
     if refused and not verdict.refused:
         found |= dict.fromkeys(disturbed, Problem("refused", refused))
@@ -194,8 +200,10 @@ def _is_routine(kind: OperationKind, site: SiteAccess) -> bool:
 async def _ask_guards(
     order: Order, plans: tuple[NodePlan, ...], disturbed: tuple[str, ...], site: SiteAccess
 ) -> GuardJudgement:
-    """Return the combined verdict of the quorum guard and the workload guards. If both refuse a node, the quorum
-    guard's reason is given, because overriding a workload would not help."""
+    """Return the combined verdict of the quorum guard and the workload guards.
+
+    If both refuse a node, the quorum guard's reason is given, because overriding a workload would not help.
+    """
     kind = kind_of(order)
     if kind.custom_guard is not None:
         return await kind.custom_guard(disturbed, site)
@@ -219,8 +227,10 @@ async def _ask_guards(
 
 
 async def _ssh_agent_notes(plans: tuple[NodePlan, ...], site: SiteAccess) -> tuple[str, ...]:
-    """Return a warning if the operation's SSH logins need the user's ssh-agent, which ends at logout while the
-    operation continues. Only the first node is checked."""
+    """Return a warning if the operation's SSH logins need the user's ssh-agent.
+
+    The agent ends at logout, while the operation continues. Only the first node is checked.
+    """
     if not os.environ.get(agents.VARIABLE):  # spares loading SSH and resolving the node
         return ()
     node = next((plan.node for plan in plans for step in plan.steps if step.command.startswith("ssh ")), "")
@@ -237,7 +247,7 @@ def why_skipped(kind: OperationKind, node: str, site: SiteAccess, claim: Claim) 
     by_hand = kind.is_powered_by_hand is not None and kind.is_powered_by_hand(node, site)
     if not kind.needs_bmc and kind.powers_on and node not in site.inventory().bmcs:
         return Problem("no-bmc", f"{node} has no BMC in the inventory")
-    if held := site.coordinator.held(node):
+    if held := site.coordinator.describe_other_holder(node):
         return Problem("locked", held)
     if claim.access is NodeAccess.REFUSED:
         return Problem("refused", claim.text)
@@ -252,8 +262,10 @@ def why_skipped(kind: OperationKind, node: str, site: SiteAccess, claim: Claim) 
 
 
 def _explain_skip_by_other_operation(plan: NodePlan, claim: Claim) -> NodePlan:
-    """If a node was skipped while another operation works on it, give that operation as the reason. The original
-    reason, such as an installer's host key, would mislead."""
+    """If a node was skipped while another operation works on it, give that operation as the reason.
+
+    The original reason, such as an installer's host key, would mislead.
+    """
     holder = claim.holder if plan.skipped and claim.access is NodeAccess.WAITS else 0
     if not holder:
         return plan
@@ -272,8 +284,10 @@ def _initial_node_plan(kind: OperationKind, order: Order, node: str, site: SiteA
 
 
 async def find_powered_off(nodes: Sequence[str], site: SiteAccess) -> tuple[str, ...]:
-    """Ask the BMCs, and return the `nodes` that are powered off. If a BMC does not answer in time, the last known power
-    state is used."""
+    """Ask the BMCs, and return the `nodes` that are powered off.
+
+    If a BMC does not answer in time, the last known power state is used.
+    """
 
     async def power(node: str) -> Power:
         try:
@@ -289,7 +303,9 @@ async def find_powered_off(nodes: Sequence[str], site: SiteAccess) -> tuple[str,
 
 def _explain_missing_system(plan: NodePlan, off: tuple[str, ...], kind: OperationKind, site: SiteAccess) -> NodePlan:
     """If a node was skipped for an SSH error because it is off or in its installer, give that as the reason instead.
-    Other plans are returned unchanged."""
+
+    Other plans are returned unchanged.
+    """
     if (plan.error or plan.cause) not in _SSH_UNREACHABLE_ERRORS:
         return plan
     if plan.node not in off:
@@ -303,8 +319,10 @@ def _explain_missing_system(plan: NodePlan, off: tuple[str, ...], kind: Operatio
 
 
 def _skip_if_refused(plan: NodePlan, objection: Problem | None) -> NodePlan:
-    """Return a plan that skips the node if there is an `objection`, else `plan`. The objection replaces any reason from
-    `OperationKind.complete_plans`, because it explains more."""
+    """Return a plan that skips the node if there is an `objection`, else `plan`.
+
+    The objection replaces any reason from `OperationKind.complete_plans`, because it explains more.
+    """
     if objection is None:
         return plan
     return NodePlan(plan.node, skipped=objection.message, error=plan.error if plan.skipped else objection.id)

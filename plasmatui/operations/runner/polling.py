@@ -8,8 +8,10 @@ from typing import Self
 
 
 class PollLoop:
-    """A polling loop for `async for`. The first round runs at once, then one every `interval` seconds. The last begins
-    when `timeout` seconds have passed. Without a timeout, the step's own timeout ends the loop.
+    """A polling loop for `async for`.
+
+    The first round runs at once, then one every `interval` seconds. The last begins when `timeout` seconds have passed.
+    Without a timeout, the step's own timeout ends the loop.
 
         async for poll in PollLoop(1.0, timeout=60.0):
             if await is_up():

@@ -25,9 +25,11 @@ class Precondition:
         self._checked_for_step = ""
 
     def holds_for(self, step: str, waits: int) -> bool:
-        """Whether the last check is still valid for `step`: the node has not waited since, and the check is recent. A
-        check that was made for this same step does not expire, because the guard's answer after it may take some
-        seconds."""
+        """Whether the last check is still valid for `step`: the node has not waited since, and the check is recent.
+
+        A check that was made for this same step does not expire, because the guard's answer after it may take some
+        seconds.
+        """
         return waits == self._wait_count and (
             step == self._checked_for_step or time.monotonic() - self._checked_at < MAX_EVIDENCE_AGE
         )

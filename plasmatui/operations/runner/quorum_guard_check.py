@@ -68,16 +68,20 @@ class GuardCheck:
         return self._counts_as_lost
 
     def resume_as_lost(self) -> None:
-        """Tell the guard to count the node as unavailable, because a disruptive step took effect before the engine
-        restarted."""
+        """Tell the guard to count the node as unavailable.
+
+        The reason is that a disruptive step took effect before the engine restarted.
+        """
         self._counts_as_lost = True
         self._guard.resume_as_lost(self._node, self._context.number)
 
     @contextlib.asynccontextmanager
     async def monitor_quorum_risk(self, step_timeout: float, show_risk: Callable[[str], None]) -> AsyncIterator[None]:
-        """While a long step runs on a disrupted node, poll its raft groups. Call `show_risk` with a warning when they
-        need the node for quorum, and with "" when they no longer do. `step_timeout` is the step's time limit in
-        seconds."""
+        """While a long step runs on a disrupted node, poll its raft groups.
+
+        Call `show_risk` with a warning when they need the node for quorum, and with "" when they no longer do.
+        `step_timeout` is the step's time limit in seconds.
+        """
         if step_timeout < LONG_STEP_SECONDS or not self._counts_as_lost:
             yield
             return
@@ -98,8 +102,11 @@ class GuardCheck:
                 shown = risk
 
     async def wait_for_permission(self, timeout: float, *, restores: bool = False, step: Step | None = None) -> str:
-        """Wait until the guard allows the node to be disrupted. Return "" then, or the reason if it refuses for good or
-        for longer than `timeout` seconds. For `restores` and `step`, see `Guard.admit_node`."""
+        """Wait until the guard allows the node to be disrupted.
+
+        Return "" then, or the reason if it refuses for good or for longer than `timeout` seconds. For `restores` and
+        `step`, see `Guard.admit_node`.
+        """
         loop = asyncio.get_running_loop()
         begin = loop.time()
         context = self._context

@@ -27,7 +27,9 @@ def group_into_waves(
     profiles: Mapping[str, str] | None = None,
 ) -> Waves:
     """Group nodes into waves: the non-voters in groups of `batch`, then the voters one by one, raft leaders last.
-    With `canary`, the first node of each profile has a wave of its own. Within that, keep the order of `nodes`."""
+
+    With `canary`, the first node of each profile has a wave of its own. Within that, keep the order of `nodes`.
+    """
     found: list[list[str]] = []
     tried: set[str] = set()
     free_slots = 0
@@ -46,16 +48,20 @@ def group_into_waves(
 
 @dataclass
 class OneAtATime:
-    """A lock with which the nodes of an operation run a step one after the other. `stopped_by` is the node on which
-    that step did not help, or "". Later nodes then do not try it."""
+    """A lock with which the nodes of an operation run a step one after the other.
+
+    `stopped_by` is the node on which that step did not help, or "". Later nodes then do not try it.
+    """
 
     stopped_by: str = ""
     lock: asyncio.Lock = field(default_factory=asyncio.Lock)
 
 
 class WaveScheduler:
-    """Decides when each node of an operation has its turn. A wave starts when all nodes are ready and the waves before
-    it are done. If a node fails or is cancelled, no further wave starts.
+    """Decides when each node of an operation has its turn.
+
+    A wave starts when all nodes are ready and the waves before it are done. If a node fails or is cancelled, no further
+    wave starts.
 
     Args:
         waves: all nodes of the operation; empty if nodes do not take turns.
@@ -112,24 +118,32 @@ class WaveScheduler:
         return f"wave {place + 1} of {len(self._waves)}, {left} node{'' if left == 1 else 's'} ahead"
 
     def mark_ready(self, node: str) -> None:
-        """Mark a node as ready for its turn, because its preparatory steps are done. The first wave starts when all
-        nodes are ready."""
+        """Mark a node as ready for its turn, because its preparatory steps are done.
+
+        The first wave starts when all nodes are ready.
+        """
         self._unready.discard(node)
         self._advance()
 
     def mark_withdrawn(self, node: str) -> None:
-        """Mark a node that a person has taken out of the operation, so that its cancellation does not stop the
-        rollout."""
+        """Mark a node that a person has taken out of the operation.
+
+        Its cancellation then does not stop the rollout.
+        """
         self._withdrawn.add(node)
 
     def mark_exempt(self, node: str) -> None:
-        """Exempt a node on which the change was not tried: its failure does not stop the rollout, and it does not count
-        as a canary."""
+        """Exempt a node on which the change was not tried.
+
+        Its failure does not stop the rollout, and it does not count as a canary.
+        """
         self._exempt_nodes.add(node)
 
     def mark_ended(self, node: NodeRecord) -> None:
-        """Record that a node's part has ended, and start the next wave if it is due. A failed or cancelled node stops
-        the rollout, unless it is exempt or withdrawn."""
+        """Record that a node's part has ended, and start the next wave if it is due.
+
+        A failed or cancelled node stops the rollout, unless it is exempt or withdrawn.
+        """
         name = node.node
         if name not in self._wave_index_by_node:
             return
@@ -148,9 +162,11 @@ class WaveScheduler:
         self._advance()
 
     async def wait_for_turn(self, node: str, show_progress: Callable[[str], None]) -> str:
-        """Wait for a node's turn. Return the reason if the rollout has stopped, else an empty string. `show_progress`
-        is called repeatedly only once the node's wave is next, so that a thousand waiting nodes do not each report
-        every node that ends."""
+        """Wait for a node's turn.
+
+        Return the reason if the rollout has stopped, else an empty string. `show_progress` is called repeatedly only
+        once the node's wave is next, so that a thousand waiting nodes do not each report every node that ends.
+        """
         shown = ""
         for event in (self._first_wave_started, self._up_next_events[node]):
             if self._wave_index_by_node[node] > 1 and not self._up_next_events[node].is_set():

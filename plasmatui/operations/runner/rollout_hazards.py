@@ -19,7 +19,7 @@ from plasmatui.model.parts import Defect, Part, PartKind
 from plasmatui.model.step import Effect, Phase
 from plasmatui.operations.runner.site_access import SiteAccess
 from plasmatui.operations.runner.step_history import StepHistory
-from plasmatui.trace.unexpected_answers import check_skipped
+from plasmatui.trace.unexpected_answers import report_skipped_check
 
 MAX_HAZARD_READING_AGE: Final = 10.0
 """Seconds for which a reading of a node's storage and units is recent enough for a hazard check."""
@@ -60,13 +60,15 @@ def effects_on_success(steps: Collection[Step]) -> set[Effect]:
 
 
 async def read_storage_and_units(node: str, site: SiteAccess, timeout: float) -> None:
-    """Make monitoring read the node's storage and units now. After `timeout` seconds, give up and keep the previous
-    reading."""
+    """Make monitoring read the node's storage and units now.
+
+    After `timeout` seconds, give up and keep the previous reading.
+    """
     try:
         async with asyncio.timeout(timeout):
             await site.monitoring.read_system(node)
     except TimeoutError:
-        check_skipped(node, f"the storage and units of {node}", f"it did not answer within {timeout:.0f} s")
+        report_skipped_check(node, f"the storage and units of {node}", f"it did not answer within {timeout:.0f} s")
 
 
 def _runs_users_command(step: Step) -> bool:
@@ -90,8 +92,10 @@ def _is_only_unmounted(part: Part) -> bool:
 
 
 class RolloutHazards:
-    """Finds the hazards on one node of a rollout. It reads the node again when the last reading is stale, and ignores
-    what the rollout itself has caused."""
+    """Finds the hazards on one node of a rollout.
+
+    It reads the node again when the last reading is stale, and ignores what the rollout itself has caused.
+    """
 
     def __init__(self, work: RolloutNodeWork) -> None:
         self._work = work
@@ -115,8 +119,10 @@ class RolloutHazards:
         return self._work.wait_count != self._waits_at_last_check or not any(map(_is_activation, begun))
 
     async def read_hazards(self, steps: Collection[Step], *, is_untouched: bool) -> list[Hazard]:
-        """Return the node's hazards. Read its storage and units again first, unless the last reading is recent and
-        leaves no doubt."""
+        """Return the node's hazards.
+
+        Read its storage and units again first, unless the last reading is recent and leaves no doubt.
+        """
         work = self._work
         commands = sum(map(_runs_users_command, self._started_steps(steps)))
         has_command_run = commands != self._commands_at_last_check

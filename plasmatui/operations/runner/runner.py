@@ -59,7 +59,7 @@ from plasmatui.operations.runner.plans import (
 )
 from plasmatui.operations.runner.site_access import SiteAccess
 from plasmatui.operations.runner.step_history import last_record_by_step
-from plasmatui.workloads.workload import snapshot
+from plasmatui.workloads.workload import caching_cluster_reads
 
 CLOSE_TIMEOUT = 5.0
 """Seconds that running steps get to finish when the engine stops."""
@@ -115,8 +115,10 @@ class Runner:
         return frozenset(self.operation_by_busy_node())
 
     def operation_by_busy_node(self) -> dict[str, OccupyingOperation]:
-        """Return the busy nodes, each with its operation. An operation that has already started with the node comes
-        first."""
+        """Return the busy nodes, each with its operation.
+
+        An operation that has already started with the node comes first.
+        """
         found: dict[str, OccupyingOperation] = {}
         for number, run in self._runs.items():
             for node in run.unfinished_nodes():
@@ -143,8 +145,10 @@ class Runner:
         by: str = "",
         origin: Origin = NOWHERE,
     ) -> Plan:
-        """Return the plan for running `order` on `nodes`, without starting it. With `retry`, plan a retry. For
-        `progress`, `output` and `read_only`, see `SiteAccess`."""
+        """Return the plan for running `order` on `nodes`, without starting it.
+
+        With `retry`, plan a retry. For `progress`, `output` and `read_only`, see `SiteAccess`.
+        """
         chosen = msgspec.structs.replace(self._pace_for(order, pace), **msgspec.to_builtins(choice))
         site = dataclasses.replace(
             self._site, show_plan_progress=progress, show_plan_output=output, read_only=read_only
@@ -174,8 +178,10 @@ class Runner:
         return tuple(sorted({step.effect for step in steps}))
 
     async def read_blockers(self, node: str) -> tuple[Blocker, ...]:
-        """Ask a node what blocks its restart, such as a running package upgrade. Return no blockers if it cannot be
-        asked."""
+        """Ask a node what blocks its restart, such as a running package upgrade.
+
+        Return no blockers if it cannot be asked.
+        """
         return await read_node_blockers(node, self._site) or ()
 
     async def with_flake_lock(self, order: Order, nodes: tuple[str, ...]) -> Order:
@@ -184,32 +190,36 @@ class Runner:
 
     async def recheck_guards(self, plan: Plan) -> Plan:
         """Ask the guards again about a plan that was made earlier, and return it with their new verdict."""
-        with snapshot():
+        with caching_cluster_reads():
             return await with_guard_verdict(plan, self._site)
 
     async def plan_differences(
         self, order: Order, bases: Mapping[str, Basis], failed: Collection[NodeRecord] = ()
     ) -> tuple[str, ...]:
         """Return why a confirmed plan is no longer valid: one line for each difference, with the nodes that it affects.
-        For a retry, `failed` has the node records of the failed operation."""
+
+        For a retry, `failed` has the node records of the failed operation.
+        """
         if has_foreign_flake_lock(order, self._site):
             return ("the inventory's `flake` has changed since the plan was made",)
         rows = {row.node: row for row in failed}
         bases = {node: basis for node, basis in bases.items() if basis.entry or basis.kept}  # the others say nothing
-        contract = PlanAssumptions(order, self._site, len(bases), retry=bool(rows))
+        assumptions = PlanAssumptions(order, self._site, len(bases), retry=bool(rows))
         claims = self._check_claims(order, bases)
-        await contract.read_identity_and_usage([node for node in bases if claims[node].access is not NodeAccess.WAITS])
+        await assumptions.read_identity_and_usage(
+            [node for node in bases if claims[node].access is not NodeAccess.WAITS]
+        )
         claims = self._check_claims(order, bases)
         found: dict[str, list[str]] = {}
         for node, basis in bases.items():
             claim = claims[node]
-            kept = tuple(step.id for step in contract.steps_kept_by_retry(rows[node])) if node in rows else ()
-            objection = contract.why_refused_without_name(node, begun=bool(kept))
+            kept = tuple(step.id for step in assumptions.steps_kept_by_retry(rows[node])) if node in rows else ()
+            objection = assumptions.why_refused_without_name(node, begun=bool(kept))
             if basis.kept not in (None, kept):
                 found.setdefault(f"it {'is no longer' if kept else 'has been'} in service", []).append(node)
             if basis.behind and claim.access is NodeAccess.WAITS:  # that operation may be changing the system
                 basis = msgspec.structs.replace(basis, running="")
-            texts = (objection.message,) if objection else contract.describe_differences(node, basis)
+            texts = (objection.message,) if objection else assumptions.describe_differences(node, basis)
             for text in (*texts, *self._queue_differences(order, node, basis, claim)):
                 found.setdefault(text, []).append(node)
         return tuple(f"{fold(nodes)}: {text}" for text, nodes in found.items())
@@ -229,8 +239,10 @@ class Runner:
         bases: Mapping[str, Basis] | None = None,
         unattended: bool = False,
     ) -> OperationRecord:
-        """Start an operation. Nodes that cannot take part are listed as failed, with the reason. For nodes that another
-        operation holds, see `node_claims.py`.
+        """Start an operation.
+
+        Nodes that cannot take part are listed as failed, with the reason. For nodes that another operation holds, see
+        `node_claims.py`.
 
         Args:
             override: a person overrode all guards. overridden: only those of these workloads.
@@ -243,9 +255,9 @@ class Runner:
             EngineStoppingError: the engine is stopping.
         """
         nodes = tuple(dict.fromkeys(nodes))
-        contract = PlanAssumptions(order, self._site)
+        assumptions = PlanAssumptions(order, self._site)
         claims = self._check_claims(order, nodes)
-        records = tuple(self._admit_node(order, node, contract, bases, claims[node]) for node in nodes)
+        records = tuple(self._admit_node(order, node, assumptions, bases, claims[node]) for node in nodes)
         return self._create_operation(
             order,
             records,
@@ -260,9 +272,11 @@ class Runner:
         )
 
     async def next_number(self) -> int:
-        """Return an operation number that no coordinated engine has used. Return 0 if this engine is not coordinated
-        with others, and numbers its operations itself."""
-        return await self._site.coordinator.number(self._next_local_number - 1)
+        """Return an operation number that no coordinated engine has used.
+
+        Return 0 if this engine is not coordinated with others, and numbers its operations itself.
+        """
+        return await self._site.coordinator.allocate_operation_number(self._next_local_number - 1)
 
     def retry(
         self,
@@ -277,8 +291,9 @@ class Runner:
         bases: Mapping[str, Basis] | None = None,
         unattended: bool = False,
     ) -> OperationRecord:
-        """Start an operation that retries the failed and cancelled nodes of an ended one. Data that it destroyed
-        successfully is not destroyed a second time, unless the node has been in service since.
+        """Start an operation that retries the failed and cancelled nodes of an ended one.
+
+        Data that it destroyed successfully is not destroyed a second time, unless the node has been in service since.
 
         Raises:
             UnknownOperationError: the operation has not ended, or no node of it failed.
@@ -288,9 +303,9 @@ class Runner:
         if not record.state.ended or not again:
             raise UnknownOperationError(record.number)
         order = order_of(record)
-        contract = PlanAssumptions(order, self._site)
+        assumptions = PlanAssumptions(order, self._site)
         claims = self._check_claims(order, [node.node for node in again])
-        records = tuple(self._admit_for_retry(order, node, contract, bases, claims[node.node]) for node in again)
+        records = tuple(self._admit_for_retry(order, node, assumptions, bases, claims[node.node]) for node in again)
         return self._create_operation(
             order,
             records,
@@ -328,8 +343,10 @@ class Runner:
         return self._launch(record, resumed=True)
 
     def cancel(self, number: int, by: str, origin: Origin = NOWHERE, nodes: Collection[str] = ()) -> OperationRecord:
-        """Cancel an operation, or only some of its nodes: start nothing more, and interrupt what can be interrupted
-        safely. The record says what was left unfinished, and in which state.
+        """Cancel an operation, or only some of its nodes.
+
+        Start nothing more, and interrupt what can be interrupted safely. The record says what was left unfinished, and
+        in which state.
 
         Raises:
             UnknownOperationError: the operation has ended or never existed.
@@ -344,8 +361,10 @@ class Runner:
         return run.record
 
     def cancel_queued_nodes(self, number: int, by: str, origin: Origin) -> None:
-        """Cancel this operation's nodes that are still queued behind another operation. Called when its CLI command has
-        ended."""
+        """Cancel this operation's nodes that are still queued behind another operation.
+
+        Called when its CLI command has ended.
+        """
         run = self._runs.get(number)
         if run is not None and not self._closed and (nodes := taken_back(run.record)):
             text = (
@@ -355,8 +374,11 @@ class Runner:
             run.cancel_nodes(frozenset(nodes), "its command ended")
 
     def operations_on(self, nodes: Collection[str]) -> dict[tuple[int, str, bool], list[str]]:
-        """Group `nodes` by the unfinished operations on them. Each key has an operation's number, its short
-        description, and whether it has gone too far on those nodes for a lock to stop it."""
+        """Group `nodes` by the unfinished operations on them.
+
+        Each key has an operation's number, its short description, and whether it has gone too far on those nodes for a
+        lock to stop it.
+        """
         found: dict[tuple[int, str, bool], list[str]] = {}
         for node in nodes:
             for run in map(self._runs.__getitem__, self._lending.unfinished_operations_on(node)):
@@ -374,8 +396,10 @@ class Runner:
     def release(
         self, number: int, by: str, node: str = "", answer: str = "", origin: Origin = NOWHERE
     ) -> OperationRecord | None:
-        """Continue a held operation, or answer the question of one of its nodes. Return None if that node asks
-        nothing or does not accept the answer. Raises `UnknownOperationError`."""
+        """Continue a held operation, or answer the question of one of its nodes.
+
+        Return None if that node asks nothing or does not accept the answer. Raises `UnknownOperationError`.
+        """
         run = self._find_run(number)
         if not node:
             run.release()
@@ -386,8 +410,10 @@ class Runner:
         return run.record
 
     def on_host_resumed(self, seconds: float) -> None:
-        """Hold all operations if this host was suspended for more than `MAX_DOWNTIME_FOR_RESUME` seconds, because
-        nobody expects them to continue by then."""
+        """Hold all operations if this host was suspended for more than `MAX_DOWNTIME_FOR_RESUME` seconds.
+
+        By then, nobody expects them to continue.
+        """
         for number, run in self._runs.items():
             if seconds > MAX_DOWNTIME_FOR_RESUME and not run.header.held:
                 run.hold(
@@ -396,8 +422,11 @@ class Runner:
                 )
 
     async def close(self, timeout: float = CLOSE_TIMEOUT) -> None:
-        """Shut the runner down. Resumable operations are suspended for the next engine. In the others, running steps
-        get `timeout` seconds to finish, and are then marked as uncertain."""
+        """Shut the runner down.
+
+        Resumable operations are suspended for the next engine. In the others, running steps get `timeout` seconds to
+        finish, and are then marked as uncertain.
+        """
         self._closed = True
         self._identify_lights.close()
         runs = tuple(self._runs.values())
@@ -425,15 +454,19 @@ class Runner:
         return {node: self._lending.check_claim(claimant, node, now) for node in nodes}
 
     def _queue_fields_for_plan_basis(self, node: str, claim: Claim) -> dict[str, int]:
-        """Return the `Basis` fields that name the operation which the node is queued behind, or which a power command
-        cuts into."""
+        """Return the `Basis` fields that name the operation which the node is queued behind.
+
+        They may instead name the operation which a power command cuts into.
+        """
         if claim.access is NodeAccess.WAITS:
             return {"behind": max(claim.holder, *self._lending.unfinished_operations_on(node), 0)}
         return {"awaited": claim.holder} if claim.access is NodeAccess.CUTS_IN else {}
 
     def _queue_differences(self, order: Order, node: str, confirmed: Basis, claim: Claim) -> tuple[str, ...]:
-        """For a power command, describe what other operations have done with the node since the plan was made, such as
-        booting it or starting to wait for its boot."""
+        """For a power command, describe what other operations have done with the node since the plan was made.
+
+        For example, they may have booted it, or started to wait for its boot.
+        """
         if not isinstance(order, PowerOrder):
             return ()
         awaited = self._queue_fields_for_plan_basis(node, claim).get("awaited", 0)
@@ -514,11 +547,11 @@ class Runner:
         )
 
     def _admit_node(
-        self, order: Order, node: str, contract: PlanAssumptions, bases: Mapping[str, Basis] | None, claim: Claim
+        self, order: Order, node: str, assumptions: PlanAssumptions, bases: Mapping[str, Basis] | None, claim: Claim
     ) -> NodeRecord:
         if (problem := why_skipped(kind_of(order), node, self._site, claim)) is not None:
             return NodeRecord(node, OperationState.FAILED, error=problem.id, message=problem.message)
-        if (problem := contract.why_refused(node)) is not None:
+        if (problem := assumptions.why_refused(node)) is not None:
             return NodeRecord(node, OperationState.FAILED, error=problem.id, message=problem.message)
         confirmed = (
             msgspec.structs.replace(Basis(), **self._queue_fields_for_plan_basis(node, claim))
@@ -529,24 +562,34 @@ class Runner:
             text = f"{node} was skipped in the plan that was confirmed. Run the command again for this node."
             return NodeRecord(node, OperationState.FAILED, error="refused", message=text)
         usual = functools.partial(self._site.recorder.typical_duration, command_name_of(order))
-        phases = Phases(contract.steps_of(node), usual, self._site.inventory().policy.phase_times)
+        phases = Phases(assumptions.steps_of(node), usual, self._site.inventory().policy.phase_times)
         state = OperationState.WAITING
-        return NodeRecord(node, state, basis=contract.complete_plan_basis(node, confirmed), phases=phases.of((), state))
+        return NodeRecord(
+            node, state, basis=assumptions.complete_plan_basis(node, confirmed), phases=phases.of((), state)
+        )
 
     def _admit_for_retry(
-        self, order: Order, node: NodeRecord, contract: PlanAssumptions, bases: Mapping[str, Basis] | None, claim: Claim
+        self,
+        order: Order,
+        node: NodeRecord,
+        assumptions: PlanAssumptions,
+        bases: Mapping[str, Basis] | None,
+        claim: Claim,
     ) -> NodeRecord:
-        """Return a node's initial record for a retry, as `_admit_node` does, with the finished steps that the confirmed
-        plan keeps. Without a confirmed plan, keep the steps that are still valid now."""
+        """Return a node's initial record for a retry, as `_admit_node` does.
+
+        The record has the finished steps that the confirmed plan keeps. Without a confirmed plan, keep the steps that
+        are still valid now.
+        """
         confirmed = (bases or {}).get(node.node, Basis()).kept
         last = last_record_by_step(node.steps).values()
         kept = (
-            contract.steps_kept_by_retry(node)
+            assumptions.steps_kept_by_retry(node)
             if confirmed is None
             else tuple(step for step in last if step.id in confirmed)
         )
-        admitted = self._admit_node(order, node.node, contract, bases, claim)
-        return msgspec.structs.replace(admitted, steps=kept, served=contract.service_history_of(node.node).times)
+        admitted = self._admit_node(order, node.node, assumptions, bases, claim)
+        return msgspec.structs.replace(admitted, steps=kept, served=assumptions.service_history_of(node.node).times)
 
     def wake(self) -> None:
         """Wake the operations that are waiting for nodes, because some nodes were released."""

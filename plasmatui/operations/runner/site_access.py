@@ -9,7 +9,7 @@ from dataclasses import dataclass, field
 from pathlib import Path
 from typing import TYPE_CHECKING
 
-from plasmatui.coordination.coordinator import Alone, Coordinator
+from plasmatui.coordination.coordinator import Coordinator, SingleEngineCoordinator
 from plasmatui.inventory.inventory import Inventory
 from plasmatui.model.failed import FailedOperation
 from plasmatui.model.health import GroupState, NodeServices
@@ -34,7 +34,7 @@ if TYPE_CHECKING:  # imported when first used: asyncssh and httpx take a fifth o
     from plasmatui.cluster.clients import ClusterClients
     from plasmatui.inventory.text.edit import Editor
     from plasmatui.remote.hosts import Hosts
-    from plasmatui.workloads.registry import Workloads
+    from plasmatui.workloads.registry import WorkloadRegistry
 
 
 MAX_PARALLEL_BUILDS = max(2, len(os.sched_getaffinity(0)) // 2)
@@ -61,8 +61,9 @@ async def _no_console_recording(node: str, until: float, limit: int) -> tuple[in
 
 @dataclass(frozen=True)
 class SiteAccess:
-    """Everything that operations use outside themselves: the engine's state, the inventory, BMCs, SSH and the cluster's
-    services.
+    """Everything that operations use outside themselves.
+
+    This is the engine's state, the inventory, BMCs, SSH and the cluster's services.
 
     Attributes:
         inventory: returns the inventory that is in use now.
@@ -107,12 +108,12 @@ class SiteAccess:
     cordoned_nodes: Callable[[], frozenset[str]]
     jobs_dir: Path
     edit_inventory: InventoryEditor
-    workloads: Workloads = field(kw_only=True)
+    workloads: WorkloadRegistry = field(kw_only=True)
     describe_locks: Callable[[tuple[str, ...], Origin], str] = lambda _, __: ""
     suspended_seconds: Callable[[float], float] = lambda _: 0.0
     engine_id: str = ""
     other_engine_warning: Callable[[], str] = lambda: ""
-    coordinator: Coordinator = field(default_factory=Alone)
+    coordinator: Coordinator = field(default_factory=SingleEngineCoordinator)
     state: Callable[[str], NodeState] = NodeState
     identities: Identities = field(default_factory=NoIdentities)
     services: Callable[[str], NodeServices | None] = lambda _: None

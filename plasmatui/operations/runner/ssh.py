@@ -13,8 +13,9 @@ if TYPE_CHECKING:
 
 
 def running_installer_host(work: NodeWork) -> Host:
-    """Return the SSH host of the installer that the node is running. Its host key must match the fingerprints on the
-    serial console, or after kexec the host key of the old system.
+    """Return the SSH host of the installer that the node is running.
+
+    Its host key must match the fingerprints on the serial console, or after kexec the host key of the old system.
 
     Raises:
         CommandError: "ssh-refused": no address is known, or the inventory requires a fingerprint and none was seen.
@@ -27,8 +28,10 @@ def running_installer_host(work: NodeWork) -> Host:
 
 def installer_host(site: SiteAccess, node: str, boot: str) -> Host:
     """Return the SSH host of the installer that the node is running, pinned to the fingerprints on its serial console.
+
     If the console has shown none, `host_keys: accept-new` accepts a new key, which is then valid for the boot labelled
-    `boot`."""
+    `boot`.
+    """
     from plasmatui.remote.console_fingerprints import Fingerprint
     from plasmatui.remote.host_key_policy import AcceptNew, PinnedKeys
 
@@ -37,6 +40,8 @@ def installer_host(site: SiteAccess, node: str, boot: str) -> Host:
 
 
 def system_host(work: NodeWork) -> Host:
-    """Return the SSH host of the node's installed system. Raises `CommandError` "ssh-refused" if the node or its
-    address is unknown."""
+    """Return the SSH host of the node's installed system.
+
+    Raises `CommandError` "ssh-refused" if the node or its address is unknown.
+    """
     return work.site.hosts().system(work.node)

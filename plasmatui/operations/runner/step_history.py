@@ -16,8 +16,10 @@ def last_record_by_step(steps: Iterable[StepRecord]) -> dict[str, StepRecord]:
 
 
 def was_started(step: StepRecord) -> bool:
-    """Whether a step was started. A skipped step counts as started if it has a value, which marks it as done by an
-    earlier engine."""
+    """Whether a step was started.
+
+    A skipped step counts as started if it has a value, which marks it as done by an earlier engine.
+    """
     return step.result is not StepResult.SKIPPED or bool(step.value)
 
 
@@ -36,8 +38,10 @@ class StepHistory:
         self._clock_offset = time.time() - time.monotonic()
 
     def save_clock_offset(self) -> None:
-        """Store the current offset between the wall clock and the monotonic clock, from which `seconds_clock_set_back`
-        is measured."""
+        """Store the current offset between the wall clock and the monotonic clock.
+
+        `seconds_clock_set_back` is measured from this offset.
+        """
         self._clock_offset = time.time() - time.monotonic()
 
     @property
@@ -55,8 +59,10 @@ class StepHistory:
         return own[-1] if own else self._earlier_records.get(id_)
 
     def started_at(self, id_: str) -> float:
-        """Return when a step was last started, in this run or an earlier one, in Unix seconds. 0 if never, or if it
-        was not needed."""
+        """Return when a step was last started, in this run or an earlier one, in Unix seconds.
+
+        0 if never, or if it was not needed.
+        """
         last = self.last_record(id_)
         return last.begin if last is not None and was_started(last) else 0.0
 
@@ -89,8 +95,10 @@ class StepHistory:
         return tuple(step for id_, step in self._earlier_records.items() if id_ not in met)
 
     def stopped_services(self) -> tuple[str, ...]:
-        """Return services that this run or an earlier one stopped and did not start again, and whose raft group
-        still has the node as a member."""
+        """Return the services that this run or an earlier one stopped and did not start again.
+
+        Only services whose raft group still has the node as a member are included.
+        """
         stops = (step for step in self.steps_with_effect(Effect.STOPS_SERVICE) if step.result is not StepResult.SKIPPED)
         ends = [
             end
@@ -108,7 +116,9 @@ class StepHistory:
         self._earlier_records = {id_: step for id_, step in self._earlier_records.items() if id_ not in ids}
 
     def forget_before(self, moment: float) -> None:
-        """Ignore all steps that began before `moment` (Unix seconds), in any run, so that a later part of the operation
-        can run the same step ids again."""
+        """Ignore all steps that began before `moment` (Unix seconds), in any run.
+
+        A later part of the operation can then run the same step ids again.
+        """
         self._ignore_before = moment
         self._earlier_records = {id_: step for id_, step in self._earlier_records.items() if step.begin >= moment}

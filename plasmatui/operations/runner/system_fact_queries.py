@@ -11,15 +11,16 @@ from plasmatui.model.event import FactsSeen
 from plasmatui.model.facts import SystemFacts
 from plasmatui.operations.runner.site_access import SiteAccess
 from plasmatui.remote.system_facts import read_facts
-from plasmatui.trace.unexpected_answers import check_skipped
+from plasmatui.trace.unexpected_answers import report_skipped_check
 
 if TYPE_CHECKING:
     from plasmatui.remote.host import Host
 
 
 async def read_system_facts(node: str, site: SiteAccess) -> SystemFacts:
-    """Read over SSH which system the node runs, and return that. Also record these facts and the machine's identity in
-    `site.state(node).facts`.
+    """Read over SSH which system the node runs, and return that.
+
+    Also record these facts and the machine's identity in `site.state(node).facts`.
 
     Raises:
         CommandError: it does not answer on SSH.
@@ -30,11 +31,13 @@ async def read_system_facts(node: str, site: SiteAccess) -> SystemFacts:
 
 
 async def record_installer_identity(node: str, host: Host, site: SiteAccess) -> None:
-    """Read the machine's identity from the installer at `host`, and record it for the node. If that fails, only trace
-    the skipped check."""
+    """Read the machine's identity from the installer at `host`, and record it for the node.
+
+    If that fails, only trace the skipped check.
+    """
     try:
         identity, _ = await read_facts(host)
     except CommandError as error:
-        check_skipped(node, "which machine the installer runs on", error.fault)
+        report_skipped_check(node, "which machine the installer runs on", error.fault)
     else:
         site.recorder.record_event(node, "ssh", FactsSeen(replace(identity, source="installer")))

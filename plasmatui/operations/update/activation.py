@@ -66,14 +66,18 @@ class ActivationResult:
 
 
 def activation_unit_name(work: NodeWork, toplevel: str, action: str) -> str:
-    """Return the name of an activation's unit. It contains part of the system's store hash, so that an old unit of
-    another activation is not mistaken for this one."""
+    """Return the name of an activation's unit.
+
+    It contains part of the system's store hash, so that an old unit of another activation is not mistaken for this one.
+    """
     return f"plasmatui-update-{work.unique_operation_mark}-{action}-{toplevel.rpartition('/')[2][:8]}.service"
 
 
 async def activate(work: NodeWork, toplevel: str, action: str) -> ActivationResult:
-    """Run `switch-to-configuration` of the system `toplevel`, and wait until it ends. The `action` "boot" writes the
-    boot loader, and "test" activates the system. If the node refuses a live activation, nothing is changed.
+    """Run `switch-to-configuration` of the system `toplevel`, and wait until it ends.
+
+    The `action` "boot" writes the boot loader, and "test" activates the system. If the node refuses a live activation,
+    nothing is changed.
 
     Raises: as `activate_with_commands`.
     """
@@ -87,8 +91,9 @@ async def activate(work: NodeWork, toplevel: str, action: str) -> ActivationResu
 async def activate_with_commands(
     work: NodeWork, toplevel: str, action: str, before: Argvs = (), after: Argvs = ()
 ) -> ActivationResult:
-    """Activate a system as `activate` does, and run the programs `before` and `after` it in the same SSH command. The
-    caller must remove the activation's unit afterwards. It is not removed here, because the unit holds the result,
+    """Activate a system as `activate` does, and run the programs `before` and `after` it in the same SSH command.
+
+    The caller must remove the activation's unit afterwards. It is not removed here, because the unit holds the result,
     which a dropped connection would otherwise lose.
 
     Raises:
@@ -121,8 +126,10 @@ async def start_activation(
     *,
     unreachable_timeout: float = 0.0,
 ) -> ActivationResult | None:
-    """Start an activation in the systemd `unit`, and wait until it ends. Returns and raises as
-    `wait_for_activation`."""
+    """Start an activation in the systemd `unit`, and wait until it ends.
+
+    Returns and raises as `wait_for_activation`.
+    """
     same_bus = () if action == "boot" else (StopIfFails(switch_outcome.check_same_dbus_argv(toplevel)),)
     launch = (remove_unit_argv(unit), StopIfFails(trial_commands.activate_argv(unit, toplevel, action)))
     work.show_progress("switch-to-configuration is running")
@@ -188,8 +195,9 @@ async def _run_on_node(work: NodeWork, programs: Argvs) -> list[Completed]:
 async def wait_for_activation(
     work: NodeWork, unit: str, after: Argvs = (), *, unreachable_timeout: float = 0.0, known: Sequence[Completed] = ()
 ) -> ActivationResult | None:
-    """Wait until the activation in the systemd `unit` ends, log its output, and return its result. Return None if the
-    node has no such unit.
+    """Wait until the activation in the systemd `unit` ends, log its output, and return its result.
+
+    Return None if the node has no such unit.
 
     Args:
         unreachable_timeout: seconds after which to give up on a node that does not answer; 0: the step's timeout,
@@ -242,31 +250,34 @@ async def _is_node_lost(work: NodeWork, unreachable_for: float, unreachable_time
     return unreachable_for > MAX_OFF_SECONDS_IN_BOOT and await is_confirmed_down(work.node, work.site)
 
 
-async def require_success_before_gate(work: NodeWork, done: ActivationResult, before: HealthBaseline) -> None:
-    """Check an activation as `require_success` does, but leave failed units to the health gate that follows, which
-    waits for them to recover. A unit whose start job failed and that is still inactive is an error here, because the
-    gate would not see it as failed."""
-    outcome = done.outcome
-    unstarted = [name for name in outcome.unstarted if not before.excuses_failure_of(name)]
+async def require_success_before_gate(work: NodeWork, result: ActivationResult, baseline: HealthBaseline) -> None:
+    """Check an activation as `require_success` does, but leave failed units to the health gate.
+
+    The gate follows, and waits for them to recover. A unit whose start job failed and that is still inactive is an
+    error here, because the gate would not see it as failed.
+    """
+    outcome = result.outcome
+    unstarted = [name for name in outcome.unstarted if not baseline.excuses_failure_of(name)]
     units = await read_units(system_host(work), unstarted, QUERY_TIMEOUT) if unstarted else UnitsSnapshot()
     stopped = {name for name in unstarted if units.get_or_inactive(name).is_inactive}
-    await require_success(work, done, set(outcome.units) - stopped)
+    await require_success(work, result, set(outcome.units) - stopped)
 
 
-async def require_success(work: NodeWork, done: ActivationResult, excused: Collection[str] = ()) -> None:
-    """Raise `NodeFailedError` unless the activation has succeeded, only needs a reboot, or has failed only in `excused`
-    units.
+async def require_success(work: NodeWork, result: ActivationResult, excused: Collection[str] = ()) -> None:
+    """Raise `NodeFailedError` unless the activation has succeeded.
+
+    An activation that only needs a reboot, or has failed only in `excused` units, is accepted too.
 
     Raises: as `activate_with_commands`.
     """
-    outcome = done.outcome
+    outcome = result.outcome
     if outcome.result in (SwitchResult.DONE, SwitchResult.NEEDS_REBOOT) or outcome.has_only_known_failures(excused):
         return
-    failure = await asyncio.to_thread(explain_failure, done.exit_code, done.output, FailurePlace.SWITCH)
+    failure = await asyncio.to_thread(explain_failure, result.exit_code, result.output, FailurePlace.SWITCH)
     if outcome.result in (SwitchResult.BUSY, SwitchResult.REFUSED):
         text = f"{work.node}: {outcome.message or failure.message}"
         raise NodeFailedError(ACTIVATION_REFUSED_ERROR, text, failure.evidence, failure.remedy)
-    if done.exit_code == _TIMED_OUT_EXIT_CODE:
+    if result.exit_code == _TIMED_OUT_EXIT_CODE:
         jobs = await run_with_retries(system_host(work), switch_outcome.LIST_JOBS_ARGV, timeout=QUERY_TIMEOUT)
         if units := switch_outcome.parse_running_jobs(jobs.out.decode(errors="replace"))[:5]:
             text = f"{work.node}: the activation was stopped while it waited for {', '.join(units)}"

@@ -1,5 +1,7 @@
-"""Sets what a node's boot loader starts, either for one boot or as the default, and clears leftover one-time
-choices."""
+"""Sets what a node's boot loader starts, either for one boot or as the default.
+
+It also clears leftover one-time choices.
+"""
 
 from __future__ import annotations
 
@@ -31,8 +33,10 @@ def point_profile_argv(target: TargetSystem) -> MustSucceed:
 
 
 async def read_boot_loader(work: NodeWork, default: str, before: Argvs = ()) -> BootLoader:
-    """Run the programs `before` on the node, and then read and return its boot loader's state. `default` is a system
-    that the boot loader has an entry for."""
+    """Run the programs `before` on the node, and then read and return its boot loader's state.
+
+    `default` is a system that the boot loader has an entry for.
+    """
     results = await run_batch_with_retries(
         system_host(work), (*before, *boot_loader.READ_LOADER_ARGVS), timeout=QUERY_TIMEOUT
     )
@@ -40,8 +44,10 @@ async def read_boot_loader(work: NodeWork, default: str, before: Argvs = ()) -> 
 
 
 async def _write_boot_loader(work: NodeWork, default: str, before: Argvs) -> BootLoader:
-    """Run the programs `before`, write the boot loader with the system `default` as its default, and return the boot
-    loader's state afterwards."""
+    """Write the boot loader with the system `default` as its default, and return its state afterwards.
+
+    The programs `before` are run first.
+    """
     done = await activate_with_commands(work, default, "boot", before, boot_loader.READ_LOADER_ARGVS)
     return (
         boot_loader.parse_loader([each.out for each in done.results_after], default)
@@ -51,9 +57,10 @@ async def _write_boot_loader(work: NodeWork, default: str, before: Argvs) -> Boo
 
 
 async def prepare_one_time_boot(work: NodeWork, change: SystemChange, state: BootState) -> None:
-    """Write entries for the old and the new system, keep the old one as the default, and select the new one for one
-    boot. If the boot loader cannot do that, the new system becomes the default if the operation allows it, and the
-    record says so.
+    """Select the new system for one boot, and keep the old one as the default.
+
+    Entries are written for both systems. If the boot loader cannot do that, the new system becomes the default if the
+    operation allows it, and the record says so.
 
     Raises:
         NodeFailedError: `NO_ROLLBACK_ERROR`; "bootloader-failed": there is no entry for the new system.
@@ -91,22 +98,24 @@ async def prepare_one_time_boot(work: NodeWork, change: SystemChange, state: Boo
     work.log(f"{NO_ONE_TIME_BOOT_TEXT}: {why}")
 
 
-async def _select_for_one_boot(work: NodeWork, change: SystemChange, found: BootLoader) -> str:
-    """Select the new system for the next boot only, after checking that the old one is still the default. Return the
-    reason if that fails, else an empty string."""
+async def _select_for_one_boot(work: NodeWork, change: SystemChange, loader: BootLoader) -> str:
+    """Select the new system for the next boot only, after checking that the old one is still the default.
+
+    Return the reason if that fails, else an empty string.
+    """
     old = change.old
-    entry = found.entry_for(change.system_to_run) or found.entry_for(
-        change.new.system, change.new.generation or _newest_generation(found)
+    entry = loader.entry_for(change.system_to_run) or loader.entry_for(
+        change.new.system, change.new.generation or _newest_generation(loader)
     )
-    if entry is None and found.kind is not LoaderKind.OTHER:
-        raise _missing_entry_error(work, found, change.new)
-    if found.kind is LoaderKind.SYSTEMD_BOOT:
-        found = await _clear_efi_overrides(work, found, old.number, old.default)
-        found = await _pin_default_in_efi(work, found, old.number, old.default)
-    if (why := boot_loader.why_no_rollback(found, old.as_boot_trial(written=True))) or entry is None:
+    if entry is None and loader.kind is not LoaderKind.OTHER:
+        raise _missing_entry_error(work, loader, change.new)
+    if loader.kind is LoaderKind.SYSTEMD_BOOT:
+        loader = await _clear_efi_overrides(work, loader, old.number, old.default)
+        loader = await _pin_default_in_efi(work, loader, old.number, old.default)
+    if (why := boot_loader.why_no_rollback(loader, old.as_boot_trial(written=True))) or entry is None:
         return why
     try:
-        choose = found.boot_once_argv(entry.id)
+        choose = loader.boot_once_argv(entry.id)
     except ValueError as error:
         return str(error)
     release = remove_unit_argv(activation_unit_name(work, old.default, "boot"))
@@ -114,26 +123,31 @@ async def _select_for_one_boot(work: NodeWork, change: SystemChange, found: Boot
         system_host(work), (release, choose, grub.READ_ENVIRONMENTS_ARGV), timeout=QUERY_TIMEOUT
     )
     stored = grub.parse_next_entries(block.out.decode(errors="replace"))
-    if chosen.status != 0 or (found.kind is LoaderKind.GRUB and set(stored) != {entry.id}):
+    if chosen.status != 0 or (loader.kind is LoaderKind.GRUB and set(stored) != {entry.id}):
         output = clean_line(chosen.err.decode(errors="replace").strip(), 200)
-        return f"{found.kind.value} cannot select a system for one boot only{f' ({output})' if output else ''}"
+        return f"{loader.kind.value} cannot select a system for one boot only{f' ({output})' if output else ''}"
     return ""
 
 
-def _newest_generation(found: BootLoader) -> int:
-    return max((entry.number for entry in found.entries), default=0)
+def _newest_generation(loader: BootLoader) -> int:
+    return max((entry.number for entry in loader.entries), default=0)
 
 
 def clear_efi_choices_argvs(work: NodeWork) -> Argvs:
-    """Return the commands that clear the EFI variables which `prepare_one_time_boot` has set. They fail with GRUB. Run
-    them before the boot loader is written, because NixOS 26.05 and later stores its default in the same variable."""
+    """Return the commands that clear the EFI variables which `prepare_one_time_boot` has set.
+
+    They fail with GRUB. Run them before the boot loader is written, because NixOS 26.05 and later stores its default in
+    the same variable.
+    """
     pinned = (boot_entries.set_default_argv(""),) if work.history.started_at("boot-once") else ()
     return (boot_entries.boot_once_argv(""), *pinned)
 
 
 async def make_boot_default(work: NodeWork, target: TargetSystem, runs: str) -> None:
-    """Point the system profile and the boot loader's default to `target`, without activating it. Raises as
-    `verify_boot_default`."""
+    """Point the system profile and the boot loader's default to `target`, without activating it.
+
+    Raises as `verify_boot_default`.
+    """
     written = await _write_boot_loader(
         work, target.system, (point_profile_argv(target), *clear_efi_choices_argvs(work))
     )
@@ -144,9 +158,10 @@ async def make_boot_default(work: NodeWork, target: TargetSystem, runs: str) -> 
 
 
 async def force_boot_default(work: NodeWork, target: TargetSystem, runs: str) -> None:
-    """Make `target`, which already has a boot entry, the default, as `make_boot_default` does. If the boot loader
-    cannot be rewritten, as with a full /boot, change only its default entry, which needs no free space, and note that
-    in the record.
+    """Make `target`, which already has a boot entry, the default, as `make_boot_default` does.
+
+    If the boot loader cannot be rewritten, as with a full /boot, change only its default entry, which needs no free
+    space, and note that in the record.
 
     Raises: as `make_boot_default`.
     """
@@ -180,8 +195,10 @@ async def force_boot_default(work: NodeWork, target: TargetSystem, runs: str) ->
 
 
 async def _overwrite_grub_default(work: NodeWork, entry_id: str) -> None:
-    """Change only the default entry in GRUB's menus. The next system that writes the menu makes itself the default
-    again."""
+    """Change only the default entry in GRUB's menus.
+
+    The next system that writes the menu makes itself the default again.
+    """
     host = system_host(work)
     listed = await run_with_retries(host, grub.LIST_MENUS_ARGV, timeout=QUERY_TIMEOUT)
     for path in listed.out.decode(errors="replace").split():
@@ -194,77 +211,83 @@ async def _overwrite_grub_default(work: NodeWork, entry_id: str) -> None:
         )
 
 
-async def verify_boot_default(work: NodeWork, found: BootLoader, target: TargetSystem, runs: str) -> None:
-    """Check that `target`, or its specialisation `runs`, boots next, and correct the boot loader if not. `found` is the
+async def verify_boot_default(work: NodeWork, loader: BootLoader, target: TargetSystem, runs: str) -> None:
+    """Check that `target`, or its specialisation `runs`, boots next, and correct the boot loader if not.
+
+    `loader` is the
     boot loader's state as it was just written.
 
     Raises:
         NodeFailedError: "bootloader-failed".
     """
-    number, systems = target.generation or _newest_generation(found), (target.system, runs)
-    if found.kind is LoaderKind.OTHER:
+    number, systems = target.generation or _newest_generation(loader), (target.system, runs)
+    if loader.kind is LoaderKind.OTHER:
         return
-    if found.kind is LoaderKind.GRUB:
-        await _verify_grub_default(work, found, target)
+    if loader.kind is LoaderKind.GRUB:
+        await _verify_grub_default(work, loader, target)
         return
-    if found.entry_for(target.system, number) is None and not target.generation:
-        raise _missing_entry_error(work, found, target)
-    found = await _clear_efi_overrides(work, found, number, *systems)
-    if found.boots_by_default(number, *systems):
+    if loader.entry_for(target.system, number) is None and not target.generation:
+        raise _missing_entry_error(work, loader, target)
+    loader = await _clear_efi_overrides(work, loader, number, *systems)
+    if loader.boots_by_default(number, *systems):
         return
     # lanzaboote boots the newest generation, and a configurationLimit keeps only the newest. An EFI variable would
     # override the default for all later systems, too.
-    found = await _write_boot_loader(work, target.system, (point_profile_argv(TargetSystem(target.system)),))
-    number = _newest_generation(found)
-    if found.entry_for(target.system, number) is None:
-        raise _missing_entry_error(work, found, target)
+    loader = await _write_boot_loader(work, target.system, (point_profile_argv(TargetSystem(target.system)),))
+    number = _newest_generation(loader)
+    if loader.entry_for(target.system, number) is None:
+        raise _missing_entry_error(work, loader, target)
     work.log(f"its boot loader starts the newest generation, so the system was added again as generation {number}")
-    found = await _clear_efi_overrides(work, found, number, *systems)
-    if not found.boots_by_default(number, *systems):
-        if not (await _pin_default_in_efi(work, found, number, target.system)).boots_by_default(number, *systems):
-            raise NodeFailedError("bootloader-failed", f"{work.node}: {_describe_wrong_default(found, number)}")
+    loader = await _clear_efi_overrides(work, loader, number, *systems)
+    if not loader.boots_by_default(number, *systems):
+        if not (await _pin_default_in_efi(work, loader, number, target.system)).boots_by_default(number, *systems):
+            raise NodeFailedError("bootloader-failed", f"{work.node}: {_describe_wrong_default(loader, number)}")
         work.update_record(
             message='an EFI variable makes it boot next. To clear that, run `bootctl set-default ""` on the node'
         )
 
 
-async def _verify_grub_default(work: NodeWork, found: BootLoader, target: TargetSystem) -> None:
-    if any(found.next_entries):
-        found = await read_boot_loader(work, target.system, (found.boot_once_argv(""),))
-    if left := max(found.next_entries, default=""):
+async def _verify_grub_default(work: NodeWork, loader: BootLoader, target: TargetSystem) -> None:
+    if any(loader.next_entries):
+        loader = await read_boot_loader(work, target.system, (loader.boot_once_argv(""),))
+    if left := max(loader.next_entries, default=""):
         text = f"{work.node}: GRUB would boot {clean_line(left, 120)}"
         raise NodeFailedError("bootloader-failed", text, remedy="Clear next_entry in each /boot*/grub/grubenv.")
-    if found.entry_for(target.system) is None:
-        raise _missing_entry_error(work, found, target)
+    if loader.entry_for(target.system) is None:
+        raise _missing_entry_error(work, loader, target)
 
 
-async def _clear_efi_overrides(work: NodeWork, found: BootLoader, number: int, *systems: str) -> BootLoader:
-    """Clear systemd-boot's EFI variables if they would boot another system than one of `systems`. Return the boot
-    loader's state afterwards."""
+async def _clear_efi_overrides(work: NodeWork, loader: BootLoader, number: int, *systems: str) -> BootLoader:
+    """Clear systemd-boot's EFI variables if they would boot another system than one of `systems`.
+
+    Return the boot loader's state afterwards.
+    """
     for reset in (boot_entries.boot_once_argv(""), boot_entries.set_default_argv("")):
-        if not found.boots_by_default(number, *systems):
-            work.log(_describe_wrong_default(found, number))
-            found = await read_boot_loader(work, systems[0], (reset,))
-    return found
+        if not loader.boots_by_default(number, *systems):
+            work.log(_describe_wrong_default(loader, number))
+            loader = await read_boot_loader(work, systems[0], (reset,))
+    return loader
 
 
-async def _pin_default_in_efi(work: NodeWork, found: BootLoader, number: int, default: str) -> BootLoader:
-    """Set systemd-boot's EFI variable to make the system `default` boot by default, unless it already does. Return the
-    boot loader's state afterwards."""
-    if found.boots_by_default(number, default) or (entry := found.entry_for(default, number)) is None:
-        return found
+async def _pin_default_in_efi(work: NodeWork, loader: BootLoader, number: int, default: str) -> BootLoader:
+    """Set systemd-boot's EFI variable to make the system `default` boot by default, unless it already does.
+
+    Return the boot loader's state afterwards.
+    """
+    if loader.boots_by_default(number, default) or (entry := loader.entry_for(default, number)) is None:
+        return loader
     return await read_boot_loader(work, default, (boot_entries.set_default_argv(entry.id),))
 
 
-def _describe_wrong_default(found: BootLoader, number: int) -> str:
-    boots = f"generation {found.default_entry.number}" if found.default_entry is not None else "another system"
+def _describe_wrong_default(loader: BootLoader, number: int) -> str:
+    boots = f"generation {loader.default_entry.number}" if loader.default_entry is not None else "another system"
     return f"{boots} boots by default instead of generation {number}"
 
 
-def _missing_entry_error(work: NodeWork, found: BootLoader, target: TargetSystem) -> NodeFailedError:
+def _missing_entry_error(work: NodeWork, loader: BootLoader, target: TargetSystem) -> NodeFailedError:
     name = f"generation {target.generation}" if target.generation else "the new generation"
     return NodeFailedError(
         "bootloader-failed",
         f"{work.node}: the boot loader has no entry for {name}",
-        tuple(f"generation {each.number}: {each.id}" for each in found.entries[:6]),
+        tuple(f"generation {each.number}: {each.id}" for each in loader.entries[:6]),
     )

@@ -1,5 +1,7 @@
-"""Reads a node's generations, boot loader and booted kernel in one SSH command. They decide whether a new system needs
-a reboot, and whether that can be rolled back."""
+"""Reads a node's generations, boot loader and booted kernel in one SSH command.
+
+They decide whether a new system needs a reboot, and whether that can be rolled back.
+"""
 
 from __future__ import annotations
 
@@ -54,8 +56,10 @@ class BootState:
         return OldSystem.from_facts(self.facts, self.generations)
 
     def why_no_rollback(self, old: OldSystem, configuration_limit: int | None = None) -> str:
-        """Return why the node could not fall back to `old` after a one-time boot of the new system, or "" if it
-        could."""
+        """Return why the node could not fall back to `old` after a one-time boot of the new system.
+
+        Return "" if it could.
+        """
         return boot_loader.why_no_rollback(self.loader, old.as_boot_trial(), self.generations, configuration_limit)
 
 
@@ -66,8 +70,10 @@ def no_rollback_error(node: str, why: str) -> NodeFailedError:
 
 
 def boot_changes_argvs(toplevel: str) -> tuple[Sequence[str], ...]:
-    """Return the commands that print the boot parts, such as kernel and initrd, of the booted system and of `toplevel`;
-    see `parse_boot_changes`."""
+    """Return the commands that print the boot parts of the booted system and of `toplevel`.
+
+    Examples of boot parts are the kernel and the initrd. See `parse_boot_changes`.
+    """
     return (
         *kernel_changes.read_on_node_argvs(kernel_changes.BOOTED_SYSTEM_PATH),
         *kernel_changes.read_on_node_argvs(toplevel),
@@ -75,8 +81,10 @@ def boot_changes_argvs(toplevel: str) -> tuple[Sequence[str], ...]:
 
 
 def parse_boot_changes(results: Sequence[Completed], new: BootParts | None = None) -> tuple[Change, ...]:
-    """Return which boot parts, such as kernel or initrd, differ between the booted system and the new one, from the
-    results of `boot_changes_argvs`. Pass `new` if the new system is not on the node yet."""
+    """Return which boot parts, such as kernel or initrd, differ between the booted and the new system.
+
+    They are read from the results of `boot_changes_argvs`. Pass `new` if the new system is not on the node yet.
+    """
     outputs = [each.out for each in results]
     return kernel_changes.boot_changes(
         kernel_changes.parse_node_output(*outputs[:2]), new or kernel_changes.parse_node_output(*outputs[2:4])
@@ -84,16 +92,19 @@ def parse_boot_changes(results: Sequence[Completed], new: BootParts | None = Non
 
 
 async def read_boot_changes(host: Host, toplevel: str) -> tuple[Change, ...]:
-    """Return which boot parts, such as kernel or initrd, would change if the node booted `toplevel`. Raises
-    `CommandError`."""
+    """Return which boot parts, such as kernel or initrd, would change if the node booted `toplevel`.
+
+    Raises `CommandError`.
+    """
     return parse_boot_changes(
         await run_batch_with_retries(host, boot_changes_argvs(toplevel), timeout=QUERY_TIMEOUT, sudo=False)
     )
 
 
 async def read_boot_state(node: str, site: SiteAccess, new: str, parts: BootParts | None = None) -> BootState:
-    """Read the node's `BootState` for a change to the system `new`, and store its generations in the journal. Pass the
-    boot `parts` of `new` if that is not on the node yet.
+    """Read the node's `BootState` for a change to the system `new`, and store its generations in the journal.
+
+    Pass the boot `parts` of `new` if that is not on the node yet.
 
     Raises: as `read_nixos_facts`.
     """

@@ -1,5 +1,6 @@
-"""Switches a node to another system. The update, rollback and recover operations all use this, and only choose the
-target.
+"""Switches a node to another system.
+
+The update, rollback and recover operations all use this, and only choose the target.
 
 The target is pinned against garbage collection, the node is drained, and the system is tried so that it can be rolled
 back: a `test` activation with the node's own timer, or a one-time boot. It becomes permanent only after the health
@@ -85,8 +86,10 @@ _STILL_ON_TRIAL_ADVICE = "Only a retry makes the new system permanent."
 
 
 class StartingState(msgspec.Struct, frozen=True):
-    """The node's state when its turn comes, before anything is changed. It is saved for a resume; see
-    `SystemChange`."""
+    """The node's state when its turn comes, before anything is changed.
+
+    It is saved for a resume; see `SystemChange`.
+    """
 
     old: OldSystem
     runs: str
@@ -187,8 +190,10 @@ def plan_change_steps(method: ChangeMethod, node: str, site: SiteAccess) -> tupl
 
 
 def _delete_old_steps(node: str, site: SiteAccess) -> tuple[Step, ...]:
-    """Return the step that deletes old generations before the boot loader is written; none if the inventory keeps
-    all."""
+    """Return the step that deletes old generations before the boot loader is written.
+
+    Return no step if the inventory keeps all generations.
+    """
     keep = site.inventory().policy.keep_generations
     text = f"Delete old generations: keep the newest {keep}, the running one and the previous one"
     call = f"ssh {node} nix-env -p {SYSTEM_PROFILE} --delete-generations OLD..."
@@ -196,8 +201,10 @@ def _delete_old_steps(node: str, site: SiteAccess) -> tuple[Step, ...]:
 
 
 def has_change_begun(work: NodeWork) -> bool:
-    """Whether the node's drain has begun, or an earlier engine has started to switch its system. The change must then
-    be finished without waiting for its turn again."""
+    """Whether the node's drain has begun, or an earlier engine has started to switch its system.
+
+    The change must then be finished without waiting for its turn again.
+    """
     return work.history.has_begun_drain() or any(map(work.history.was_started_earlier, _NODE_CHANGING_STEPS))
 
 
@@ -299,10 +306,11 @@ def _tolerating_failed_cleanup(work: NodeWork) -> Iterator[None]:
 
 
 async def _read_starting_state(
-    work: NodeWork, method: ChangeMethod, target: TargetSystem, known: BootState | None, entry_limit: int | None
+    work: NodeWork, method: ChangeMethod, target: TargetSystem, boot_state: BootState | None, entry_limit: int | None
 ) -> StartingState:
-    """Read and save which system the node runs before the change. This is done at the node's turn, because somebody may
-    have changed it while it waited.
+    """Read and save which system the node runs before the change.
+
+    This is done at the node's turn, because somebody may have changed it while it waited.
 
     Raises:
         NodeFailedError: `NO_ROLLBACK_ERROR`, "generation-drift", "refused".
@@ -312,7 +320,7 @@ async def _read_starting_state(
         return StartingState(first, target.system)
 
     async def read() -> StartingState:
-        state = known or await read_boot_state(work.node, work.site, target.system)
+        state = boot_state or await read_boot_state(work.node, work.site, target.system)
         old = state.running_system
         if old.specialisation and state.system_to_run == target.system:
             work.update_record(
@@ -338,8 +346,10 @@ def _is_running_new_system(work: NodeWork, change: SystemChange) -> bool:
 
 
 async def _try_new_system(work: NodeWork, change: SystemChange) -> str:
-    """Try the new system by a live activation, a one-time boot, or both, each with a health gate. Return the remaining
-    problems of an unhealthy node that is being rolled back, else ""."""
+    """Try the new system by a live activation, a one-time boot, or both, each with a health gate.
+
+    Return the remaining problems of an unhealthy node that is being rolled back, else "".
+    """
     method = change.method
     if work.history.was_done_earlier("pin-old") or not work.committed:
         await work.run_change_step("pin-old", lambda: _pin_and_mark_old_system(work, change))
@@ -429,8 +439,10 @@ async def _undo_preparations(work: NodeWork, change: SystemChange, error: NodeFa
 
 
 async def _make_permanent(work: NodeWork, change: SystemChange, *, live: bool) -> None:
-    """Point the system profile and the boot default to the new system. `live` means that it is already running, and has
-    passed the health gate."""
+    """Point the system profile and the boot default to the new system.
+
+    `live` means that it is already running, and has passed the health gate.
+    """
     if keep := work.site.inventory().policy.keep_generations:
         await work.run_change_step("delete-old", lambda: _delete_old_generations(work, change, keep))
     await work.run_change_step("switch", lambda: _write_new_default(work, change, live=live))
@@ -453,8 +465,9 @@ async def _delete_old_generations(work: NodeWork, change: SystemChange, keep: in
 
 
 async def _write_new_default(work: NodeWork, change: SystemChange, *, live: bool) -> None:
-    """Write the boot loader with the new system as its default, and mark that system as good if it runs healthy. It is
-    not activated again, which would repeat its scripts and one-time jobs.
+    """Write the boot loader with the new system as its default, and mark that system as good if it runs healthy.
+
+    It is not activated again, which would repeat its scripts and one-time jobs.
 
     Raises:
         NodeFailedError: "bootloader-failed", and as `require_still_on_trial`.
@@ -474,8 +487,9 @@ async def _write_new_default(work: NodeWork, change: SystemChange, *, live: bool
 
 
 async def _verify_new_system(work: NodeWork, change: SystemChange, *, live: bool) -> None:
-    """Check that the new system boots next and, with `live`, that it is running. Write the result into the node's
-    record.
+    """Check that the new system boots next and, with `live`, that it is running.
+
+    Write the result into the node's record.
 
     Raises:
         NodeFailedError: "generation-drift".

@@ -1,5 +1,8 @@
-"""Predicts for the plan what a new system does to a node: whether it reboots, how it can roll back, and which services
-restart. Also warns if a reboot or a new SSH port needs the user's action."""
+"""Predicts for the plan what a new system does to a node.
+
+It says whether the node reboots, how it can roll back, and which services restart. It also warns if a reboot or a new
+SSH port needs the user's action.
+"""
 
 from __future__ import annotations
 
@@ -26,8 +29,8 @@ from plasmatui.operations.update.system_change_types import ChangeMethod
 from plasmatui.remote.batch import run_batch_with_retries
 from plasmatui.remote.retrying import run_with_retries
 from plasmatui.text import clean_line
-from plasmatui.trace.unexpected_answers import check_skipped
-from plasmatui.units import first_few
+from plasmatui.trace.unexpected_answers import report_skipped_check
+from plasmatui.units import join_first_few
 
 MAX_LISTED_NAMES: Final = 8
 
@@ -61,7 +64,7 @@ def with_reboot_and_rollback(
     plan: NodePlan,
     method: ChangeMethod,
     state: BootState | None,
-    contract: PlanAssumptions,
+    assumptions: PlanAssumptions,
     options: Mapping[str, Any] | None = None,
 ) -> NodePlan:
     """Add to a plan whether the node reboots, and how it can roll back. Skip the node if it must not reboot.
@@ -70,7 +73,7 @@ def with_reboot_and_rollback(
         state: None if the new system is not built yet.
     """
     reboots = method.will_reboot(state.boot_changes if state is not None else None)
-    if reboots is Reboot.YES and (problem := contract.own_host_problem(plan.node, (Effect.STOPS_MACHINE,))):
+    if reboots is Reboot.YES and (problem := assumptions.own_host_problem(plan.node, (Effect.STOPS_MACHINE,))):
         return NodePlan(plan.node, skipped=f"{plan.node}: {problem.message}", error=problem.id)
     why = (
         state.why_no_rollback(state.running_system, boot_entry_limit(options or {}))
@@ -117,8 +120,10 @@ def lost_fallback_warning(state: BootState, options: Mapping[str, Any], keep: in
 
 
 async def with_service_restarts(plan: NodePlan, method: ChangeMethod, toplevel: str, site: SiteAccess) -> NodePlan:
-    """Add to `plan` the services that a live activation of `toplevel` would restart, reload or stop. Raises
-    `CommandError`."""
+    """Add to `plan` the services that a live activation of `toplevel` would restart, reload or stop.
+
+    Raises `CommandError`.
+    """
     if method.is_for_next_boot or method.reboot_rule is RebootRule.INSTEAD:
         return replace(plan, consequences=replace(plan.consequences, restarts=()))
     if not (new := await asyncio.to_thread(unit_changes.read_unit_files, toplevel)):
@@ -138,9 +143,11 @@ async def with_service_restarts(plan: NodePlan, method: ChangeMethod, toplevel: 
 def configuration_warnings(
     order: UpdateOrder, options: Mapping[str, Any], reboots: Reboot, ssh_port: int, *, unlocks: bool = False
 ) -> tuple[str, ...]:
-    """Return warnings about the new configuration's `options`: a changed SSH port, automatic upgrades, and the effects
-    of a reboot. `ssh_port` is the port on which the node is reached now. `unlocks` means that the engine can unlock its
-    disk."""
+    """Return warnings about the new configuration's `options`.
+
+    They cover a changed SSH port, automatic upgrades, and the effects of a reboot. `ssh_port` is the port on which the
+    node is reached now. `unlocks` means that the engine can unlock its disk.
+    """
     found = []
     ports = options.get(_SSH_PORTS_OPTION)
     # A forwarded port is not sshd's own, so only a node that is reached on 22 is known to lose its login.
@@ -156,13 +163,15 @@ def configuration_warnings(
 
 
 async def node_warnings(node: str, site: SiteAccess, options: Mapping[str, Any]) -> tuple[str, ...]:
-    """Return the warnings about a configuration that may need a query of the node: missing colmena keys, and ignored
-    network settings."""
+    """Return the warnings about a configuration that may need a query of the node.
+
+    They cover missing colmena keys and ignored network settings.
+    """
     return await missing_key_warnings(node, site, options) + await _network_warnings(node, site, options)
 
 
 async def _network_warnings(node: str, site: SiteAccess, options: Mapping[str, Any]) -> tuple[str, ...]:
-    links: tuple[shadowed_networks.Link, ...] = ()
+    links: tuple[shadowed_networks.IpLinkEntry, ...] = ()
     if any(each.macs for each in shadowed_networks.find_overlaps(options)):
         with contextlib.suppress(CommandError):  # the warning then names its condition
             ran = await run_with_retries(
@@ -179,15 +188,17 @@ async def missing_key_warnings(node: str, site: SiteAccess, options: Mapping[str
     try:
         found = await run_batch_with_retries(site.hosts().system(node), tests, timeout=QUERY_TIMEOUT) if tests else []
     except CommandError as error:
-        check_skipped(node, "whether its deployment.keys exist", error.fault)
+        report_skipped_check(node, "whether its deployment.keys exist", error.fault)
         return ()
     missing = clean_line(_list_first_few([key for key, ran in zip(keys, found, strict=True) if ran.status]), 200)
     return (f"it lacks deployment.keys ({missing}). Send them with `colmena upload-keys`",) if missing else ()
 
 
 def reboot_warnings(options: Mapping[str, Any], *, unlocks: bool = False) -> list[str]:
-    """Return warnings if a reboot with these NixOS `options` loses colmena's keys in /run, or may ask for a LUKS
-    passphrase."""
+    """Return warnings about a reboot with these NixOS `options`.
+
+    They are given if the reboot loses colmena's keys in /run, or may ask for a LUKS passphrase.
+    """
     keys, devices, key_files, crypttab = (
         _option_values_by_name(options, name)
         for name in (_KEY_DIRS_OPTION, _LUKS_DEVICES_OPTION, _LUKS_KEY_FILES_OPTION, _CRYPTTAB_OPTION)
@@ -210,4 +221,4 @@ def _option_values_by_name(options: Mapping[str, Any], name: str) -> dict[str, A
 
 
 def _list_first_few(names: Sequence[str]) -> str:
-    return first_few(names, MAX_LISTED_NAMES)
+    return join_first_few(names, MAX_LISTED_NAMES)

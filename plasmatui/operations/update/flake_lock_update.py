@@ -1,5 +1,6 @@
-"""Implements `update --renew-lock`: suggests it in the plan, lists the inputs that change, and saves the new
-flake.lock.
+"""Implements `update --renew-lock`.
+
+It suggests the option in the plan, lists the inputs that change, and saves the new flake.lock.
 
 The plan renews a copy of the flake (`runner/flake_locking.py`). The flake's own lock is replaced only when a node has
 the new system, so a refused plan or a failed canary leaves it as it was.
@@ -55,8 +56,10 @@ def why_lock_not_renewed(order: UpdateOrder) -> str:
 
 
 def with_lock_notes(order: UpdateOrder, plans: tuple[NodePlan, ...]) -> tuple[NodePlan, ...]:
-    """Add notes to the first node's plan that list the inputs which `--renew-lock` changes, or that suggest this
-    option."""
+    """Add notes about `--renew-lock` to the first node's plan.
+
+    They list the inputs that this option changes, or they suggest the option.
+    """
     flake, taking = flake_of(order), [plan for plan in plans if not plan.skipped]
     if flake is None or not taking:
         return plans
@@ -90,8 +93,10 @@ def _describe_pin(pin: Pin) -> str:
 
 
 async def save_renewed_lock(work: NodeWork, *, changed: bool) -> None:
-    """Write the renewed flake.lock into the user's flake, if this node was `changed` with it. This runs
-    `write_lock_steps`. The node is already updated, so a failure to write only gives a warning."""
+    """Write the renewed flake.lock into the user's flake, if this node was `changed` with it.
+
+    This runs `write_lock_steps`. The node is already updated, so a failure to write only gives a warning.
+    """
     flake = work.flake
     if not work.is_planned(WRITE_LOCK_STEP) or flake is None or (renewal := flake.renewal) is None:
         return
@@ -124,8 +129,10 @@ def _flake_directory(site: SiteAccess) -> Path:
 
 
 def _replace_lock_file(flake: LockedFlake, renewal: Renewal, path: Path) -> str:
-    """Overwrite the flake.lock at `path` with the renewed one, unless somebody has changed it since the plan. Return
-    the reason in that case, else an empty string. Raises OSError."""
+    """Overwrite the flake.lock at `path` with the renewed one, unless somebody has changed it since the plan.
+
+    Return the reason in that case, else an empty string. Raises OSError.
+    """
     new, now = lockfile.stored_lock_path(flake).read_bytes(), lockfile.read_lock(path)
     if now == new:
         return ""

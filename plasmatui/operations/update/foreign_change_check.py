@@ -1,5 +1,7 @@
-"""Checks that a node still runs the system on trial. At any time, the node may reset, or another tool may deploy a
-different system."""
+"""Checks that a node still runs the system on trial.
+
+At any time, the node may reset, or another tool may deploy a different system.
+"""
 
 from __future__ import annotations
 
@@ -22,8 +24,9 @@ def system_on_trial(work: NodeWork, change: SystemChange) -> SystemAndBootId:
 async def require_no_foreign_change(
     work: NodeWork, change: SystemChange, facts: SystemFacts | None = None
 ) -> SystemFacts:
-    """Check that nobody else has deployed another system to the node, and return its system facts. Each step calls this
-    before it changes the node's system, or reboots it.
+    """Check that nobody else has deployed another system to the node, and return its system facts.
+
+    Each step calls this before it changes the node's system, or reboots it.
 
     Raises:
         NodeFailedError: "generation-drift": somebody else has given it a system.
@@ -35,8 +38,10 @@ async def require_no_foreign_change(
 
 
 async def require_still_on_trial(work: NodeWork, change: SystemChange, facts: SystemFacts | None = None) -> None:
-    """Check that the node still runs the new system. Raises as `require_no_foreign_change` and
-    `require_same_system_and_boot`."""
+    """Check that the node still runs the new system.
+
+    Raises as `require_no_foreign_change` and `require_same_system_and_boot`.
+    """
     await require_same_system_and_boot(
         work, system_on_trial(work, change), await require_no_foreign_change(work, change, facts)
     )

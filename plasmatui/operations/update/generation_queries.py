@@ -1,5 +1,7 @@
-"""Reads a NixOS node's running system and generations over SSH, and marks systems on it as good, rejected or
-untried."""
+"""Reads a NixOS node's running system and generations over SSH.
+
+It also marks systems on the node as good, rejected or untried.
+"""
 
 from __future__ import annotations
 
@@ -78,8 +80,10 @@ def parse_marked_generations(node: str, results: Sequence[Completed]) -> tuple[H
 
 
 async def resolve_system_paths(host: Host, paths: list[str]) -> list[str]:
-    """Resolve each of `paths` on the node to the store path of a NixOS system, or to "" if it leads to none. Raises
-    `CommandError`."""
+    """Resolve each of `paths` on the node to the store path of a NixOS system, or to "" if it leads to none.
+
+    Raises `CommandError`.
+    """
     if not paths:
         return []
     ran = await run_with_retries(
@@ -92,8 +96,10 @@ async def resolve_system_paths(host: Host, paths: list[str]) -> list[str]:
 
 
 async def mark_systems(work: NodeWork, marks: Mapping[str, Mark], before: Sequence[Sequence[str]] = ()) -> None:
-    """Run the programs `before`, and then set `marks` on the node and in the journal. A mark that cannot be written is
-    only logged, because a full disk must not fail a change that has worked."""
+    """Run the programs `before`, and then set `marks` on the node and in the journal.
+
+    A mark that cannot be written is only logged, because a full disk must not fail a change that has worked.
+    """
     note_generation_marks(work.node, work.site.memory, marks)
     programs = (*before, *(system_history.set_mark_argv(path, word) for path, word in marks.items()))
     results = await run_batch_with_retries(system_host(work), programs, timeout=QUERY_TIMEOUT) if programs else []
@@ -134,7 +140,7 @@ async def read_generations(node: str, host: Host) -> tuple[Generation, ...]:
         result.append(replace(generation, overruled=each.current and is_overruled))
     for entry in reversed(known):
         if entry.profile:
-            other = generations.Generation(
+            other = generations.ProfileGeneration(
                 entry.number, entry == upcoming, version=generations.nixos_version_in(entry.system)
             )
             result.append(replace(_build_generation(other, entry, running, booted), profile=entry.profile))
@@ -142,7 +148,10 @@ async def read_generations(node: str, host: Host) -> tuple[Generation, ...]:
 
 
 def _build_generation(
-    each: generations.Generation, entry: HistoryEntry | None, running: HistoryEntry | None, booted: HistoryEntry | None
+    each: generations.ProfileGeneration,
+    entry: HistoryEntry | None,
+    running: HistoryEntry | None,
+    booted: HistoryEntry | None,
 ) -> Generation:
     date = entry.created_at if entry is not None else each.date  # nixos-rebuild may print the node's local time
     return Generation(

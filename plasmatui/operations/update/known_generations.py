@@ -1,6 +1,8 @@
-"""Keeps the engine's own record of each node's generations: their marks (good, rejected or untried), and which ones
-have booted. The engine needs this copy because the node's own marks, on its root file system, cannot be read when it no
-longer boots."""
+"""Keeps the engine's own record of each node's generations.
+
+The record has their marks (good, rejected or untried), and says which ones have booted. The engine needs this copy
+because the node's own marks, on its root file system, cannot be read when it no longer boots.
+"""
 
 from __future__ import annotations
 
@@ -70,44 +72,48 @@ class KnownGenerations(msgspec.Struct, frozen=True):
 prepare_decoding(KnownGenerations)
 
 
-def load_known_generations(node: str, memory: KeyValueStore) -> KnownGenerations:
+def load_known_generations(node: str, kv_store: KeyValueStore) -> KnownGenerations:
     try:
-        return msgspec.json.decode(memory.get(GENERATIONS_KEY_PREFIX + node) or b"{}", type=KnownGenerations)
+        return msgspec.json.decode(kv_store.get(GENERATIONS_KEY_PREFIX + node) or b"{}", type=KnownGenerations)
     except msgspec.DecodeError:  # another version wrote it
         return KnownGenerations()
 
 
-def note_generations(node: str, memory: KeyValueStore, history: Sequence[HistoryEntry]) -> None:
+def note_generations(node: str, kv_store: KeyValueStore, history: Sequence[HistoryEntry]) -> None:
     """Store in the journal the marks and numbers of the generations in `history`, which was just read from the node."""
-    known = load_known_generations(node, memory)
+    known = load_known_generations(node, kv_store)
     booted = dict(known.booted)
     for system, boot in known.booted.items():
         if entry := generation_of(history, system):
             booted[system] = replace(boot, number=entry.number, created=entry.created_at)
     marks = {entry.system: entry.mark for entry in history}
-    _save_known_generations(node, memory, replace(known, marks=marks, booted=booted))
+    _save_known_generations(node, kv_store, replace(known, marks=marks, booted=booted))
 
 
-def note_generation_marks(node: str, memory: KeyValueStore, marks: Mapping[str, Mark]) -> None:
-    """Store in the journal the `marks` that are being set on the node's systems. A good mark also clears the failed
-    attempts of `recover`."""
-    known = load_known_generations(node, memory)
+def note_generation_marks(node: str, kv_store: KeyValueStore, marks: Mapping[str, Mark]) -> None:
+    """Store in the journal the `marks` that are being set on the node's systems.
+
+    A good mark also clears the failed attempts of `recover`.
+    """
+    known = load_known_generations(node, kv_store)
     if Mark.GOOD in marks.values():
         known = known.without_attempts()
     if known.broken in marks:
         known = replace(known, broken="")
-    _save_known_generations(node, memory, replace(known, marks={**known.marks, **marks}))
+    _save_known_generations(node, kv_store, replace(known, marks={**known.marks, **marks}))
 
 
-def note_booted_system(node: str, memory: KeyValueStore, facts: SystemFacts) -> None:
-    """Store in the journal that the system in `facts.booted` has booted successfully, and which system the node boots
-    next."""
-    known = load_known_generations(node, memory)
+def note_booted_system(node: str, kv_store: KeyValueStore, facts: SystemFacts) -> None:
+    """Store in the journal that the system in `facts.booted` has booted successfully.
+
+    Also store which system the node boots next.
+    """
+    known = load_known_generations(node, kv_store)
     has_booted_default = facts.booted == facts.running and facts.base == facts.next
     default = facts.booted if has_booted_default else facts.next  # the booted one may be its specialisation
     if default != known.default:
         known = replace(known, default=default)
-        _save_known_generations(node, memory, known)
+        _save_known_generations(node, kv_store, known)
     earlier = known.booted.get(facts.booted, SuccessfulBoot("", facts.at))
     if not facts.booted or earlier.id == facts.boot_id:
         return
@@ -120,26 +126,26 @@ def note_booted_system(node: str, memory: KeyValueStore, facts: SystemFacts) -> 
         known = known.without_attempts()
     if facts.booted == known.broken:
         known = replace(known, broken="")
-    _save_known_generations(node, memory, known)
+    _save_known_generations(node, kv_store, known)
 
 
-def note_broken_default(node: str, memory: KeyValueStore, system: str) -> None:
-    _save_known_generations(node, memory, replace(load_known_generations(node, memory), broken=system))
+def note_broken_default(node: str, kv_store: KeyValueStore, system: str) -> None:
+    _save_known_generations(node, kv_store, replace(load_known_generations(node, kv_store), broken=system))
 
 
-def note_recovery_attempt(node: str, memory: KeyValueStore, system: str, *, is_unbootable: bool) -> None:
-    known = load_known_generations(node, memory)
+def note_recovery_attempt(node: str, kv_store: KeyValueStore, system: str, *, is_unbootable: bool) -> None:
+    known = load_known_generations(node, kv_store)
     unbootable = known.unbootable | {system} if is_unbootable else known.unbootable
-    _save_known_generations(node, memory, replace(known, tried=known.tried | {system}, unbootable=unbootable))
+    _save_known_generations(node, kv_store, replace(known, tried=known.tried | {system}, unbootable=unbootable))
 
 
-def forget_recovery_attempts(node: str, memory: KeyValueStore) -> None:
-    _save_known_generations(node, memory, load_known_generations(node, memory).without_attempts())
+def forget_recovery_attempts(node: str, kv_store: KeyValueStore) -> None:
+    _save_known_generations(node, kv_store, load_known_generations(node, kv_store).without_attempts())
 
 
-def forget_generations(node: str, memory: KeyValueStore) -> None:
-    _save_known_generations(node, memory, KnownGenerations())
+def forget_generations(node: str, kv_store: KeyValueStore) -> None:
+    _save_known_generations(node, kv_store, KnownGenerations())
 
 
-def _save_known_generations(node: str, memory: KeyValueStore, known: KnownGenerations) -> None:
-    memory.put(GENERATIONS_KEY_PREFIX + node, msgspec.json.encode(known))
+def _save_known_generations(node: str, kv_store: KeyValueStore, known: KnownGenerations) -> None:
+    kv_store.put(GENERATIONS_KEY_PREFIX + node, msgspec.json.encode(known))

@@ -1,5 +1,7 @@
-"""Previews an update: builds each node's new system, and compares its packages with the current ones, for the plan and
-for the node's log."""
+"""Previews an update, for the plan and for the node's log.
+
+It builds each node's new system, and compares its packages with the current ones.
+"""
 
 from __future__ import annotations
 
@@ -27,7 +29,7 @@ from plasmatui.nix.local_programs import run_local
 from plasmatui.nix.tools import OutputError, find_tool, nix_environment
 from plasmatui.operations.disk_unlock.unattended_unlock import can_unlock
 from plasmatui.operations.install.closures import builds_on_node
-from plasmatui.operations.install.nix_calls import NixRunner, PlanProgress
+from plasmatui.operations.install.nix_calls import NixProgressLine, NixRunner
 from plasmatui.operations.runner.errors import NodeFailedError
 from plasmatui.operations.runner.node_work import NodeWork
 from plasmatui.operations.runner.plan_assumptions import PlanAssumptions
@@ -70,8 +72,9 @@ def list_changes_step(node: str) -> Step:
 async def log_package_changes(
     work: NodeWork, order: UpdateOrder, method: ChangeMethod, toplevel: str, options: Mapping[str, Any] | None
 ) -> None:
-    """Log which packages the system `toplevel` changes, and record warnings about its configuration. This runs
-    `list_changes_step`. If the comparison fails, the update continues, and the warnings are still given.
+    """Log which packages the system `toplevel` changes, and record warnings about its configuration.
+
+    This runs `list_changes_step`. If the comparison fails, the update continues, and the warnings are still given.
 
     Args:
         options: those of `consequences.NIXOS_OPTIONS_TO_READ`; None if an earlier engine has built the system.
@@ -119,10 +122,13 @@ async def _read_nixos_options(work: NodeWork) -> dict[str, Any]:
 async def with_update_preview(
     order: UpdateOrder, method: ChangeMethod, plans: Sequence[NodePlan], site: SiteAccess
 ) -> tuple[NodePlan, ...]:
-    """Build every node's system, and add to the plans what it changes. Skip a node that would get another host's
-    system, or that could not roll back. If nobody will read the plan, nothing is built until the operation runs."""
-    contract = PlanAssumptions(order, site)
-    plans = [plan if plan.skipped else with_reboot_and_rollback(plan, method, None, contract) for plan in plans]
+    """Build every node's system, and add to the plans what it changes.
+
+    Skip a node that would get another host's system, or that could not roll back. If nobody will read the plan, nothing
+    is built until the operation runs.
+    """
+    assumptions = PlanAssumptions(order, site)
+    plans = [plan if plan.skipped else with_reboot_and_rollback(plan, method, None, assumptions) for plan in plans]
     taking = [plan for plan in plans if not plan.skipped]
     preview = _UpdatePreview(order, method, site, len(taking))
     found = {plan.node: plan for plan in await asyncio.gather(*map(preview.preview_node, taking))}
@@ -137,16 +143,20 @@ async def with_update_preview(
 def _group_shared_details(
     nodes_by_texts: Mapping[tuple[str, ...], set[str]], remaining: Sequence[str]
 ) -> Iterator[tuple[str, list[SharedDetail]]]:
-    """For each group of texts, yield the first of the `remaining` nodes that it applies to, and the texts as details
-    that name all those nodes."""
+    """For each group of texts, yield the first of the `remaining` nodes that it applies to.
+
+    With that node, yield the texts as details that name all those nodes.
+    """
     for texts, nodes in nodes_by_texts.items():
         if names := tuple(node for node in remaining if node in nodes):
             yield names[0], [SharedDetail(names, fold(names), text) for text in texts]
 
 
 class _UpdatePreview:
-    """Builds each node's new system for a plan, and compares it with the current one. `nodes_by_note` and
-    `nodes_by_detail` map each group of texts to the nodes that it applies to."""
+    """Builds each node's new system for a plan, and compares it with the current one.
+
+    `nodes_by_note` and `nodes_by_detail` map each group of texts to the nodes that it applies to.
+    """
 
     def __init__(self, order: UpdateOrder, method: ChangeMethod, site: SiteAccess, count: int) -> None:
         self.nodes_by_note: dict[tuple[str, ...], set[str]] = {}
@@ -154,7 +164,7 @@ class _UpdatePreview:
         self._order = order
         self._method = method
         self._site = site
-        self._progress = PlanProgress(site, count)
+        self._progress = NixProgressLine(site, count)
         self._plan_assumptions = PlanAssumptions(order, site)
         self._lines_by_change_set: dict[object, tuple[str, ...]] = {}
 
@@ -245,8 +255,10 @@ class _UpdatePreview:
 
 
 async def with_package_diff_on_node(plan: NodePlan, running: str, target: str, site: SiteAccess) -> NodePlan:
-    """Add to `plan` the packages that differ between the systems `running` and `target`, which are both on the node. If
-    the comparison fails, only say so, since a rollback does not depend on it."""
+    """Add to `plan` the packages that differ between the systems `running` and `target`, which are both on the node.
+
+    If the comparison fails, only say so, since a rollback does not depend on it.
+    """
     if plan.skipped or site.show_plan_progress is None:  # nobody reads the plan
         return plan
     programs = (closure_argv("nix", running), closure_argv("nix", target))
@@ -258,9 +270,9 @@ async def with_package_diff_on_node(plan: NodePlan, running: str, target: str, s
     return plan.with_shared([SharedDetail((plan.node,), plan.node, text) for text in texts])
 
 
-def _change_lines(release: tuple[str, ...], found: ClosureDiff) -> tuple[str, ...]:
-    more = [f"and {left} more"] if (left := len(found.packages) - MAX_PACKAGES_IN_PLAN) > 0 else []
-    return (str(found), *release, *map(str, found.packages[:MAX_PACKAGES_IN_PLAN]), *more)
+def _change_lines(release: tuple[str, ...], diff: ClosureDiff) -> tuple[str, ...]:
+    more = [f"and {left} more"] if (left := len(diff.packages) - MAX_PACKAGES_IN_PLAN) > 0 else []
+    return (str(diff), *release, *map(str, diff.packages[:MAX_PACKAGES_IN_PLAN]), *more)
 
 
 def _running_version(node: str, site: SiteAccess) -> NixosVersion | None:

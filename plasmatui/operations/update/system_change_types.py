@@ -18,8 +18,10 @@ from plasmatui.operations.health_gate.verdict import HealthBaseline
 
 
 class ChangePurpose(Enum):
-    """Why a node's system is changed. This decides what happens if the node is no worse afterwards, but still not
-    healthy."""
+    """Why a node's system is changed.
+
+    This decides what happens if the node is no worse afterwards, but still not healthy.
+    """
 
     ROUTINE = "change"
     """A normal update or rollback. Services that were running but unhealthy before may stay unhealthy."""
@@ -59,8 +61,9 @@ class ChangeMethod:
     ignore_units: tuple[str, ...] = ()
 
     def will_reboot(self, changes: Sequence[consequences.Change] | None, *, live: bool = True) -> Reboot:
-        """Return whether the change reboots the node. The plan, its warnings and the operation all use this, so they
-        agree.
+        """Return whether the change reboots the node.
+
+        The plan, its warnings and the operation all use this, so they agree.
 
         Args:
             changes: what a boot of the new system would change; None while that is not known.
@@ -73,14 +76,19 @@ class ChangeMethod:
         return Reboot.UNKNOWN if changes is None else Reboot.NO
 
     def has_nothing_to_change(self, facts: SystemFacts, changes: Sequence[consequences.Change], new: str) -> bool:
-        """Whether the node already runs the system `new`, boots it next, and needs no reboot. Both the plan and the
-        operation use this."""
+        """Whether the node already runs the system `new`, boots it next, and needs no reboot.
+
+        Both the plan and the operation use this.
+        """
         return facts.base == facts.next == new and self.will_reboot(changes) is Reboot.NO
 
     @property
     def allows_no_rollback(self) -> bool:
-        """Whether the node may be rebooted even if it could not roll back. That is so if a person allows it, or if the
-        node is being repaired: it then loses little by not returning to its unhealthy system."""
+        """Whether the node may be rebooted even if it could not roll back.
+
+        That is so if a person allows it, or if the node is being repaired: it then loses little by not returning to its
+        unhealthy system.
+        """
         return self.without_rollback or self.purpose is not ChangePurpose.ROUTINE
 
 
@@ -100,8 +108,10 @@ class OldSystem(msgspec.Struct, frozen=True):
 
     @classmethod
     def from_facts(cls, facts: SystemFacts, known: Sequence[system_history.HistoryEntry] | None = None) -> OldSystem:
-        """Return the node's current system as an `OldSystem`. If the generations `known` are not given, assume that the
-        running system is one of them."""
+        """Return the node's current system as an `OldSystem`.
+
+        If the generations `known` are not given, assume that the running system is one of them.
+        """
         entry = system_history.generation_of(known or (), facts.base, facts.generation)
         default = facts.base if entry is not None or known is None else facts.next
         number = entry.number if entry is not None and not entry.profile else facts.generation
@@ -118,8 +128,10 @@ class OldSystem(msgspec.Struct, frozen=True):
 
 @dataclass(frozen=True)
 class TargetSystem:
-    """The system that a node is switched to. `generation` is its number in the system profile, or 0 if it is added as a
-    new generation."""
+    """The system that a node is switched to.
+
+    `generation` is its number in the system profile, or 0 if it is added as a new generation.
+    """
 
     system: str
     generation: int = 0
@@ -148,8 +160,11 @@ class SystemChange:
 
     @property
     def live_trial_baseline(self) -> HealthBaseline:
-        """The health baseline for the trial activation. If a trial boot follows, it ignores all failed units, which are
-        judged after the reboot instead: a unit may need the new kernel, as those of a GPU driver do."""
+        """The health baseline for the trial activation.
+
+        If a trial boot follows, it ignores all failed units, which are judged after the reboot instead: a unit may need
+        the new kernel, as those of a GPU driver do.
+        """
         return (
             msgspec.structs.replace(self.health_before, ignored=("*",)) if self.has_trial_boot else self.health_before
         )

@@ -73,8 +73,10 @@ class LiveTrialResult(msgspec.Struct, frozen=True):
 
 
 def live_trial_result(work: NodeWork) -> LiveTrialResult:
-    """Return the saved result of the trial activation, the step `test`. Versions up to 0.6.0 saved only the refusal's
-    text."""
+    """Return the saved result of the trial activation, the step `test`.
+
+    Versions up to 0.6.0 saved only the refusal's text.
+    """
     stored = work.saved_step_value("test", object) or ""
     return LiveTrialResult(stored) if isinstance(stored, str) else msgspec.convert(stored, LiveTrialResult)
 
@@ -127,8 +129,9 @@ def live_trial_steps(method: ChangeMethod, node: str) -> tuple[Step, ...]:
 
 
 async def run_live_trial(work: NodeWork, change: SystemChange) -> None:
-    """Activate the new system with a rollback timer armed, check SSH, and disarm the timer. This runs
-    `live_trial_steps`. If the node refuses a live switch (`why_not_activated_live`), it is left unchanged.
+    """Activate the new system with a rollback timer armed, check SSH, and disarm the timer.
+
+    This runs `live_trial_steps`. If the node refuses a live switch (`why_not_activated_live`), it is left unchanged.
 
     Raises:
         NodeFailedError: the activation failed, or the node rolled back by itself.
@@ -148,8 +151,10 @@ async def run_live_trial(work: NodeWork, change: SystemChange) -> None:
 
 
 async def _arm_activate_disarm(work: NodeWork, change: SystemChange, begin: float) -> None:
-    """Arm the rollback timer, activate, and disarm the timer when the node answers. `begin` is the present time. Raises
-    as `run_live_trial`."""
+    """Arm the rollback timer, activate, and disarm the timer when the node answers.
+
+    `begin` is the present time. Raises as `run_live_trial`.
+    """
     await work.run_change_step("arm", lambda: _arm_rollback_timer(work, change))
     outcomes: list[SwitchOutcome] = []
     await work.run_change_step(
@@ -171,8 +176,10 @@ async def _arm_activate_disarm(work: NodeWork, change: SystemChange, begin: floa
 
 
 async def _has_rolled_back(work: NodeWork, change: SystemChange) -> bool:
-    """Whether the node runs the old system again without having rebooted, as it does after its rollback timer has
-    fired."""
+    """Whether the node runs the old system again without having rebooted.
+
+    It does so after its rollback timer has fired.
+    """
     try:
         async with asyncio.timeout(trial_commands.ACTIVATION_TIMEOUT):
             facts = await _wait_until_settled(work)
@@ -182,8 +189,10 @@ async def _has_rolled_back(work: NodeWork, change: SystemChange) -> bool:
 
 
 async def _forget_expired_trial(work: NodeWork, change: SystemChange) -> None:
-    """Forget the trial's steps, so that they run again, if the rollback timer fired while no engine was running. The
-    node then rolled back although nothing was wrong."""
+    """Forget the trial's steps, so that they run again, if the rollback timer fired while no engine was running.
+
+    The node then rolled back although nothing was wrong.
+    """
     armed, disarmed = work.history.last_record("arm"), work.history.last_record("disarm")
     if armed is None or (disarmed is not None and disarmed.result is not None):
         return
@@ -240,24 +249,26 @@ async def _follow_earlier_trial(work: NodeWork, change: SystemChange, outcomes: 
 
 
 async def _check_trial_outcome(
-    work: NodeWork, change: SystemChange, done: ActivationResult | None, outcomes: list[SwitchOutcome]
+    work: NodeWork, change: SystemChange, result: ActivationResult | None, outcomes: list[SwitchOutcome]
 ) -> None:
-    """Check the finished trial activation `done`, and append its outcome to `outcomes`. Raises as
-    `require_success_before_gate`.
+    """Check the finished trial activation `result`, and append its outcome to `outcomes`.
+
+    Raises as `require_success_before_gate`.
 
     If another tool is activating a system, the trial fails instead of waiting, because the rollback timer would then
     restore a system that is no longer the previous one.
     """
-    if done is not None:
-        await require_success_before_gate(work, done, change.live_trial_baseline)
-        outcomes.append(done.outcome)
+    if result is not None:
+        await require_success_before_gate(work, result, change.live_trial_baseline)
+        outcomes.append(result.outcome)
     elif system_on_trial(work, change).was_reset(await require_no_foreign_change(work, change)):
         raise await unexpected_reset_error(work)
 
 
 async def _check_new_ssh_connection(work: NodeWork, change: SystemChange) -> None:
-    """Check that the node accepts a new SSH connection. The existing connection proves nothing, since it may survive an
-    activation that breaks logins.
+    """Check that the node accepts a new SSH connection.
+
+    The existing connection proves nothing, since it may survive an activation that breaks logins.
 
     Raises:
         NodeFailedError: "ssh-lost": the node did not answer, whether or not it rolled back by itself.
@@ -285,8 +296,10 @@ async def _check_new_ssh_connection(work: NodeWork, change: SystemChange) -> Non
 
 
 async def _wait_until_settled(work: NodeWork) -> SystemFacts:
-    """Wait until neither the trial activation nor the automatic rollback is running, and return the node's system
-    facts."""
+    """Wait until neither the trial activation nor the automatic rollback is running.
+
+    Return the node's system facts.
+    """
     programs = (
         generations.unit_state_argv(trial_unit_name(work)),
         trial_commands.check_not_rolling_back_argv(rollback_unit_name(work)),
@@ -313,9 +326,11 @@ def _is_unit_running(shown: Completed) -> bool:
 
 
 async def _remove_rollback_units(work: NodeWork, *then: MustSucceed) -> None:
-    """Remove the systemd units of the rollback timer and of the trial, and run the commands `then`. Raise
-    `NodeFailedError` if the rollback is already running. systemd keeps a stopped unit while another names it in After=,
-    so the trial's unit must be removed after the old rollback unit, and before a new one is created."""
+    """Remove the systemd units of the rollback timer and of the trial, and run the commands `then`.
+
+    Raise `NodeFailedError` if the rollback is already running. systemd keeps a stopped unit while another names it in
+    After=, so the trial's unit must be removed after the old rollback unit, and before a new one is created.
+    """
     back = rollback_unit_name(work)
     release = generations.remove_unit_argv(trial_unit_name(work))
     programs = (

@@ -1,5 +1,7 @@
-"""Waits for the one-time boot of a new system. If the machine hangs before it starts that system, it is power-cycled
-once, so that the system is still tried."""
+"""Waits for the one-time boot of a new system.
+
+If the machine hangs before it starts that system, it is power-cycled once, so that the system is still tried.
+"""
 
 from __future__ import annotations
 
@@ -57,8 +59,11 @@ def trial_boot_timeline(work: NodeWork) -> BootTimeline | None:
 
 
 async def wait_for_trial_boot(work: NodeWork, change: SystemChange, old_boot: str) -> None:
-    """Wait until the node answers on SSH after its trial reboot. If it hangs before the new system starts, restart it
-    once through its BMC (`force_boot_steps`). Raises as `wait_for_boot`."""
+    """Wait until the node answers on SSH after its trial reboot.
+
+    If it hangs before the new system starts, restart it once through its BMC (`force_boot_steps`). Raises as
+    `wait_for_boot`.
+    """
 
     async def wait() -> None:
         await wait_for_boot(
@@ -132,8 +137,10 @@ def _may_not_have_reached_new_system(boot: BootTimeline | None) -> bool:
 
 
 async def _is_shutting_down(work: NodeWork, old_boot: str) -> bool:
-    """Whether the boot `old_boot` is stuck in its shutdown, so that its power may be cut. False if it has not begun to
-    shut down, or if the node has already rebooted."""
+    """Whether the boot `old_boot` is stuck in its shutdown, so that its power may be cut.
+
+    False if it has not begun to shut down, or if the node has already rebooted.
+    """
     host = system_host(work)
     try:
         if await host.read_boot_id() != old_boot:

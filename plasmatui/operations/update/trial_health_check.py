@@ -1,5 +1,7 @@
-"""Runs the health gate after a node's system was switched. Its criteria differ between the live trial and the reboot,
-and between an update and the rollback of an unhealthy node."""
+"""Runs the health gate after a node's system was switched.
+
+Its criteria differ between the live trial and the reboot, and between an update and the rollback of an unhealthy node.
+"""
 
 from __future__ import annotations
 
@@ -36,8 +38,11 @@ from plasmatui.remote.units import read_units
 
 
 async def pass_health_gate(work: NodeWork, change: SystemChange, step: str, *, is_last: bool) -> str:
-    """Run `step`, which waits until the node is healthy. Return the remaining problems of an unhealthy node that is
-    being rolled back, else "". `is_last` means that no reboot can follow."""
+    """Run `step`, which waits until the node is healthy.
+
+    Return the remaining problems of an unhealthy node that is being rolled back, else "". `is_last` means that no
+    reboot can follow.
+    """
     # Once the system is verified, the node may have its work again, and must not be rolled back without a drain.
     if work.history.was_done_earlier("verify-system") and work.history.was_done_earlier(step):
         work.record_as_done_earlier(step)
@@ -88,8 +93,10 @@ async def _wait_until_healthy(work: NodeWork, change: SystemChange, *, is_last: 
 
 
 async def check_deferred_units(work: NodeWork, change: SystemChange) -> None:
-    """Check the units whose check was deferred until after the reboot. Call this before a reboot that turns out to have
-    no rollback, since a failure afterwards could not be undone."""
+    """Check the units whose check was deferred until after the reboot.
+
+    Call this before a reboot that turns out to have no rollback, since a failure afterwards could not be undone.
+    """
     if change.has_trial_boot and work.history.started_at("see-health"):
         await wait_for_healthy_node(
             work,
@@ -102,8 +109,10 @@ async def check_deferred_units(work: NodeWork, change: SystemChange) -> None:
 
 
 async def _require_units_started(work: NodeWork, change: SystemChange) -> None:
-    """Raise `NodeFailedError` if a unit whose start job failed in the live trial has still not started. Such a unit is
-    only inactive, so the health gate does not see it."""
+    """Raise `NodeFailedError` if a unit whose start job failed in the live trial has still not started.
+
+    Such a unit is only inactive, so the health gate does not see it.
+    """
     names = [name for name in live_trial_result(work).unstarted if not change.health_before.excuses_failure_of(name)]
     if not names or not change.has_trial_boot:
         return
@@ -119,21 +128,25 @@ async def _require_units_started(work: NodeWork, change: SystemChange) -> None:
 
 
 def _problems_unless_unit_failed(
-    judge: ProblemFinder, sample: HealthSample, before: HealthBaseline
+    judge: ProblemFinder, sample: HealthSample, baseline: HealthBaseline
 ) -> list[HealthProblem]:
-    """Return the problems that `judge` finds, or none if a service's unit has failed. That unit may need the new
-    kernel, and other services may depend on it, so the check is left until after the reboot."""
+    """Return the problems that `judge` finds, or none if a service's unit has failed.
+
+    That unit may need the new kernel, and other services may depend on it, so the check is left until after the reboot.
+    """
     has_failed_unit = any(unit.has_failed for unit in sample.service_units.values())
-    return [] if has_failed_unit else judge(sample, before)
+    return [] if has_failed_unit else judge(sample, baseline)
 
 
-def _remaining_problems(sample: HealthSample, before: HealthBaseline) -> list[HealthProblem]:
-    return list(dict.fromkeys((*find_regressions(sample, before), *why_not_working(sample))))
+def _remaining_problems(sample: HealthSample, baseline: HealthBaseline) -> list[HealthProblem]:
+    return list(dict.fromkeys((*find_regressions(sample, baseline), *why_not_working(sample))))
 
 
 async def _start_stopped_services(work: NodeWork, change: SystemChange) -> None:
-    """Start the profile's services, so that the gate can judge them: an activation leaves a unit alone that had
-    stopped before and has not changed."""
+    """Start the profile's services, so that the gate can judge them.
+
+    An activation does not touch a unit that had stopped before and has not changed.
+    """
     sample = await read_health_sample(work.node, work.site)
     if units := [sample.unit_by_service[name] for name, unit in sample.service_units.items() if not unit.is_running]:
         await require_still_on_trial(work, change)

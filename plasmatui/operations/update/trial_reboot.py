@@ -1,5 +1,7 @@
-"""Reboots a node into its new system for one boot only, so that a failed boot falls back to the old one. The system
-becomes the default only later."""
+"""Reboots a node into its new system for one boot only, so that a failed boot falls back to the old one.
+
+The system becomes the default only later.
+"""
 
 from __future__ import annotations
 
@@ -136,8 +138,9 @@ def trial_reboot_steps(method: ChangeMethod, node: str, site: SiteAccess) -> tup
 
 
 async def run_trial_reboot(work: NodeWork, change: SystemChange) -> bool:
-    """Boot the new system once, if a reboot is needed or requested, and return whether the node was rebooted. This runs
-    `trial_reboot_steps`.
+    """Boot the new system once, if a reboot is needed or requested, and return whether the node was rebooted.
+
+    This runs `trial_reboot_steps`.
 
     Raises:
         NodeFailedError: "refused": the guard does not allow the reboot now; a boot's finding if the boot stopped.
@@ -189,8 +192,10 @@ async def run_trial_reboot(work: NodeWork, change: SystemChange) -> bool:
 async def _require_unchanged_by_others(
     work: NodeWork, change: SystemChange, facts: SystemFacts | None = None
 ) -> SystemFacts:
-    """Check before the reboot that nobody else has changed the node's system, and return its facts. Raises as
-    `require_still_on_trial`."""
+    """Check before the reboot that nobody else has changed the node's system, and return its facts.
+
+    Raises as `require_still_on_trial`.
+    """
     facts = await require_no_foreign_change(work, change, facts)
     if work.history.started_at("see-health"):
         await require_still_on_trial(work, change, facts)
@@ -203,8 +208,10 @@ async def read_boot_id(work: NodeWork) -> str:
 
 
 async def request_reboot(work: NodeWork, boot: str = "") -> None:
-    """Send the node the command to reboot, without waiting for the new boot. This commits the node's part. With the
-    current boot id as `boot`, a command that was lost is sent again."""
+    """Send the node the command to reboot, without waiting for the new boot.
+
+    This commits the node's part. With the current boot id as `boot`, a command that was lost is sent again.
+    """
     await require_earlier_command_ended(work)
     work.commit()
     remember_current_boot(work)

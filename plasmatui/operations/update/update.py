@@ -89,8 +89,10 @@ def _plan_waves(order: UpdateOrder, nodes: tuple[str, ...], site: SiteAccess) ->
 async def complete_plans(
     order: UpdateOrder, plans: tuple[NodePlan, ...], site: SiteAccess
 ) -> tuple[Order, tuple[NodePlan, ...]]:
-    """Add to each plan what the node runs, what changes, when its turn is, the raft leaders, and where VMs would
-    move."""
+    """Add to each plan what the node runs, what changes, and when its turn is.
+
+    Also add the raft leaders, and where VMs would move.
+    """
     if why := why_lock_not_renewed(order):
         return order, tuple(NodePlan(plan.node, skipped=f"{plan.node}: {why}", error="build-failed") for plan in plans)
     looked = await asyncio.gather(*(_with_running_system(plan, site) for plan in plans))
@@ -131,8 +133,10 @@ async def update(work: NodeWork, order: UpdateOrder) -> None:
 
 
 async def _update_node(work: NodeWork, order: UpdateOrder) -> bool:
-    """Build and copy the node's new system, and switch to it at the node's turn. Return whether the node was
-    changed."""
+    """Build and copy the node's new system, and switch to it at the node's turn.
+
+    Return whether the node was changed.
+    """
     if order.ssh_port:
         system_host(work).fallback_port = order.ssh_port
     old = await work.run_cached_read_step("read-system", lambda: _read_old_system(work), OldSystem)
@@ -179,7 +183,9 @@ async def _update_node(work: NodeWork, order: UpdateOrder) -> bool:
 @contextlib.contextmanager
 def _warn_of_earlier_rejection(work: NodeWork, state: BootState | None) -> Iterator[None]:
     """If the new system was rejected on this node before, add a warning to the log and to the block's result or error.
-    With -y, nobody has read that warning in the plan."""
+
+    With -y, nobody has read that warning in the plan.
+    """
     if state is None or state.new_system_mark is not Mark.REJECTED:
         yield
         return

@@ -15,21 +15,21 @@ from pathlib import Path
 from typing import Final
 
 from plasmatui.base.background import BackgroundJob, start_supervised
-from plasmatui.base.orphans import ending_with_parent
+from plasmatui.base.orphans import terminate_with_parent_hook
 from plasmatui.base.process import TERMINATE_TIMEOUT
 from plasmatui.inventory.inventory import Inventory
-from plasmatui.pxe.builtin.status import Fault, Mode
-from plasmatui.pxe.render.site import Site
+from plasmatui.pxe.builtin.status import BootServerFault, DhcpMode
+from plasmatui.pxe.render.site import PxeSite
 from plasmatui.text import clean_line
 
-NO_PRIVILEGE: Final = Fault(
+NO_PRIVILEGE_FAULT: Final = BootServerFault(
     "boot-servers-privilege",
     "This process lacks the rights that dnsmasq needs for DHCP and TFTP.",
     "Run plasmatui setup again, or give the unit AmbientCapabilities=CAP_NET_BIND_SERVICE CAP_NET_ADMIN.",
 )
 
 
-def missing_programs(inventory: Inventory) -> Fault | None:
+def missing_programs_fault(inventory: Inventory) -> BootServerFault | None:
     """Return the fault if dnsmasq or iPXE is not installed."""
     pxe, missing = inventory.pxe, {}
     if find_dnsmasq(inventory) is None:
@@ -37,7 +37,7 @@ def missing_programs(inventory: Inventory) -> Fault | None:
     if not any(os.path.isfile(os.path.join(pxe.tftp.root, file)) for file in pxe.loaders.values()):
         missing["ipxe"] = f"iPXE is not in {pxe.tftp.root} (pxe.tftp.root)."
     remedy = f"On Debian and Ubuntu: sudo apt install {' '.join(missing)}"
-    return Fault("boot-servers-program", " ".join(missing.values()), remedy) if missing else None
+    return BootServerFault("boot-servers-program", " ".join(missing.values()), remedy) if missing else None
 
 
 def find_dnsmasq(inventory: Inventory) -> str | None:
@@ -46,17 +46,20 @@ def find_dnsmasq(inventory: Inventory) -> str | None:
     return shutil.which("dnsmasq", path=os.pathsep.join(filter(None, directories)))
 
 
-def port_fault(site: Site, mode: Mode | None) -> Fault | None:
-    """Try the ports of DHCP as dnsmasq opens them."""
-    return _port_fault(site, [("DHCP", "", 67), *([("proxyDHCP", "", 4011)] if mode is Mode.PROXY else [])])
+def dhcp_port_fault(site: PxeSite, mode: DhcpMode | None) -> BootServerFault | None:
+    """Return a fault if the DHCP ports cannot be opened in the way that dnsmasq opens them."""
+    return _port_fault(site, [("DHCP", "", 67), *([("proxyDHCP", "", 4011)] if mode is DhcpMode.PROXY else [])])
 
 
-def tftp_port_fault(site: Site) -> Fault | None:
-    """Try the port of TFTP. dnsmasq itself would go on without a word if it is taken."""
+def tftp_port_fault(site: PxeSite) -> BootServerFault | None:
+    """Return a fault if the TFTP port cannot be opened.
+
+    dnsmasq itself would continue silently if it is taken.
+    """
     return _port_fault(site, [("TFTP", str(site.server), 69)])
 
 
-def _port_fault(site: Site, ports: list[tuple[str, str, int]]) -> Fault | None:
+def _port_fault(site: PxeSite, ports: list[tuple[str, str, int]]) -> BootServerFault | None:
     for service, address, port in ports:
         try:
             with socket.socket(socket.AF_INET, socket.SOCK_DGRAM) as sock:
@@ -64,12 +67,14 @@ def _port_fault(site: Site, ports: list[tuple[str, str, int]]) -> Fault | None:
                 sock.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, not address)  # DHCP servers share their port
                 sock.bind((address, port))
         except PermissionError:
-            return NO_PRIVILEGE
+            return NO_PRIVILEGE_FAULT
         except OSError as error:
             if error.errno != errno.EADDRINUSE:
                 cause = f"{site.server} on {site.interface} cannot be used: {error.strerror}."
-                return Fault("boot-servers-card", cause, "Correct pxe.server or pxe.interface; see ip address.")
-            return Fault(
+                return BootServerFault(
+                    "boot-servers-card", cause, "Correct pxe.server or pxe.interface; see ip address."
+                )
+            return BootServerFault(
                 "boot-servers-port",
                 f"Another program uses the {service} port, UDP {port}, on {site.interface}.",
                 f"Find it with sudo ss -ulpn 'sport = :{port}', and stop it.",
@@ -77,22 +82,22 @@ def _port_fault(site: Site, ports: list[tuple[str, str, int]]) -> Fault | None:
     return None
 
 
-class Dnsmasq:
+class DnsmasqProcess:
     """A running dnsmasq. It ends with this process, even if that is killed.
 
     Attributes:
-        started: it has opened its ports and handles signals. last_line: of its output.
+        has_started: it has opened its ports and handles signals. last_line: of its output.
     """
 
     def __init__(self, process: asyncio.subprocess.Process, log: Callable[[str, str], None]) -> None:
         self._process = process
         self._log = log
-        self._reader = start_supervised(BackgroundJob("output of dnsmasq"), self._read)
-        self.started = False
+        self._output_task = start_supervised(BackgroundJob("output of dnsmasq"), self._forward_output)
+        self.has_started = False
         self.last_line = ""
 
     @classmethod
-    async def start(cls, program: str, configuration: Path, log: Callable[[str, str], None]) -> Dnsmasq:
+    async def start(cls, program: str, configuration: Path, log: Callable[[str, str], None]) -> DnsmasqProcess:
         """Start the program. `log` receives "dhcp" or "tftp", and a line. Raises OSError."""
         process = await asyncio.create_subprocess_exec(
             program,
@@ -105,14 +110,14 @@ class Dnsmasq:
             stderr=asyncio.subprocess.STDOUT,
             env={"LC_ALL": "C"},  # the log readers know its English messages
             start_new_session=True,  # ctrl-c is for `serve`, which first lets transfers end
-            preexec_fn=ending_with_parent(),
+            preexec_fn=terminate_with_parent_hook(),
         )
         return cls(process, log)
 
     @property
     def exit_code(self) -> int | None:
-        """None until it has ended and all its output is read."""
-        return self._process.returncode if self._reader.done() else None
+        """The exit code; None until dnsmasq has ended and all its output is read."""
+        return self._process.returncode if self._output_task.done() else None
 
     @property
     def lacks_capability(self) -> bool:
@@ -121,7 +126,7 @@ class Dnsmasq:
 
     async def wait(self, timeout: float) -> None:
         """Wait until it has ended, or for `timeout` seconds."""
-        await asyncio.wait((self._reader,), timeout=timeout)
+        await asyncio.wait((self._output_task,), timeout=timeout)
 
     def reload_hosts(self) -> None:
         with contextlib.suppress(ProcessLookupError):
@@ -133,12 +138,12 @@ class Dnsmasq:
                 stop()
             await self.wait(TERMINATE_TIMEOUT)
 
-    async def _read(self) -> None:
+    async def _forward_output(self) -> None:
         assert self._process.stdout is not None
         async for data in self._process.stdout:
             if line := clean_line(data.decode(errors="replace").strip(), 1000):
                 self.last_line = line
-                self.started = self.started or "]: started, version" in line
+                self.has_started = self.has_started or "]: started, version" in line
                 now = datetime.now().astimezone().isoformat(timespec="microseconds")
                 self._log("tftp" if line.startswith("dnsmasq-tftp") else "dhcp", f"{now} {line}")
         await self._process.wait()

@@ -11,37 +11,43 @@ from pathlib import Path
 from typing import Final
 
 from plasmatui.base.macs import parse_mac
-from plasmatui.pxe.preflight.dhcp import release
+from plasmatui.pxe.preflight.dhcp import encode_release
 
-LEASES: Final = "dnsmasq.leases"
+LEASES_FILE: Final = "dnsmasq.leases"
 
 
 @dataclass(frozen=True)
 class Lease:
-    """An address that a card has got. `infinite`: it was reserved for the card at that time."""
+    """An address that is leased to a NIC.
+
+    `is_infinite` means that it was reserved for the NIC at that time.
+    """
 
     mac: str
     address: IPv4Address
-    infinite: bool = False
+    is_infinite: bool = False
 
 
 def read_leases(directory: Path) -> tuple[Lease, ...]:
     """Return the leases that have not ended. dnsmasq rewrites the file in place, so a line may be incomplete."""
     try:
-        lines = (directory / LEASES).read_text("ascii", "replace").splitlines()
+        lines = (directory / LEASES_FILE).read_text("ascii", "replace").splitlines()
     except OSError:
         return ()
     leases, now = [], time.time()
     for line in lines:
         with contextlib.suppress(ValueError):
-            end, card, address, _name, *_ = line.split()
-            if (mac := parse_mac(card)) and not 0 < int(end) <= now:
-                leases.append(Lease(mac, IPv4Address(address), infinite=int(end) == 0))
+            expires_at, mac_text, address, _name, *_ = line.split()
+            if (mac := parse_mac(mac_text)) and not 0 < int(expires_at) <= now:
+                leases.append(Lease(mac, IPv4Address(address), is_infinite=int(expires_at) == 0))
     return tuple(leases)
 
 
 def end_lease(lease: Lease, interface: str, server: IPv4Address) -> None:
-    """Send dnsmasq a RELEASE in the name of the card, as its own tool dhcp_release(1) does. Raises OSError."""
+    """Send dnsmasq a RELEASE on behalf of the NIC, as its own tool dhcp_release(1) does.
+
+    Raises OSError.
+    """
     with socket.socket(socket.AF_INET, socket.SOCK_DGRAM) as sock:
         sock.setsockopt(socket.SOL_SOCKET, socket.SO_BINDTODEVICE, interface.encode())
-        sock.sendto(release(lease.mac, lease.address, server), (str(server), 67))
+        sock.sendto(encode_release(lease.mac, lease.address, server), (str(server), 67))

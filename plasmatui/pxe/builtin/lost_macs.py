@@ -1,4 +1,4 @@
-"""Notices that a node has lost its MAC, as when an editor saves a copy of the inventory from before it was learnt."""
+"""Detect that a node has lost its MAC, as when an editor saves an inventory from before it was learnt."""
 
 from __future__ import annotations
 
@@ -13,68 +13,75 @@ import msgspec
 from plasmatui.base.files import write_atomic
 from plasmatui.decoding import prepare_decoding
 from plasmatui.inventory.nodesets import fold
-from plasmatui.pxe.builtin.status import Fault
-from plasmatui.pxe.render.site import Machine, Site
+from plasmatui.pxe.builtin.status import BootServerFault
+from plasmatui.pxe.render.site import PxeMachine, PxeSite
 
-_FILE: Final = "cards.json"
+_KNOWN_NICS_FILE: Final = "cards.json"
 
 
-class _Card(msgspec.Struct, frozen=True):
+class _KnownNic(msgspec.Struct, frozen=True):
     mac: str
     address: str = ""
 
 
-prepare_decoding(_Card)
+prepare_decoding(_KnownNic)
 
 
-class LostCards:
-    """Remembers the first card and the address of each node, for as long as the node is in the inventory."""
+class LostMacTracker:
+    """Remembers the first NIC and the address of each node, for as long as the node is in the inventory."""
 
     def __init__(self, directory: Path) -> None:
-        self._path = directory / _FILE
-        self._lost: dict[str, _Card] = {}
+        self._path = directory / _KNOWN_NICS_FILE
+        self._lost_nic_by_node: dict[str, _KnownNic] = {}
         try:
-            self._cards = msgspec.json.decode(self._path.read_bytes(), type=dict[str, _Card])
+            self._nic_by_node = msgspec.json.decode(self._path.read_bytes(), type=dict[str, _KnownNic])
         except (OSError, msgspec.DecodeError, UnicodeError):
-            self._cards = {}
+            self._nic_by_node = {}
 
-    def update(self, site: Site) -> None:
-        """Compare the inventory with the one before. A card or address that another node has now was moved."""
+    def update(self, site: PxeSite) -> None:
+        """Compare the inventory with the previous one.
+
+        A NIC or address that another node has now was moved, and is not lost.
+        """
         macs = {mac for machine in site.machines for mac in machine.macs}
         addresses = {str(machine.address) for machine in site.machines}
-        cards, self._lost = {}, {}
+        nics, self._lost_nic_by_node = {}, {}
         for machine in site.machines:
             if machine.macs:
-                cards[machine.name] = _Card(machine.macs[0], str(machine.address or ""))
-            elif (card := self._cards.get(machine.name)) is not None and card.mac not in macs:
-                kept = _Card(card.mac) if machine.address is None and card.address in addresses else card
-                cards[machine.name] = self._lost[machine.name] = kept
-        if cards != self._cards:
-            self._cards = cards
+                nics[machine.name] = _KnownNic(machine.macs[0], str(machine.address or ""))
+            elif (nic := self._nic_by_node.get(machine.name)) is not None and nic.mac not in macs:
+                kept = _KnownNic(nic.mac) if machine.address is None and nic.address in addresses else nic
+                nics[machine.name] = self._lost_nic_by_node[machine.name] = kept
+        if nics != self._nic_by_node:
+            self._nic_by_node = nics
             with contextlib.suppress(OSError):  # a full disk must not stop DHCP
-                write_atomic(self._path, msgspec.json.encode(cards), durable=False)
+                write_atomic(self._path, msgspec.json.encode(nics), durable=False)
 
-    def restored(self, site: Site, *, learning: bool) -> Site:
-        """Return the site with the lost cards, so that their nodes keep their leases.
+    def with_lost_macs(self, site: PxeSite, *, is_learning: bool) -> PxeSite:
+        """Return the site with the lost MACs restored, so that their nodes keep their leases.
 
-        While an order is `learning`, a node that has an address in the inventory is left as it is: its MAC may have
+        While an order is `is_learning`, a node that has an address in the inventory is left as it is: its MAC may have
         been deleted because the card belongs to another node, which must not get that address.
         """
 
-        def whole(machine: Machine) -> Machine:
-            if (card := self._lost.get(machine.name)) is None or (learning and machine.address is not None):
+        def restore(machine: PxeMachine) -> PxeMachine:
+            if (nic := self._lost_nic_by_node.get(machine.name)) is None or (
+                is_learning and machine.address is not None
+            ):
                 return machine
-            address = machine.address or (IPv4Address(card.address) if card.address else None)
-            return replace(machine, macs=(card.mac,), address=address)
+            address = machine.address or (IPv4Address(nic.address) if nic.address else None)
+            return replace(machine, macs=(nic.mac,), address=address)
 
-        return replace(site, machines=tuple(map(whole, site.machines)))
+        return replace(site, machines=tuple(map(restore, site.machines)))
 
     @property
-    def faults(self) -> tuple[Fault, ...]:
-        if not self._lost:
+    def faults(self) -> tuple[BootServerFault, ...]:
+        if not self._lost_nic_by_node:
             return ()
-        name, card = next(iter(self._lost.items()))
-        cause = f"The inventory has lost the MAC of {fold(self._lost)}. An editor may have saved an older copy."
-        address = f" --address {card.address}" if card.address else ""
-        remedy = f"Write it back with plasmatui enrol {name} {card.mac}{address} --write, or boot the node to learn it."
-        return (Fault("boot-servers-lost-card", cause, remedy, warning=True),)
+        name, nic = next(iter(self._lost_nic_by_node.items()))
+        cause = (
+            f"The inventory has lost the MAC of {fold(self._lost_nic_by_node)}. An editor may have saved an older copy."
+        )
+        address = f" --address {nic.address}" if nic.address else ""
+        remedy = f"Write it back with plasmatui enrol {name} {nic.mac}{address} --write, or boot the node to learn it."
+        return (BootServerFault("boot-servers-lost-card", cause, remedy, warning=True),)

@@ -10,30 +10,30 @@ import asyncio
 import socket
 import time
 
-from plasmatui.pxe.builtin.sightings import record
-from plasmatui.pxe.installers.arrivals import Arrival, Arrivals
-from plasmatui.pxe.preflight.dhcp import is_from_boot_loader, read_request
+from plasmatui.pxe.builtin.sightings import record_sightings
+from plasmatui.pxe.installers.arrivals import Arrival, ArrivalStore
+from plasmatui.pxe.preflight.dhcp import is_from_boot_loader, parse_request
 from plasmatui.pxe.service.inventory_source import InventorySource
 from plasmatui.pxe.service.query import make_query
 
 
-class Requests(asyncio.DatagramProtocol):
-    """Reports the requests of known cards as arrivals, and those of their systems as sightings."""
+class DhcpRequestListener(asyncio.DatagramProtocol):
+    """Reports the DHCP requests of known NICs as arrivals, and those of their systems as sightings."""
 
-    def __init__(self, source: InventorySource, arrivals: Arrivals) -> None:
+    def __init__(self, source: InventorySource, arrivals: ArrivalStore) -> None:
         self._source = source
         self._arrivals = arrivals
 
     def datagram_received(self, data: bytes, addr: object) -> None:
-        if (request := read_request(data)) is None or not (node := self._source.node(make_query({"mac": request[0]}))):
+        if (request := parse_request(data)) is None or not (node := self._source.node(make_query({"mac": request[0]}))):
             return
         mac, address = request
         if not is_from_boot_loader(data):  # a loader's address is of no use a moment later
             # A system may ask on every card with a cable. That does not make another card the one that has booted.
-            asked = [each.mac for each in self._arrivals.all() if each.mac in node.macs]
-            if mac != node.macs[0] and asked[-1:] == [node.macs[0]]:
+            requesting_macs = [each.mac for each in self._arrivals.read_all() if each.mac in node.macs]
+            if mac != node.macs[0] and requesting_macs[-1:] == [node.macs[0]]:
                 return
-            record(self._source.inventory, {mac: address})
+            record_sightings(self._source.inventory, {mac: address})
         self._arrivals.add(Arrival(mac, time.time(), str(address)))
 
     async def listen(self, interface: str) -> asyncio.BaseTransport:

@@ -1,5 +1,8 @@
-"""The addresses that a router has given to nodes. `serve` writes what it observes to a file, and the engine uses that
-in place of the inventory's `provisioning_ip`, because the router may give a node another address at any time."""
+"""The addresses that a router has given to nodes.
+
+`serve` writes what it observes to a file, and the engine uses that in place of the inventory's `provisioning_ip`,
+because the router may give a node another address at any time.
+"""
 
 from __future__ import annotations
 
@@ -19,12 +22,12 @@ from plasmatui.inventory.inventory import Inventory, Pxe
 from plasmatui.inventory.machines import BootWay
 from plasmatui.model.node import Node
 
-_RECENT: Final = 60.0
+_RECENT_SIGHTING_SECONDS: Final = 60.0
 """Seconds for which a sighting is newer than what the kernel's neighbour table may say."""
 
 
 class Sighting(msgspec.Struct, frozen=True):
-    """Where a card was seen last.
+    """The address at which a NIC was last seen.
 
     Attributes:
         address: empty if another node has got it since.
@@ -52,14 +55,17 @@ def read_sightings(pxe: Pxe) -> dict[str, Sighting]:
         return {}
 
 
-def record(inventory: Inventory, seen: Mapping[str, IPv4Address]) -> None:
-    """Store the addresses of cards. Those of unknown cards, and those that no node can have, are left out."""
+def record_sightings(inventory: Inventory, address_by_mac: Mapping[str, IPv4Address]) -> None:
+    """Store the addresses at which NICs were seen.
+
+    Those of unknown NICs, and those that no node can have, are skipped.
+    """
     nodes = {mac: node for node in inventory.nodes.values() for mac in node.macs}
     before = read_sightings(inventory.pxe)
     new = {
         mac: Sighting(str(address), nodes[mac].provisioning_ip, time.time())
-        for mac, address in seen.items()
-        if mac in nodes and _may_have(inventory, nodes[mac], address)
+        for mac, address in address_by_mac.items()
+        if mac in nodes and _is_possible_address(inventory, nodes[mac], address)
     }
     if all(
         (old := before.get(mac)) and (old.address, old.written) == (each.address, each.written)
@@ -74,23 +80,27 @@ def record(inventory: Inventory, seen: Mapping[str, IPv4Address]) -> None:
         write_atomic(sightings_file(inventory.pxe), msgspec.json.encode(kept | new), durable=False)
 
 
-def locate(inventory: Inventory, answered: Mapping[IPv4Address, str]) -> None:
+def record_sweep_answers(inventory: Inventory, mac_by_address: Mapping[IPv4Address, str]) -> None:
     """Store where nodes have answered a sweep. One with several addresses counts only if one is the expected one.
 
     Linux answers ARP on each card for the addresses of all, so the card of an answer tells only the node.
     """
     sightings = read_sightings(inventory.pxe)
-    recent = {mac for mac, sighting in sightings.items() if time.time() - sighting.since < _RECENT}
+    recent = {mac for mac, sighting in sightings.items() if time.time() - sighting.since < _RECENT_SIGHTING_SECONDS}
     seen = {}
     for node in with_sightings(inventory, sightings).nodes.values():
-        found = [each for each, card in answered.items() if card in node.macs and _may_have(inventory, node, each)]
-        likely = [address for address in found if str(address) == node.provisioning_ip] or found
+        candidates = [
+            each
+            for each, answering_mac in mac_by_address.items()
+            if answering_mac in node.macs and _is_possible_address(inventory, node, each)
+        ]
+        likely = [address for address in candidates if str(address) == node.provisioning_ip] or candidates
         if len(likely) == 1 and recent.isdisjoint(node.macs):
-            seen[next((mac for mac in node.macs if mac in sightings), answered[likely[0]])] = likely[0]
-    record(inventory, seen)
+            seen[next((mac for mac in node.macs if mac in sightings), mac_by_address[likely[0]])] = likely[0]
+    record_sightings(inventory, seen)
 
 
-def _may_have(inventory: Inventory, node: Node, address: IPv4Address) -> bool:
+def _is_possible_address(inventory: Inventory, node: Node, address: IPv4Address) -> bool:
     network = inventory.networks.get("provisioning")
     return (
         network is not None

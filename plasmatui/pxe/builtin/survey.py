@@ -1,4 +1,4 @@
-"""What can be seen on a network card: its network, the DHCP servers there, and the addresses that are in use."""
+"""Survey the network of a NIC: its DHCP servers, and the addresses that are in use."""
 
 from __future__ import annotations
 
@@ -10,70 +10,79 @@ from dataclasses import dataclass, field
 from ipaddress import IPv4Address, IPv4Network
 
 from plasmatui.base import process
-from plasmatui.base.host_nics import Card
+from plasmatui.base.host_nics import HostNic
 from plasmatui.pxe.builtin.leases import Lease
-from plasmatui.pxe.builtin.sweep import sweep
-from plasmatui.pxe.preflight.dhcp import LISTEN, Offer, probe
+from plasmatui.pxe.builtin.sweep import sweep_addresses
+from plasmatui.pxe.preflight.dhcp import OFFER_WAIT_SECONDS, DhcpOffer, probe_dhcp_servers
 
-LARGEST_POOL = 4096
+MAX_POOL_SIZE = 4096
 
 
 @dataclass(frozen=True)
-class Survey:
-    """A card and the DHCP offers on it. `offers` is None if this process may not probe: that takes port 68.
+class NetworkSurvey:
+    """A NIC and the DHCP offers on it.
+
+    `offers` is None if this process may not probe: that takes port 68.
 
     Attributes:
-        asked: the addresses that were looked for. answered: the MAC at each of them that is in use.
-        by_dhcp: the card's own address or default route came from a DHCP server, which may be off now.
+        probed_addresses: the addresses that were looked for. mac_by_address: the MAC at each of them that is in use.
+        is_nic_dhcp_client: the card's own address or default route came from a DHCP server, which may be off now.
     """
 
-    card: Card
-    offers: tuple[Offer, ...] | None
-    asked: frozenset[IPv4Address] = frozenset()
-    answered: Mapping[IPv4Address, str] = field(default_factory=dict)
-    by_dhcp: bool = False
+    nic: HostNic
+    offers: tuple[DhcpOffer, ...] | None
+    probed_addresses: frozenset[IPv4Address] = frozenset()
+    mac_by_address: Mapping[IPv4Address, str] = field(default_factory=dict)
+    is_nic_dhcp_client: bool = False
 
-    def in_use(self, leases: Iterable[Lease]) -> tuple[IPv4Address, ...]:
+    def addresses_in_use(self, leases: Iterable[Lease]) -> tuple[IPv4Address, ...]:
         """Return the addresses that devices use without a lease of ours."""
         holders = {lease.address: lease.mac for lease in leases}
-        return tuple(sorted(address for address, mac in self.answered.items() if holders.get(address) != mac))
+        return tuple(sorted(address for address, mac in self.mac_by_address.items() if holders.get(address) != mac))
 
     @property
-    def routers(self) -> tuple[IPv4Address, ...]:
+    def dhcp_servers(self) -> tuple[IPv4Address, ...]:
         """The servers that give out addresses."""
         return tuple(offer.server for offer in self.offers or () if int(offer.address))
 
     @property
     def pool(self) -> tuple[IPv4Address, IPv4Address]:
         """The addresses that the built-in server gives out if no other server does."""
-        return default_pool(self.card.address.network)
+        return default_pool(self.nic.address.network)
 
 
-async def survey(
-    card: Card, *, listen: float = LISTEN, addresses: Sequence[IPv4Address] = (), transaction: int = 0
-) -> Survey:
-    """Listen for other DHCP servers for `listen` seconds, and see which of `addresses` are in use.
+async def survey_network(
+    nic: HostNic,
+    *,
+    listen_seconds: float = OFFER_WAIT_SECONDS,
+    addresses: Sequence[IPv4Address] = (),
+    transaction_id: int = 0,
+) -> NetworkSurvey:
+    """Listen for other DHCP servers for `listen_seconds` seconds, and see which of `addresses` are in use.
 
     Raises:
         OSError: the card is down, or port 68 is taken.
     """
-    sweeping = asyncio.create_task(sweep(card.name, addresses, listen), name="addresses in use")
+    sweeping = asyncio.create_task(sweep_addresses(nic.name, addresses, listen_seconds), name="addresses in use")
     try:
-        offers = await probe(card.name, listen=listen, transaction=transaction)
-        others = tuple(offer for offer in offers if offer.server != card.address.ip)
-        return Survey(card, others, frozenset(addresses), await sweeping, await _is_by_dhcp(card))
+        offers = await probe_dhcp_servers(nic.name, listen_seconds=listen_seconds, transaction=transaction_id)
+        others = tuple(offer for offer in offers if offer.server != nic.address.ip)
+        return NetworkSurvey(nic, others, frozenset(addresses), await sweeping, await _is_dhcp_client(nic))
     except PermissionError:
-        return Survey(card, None)
+        return NetworkSurvey(nic, None)
     finally:
         sweeping.cancel()
 
 
-async def _is_by_dhcp(card: Card) -> bool:
-    """Ask ip(8). dhclient gives its address a lifetime, and the other clients also mark their routes."""
+async def _is_dhcp_client(nic: HostNic) -> bool:
+    """Whether the NIC was configured by DHCP, according to ip(8).
+
+    dhclient gives its address a lifetime, and the other clients also mark their routes.
+    """
     program = shutil.which("ip", path=os.pathsep.join((os.environ.get("PATH", ""), "/usr/sbin", "/sbin"))) or "ip"
     for query in (("address", "show", "dynamic"), ("route", "show", "default", "proto", "dhcp")):
         try:
-            if (await process.run((program, "-4", *query, "dev", card.name), timeout=LISTEN)).out.strip():
+            if (await process.run((program, "-4", *query, "dev", nic.name), timeout=OFFER_WAIT_SECONDS)).stdout.strip():
                 return True
         except OSError:  # TimeoutError is an OSError
             return False
@@ -82,5 +91,5 @@ async def _is_by_dhcp(card: Card) -> bool:
 
 def default_pool(network: IPv4Network) -> tuple[IPv4Address, IPv4Address]:
     """Return the last quarter of a network: fixed addresses usually lie at its beginning."""
-    size = max(2, min(network.num_addresses // 4, LARGEST_POOL))
+    size = max(2, min(network.num_addresses // 4, MAX_POOL_SIZE))
     return network.broadcast_address - size + 1, network.broadcast_address - 1

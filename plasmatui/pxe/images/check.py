@@ -12,51 +12,53 @@ from typing import Final
 
 from plasmatui.pxe.images.access import lacks_keys
 from plasmatui.pxe.images.boot_files import (
-    LARGE_INITRD,
-    LARGEST_INITRD,
+    INITRD_ERROR_BYTES,
+    INITRD_WARNING_BYTES,
     ImageError,
-    Kernel,
-    Tick,
+    KernelProperties,
+    ReadProgressCallback,
     read_initrd,
     read_kernel,
 )
 from plasmatui.pxe.images.store import (
-    BUILD,
-    BUILT_KERNELS,
-    INITRD,
-    KERNEL,
-    MANIFEST,
-    SCRIPT,
+    BUILD_RECORD_FILE,
+    INITRD_FILE,
+    KERNEL_FILE,
+    KERNEL_NAMES_IN_BUILDS,
+    MANIFEST_FILE,
+    NETBOOT_SCRIPT_FILE,
     BuildRecord,
-    FileFacts,
+    FileDigest,
+    ImageStore,
+    ImageStoreError,
     Manifest,
-    Store,
-    StoreError,
-    Version,
-    hashed,
-    read_record,
+    StoredVersion,
+    hash_file,
+    read_json_record,
     version_of_path,
 )
-from plasmatui.pxe.render.netboot import Netboot, NetbootError, parse_netboot
-from plasmatui.pxe.render.site import IMAGES
-from plasmatui.pxe.render.site import SCRIPT as BOOT_SCRIPT
+from plasmatui.pxe.render.netboot import NetbootError, NetbootScript, parse_netboot
+from plasmatui.pxe.render.site import BOOT_SCRIPT_PATH as BOOT_SCRIPT
+from plasmatui.pxe.render.site import IMAGES_FOLDER
 
-_FETCHES: Final = re.compile(r"^(?:kernel|initrd(?: --name \S+)?|chain) \$\{base\}/(?P<path>\S+)(?P<rest>.*)$", re.M)
-_INIT: Final = re.compile(r"(?:^|\s)init=(\S+)")
+_DOWNLOAD_COMMAND_RE: Final = re.compile(
+    r"^(?:kernel|initrd(?: --name \S+)?|chain) \$\{base\}/(?P<path>\S+)(?P<rest>.*)$", re.M
+)
+_INIT_PARAMETER_RE: Final = re.compile(r"(?:^|\s)init=(\S+)")
 
 
 @dataclass(frozen=True)
-class Check:
+class ImageCheckResult:
     """Result of one check. `ok` is False if machines cannot boot, None for a warning."""
 
     name: str
     ok: bool | None
     message: str
-    outdated: bool = False
+    is_outdated: bool = False
 
 
 @dataclass(frozen=True)
-class Image:
+class CheckedImage:
     """An image as read from its files. Parts that cannot be read are None.
 
     Attributes:
@@ -65,73 +67,77 @@ class Image:
     """
 
     directory: Path
-    kernel: Kernel | None
-    netboot: Netboot | None
-    record: BuildRecord | None
-    files: dict[str, FileFacts]
-    checks: tuple[Check, ...]
+    kernel: KernelProperties | None
+    netboot: NetbootScript | None
+    build_record: BuildRecord | None
+    files: dict[str, FileDigest]
+    checks: tuple[ImageCheckResult, ...]
 
     @property
-    def bootable(self) -> bool:
+    def is_bootable(self) -> bool:
         return all(check.ok is not False for check in self.checks)
 
 
 def kernel_path(directory: Path) -> Path:
-    """Return the kernel's path in a directory. Its name differs between builds. If there is none, return the usual
-    path."""
-    return next((path for name in BUILT_KERNELS if (path := directory / name).exists()), directory / KERNEL)
+    """Return the kernel's path in a directory.
+
+    Its name differs between builds. If there is none, return the usual path.
+    """
+    return next(
+        (path for name in KERNEL_NAMES_IN_BUILDS if (path := directory / name).exists()), directory / KERNEL_FILE
+    )
 
 
-def check_image(directory: Path, tick: Tick = lambda _: None) -> Image:
+def check_image(directory: Path, on_progress: ReadProgressCallback = lambda _: None) -> CheckedImage:
     """Check an image in a directory: a build, a published version, or a manual copy.
 
     Raises:
         OSError: a file cannot be read (a missing file is a failed check instead).
     """
-    checks: list[Check] = []
-    files: dict[str, FileFacts] = {}
+    checks: list[ImageCheckResult] = []
+    files: dict[str, FileDigest] = {}
 
-    def look(name: str, path: Path, read: Callable[[Path], str]) -> None:
+    def check_file(name: str, path: Path, read: Callable[[Path], str]) -> None:
         try:
             text = read(path)
-            files[name] = hashed(path, tick)
+            files[name] = hash_file(path, on_progress)
         except (FileNotFoundError, NotADirectoryError):
-            checks.append(Check(name, False, f"{path} is missing"))
+            checks.append(ImageCheckResult(name, False, f"{path} is missing"))
         except IsADirectoryError:
-            checks.append(Check(name, False, f"{path} is a directory"))
+            checks.append(ImageCheckResult(name, False, f"{path} is a directory"))
         except ImageError as error:
-            checks.append(Check(name, False, f"{path}: {error}"))
+            checks.append(ImageCheckResult(name, False, f"{path}: {error}"))
         else:
-            checks.append(Check(name, True, f"{files[name].size} bytes, {text}"))
+            checks.append(ImageCheckResult(name, True, f"{files[name].size} bytes, {text}"))
 
-    found = _Found()
-    look(KERNEL, kernel_path(directory), found.read_kernel)
-    look(INITRD, directory / INITRD, lambda path: found.read_initrd(path, tick))
-    look(SCRIPT, directory / SCRIPT, found.read_script)
-    checks += found.remarks(files)
-    record = _record(directory, checks)
-    if record is not None and record.toplevel and found.netboot is not None:
-        right = found.netboot.init == f"{record.toplevel}/init"
-        text = "is the toplevel's" if right else f"is {found.netboot.init}, but the system is {record.toplevel}"
-        checks.append(Check("init", right, f"init= of the script {text}"))
-    return Image(directory, found.kernel, found.netboot, record, files, tuple(checks))
+    reader = _ImageReader()
+    check_file(KERNEL_FILE, kernel_path(directory), reader.read_kernel)
+    check_file(INITRD_FILE, directory / INITRD_FILE, lambda path: reader.read_initrd(path, on_progress))
+    check_file(NETBOOT_SCRIPT_FILE, directory / NETBOOT_SCRIPT_FILE, reader.read_script)
+    checks += reader.additional_checks(files)
+    record = _read_build_record(directory, checks)
+    if record is not None and record.toplevel and reader.netboot is not None:
+        is_correct = reader.netboot.init == f"{record.toplevel}/init"
+        text = "is the toplevel's" if is_correct else f"is {reader.netboot.init}, but the system is {record.toplevel}"
+        checks.append(ImageCheckResult("init", is_correct, f"init= of the script {text}"))
+    return CheckedImage(directory, reader.kernel, reader.netboot, record, files, tuple(checks))
 
 
-class _Found:
-    """Data read from the files during the checks."""
+class _ImageReader:
+    """Reads the files of an image during the checks, and keeps what it has read."""
 
     def __init__(self) -> None:
-        self.kernel: Kernel | None = None
-        self.netboot: Netboot | None = None
+        self.kernel: KernelProperties | None = None
+        self.netboot: NetbootScript | None = None
 
     def read_kernel(self, path: Path) -> str:
         with open(path, "rb") as file:
             self.kernel = read_kernel(file, os.fstat(file.fileno()).st_size)
-        return f"{self.kernel.architecture} kernel{' with EFI stub' if self.kernel.efi else ''}"
+        return f"{self.kernel.architecture} kernel{' with EFI stub' if self.kernel.has_efi_stub else ''}"
 
-    def read_initrd(self, path: Path, tick: Tick) -> str:
+    def read_initrd(self, path: Path, on_progress: ReadProgressCallback) -> str:
         with open(path, "rb") as file:
-            parts = read_initrd(file, os.fstat(file.fileno()).st_size, tick)
+            parts = read_initrd(file, os.fstat(file.fileno()).st_size, on_progress)
         return f"whole: {' + '.join(parts)}"
 
     def read_script(self, path: Path) -> str:
@@ -145,77 +151,93 @@ class _Found:
             raise ImageError(str(error)) from error
         return f"init={self.netboot.init}"
 
-    def remarks(self, files: dict[str, FileFacts]) -> list[Check]:
+    def additional_checks(self, files: dict[str, FileDigest]) -> list[ImageCheckResult]:
         remarks = []
-        if self.kernel is not None and not self.kernel.efi:
-            remarks.append(Check("efi", None, "the kernel has no EFI stub: only BIOS machines can boot it"))
+        if self.kernel is not None and not self.kernel.has_efi_stub:
+            remarks.append(ImageCheckResult("efi", None, "the kernel has no EFI stub: only BIOS machines can boot it"))
         if self.netboot is not None and lacks_keys(self.netboot):
             text = "the script passes no SSH key: `plasmatui setup` and `serve` repair it, or run `images fetch` again"
-            remarks.append(Check("key", None, text))
-        if (initrd := files.get(INITRD)) is not None and initrd.size >= LARGEST_INITRD:
+            remarks.append(ImageCheckResult("key", None, text))
+        if (initrd := files.get(INITRD_FILE)) is not None and initrd.size >= INITRD_ERROR_BYTES:
             remarks.append(
-                Check(
+                ImageCheckResult(
                     "size",
                     False,
                     "the initrd has 4 GiB or more, and machines would receive only a part of it, without an error",
                 )
             )
-        elif initrd is not None and initrd.size >= LARGE_INITRD:
-            remarks.append(Check("size", None, "the initrd has 2 GiB or more, which some loaders cannot hold"))
+        elif initrd is not None and initrd.size >= INITRD_WARNING_BYTES:
+            remarks.append(
+                ImageCheckResult("size", None, "the initrd has 2 GiB or more, which some loaders cannot hold")
+            )
         return remarks
 
 
-def _record(directory: Path, checks: list[Check]) -> BuildRecord | None:
+def _read_build_record(directory: Path, checks: list[ImageCheckResult]) -> BuildRecord | None:
     try:
-        return read_record(directory / BUILD, BuildRecord)
+        return read_json_record(directory / BUILD_RECORD_FILE, BuildRecord)
     except FileNotFoundError:
         return None
-    except StoreError as error:
-        checks.append(Check(BUILD, False, str(error)))
+    except ImageStoreError as error:
+        checks.append(ImageCheckResult(BUILD_RECORD_FILE, False, str(error)))
         return None
 
 
-def check_version(store: Store, version: Version, tick: Tick = lambda _: None) -> Image:
+def check_version(
+    store: ImageStore, version: StoredVersion, on_progress: ReadProgressCallback = lambda _: None
+) -> CheckedImage:
     """Check a published version: its image, whether it matches its manifest, and whether it can be served.
 
     Raises:
         OSError: a file cannot be read.
     """
-    image = check_image(version.directory, tick)
+    image = check_image(version.directory, on_progress)
     checks = list(image.checks)
     if version.manifest is None:
-        checks.append(Check(MANIFEST, False, version.problem))
+        checks.append(ImageCheckResult(MANIFEST_FILE, False, version.problem))
     else:
-        checks += _against(version.manifest, image)
-    checks += check_served(store.root, [version.directory / name for name in (KERNEL, INITRD, SCRIPT)])
-    return Image(image.directory, image.kernel, image.netboot, image.record, image.files, tuple(checks))
+        checks += _check_against_manifest(version.manifest, image)
+    checks += check_servable(
+        store.root, [version.directory / name for name in (KERNEL_FILE, INITRD_FILE, NETBOOT_SCRIPT_FILE)]
+    )
+    return CheckedImage(image.directory, image.kernel, image.netboot, image.build_record, image.files, tuple(checks))
 
 
-def _against(manifest: Manifest, image: Image) -> list[Check]:
+def _check_against_manifest(manifest: Manifest, image: CheckedImage) -> list[ImageCheckResult]:
     checks = []
-    for name in (KERNEL, INITRD, SCRIPT):
+    for name in (KERNEL_FILE, INITRD_FILE, NETBOOT_SCRIPT_FILE):
         recorded, found = manifest.files.get(name), image.files.get(name)
         if recorded is None:
-            checks.append(Check(MANIFEST, False, f"the manifest does not name {name}"))
+            checks.append(ImageCheckResult(MANIFEST_FILE, False, f"the manifest does not name {name}"))
         elif found is not None and recorded.size != found.size:
-            checks.append(Check(MANIFEST, False, f"{name} has {found.size} bytes, the manifest says {recorded.size}"))
+            checks.append(
+                ImageCheckResult(
+                    MANIFEST_FILE, False, f"{name} has {found.size} bytes, the manifest says {recorded.size}"
+                )
+            )
         elif found is not None and recorded.sha256 != found.sha256:
-            checks.append(Check(MANIFEST, False, f"{name} was changed: its SHA-256 is not the manifest's"))
+            checks.append(
+                ImageCheckResult(MANIFEST_FILE, False, f"{name} was changed: its SHA-256 is not the manifest's")
+            )
     init = image.netboot.init if image.netboot is not None else ""
     if init and (init != manifest.init or (manifest.toplevel and init != f"{manifest.toplevel}/init")):
-        checks.append(Check("init", False, f"init= of the script is {init}, the manifest says {manifest.init}"))
-    return checks or [Check(MANIFEST, True, "sizes, SHA-256 and init= are the manifest's")]
+        checks.append(
+            ImageCheckResult("init", False, f"init= of the script is {init}, the manifest says {manifest.init}")
+        )
+    return checks or [ImageCheckResult(MANIFEST_FILE, True, "sizes, SHA-256 and init= are the manifest's")]
 
 
-def check_served(root: Path, paths: list[Path]) -> list[Check]:
+def check_servable(root: Path, paths: list[Path]) -> list[ImageCheckResult]:
     """Check that a server running as another user can read the files, and that they are below the root."""
-    checks: list[Check] = []
+    checks: list[ImageCheckResult] = []
     real_root = os.path.realpath(root)
     seen: set[Path] = set()
     for path in paths:
         real = os.path.realpath(path)
         if os.path.commonpath([real, real_root]) != real_root:
-            checks.append(Check("place", False, f"{path} leads to {real}, out of {root}: servers refuse that"))
+            checks.append(
+                ImageCheckResult("place", False, f"{path} leads to {real}, out of {root}: servers refuse that")
+            )
             continue
         for each in (path, *path.parents):
             if each in seen or not each.is_relative_to(root):
@@ -228,11 +250,13 @@ def check_served(root: Path, paths: list[Path]) -> list[Check]:
             wanted = 0o005 if stat.S_ISDIR(mode) else 0o004
             if mode & wanted != wanted:
                 kind = "a+rx" if stat.S_ISDIR(mode) else "a+r"
-                checks.append(Check("mode", False, f"{each} is not readable for servers: chmod {kind} {each}"))
-    return checks or [Check("mode", True, "readable for servers, inside the HTTP root")]
+                checks.append(
+                    ImageCheckResult("mode", False, f"{each} is not readable for servers: chmod {kind} {each}")
+                )
+    return checks or [ImageCheckResult("mode", True, "readable for servers, inside the HTTP root")]
 
 
-def check_boot_script(store: Store) -> list[Check]:
+def check_boot_script(store: ImageStore) -> list[ImageCheckResult]:
     """Check that the files in the rendered boot script exist, and that each profile's files are of one version.
 
     Raises:
@@ -243,41 +267,55 @@ def check_boot_script(store: Store) -> list[Check]:
         text = path.read_text("utf-8", "replace")
     except FileNotFoundError:
         fix = "unless `plasmatui serve` is the boot service, copy it there from `plasmatui render`"
-        return [Check("boot-script", None, f"there is no {path}: {fix}")]
-    active, checks = store.active(), []
-    for found in _FETCHES.finditer(text):
-        asked = found["path"]
+        return [ImageCheckResult("boot-script", None, f"there is no {path}: {fix}")]
+    active, checks = store.active_by_profile(), []
+    for match in _DOWNLOAD_COMMAND_RE.finditer(text):
+        requested_path = match["path"]
         # the script also lists profiles without an image: they only fail if a user selects them
-        of_profile = asked.split("/")[1] if asked.startswith(f"{IMAGES}/") and asked.count("/") > 1 else ""
+        of_profile = (
+            requested_path.split("/")[1]
+            if requested_path.startswith(f"{IMAGES_FOLDER}/") and requested_path.count("/") > 1
+            else ""
+        )
         if of_profile and of_profile not in active:
-            checks.append(Check("boot-script", None, f"asks for {asked}: no image of {of_profile} is deployed"))
-        elif not (store.root / asked).is_file():
-            checks.append(Check("boot-script", False, f"{path} asks for {asked}, which is missing"))
-        elif init := _INIT.search(found["rest"]):
-            checks += _same_init(store, path, asked, init[1])
-    return checks or [Check("boot-script", True, f"what {path} asks for is there")]
+            checks.append(
+                ImageCheckResult(
+                    "boot-script", None, f"asks for {requested_path}: no image of {of_profile} is deployed"
+                )
+            )
+        elif not (store.root / requested_path).is_file():
+            checks.append(ImageCheckResult("boot-script", False, f"{path} asks for {requested_path}, which is missing"))
+        elif init := _INIT_PARAMETER_RE.search(match["rest"]):
+            checks += _check_init_matches_image(store, path, requested_path, init[1])
+    return checks or [ImageCheckResult("boot-script", True, f"what {path} asks for is there")]
 
 
-def script_warnings(store: Store) -> list[str]:
+def boot_script_warnings(store: ImageStore) -> list[str]:
     """Return why the rendered boot script boots nothing, or an old version. Nothing if it cannot be read."""
     try:
-        return [check.message for check in check_boot_script(store) if check.ok is False or check.outdated]
-    except (OSError, StoreError):
+        return [check.message for check in check_boot_script(store) if check.ok is False or check.is_outdated]
+    except (OSError, ImageStoreError):
         return []
 
 
-def _same_init(store: Store, script: Path, asked: str, init: str) -> list[Check]:
-    beside = (store.root / asked).parent / SCRIPT
+def _check_init_matches_image(
+    store: ImageStore, script: Path, requested_path: str, init: str
+) -> list[ImageCheckResult]:
+    image_script = (store.root / requested_path).parent / NETBOOT_SCRIPT_FILE
     try:
-        right = parse_netboot(beside.read_text("utf-8", "replace")).init
+        image_init = parse_netboot(image_script.read_text("utf-8", "replace")).init
     except (OSError, NetbootError):
         return []
-    if right != init:
+    if image_init != init:
         return [
-            Check("boot-script", False, f"{script} starts {init} with {asked}, which needs {right}: render it again")
+            ImageCheckResult(
+                "boot-script",
+                False,
+                f"{script} starts {init} with {requested_path}, which needs {image_init}: render it again",
+            )
         ]
-    version = version_of_path(f"/{asked}")
-    if version and version not in store.active().values():
+    version = version_of_path(f"/{requested_path}")
+    if version and version not in store.active_by_profile().values():
         text = f"{script} boots {version}, which is not active: render it again"
-        return [Check("boot-script", None, text, outdated=True)]
+        return [ImageCheckResult("boot-script", None, text, is_outdated=True)]
     return []

@@ -4,8 +4,15 @@ from __future__ import annotations
 
 from dataclasses import dataclass, replace
 
-from plasmatui.pxe.images.store import INITRD, KERNEL, SCRIPT, Store, StoreError, damage
-from plasmatui.pxe.render.netboot import Netboot, NetbootError, parse_netboot
+from plasmatui.pxe.images.store import (
+    INITRD_FILE,
+    KERNEL_FILE,
+    NETBOOT_SCRIPT_FILE,
+    ImageStore,
+    ImageStoreError,
+    describe_damage,
+)
+from plasmatui.pxe.render.netboot import NetbootError, NetbootScript, parse_netboot
 
 
 @dataclass(frozen=True)
@@ -19,36 +26,38 @@ class ChosenImage:
 
     name: str
     profile: str
-    netboot: Netboot
+    netboot: NetbootScript
     architecture: str = ""
 
 
-def find_image(store: Store, name: str) -> ChosenImage:
+def find_image(store: ImageStore, name: str) -> ChosenImage:
     """Return the active image of a profile, or a version.
 
     Raises:
         StoreError: there is no such image, or it is damaged.
     """
-    active = store.active()
+    active = store.active_by_profile()
     if active.get(name) == "":
         image, directory = (name, name, ""), store.images_directory / name
-        problem = next((f"{file} is missing" for file in (KERNEL, INITRD) if not (directory / file).is_file()), "")
+        problem = next(
+            (f"{file} is missing" for file in (KERNEL_FILE, INITRD_FILE) if not (directory / file).is_file()), ""
+        )
     else:
         try:
             version = store.find(active.get(name, name))
-        except StoreError:
-            raise StoreError(
+        except ImageStoreError:
+            raise ImageStoreError(
                 f"no single published image is named {name[:100]!a} (profiles with one: {', '.join(active) or 'none'})",
                 "plasmatui images list shows the versions; plasmatui images fetch or deploy publishes one",
             ) from None
         image = (version.name, version.profile, version.manifest.architecture if version.manifest else "")
-        directory, problem = version.directory, damage(version)
+        directory, problem = version.directory, describe_damage(version)
     if not problem:
         try:
-            netboot = parse_netboot((directory / SCRIPT).read_text("utf-8", "replace"))
+            netboot = parse_netboot((directory / NETBOOT_SCRIPT_FILE).read_text("utf-8", "replace"))
         except (OSError, NetbootError) as error:
-            problem = f"{SCRIPT} cannot be used: {error}"
+            problem = f"{NETBOOT_SCRIPT_FILE} cannot be used: {error}"
         else:
             netboot = replace(netboot, directory=str(directory.relative_to(store.root)))
             return ChosenImage(image[0], image[1], netboot, image[2])
-    raise StoreError(f"the image {image[0]} is damaged: {problem}", "choose another one, or publish it again")
+    raise ImageStoreError(f"the image {image[0]} is damaged: {problem}", "choose another one, or publish it again")

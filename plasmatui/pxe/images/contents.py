@@ -13,17 +13,17 @@ from collections.abc import Iterator
 from pathlib import Path
 from typing import BinaryIO, Final
 
-from plasmatui.pxe.images.boot_files import CHUNK, ImageError, Tick
+from plasmatui.pxe.images.boot_files import CHUNK_BYTES, ImageError, ReadProgressCallback
 
-_ZSTD: Final = b"\x28\xb5\x2f\xfd"
-_SUPERBLOCK: Final = struct.Struct("<4s16xH50xQQ")
+_ZSTD_MAGIC: Final = b"\x28\xb5\x2f\xfd"
+_SQUASHFS_SUPERBLOCK: Final = struct.Struct("<4s16xH50xQQ")
 """Magic, compression, start of the directory table, start of the table behind it."""
-_SQUASHFS_ZSTD: Final = 6
-_LARGEST_TABLE: Final = 64 << 20
-_LARGEST_UNPACKED: Final = 8 << 30
+_SQUASHFS_ZSTD_ID: Final = 6
+_MAX_TABLE_BYTES: Final = 64 << 20
+_MAX_UNPACKED_BYTES: Final = 8 << 30
 
 
-def check_contents(initrd: Path, system: str, tick: Tick = lambda _: None) -> None:
+def check_initrd_contents(initrd: Path, system: str, on_progress: ReadProgressCallback = lambda _: None) -> None:
     """Check an initrd in NixOS's form. Of another form, or without libzstd, nothing is concluded.
 
     Args:
@@ -37,42 +37,46 @@ def check_contents(initrd: Path, system: str, tick: Tick = lambda _: None) -> No
     except OSError:
         return
     with open(initrd, "rb") as file:
-        if file.read(4) != _ZSTD:
+        if file.read(4) != _ZSTD_MAGIC:
             return
         file.seek(0)
-        stream = io.BufferedReader(_Pieces(_unpack(library, file, tick)), CHUNK)
+        stream = io.BufferedReader(_ChunkStream(_decompress_zstd(library, file, on_progress)), CHUNK_BYTES)
         tables = list(_directory_tables(stream))
-        while stream.read(CHUNK):  # the checksum comes last
+        while stream.read(CHUNK_BYTES):  # the checksum comes last
             pass
     names = b"".join(_unpack_table(library, table) for table in tables)
     if b"-nixos-system-" in names and system.encode() not in names:
         raise ImageError(f"it is of another build than the script, which starts {system}; fetch it again later")
 
 
-class _Buffer(ctypes.Structure):
+class _ZstdBuffer(ctypes.Structure):
     """ZSTD_inBuffer and ZSTD_outBuffer of zstd.h."""
 
     _fields_ = (("data", ctypes.c_char_p), ("size", ctypes.c_size_t), ("position", ctypes.c_size_t))
 
 
-def _unpack(library: ctypes.CDLL, file: BinaryIO, tick: Tick) -> Iterator[bytes]:
+def _decompress_zstd(library: ctypes.CDLL, file: BinaryIO, on_progress: ReadProgressCallback) -> Iterator[bytes]:
     """Yield the contents of zstd frames, up to the first part of another format."""
     library.ZSTD_createDStream.restype = ctypes.c_void_p
     library.ZSTD_decompressStream.restype = ctypes.c_ssize_t  # errors are small negative numbers
-    context, room, total = ctypes.c_void_p(library.ZSTD_createDStream()), ctypes.create_string_buffer(CHUNK), 0
+    context, output_memory, total = (
+        ctypes.c_void_p(library.ZSTD_createDStream()),
+        ctypes.create_string_buffer(CHUNK_BYTES),
+        0,
+    )
     try:
-        while data := file.read(CHUNK):
-            tick(len(data))
-            given, full = _Buffer(data, len(data), 0), False
-            while given.position < given.size or full:
-                out = _Buffer(ctypes.cast(room, ctypes.c_char_p), CHUNK, 0)
-                left = library.ZSTD_decompressStream(context, ctypes.byref(out), ctypes.byref(given))
-                total, full = total + out.position, out.position == CHUNK
-                if left < 0 or total > _LARGEST_UNPACKED:
+        while data := file.read(CHUNK_BYTES):
+            on_progress(len(data))
+            input_buffer, is_output_full = _ZstdBuffer(data, len(data), 0), False
+            while input_buffer.position < input_buffer.size or is_output_full:
+                out = _ZstdBuffer(ctypes.cast(output_memory, ctypes.c_char_p), CHUNK_BYTES, 0)
+                left = library.ZSTD_decompressStream(context, ctypes.byref(out), ctypes.byref(input_buffer))
+                total, is_output_full = total + out.position, out.position == CHUNK_BYTES
+                if left < 0 or total > _MAX_UNPACKED_BYTES:
                     raise ImageError("it is damaged: zstd cannot unpack it")
-                yield ctypes.string_at(room, out.position)
+                yield ctypes.string_at(output_memory, out.position)
                 if left == 0:  # a frame has ended
-                    file.seek(given.position - given.size, io.SEEK_CUR)
+                    file.seek(input_buffer.position - input_buffer.size, io.SEEK_CUR)
                     if not _skip_to_frame(file):
                         return
                     break
@@ -82,29 +86,29 @@ def _unpack(library: ctypes.CDLL, file: BinaryIO, tick: Tick) -> Iterator[bytes]
 
 def _skip_to_frame(file: BinaryIO) -> bool:
     """Skip the zeros between two parts. Return whether a zstd frame follows."""
-    rest = file.read(CHUNK).lstrip(b"\0")
+    rest = file.read(CHUNK_BYTES).lstrip(b"\0")
     file.seek(-len(rest), io.SEEK_CUR)
-    return rest.startswith(_ZSTD)
+    return rest.startswith(_ZSTD_MAGIC)
 
 
-class _Pieces(io.RawIOBase):
-    """Pieces of bytes as a file."""
+class _ChunkStream(io.RawIOBase):
+    """A readable file over an iterator of byte chunks."""
 
-    def __init__(self, pieces: Iterator[bytes]) -> None:
-        self._pieces = filter(None, pieces)
-        self._rest = b""
+    def __init__(self, chunks: Iterator[bytes]) -> None:
+        self._chunks = filter(None, chunks)
+        self._unread = b""
 
     def readable(self) -> bool:
         return True
 
     def readinto(self, buffer: memoryview) -> int:  # type: ignore[override]
-        data = self._rest or next(self._pieces, b"")
+        data = self._unread or next(self._chunks, b"")
         size = min(len(buffer), len(data))
-        buffer[:size], self._rest = data[:size], data[size:]
+        buffer[:size], self._unread = data[:size], data[size:]
         return size
 
 
-def _directory_tables(archives: io.BufferedReader[_Pieces]) -> Iterator[bytes]:
+def _directory_tables(archives: io.BufferedReader[_ChunkStream]) -> Iterator[bytes]:
     """Yield the directory table of each Nix store in a row of cpio archives."""
     while word := archives.read(4):
         if word == bytes(4):  # padding behind an archive
@@ -114,21 +118,23 @@ def _directory_tables(archives: io.BufferedReader[_Pieces]) -> Iterator[bytes]:
             size, name_size = int(header[54:62], 16), int(header[94:102], 16)
         except ValueError:
             return
-        name, done = archives.read(min(name_size, CHUNK) + -(110 + name_size) % 4).rstrip(b"\0"), 0
+        name, done = archives.read(min(name_size, CHUNK_BYTES) + -(110 + name_size) % 4).rstrip(b"\0"), 0
         # In a published initrd, the first name is a link to a file of the store that has the second.
-        if name.endswith((b"nix-store.squashfs", b"-squashfs.img")) and size >= _SUPERBLOCK.size:
-            magic, compression, begin, end = _SUPERBLOCK.unpack(archives.read(_SUPERBLOCK.size).ljust(_SUPERBLOCK.size))
-            done = _SUPERBLOCK.size
-            is_inside = done <= begin < end <= min(size, begin + _LARGEST_TABLE)
-            if (magic, compression) == (b"hsqs", _SQUASHFS_ZSTD) and is_inside:
-                _skip(archives, begin - done)
+        if name.endswith((b"nix-store.squashfs", b"-squashfs.img")) and size >= _SQUASHFS_SUPERBLOCK.size:
+            magic, compression, begin, end = _SQUASHFS_SUPERBLOCK.unpack(
+                archives.read(_SQUASHFS_SUPERBLOCK.size).ljust(_SQUASHFS_SUPERBLOCK.size)
+            )
+            done = _SQUASHFS_SUPERBLOCK.size
+            is_inside = done <= begin < end <= min(size, begin + _MAX_TABLE_BYTES)
+            if (magic, compression) == (b"hsqs", _SQUASHFS_ZSTD_ID) and is_inside:
+                _skip_bytes(archives, begin - done)
                 yield archives.read(end - begin)
                 done = end
-        _skip(archives, size - done + -size % 4)
+        _skip_bytes(archives, size - done + -size % 4)
 
 
-def _skip(stream: BinaryIO, size: int) -> None:
-    while size > 0 and (data := stream.read(min(size, CHUNK))):
+def _skip_bytes(stream: BinaryIO, size: int) -> None:
+    while size > 0 and (data := stream.read(min(size, CHUNK_BYTES))):
         size -= len(data)
 
 
@@ -138,5 +144,7 @@ def _unpack_table(library: ctypes.CDLL, table: bytes) -> bytes:
     while at + 2 <= len(table):
         word = int.from_bytes(table[at : at + 2], "little")
         block, at = table[at + 2 : at + 2 + (word & 0x7FFF)], at + 2 + (word & 0x7FFF)
-        blocks.append(block if word & 0x8000 else next(_unpack(library, io.BytesIO(block), lambda _: None), b""))
+        blocks.append(
+            block if word & 0x8000 else next(_decompress_zstd(library, io.BytesIO(block), lambda _: None), b"")
+        )
     return b"".join(blocks)

@@ -8,36 +8,36 @@ from pathlib import Path
 
 import msgspec
 
-from plasmatui.pxe.images.access import as_released, fitting_keys, lacks_keys, write_script
+from plasmatui.pxe.images.access import keys_that_fit, lacks_keys, with_release_parameters, write_script
 from plasmatui.pxe.images.publishing import deploy
 from plasmatui.pxe.images.store import (
-    BUILD,
-    INITRD,
-    KERNEL,
+    BUILD_RECORD_FILE,
+    INITRD_FILE,
+    KERNEL_FILE,
     BuildRecord,
+    ImageStore,
+    ImageStoreError,
     Manifest,
-    Store,
-    StoreError,
-    Version,
+    StoredVersion,
     netboot_of,
 )
-from plasmatui.pxe.render.command_line import TooLongError
-from plasmatui.pxe.render.netboot import Netboot
+from plasmatui.pxe.render.command_line import CommandLineTooLongError
+from plasmatui.pxe.render.netboot import NetbootScript
 
 
-def repair_installers(store: Store) -> Iterator[str]:
+def repair_installers(store: ImageStore) -> Iterator[str]:
     """Publish each such active installer again, with a script that passes its key. Yield a message for each."""
     try:
-        active = [version for version in store.versions() if version.active]
-    except StoreError:  # whoever needs the store reports that
+        active = [version for version in store.versions() if version.is_active]
+    except ImageStoreError:  # whoever needs the store reports that
         return
     for version in active:
         image = netboot_of(version.directory)
         if version.manifest is None or image is None or not lacks_keys(image):
             continue
         try:
-            name = _publish_again(store, version, version.manifest, as_released(image))
-        except (OSError, StoreError, TooLongError) as error:
+            name = _publish_again(store, version, version.manifest, with_release_parameters(image))
+        except (OSError, ImageStoreError, CommandLineTooLongError) as error:
             yield (
                 f"The installer {version.name} does not get the SSH key, and could not be repaired: {error}. "
                 "Fetch it again with `plasmatui images fetch`."
@@ -46,13 +46,13 @@ def repair_installers(store: Store) -> Iterator[str]:
             yield f"The installer {version.name} did not get the SSH key. It was repaired, and is now {name}."
 
 
-def _publish_again(store: Store, version: Version, manifest: Manifest, image: Netboot) -> str:
-    keys = fitting_keys(image, manifest.authorized_keys)
+def _publish_again(store: ImageStore, version: StoredVersion, manifest: Manifest, image: NetbootScript) -> str:
+    keys = keys_that_fit(image, manifest.authorized_keys)
     with tempfile.TemporaryDirectory(prefix="installer-") as name:
         directory = Path(name)
-        for file in (KERNEL, INITRD):
+        for file in (KERNEL_FILE, INITRD_FILE):
             (directory / file).symlink_to(version.directory.absolute() / file)
         write_script(directory, image, keys)
         record = BuildRecord(profile=version.profile, toplevel=manifest.toplevel, authorized_keys=keys)
-        (directory / BUILD).write_bytes(msgspec.json.encode(record))
+        (directory / BUILD_RECORD_FILE).write_bytes(msgspec.json.encode(record))
         return deploy(store, directory).version

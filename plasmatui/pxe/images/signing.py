@@ -12,17 +12,20 @@ from typing import Final
 
 from plasmatui.base.files import write_atomic
 from plasmatui.inventory.inventory import Pxe, SigningKey
-from plasmatui.pxe.images.store import StoreError
+from plasmatui.pxe.images.store import ImageStoreError
 from plasmatui.text import clean_line
 
-TIMEOUT: Final = 60.0
+SBSIGN_TIMEOUT: Final = 60.0
 """Seconds for one run of sbsign. It reads a kernel of 15 MB in less than one."""
-_HINT: Final = "correct pxe.secure_boot in the inventory; this user must be able to read both files"
+_SECURE_BOOT_HINT: Final = "correct pxe.secure_boot in the inventory; this user must be able to read both files"
 
 
 @dataclass(frozen=True)
-class Signer:
-    """A key that was found to fit its certificate. `fingerprint`: the certificate's SHA-256."""
+class SecureBootSigner:
+    """Signs EFI programs with a key that matches its certificate.
+
+    `fingerprint` is the certificate's SHA-256.
+    """
 
     files: SigningKey
     fingerprint: str
@@ -31,55 +34,70 @@ class Signer:
         """Replace `target` with a signed copy of an EFI program. Raises StoreError and OSError."""
         with tempfile.TemporaryDirectory(prefix="plasmatui-sign-") as directory:
             signed = Path(directory, "signed")
-            done = _run("sbsign", "--key", self.files.key, "--cert", self.files.cert, "--output", signed, source)
-            if done.returncode or not self.has_signed(signed):
-                said = clean_line(done.stderr.strip().rpartition("\n")[2], 200) or "its signature is not valid"
-                raise StoreError(f"sbsign cannot sign {source.name}: {said}", "only an EFI program can be signed")
+            result = _run_program(
+                "sbsign", "--key", self.files.key, "--cert", self.files.cert, "--output", signed, source
+            )
+            if result.returncode or not self.has_signed(signed):
+                reason = clean_line(result.stderr.strip().rpartition("\n")[2], 200) or "its signature is not valid"
+                raise ImageStoreError(
+                    f"sbsign cannot sign {source.name}: {reason}", "only an EFI program can be signed"
+                )
             write_atomic(target, signed.read_bytes(), 0o644)
 
     def has_signed(self, file: Path) -> bool:
         """Whether an EFI program has a valid signature of this key. Raises StoreError."""
-        return _run("sbverify", "--cert", self.files.cert, file).returncode == 0
+        return _run_program("sbverify", "--cert", self.files.cert, file).returncode == 0
 
 
 def certificate_fingerprint(files: SigningKey) -> str:
     """Return the SHA-256 of the certificate. The key is not read. Raises StoreError."""
     from cryptography.hazmat.primitives.serialization import Encoding
 
-    from plasmatui.certs.read import CertificateError, read_file
+    from plasmatui.certs.read import CertificateError, read_certificates
 
     try:
-        return hashlib.sha256(read_file(Path(files.cert))[0].parsed.public_bytes(Encoding.DER)).hexdigest()
+        return hashlib.sha256(read_certificates(Path(files.cert))[0].parsed.public_bytes(Encoding.DER)).hexdigest()
     except CertificateError as error:
-        raise StoreError(f"the certificate for Secure Boot, {files.cert}, cannot be used: {error}", _HINT) from None
+        raise ImageStoreError(
+            f"the certificate for Secure Boot, {files.cert}, cannot be used: {error}", _SECURE_BOOT_HINT
+        ) from None
 
 
-def open_signer(files: SigningKey) -> Signer:
-    """Check the files and the program. sbsign itself would ask for a passphrase, and accept any two files.
+def open_signer(files: SigningKey) -> SecureBootSigner:
+    """Return a signer, after checking its files and that sbsign is installed.
+
+    sbsign itself would ask for a passphrase, and accept any two files.
 
     Raises:
         StoreError: nothing can be signed.
     """
-    from plasmatui.certs.read import key_fits, read_file
+    from plasmatui.certs.read import key_matches, read_certificates
 
     if not (shutil.which("sbsign") and shutil.which("sbverify")):
-        raise StoreError("pxe.secure_boot needs sbsign, which is not installed", "sudo apt install sbsigntool")
+        raise ImageStoreError("pxe.secure_boot needs sbsign, which is not installed", "sudo apt install sbsigntool")
     fingerprint = certificate_fingerprint(files)
     try:
-        fits = key_fits(read_file(Path(files.cert))[0], Path(files.key).read_bytes())
+        fits = key_matches(read_certificates(Path(files.cert))[0], Path(files.key).read_bytes())
     except OSError as error:
-        raise StoreError(f"the key for Secure Boot, {files.key}, cannot be read: {error.strerror}", _HINT) from None
+        raise ImageStoreError(
+            f"the key for Secure Boot, {files.key}, cannot be read: {error.strerror}", _SECURE_BOOT_HINT
+        ) from None
     if fits is None:
         hint = f"openssl pkey -in {files.key} writes it in PEM form, without a passphrase"
-        raise StoreError(f"the key for Secure Boot, {files.key}, has a passphrase or is not a key in PEM form", hint)
+        raise ImageStoreError(
+            f"the key for Secure Boot, {files.key}, has a passphrase or is not a key in PEM form", hint
+        )
     if not fits:
-        raise StoreError(f"the key for Secure Boot, {files.key}, is not that of the certificate {files.cert}", _HINT)
-    return Signer(files, fingerprint)
+        raise ImageStoreError(
+            f"the key for Secure Boot, {files.key}, is not that of the certificate {files.cert}", _SECURE_BOOT_HINT
+        )
+    return SecureBootSigner(files, fingerprint)
 
 
-def sign_loaders(signer: Signer, pxe: Pxe, directory: Path) -> list[str]:
-    """Copy the loaders of the TFTP root into a directory, and sign those for UEFI. Return the names of those that have
-    no signature in the TFTP root. A loader that is missing there is left out.
+def sign_loaders(signer: SecureBootSigner, pxe: Pxe, directory: Path) -> list[str]:
+    """Copy the loaders of the TFTP root into a directory, and sign those for UEFI.
+
+    Return the names of those that have no signature in the TFTP root. A loader that is missing there is left out.
 
     Raises:
         StoreError, OSError: a loader cannot be signed or written.
@@ -98,10 +116,10 @@ def sign_loaders(signer: Signer, pxe: Pxe, directory: Path) -> list[str]:
     return unsigned
 
 
-def _run(*words: str | Path) -> subprocess.CompletedProcess[str]:
+def _run_program(*argv: str | Path) -> subprocess.CompletedProcess[str]:
     try:
         return subprocess.run(
-            words, stdin=subprocess.DEVNULL, capture_output=True, errors="replace", timeout=TIMEOUT, check=False
+            argv, stdin=subprocess.DEVNULL, capture_output=True, errors="replace", timeout=SBSIGN_TIMEOUT, check=False
         )
     except subprocess.TimeoutExpired:
-        raise StoreError(f"{words[0]} did not end within {TIMEOUT:g} s", "try again") from None
+        raise ImageStoreError(f"{argv[0]} did not end within {SBSIGN_TIMEOUT:g} s", "try again") from None

@@ -1,5 +1,4 @@
-"""Describe the image store for clients: every version, whether it is complete, which nodes booted it, and what to
-do."""
+"""Describe the image store for clients: each version, its state, which nodes booted it, and what to do."""
 
 from __future__ import annotations
 
@@ -15,51 +14,51 @@ from msgspec.structs import replace
 from plasmatui.model.boot import BootTimeline
 from plasmatui.model.pxe import ImageCheck, ImageFile, Images, ImageState, ImageVersion
 from plasmatui.pxe.images.booted import booted_version
-from plasmatui.pxe.images.check import Check, check_boot_script, check_version
-from plasmatui.pxe.images.store import Activation, Manifest, Store, StoreError, Version, damage
-from plasmatui.pxe.render.site import SCRIPT
+from plasmatui.pxe.images.check import ImageCheckResult, check_boot_script, check_version
+from plasmatui.pxe.images.store import Activation, ImageStore, ImageStoreError, Manifest, StoredVersion, describe_damage
+from plasmatui.pxe.render.site import BOOT_SCRIPT_PATH
 from plasmatui.text import clean_line
 
-MOST = 500
+MAX_LISTED_VERSIONS = 500
 """Most versions to list, the newest of each profile first."""
 
-Print = tuple[tuple[str, int, int], ...]
+FileStamps = tuple[tuple[str, int, int], ...]
 """Name, size and modification time of a version's files. While it stays the same, an earlier verification is valid."""
 
 
 @dataclass(frozen=True)
-class Verified:
-    """Result of reading all bytes of a version. `at`: Unix seconds."""
+class VerificationResult:
+    """Result of reading all bytes of a version. `verified_at`: Unix seconds."""
 
-    print: Print
-    at: float
-    checks: tuple[Check, ...]
+    file_stamps: FileStamps
+    verified_at: float
+    checks: tuple[ImageCheckResult, ...]
 
     @property
-    def wrong(self) -> str:
+    def why_not_bootable(self) -> str:
         """Return why the version cannot be booted, or "" if it can."""
         return "; ".join(check.message for check in self.checks if check.ok is False)
 
 
-class Stopped(Exception):  # noqa: N818 - nothing is wrong
+class VerificationCancelled(Exception):  # noqa: N818 - nothing is wrong
     """The verification was cancelled."""
 
 
-class Reading:
-    """A verification in another thread: `read` bytes so far. Set `over` to cancel it."""
+class VerificationProgress:
+    """The progress of a verification in another thread. Set `cancelled` to cancel it."""
 
     def __init__(self) -> None:
-        self.read = 0
-        self.over = threading.Event()
+        self.bytes_read = 0
+        self.cancelled = threading.Event()
 
-    def tick(self, size: int) -> None:
+    def add_bytes(self, size: int) -> None:
         """Add bytes to the progress. Raises Stopped."""
-        self.read += size
-        if self.over.is_set():
-            raise Stopped
+        self.bytes_read += size
+        if self.cancelled.is_set():
+            raise VerificationCancelled
 
 
-def verify(store: Store, name: str, reading: Reading) -> Verified:
+def verify_version(store: ImageStore, name: str, progress: VerificationProgress) -> VerificationResult:
     """Read all bytes of a version and check them.
 
     Raises:
@@ -68,31 +67,33 @@ def verify(store: Store, name: str, reading: Reading) -> Verified:
         Stopped: it was cancelled.
     """
     version = store.find(name)
-    before = _print(version)
-    return Verified(before, time.time(), check_version(store, version, reading.tick).checks)
+    before = _file_stamps_of(version)
+    return VerificationResult(before, time.time(), check_version(store, version, progress.add_bytes).checks)
 
 
-def stock(root: Path, boots: Mapping[str, Sequence[BootTimeline]], verified: Mapping[str, Verified]) -> Images:
+def list_images(
+    root: Path, boots: Mapping[str, Sequence[BootTimeline]], verified: Mapping[str, VerificationResult]
+) -> Images:
     """Return the images that are published below an HTTP root.
 
     Args:
         boots: of each node, newest first.
         verified: by version.
     """
-    store = Store(root)
+    store = ImageStore(root)
     try:
-        versions = store.versions()[:MOST]
-        active = store.active()
-        history, problem = _history(store)
-        previous = {profile: _previous(store, profile) for profile in active if active[profile] and not problem}
+        versions = store.versions()[:MAX_LISTED_VERSIONS]
+        active = store.active_by_profile()
+        history, problem = _read_history(store)
+        previous = {profile: _rollback_target(store, profile) for profile in active if active[profile] and not problem}
         # A server can make the script or have it elsewhere. The check of the services asks HTTP for it.
-        script = check_boot_script(store) if (root / SCRIPT).exists() else []
-    except StoreError as error:
+        script = check_boot_script(store) if (root / BOOT_SCRIPT_PATH).exists() else []
+    except ImageStoreError as error:
         return Images(str(root), time.time(), problem=clean_line(str(error), 400))
     except OSError as error:
         return Images(str(root), time.time(), problem=f"{error.filename or root}: {error.strerror}")
     if problem:
-        script = [*script, Check("history", False, problem)]
+        script = [*script, ImageCheckResult("history", False, problem)]
     booted = {node: booted_version(found, history) for node, found in boots.items()}
     by_version: dict[str, list[str]] = {}
     for node, name in booted.items():
@@ -100,34 +101,34 @@ def stock(root: Path, boots: Mapping[str, Sequence[BootTimeline]], verified: Map
     return Images(
         str(root),
         time.time(),
-        tuple(describe(each, by_version, verified, previous.get(each.profile, "")) for each in versions),
+        tuple(describe_version(each, by_version, verified, previous.get(each.profile, "")) for each in versions),
         {profile: name for profile, name in previous.items() if name},
         tuple(sorted(profile for profile, name in active.items() if not name)),
         tuple(by_version.get("", ())),
-        told_checks(script),
+        to_protocol_checks(script),
     )
 
 
-def told_checks(checks: Sequence[Check]) -> tuple[ImageCheck, ...]:
+def to_protocol_checks(checks: Sequence[ImageCheckResult]) -> tuple[ImageCheck, ...]:
     """Convert checks for the protocol."""
     return tuple(ImageCheck(each.name, each.ok, clean_line(each.message, 1000)) for each in checks)
 
 
-def _history(store: Store) -> tuple[Sequence[Activation], str]:
+def _read_history(store: ImageStore) -> tuple[Sequence[Activation], str]:
     try:
         return store.history(), ""
-    except StoreError as error:
+    except ImageStoreError as error:
         return (), str(error)
 
 
-def _previous(store: Store, profile: str) -> str:
+def _rollback_target(store: ImageStore, profile: str) -> str:
     try:
-        return store.previous(profile)
-    except StoreError:  # reported once, for all profiles
+        return store.rollback_target(profile)
+    except ImageStoreError:  # reported once, for all profiles
         return ""
 
 
-def _print(version: Version) -> Print:
+def _file_stamps_of(version: StoredVersion) -> FileStamps:
     names = version.manifest.files if version.manifest is not None else ()
     found = []
     for name in sorted(names):
@@ -139,30 +140,33 @@ def _print(version: Version) -> Print:
     return tuple(found)
 
 
-def describe(
-    version: Version, users: Mapping[str, Sequence[str]], verified: Mapping[str, Verified], previous: str
+def describe_version(
+    version: StoredVersion,
+    nodes_by_version: Mapping[str, Sequence[str]],
+    verified: Mapping[str, VerificationResult],
+    previous: str,
 ) -> ImageVersion:
     """Return what clients show of a version.
 
     Args:
-        users: nodes that booted it last, by version.
+        nodes_by_version: nodes that booted it last, by version.
         verified: by version.
         previous: the version that a rollback of its profile would activate, "" for none.
     """
-    seen = verified.get(version.name)
-    if seen is not None and seen.print != _print(version):
-        seen = None
-    reason = damage(version) or (seen.wrong if seen is not None else "")
-    state = ImageState.DAMAGED if reason else ImageState.VERIFIED if seen is not None else ImageState.WHOLE
+    verification = verified.get(version.name)
+    if verification is not None and verification.file_stamps != _file_stamps_of(version):
+        verification = None
+    reason = describe_damage(version) or (verification.why_not_bootable if verification is not None else "")
+    state = ImageState.DAMAGED if reason else ImageState.VERIFIED if verification is not None else ImageState.WHOLE
     described = ImageVersion(
         name=version.name,
         profile=version.profile,
-        active=version.active,
+        active=version.is_active,
         state=state,
         reason=clean_line(reason, 400),
-        verified=seen.at if seen is not None else 0.0,
-        nodes=tuple(users.get(version.name, ())),
-        fix=_fix(version, bool(reason), previous),
+        verified=verification.verified_at if verification is not None else 0.0,
+        nodes=tuple(nodes_by_version.get(version.name, ())),
+        fix=_suggested_command(version, bool(reason), previous),
     )
     return described if version.manifest is None else _with_manifest(described, version.manifest)
 
@@ -182,11 +186,11 @@ def _with_manifest(described: ImageVersion, manifest: Manifest) -> ImageVersion:
     )
 
 
-def _fix(version: Version, damaged: bool, previous: str) -> str:
+def _suggested_command(version: StoredVersion, is_damaged: bool, previous: str) -> str:
     """Return the command that repairs a damaged version, activates an inactive one, or shows the active one."""
-    if damaged and version.active and previous:
+    if is_damaged and version.is_active and previous:
         return shlex.join(("plasmatui", "images", "rollback", version.profile))
-    if damaged:
+    if is_damaged:
         return shlex.join(("plasmatui", "images", "deploy", version.profile))
-    word = "verify" if version.active else "activate"
+    word = "verify" if version.is_active else "activate"
     return shlex.join(("plasmatui", "images", word, version.name))

@@ -1,5 +1,7 @@
-"""Machines that asked the boot servers while an order waited for a boot. `serve` writes them to one file, and the order
-learns MAC and address of its node from it."""
+"""Record the machines that sent boot requests while an operation waited for a boot.
+
+`serve` writes them to one file, and the operation learns MAC and address of its node from it.
+"""
 
 from __future__ import annotations
 
@@ -17,12 +19,12 @@ from plasmatui.decoding import prepare_decoding
 MAX_ARRIVALS: Final = 256
 """The oldest ones are dropped, since anybody in the network can add more."""
 
-HOLD: Final = 20.0
+REQUEST_HOLD_SECONDS: Final = 20.0
 """Seconds that a request for a script is held back. Then the machine is told to ask again."""
 
 
 class Arrival(msgspec.Struct, frozen=True):
-    """The last request of one network card.
+    """The last boot request of one NIC.
 
     Attributes:
         at: Unix seconds. address: the card's; "" if the request may have come from elsewhere.
@@ -36,33 +38,36 @@ class Arrival(msgspec.Struct, frozen=True):
     serial: str = ""
 
     @property
-    def waits(self) -> bool:
+    def may_be_waiting(self) -> bool:
         """Whether the machine may still be waiting for its script."""
-        return time.time() - self.at < HOLD * 1.5
+        return time.time() - self.at < REQUEST_HOLD_SECONDS * 1.5
 
 
 prepare_decoding(Arrival)
 
 
 @dataclass(frozen=True)
-class Arrivals:
-    """The arrivals beside a boot service's state file."""
+class ArrivalStore:
+    """The file of recent boot requests, beside a boot service's state file."""
 
-    states: Path
+    state_file: Path
 
-    def all(self) -> tuple[Arrival, ...]:
-        """Return them, the newest last. A file that cannot be read counts as empty."""
+    def read_all(self) -> tuple[Arrival, ...]:
+        """Return all arrivals, the newest last. A file that cannot be read counts as empty."""
         try:
             return msgspec.json.decode(self._path.read_bytes(), type=tuple[Arrival, ...])
         except (OSError, msgspec.DecodeError, UnicodeError):
             return ()
 
     def add(self, arrival: Arrival) -> None:
-        """Replace the card's earlier request. A full disk must not stop the boots of known machines."""
-        kept = [each for each in self.all() if each.mac != arrival.mac][1 - MAX_ARRIVALS :]
+        """Store a request in place of the NIC's earlier one.
+
+        A full disk must not stop the boots of known machines.
+        """
+        kept = [each for each in self.read_all() if each.mac != arrival.mac][1 - MAX_ARRIVALS :]
         with contextlib.suppress(OSError):
             write_atomic(self._path, msgspec.json.encode([*kept, arrival]), durable=False)
 
     @property
     def _path(self) -> Path:
-        return self.states.with_suffix(".arrivals")
+        return self.state_file.with_suffix(".arrivals")

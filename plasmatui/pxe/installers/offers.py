@@ -1,4 +1,6 @@
-"""What an operation and the boot service agree on while a node boots an installer: one private file per node.
+"""The state that an operation and the boot service share while a node boots an installer.
+
+Each node has one private file.
 
 A node that is announced gets its netboot image, until the operation withdraws the offer or its time is over.
 
@@ -24,8 +26,8 @@ from plasmatui.decoding import prepare_decoding
 from plasmatui.pxe.service.install_once import FileLock, StateFileError
 
 
-class Phase(StrEnum):
-    """How far an installation is."""
+class OfferPhase(StrEnum):
+    """The progress of an installation."""
 
     ANNOUNCED = "announced"
     RELEASED = "released"
@@ -35,8 +37,8 @@ class Phase(StrEnum):
     FAILED = "failed"
 
 
-class Offer(msgspec.Struct, frozen=True):
-    """One node's installation.
+class InstallerOffer(msgspec.Struct, frozen=True):
+    """The offer of an installer to one node, and the state of that installation.
 
     Attributes:
         owner: mark of the operation.
@@ -51,7 +53,7 @@ class Offer(msgspec.Struct, frozen=True):
 
     owner: str
     until: float
-    phase: Phase = Phase.ANNOUNCED
+    phase: OfferPhase = OfferPhase.ANNOUNCED
     since: float = 0.0
     asked: float = 0.0
     refused: str = ""
@@ -68,70 +70,75 @@ class Offer(msgspec.Struct, frozen=True):
         return f"<offer {self.phase}>"
 
     @property
-    def waits(self) -> bool:
+    def awaits_boot(self) -> bool:
         """Whether the node's next network boot belongs to this installation."""
-        return self.phase in (Phase.ANNOUNCED, Phase.RELEASED) and time.time() < self.until
+        return self.phase in (OfferPhase.ANNOUNCED, OfferPhase.RELEASED) and time.time() < self.until
 
     @property
-    def serves(self) -> bool:
+    def serves_answers(self) -> bool:
         """Whether the installer gets its answers."""
-        return self.phase in (Phase.BOOTED, Phase.FETCHED) and time.time() < self.until
+        return self.phase in (OfferPhase.BOOTED, OfferPhase.FETCHED) and time.time() < self.until
 
     @property
-    def ended(self) -> bool:
-        return self.phase in (Phase.DONE, Phase.FAILED)
+    def has_ended(self) -> bool:
+        return self.phase in (OfferPhase.DONE, OfferPhase.FAILED)
 
-    def accepts(self, token: str) -> bool:
+    def accepts_token(self, token: str) -> bool:
         return bool(self.token) and hmac.compare_digest(token.encode(errors="replace"), self.token.encode())
 
-    def entering(self, phase: Phase, **changes: object) -> Offer:
+    def with_phase(self, phase: OfferPhase, **changes: object) -> InstallerOffer:
         """Return the offer in its next phase."""
         return msgspec.structs.replace(self, phase=phase, since=time.time(), **changes)
 
 
-prepare_decoding(Offer)
+prepare_decoding(InstallerOffer)
 
 
 @dataclass(frozen=True)
-class Offers:
+class OfferStore:
     """The offers beside a boot service's state file. Engine and service use them at the same time.
 
     All methods raise `StateFileError` if a file cannot be read or written.
     """
 
-    states: Path
+    state_file: Path
 
-    def get(self, node: str) -> Offer | None:
+    def get(self, node: str) -> InstallerOffer | None:
         """Return a node's offer. A damaged one counts as none, so nothing is served."""
         try:
-            return msgspec.json.decode(self._path(node).read_bytes(), type=Offer)
+            return msgspec.json.decode(self._path(node).read_bytes(), type=InstallerOffer)
         except (FileNotFoundError, msgspec.DecodeError, UnicodeError):
             return None
         except OSError as error:
             raise StateFileError(f"{self._path(node)} cannot be read: {error.strerror or error}") from error
 
-    def waiting(self) -> dict[str, Offer]:
+    def awaiting_boot(self) -> dict[str, InstallerOffer]:
         """Return the offers that wait for their node's next network boot, by node."""
-        return dict(self.each_waiting())
+        return dict(self.iter_awaiting_boot())
 
-    def each_waiting(self) -> Iterator[tuple[str, Offer]]:
-        """The same as `waiting`, but each file is read only when it is needed."""
+    def iter_awaiting_boot(self) -> Iterator[tuple[str, InstallerOffer]]:
+        """The same as `awaiting_boot`, but each file is read only when it is needed."""
         try:
-            names = os.listdir(self.states.with_suffix(".offers"))
+            names = os.listdir(self.state_file.with_suffix(".offers"))
         except OSError:
             return
         for node in (name.removesuffix(".json") for name in names if name.endswith(".json")):
-            if (offer := self.get(node)) is not None and offer.waits:
+            if (offer := self.get(node)) is not None and offer.awaits_boot:
                 yield node, offer
 
-    def change(self, node: str, change: Callable[[Offer | None], Offer | None]) -> Offer | None:
-        """Replace a node's offer with what `change` makes of it; None removes it. Return the offer from before."""
+    def update(
+        self, node: str, transform: Callable[[InstallerOffer | None], InstallerOffer | None]
+    ) -> InstallerOffer | None:
+        """Replace a node's offer with the result of `transform`, and return the previous one.
+
+        A result of None removes it.
+        """
         path = self._path(node)
         try:
             path.parent.mkdir(mode=0o700, exist_ok=True)
             with FileLock(path.with_suffix(".lock")):
                 before = self.get(node)
-                after = change(before)
+                after = transform(before)
                 if after is None:
                     path.unlink(missing_ok=True)
                 elif after != before:
@@ -141,4 +148,4 @@ class Offers:
             raise StateFileError(f"{path} cannot be written: {error.strerror or error}") from error
 
     def _path(self, node: str) -> Path:
-        return self.states.with_suffix(".offers") / f"{node}.json"
+        return self.state_file.with_suffix(".offers") / f"{node}.json"

@@ -1,4 +1,4 @@
-"""Render the ISO's script, which gives a card the node's address and then runs the boot script of the server."""
+"""Render the ISO's script, which gives a NIC the node's address and then runs the server's boot script."""
 
 from __future__ import annotations
 
@@ -7,24 +7,24 @@ from typing import Final
 from plasmatui.inventory.inventory import Inventory
 from plasmatui.inventory.machines import BootWay
 from plasmatui.model.node import Node
-from plasmatui.pxe.addresses import OwnAddress, own_address, provisioning_address
-from plasmatui.pxe.builtin.status import Mode, last_status
+from plasmatui.pxe.addresses import StaticAddress, provisioning_address, static_address_of
+from plasmatui.pxe.builtin.status import DhcpMode, last_status
 from plasmatui.pxe.iso import IsoError
-from plasmatui.pxe.render.quoting import IPXE, RefusedError, fill
+from plasmatui.pxe.render.quoting import IPXE, UnquotableTextError, render_template
 from plasmatui.pxe.render.site import SiteError, make_site
 
-TIMEOUT: Final = 5
+ATTEMPT_TIMEOUT: Final = 5
 """Seconds for one attempt to reach the server by one card."""
 
-TRIES: Final = 24
+MAX_STATIC_ATTEMPTS: Final = 24
 """Attempts with all cards together. A switch port with spanning tree forwards only 30 to 50 s after its link is up
 (IEEE 802.1D)."""
 
-DHCP_TRIES: Final = 8
+MAX_DHCP_ATTEMPTS: Final = 8
 """The same with DHCP, which waits for the link and for an answer by itself."""
 
 
-def iso_address(inventory: Inventory, node: Node) -> OwnAddress | None:
+def iso_address(inventory: Inventory, node: Node) -> StaticAddress | None:
     """Return the address that the ISO uses, or None if it asks for one by DHCP.
 
     Beside a router, the address of the inventory is only the router's last lease. Another machine may have it by now.
@@ -33,8 +33,8 @@ def iso_address(inventory: Inventory, node: Node) -> OwnAddress | None:
         IsoError: the node has `boot: cd`, and the inventory does not give its address and network.
     """
     pxe = inventory.pxe
-    leased = pxe.proxy or pxe.dhcp == "dnsmasq-proxy" or (pxe.builtin and last_status(pxe).mode is Mode.PROXY)
-    address = own_address(inventory, node) if leased else provisioning_address(inventory, node)
+    leased = pxe.proxy or pxe.dhcp == "dnsmasq-proxy" or (pxe.builtin and last_status(pxe).mode is DhcpMode.PROXY)
+    address = static_address_of(inventory, node) if leased else provisioning_address(inventory, node)
     if address is not None or inventory.boot_way(node.name) is not BootWay.CD:
         return address
     if not node.provisioning_ip:
@@ -46,7 +46,7 @@ def iso_address(inventory: Inventory, node: Node) -> OwnAddress | None:
 
 
 def iso_script(inventory: Inventory, node: Node) -> str:
-    """Return the script for a node. Without a MAC in the inventory, it tries every card.
+    """Return the script for a node. Without a MAC in the inventory, it tries every NIC.
 
     Raises:
         IsoError: the inventory lacks something.
@@ -59,7 +59,9 @@ def iso_script(inventory: Inventory, node: Node) -> str:
                 f"it cannot reach the boot server {site.server} from {address.address.network}. Give that network a "
                 "gateway in `networks`"
             )
-        tries = DHCP_TRIES if address is None else TRIES
-        return fill(IPXE, "iso.ipxe.j2", site=site, node=node, own=address, tries=tries, timeout=TIMEOUT * 1000)
-    except (SiteError, RefusedError) as error:
+        tries = MAX_DHCP_ATTEMPTS if address is None else MAX_STATIC_ATTEMPTS
+        return render_template(
+            IPXE, "iso.ipxe.j2", site=site, node=node, own=address, tries=tries, timeout=ATTEMPT_TIMEOUT * 1000
+        )
+    except (SiteError, UnquotableTextError) as error:
         raise IsoError(str(error)) from None

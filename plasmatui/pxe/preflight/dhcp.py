@@ -17,22 +17,22 @@ from typing import Final
 
 from plasmatui.text import clean_line
 
-LISTEN: Final = 6.0
+OFFER_WAIT_SECONDS: Final = 6.0
 """Seconds to wait for offers. Servers may first check for a second or two whether an address is free."""
-RESEND: Final = 2.0
-MOST: Final = 256
+RESEND_INTERVAL: Final = 2.0
+MAX_REPORTED_SERVERS: Final = 256
 """Most servers to report, in case of a flood of forged answers."""
 
-_HEADER: Final = struct.Struct("!BBBBIHH4s4s4s4s16s64s128s")
-_COOKIE: Final = b"\x63\x82\x53\x63"
-_TYPE, _SERVER, _VENDOR, _BOOT_FILE, _END = 53, 54, 60, 67, 255
-_REQUESTED = 50
-_DISCOVER, _OFFER, _REQUEST, _RELEASE = 1, 2, 3, 7
-_CLIENT: Final = b"PXEClient:Arch:00007:UNDI:003016"
+_BOOTP_HEADER: Final = struct.Struct("!BBBBIHH4s4s4s4s16s64s128s")
+_MAGIC_COOKIE: Final = b"\x63\x82\x53\x63"
+_OPTION_MESSAGE_TYPE, _OPTION_SERVER_ID, _OPTION_VENDOR_CLASS, _OPTION_BOOT_FILE, _OPTION_END = 53, 54, 60, 67, 255
+_OPTION_REQUESTED_ADDRESS = 50
+_DHCPDISCOVER, _DHCPOFFER, _DHCPREQUEST, _DHCPRELEASE = 1, 2, 3, 7
+_PXE_VENDOR_CLASS: Final = b"PXEClient:Arch:00007:UNDI:003016"
 
 
 @dataclass(frozen=True)
-class Offer:
+class DhcpOffer:
     """An offer of a server. `address` is 0.0.0.0 for a proxyDHCP server, which only sends boot data."""
 
     server: IPv4Address
@@ -41,86 +41,96 @@ class Offer:
     boot_file: str
 
 
-def discover(mac: bytes, transaction: int) -> bytes:
+def encode_discover(mac: bytes, transaction: int) -> bytes:
     """Return a DISCOVER like that of UEFI x86-64 firmware, with the flag for a broadcast answer."""
-    header = _HEADER.pack(
+    header = _BOOTP_HEADER.pack(
         1, 1, 6, 0, transaction, 0, 0x8000, bytes(4), bytes(4), bytes(4), bytes(4), mac.ljust(16, b"\0"), b"", b""
     )
     options = (
-        _option(_TYPE, bytes([_DISCOVER])),
-        _option(55, bytes([1, 3, 6, 43, _SERVER, _VENDOR, 66, _BOOT_FILE])),
-        _option(_VENDOR, _CLIENT),
-        _option(93, b"\0\x07"),
-        _option(94, b"\x01\x03\x10"),
-        _option(97, b"\0" + secrets.token_bytes(16)),
+        _encode_option(_OPTION_MESSAGE_TYPE, bytes([_DHCPDISCOVER])),
+        _encode_option(55, bytes([1, 3, 6, 43, _OPTION_SERVER_ID, _OPTION_VENDOR_CLASS, 66, _OPTION_BOOT_FILE])),
+        _encode_option(_OPTION_VENDOR_CLASS, _PXE_VENDOR_CLASS),
+        _encode_option(93, b"\0\x07"),
+        _encode_option(94, b"\x01\x03\x10"),
+        _encode_option(97, b"\0" + secrets.token_bytes(16)),
     )
-    return header + _COOKIE + b"".join(options) + bytes([_END])
+    return header + _MAGIC_COOKIE + b"".join(options) + bytes([_OPTION_END])
 
 
-def release(mac: str, address: IPv4Address, server: IPv4Address) -> bytes:
-    """Return the RELEASE with which a card gives its address back."""
-    card = bytes.fromhex(mac.replace(":", ""))
-    header = _HEADER.pack(1, 1, 6, 0, 0, 0, 0, address.packed, bytes(4), bytes(4), bytes(4), card, b"", b"")
-    return header + _COOKIE + _option(_TYPE, bytes([_RELEASE])) + _option(_SERVER, server.packed) + bytes([_END])
+def encode_release(mac: str, address: IPv4Address, server: IPv4Address) -> bytes:
+    """Return the RELEASE with which a NIC gives its address back."""
+    mac_bytes = bytes.fromhex(mac.replace(":", ""))
+    header = _BOOTP_HEADER.pack(1, 1, 6, 0, 0, 0, 0, address.packed, bytes(4), bytes(4), bytes(4), mac_bytes, b"", b"")
+    return (
+        header
+        + _MAGIC_COOKIE
+        + _encode_option(_OPTION_MESSAGE_TYPE, bytes([_DHCPRELEASE]))
+        + _encode_option(_OPTION_SERVER_ID, server.packed)
+        + bytes([_OPTION_END])
+    )
 
 
-def _option(code: int, value: bytes) -> bytes:
+def _encode_option(code: int, value: bytes) -> bytes:
     return bytes([code, len(value)]) + value
 
 
-def read_offer(data: bytes, mac: bytes, transaction: int) -> Offer | None:
+def parse_offer(data: bytes, mac: bytes, transaction: int) -> DhcpOffer | None:
     """Parse an offer to our DISCOVER. Return None for anything else. Never raises."""
-    if len(data) < _HEADER.size + 4 or data[_HEADER.size : _HEADER.size + 4] != _COOKIE:
+    if len(data) < _BOOTP_HEADER.size + 4 or data[_BOOTP_HEADER.size : _BOOTP_HEADER.size + 4] != _MAGIC_COOKIE:
         return None
-    op, _, _, _, number, _, _, _, yours, following, _, hardware, _, file = _HEADER.unpack_from(data)
-    if op != 2 or number != transaction or hardware[:6] != mac:
+    op, _, _, _, transaction_id, _, _, _, offered_address, next_server, _, hardware, _, file = (
+        _BOOTP_HEADER.unpack_from(data)
+    )
+    if op != 2 or transaction_id != transaction or hardware[:6] != mac:
         return None
-    options = _options(data[_HEADER.size + 4 :])
-    server = options.get(_SERVER, b"")
-    if options.get(_TYPE) != bytes([_OFFER]) or len(server) != 4:
+    options = _parse_options(data[_BOOTP_HEADER.size + 4 :])
+    server = options.get(_OPTION_SERVER_ID, b"")
+    if options.get(_OPTION_MESSAGE_TYPE) != bytes([_DHCPOFFER]) or len(server) != 4:
         return None
-    name = options.get(_BOOT_FILE, b"") or file
-    return Offer(
+    name = options.get(_OPTION_BOOT_FILE, b"") or file
+    return DhcpOffer(
         IPv4Address(server),
-        IPv4Address(yours),
-        IPv4Address(following),
+        IPv4Address(offered_address),
+        IPv4Address(next_server),
         clean_line(name.partition(b"\0")[0].decode("utf-8", "replace"), 200),
     )
 
 
-def read_request(data: bytes) -> tuple[str, IPv4Address] | None:
+def parse_request(data: bytes) -> tuple[str, IPv4Address] | None:
     """Return the MAC of a client's REQUEST, and the address that it wants. None for anything else. Never raises."""
-    if len(data) < _HEADER.size + 4 or data[_HEADER.size : _HEADER.size + 4] != _COOKIE:
+    if len(data) < _BOOTP_HEADER.size + 4 or data[_BOOTP_HEADER.size : _BOOTP_HEADER.size + 4] != _MAGIC_COOKIE:
         return None
-    op, *_, hardware, _, _ = _HEADER.unpack_from(data)
-    options = _options(data[_HEADER.size + 4 :])
-    wanted = options.get(_REQUESTED, b"")
-    if op != 1 or options.get(_TYPE) != bytes([_REQUEST]) or len(wanted) != 4:
+    op, *_, hardware, _, _ = _BOOTP_HEADER.unpack_from(data)
+    options = _parse_options(data[_BOOTP_HEADER.size + 4 :])
+    wanted = options.get(_OPTION_REQUESTED_ADDRESS, b"")
+    if op != 1 or options.get(_OPTION_MESSAGE_TYPE) != bytes([_DHCPREQUEST]) or len(wanted) != 4:
         return None
     return hardware[:6].hex(":"), IPv4Address(wanted)
 
 
 def is_from_boot_loader(data: bytes) -> bool:
     """Whether a client's message comes from firmware or iPXE, which name their architecture (RFC 4578, section 2.1)."""
-    options = _options(data[_HEADER.size + 4 :])
-    return 93 in options or options.get(_VENDOR, b"").startswith((b"PXEClient", b"HTTPClient"))
+    options = _parse_options(data[_BOOTP_HEADER.size + 4 :])
+    return 93 in options or options.get(_OPTION_VENDOR_CLASS, b"").startswith((b"PXEClient", b"HTTPClient"))
 
 
-def _options(data: bytes) -> dict[int, bytes]:
+def _parse_options(data: bytes) -> dict[int, bytes]:
     found: dict[int, bytes] = {}
-    place = 0
-    while place < len(data) and data[place] != _END:
-        if data[place] == 0:
-            place += 1
+    offset = 0
+    while offset < len(data) and data[offset] != _OPTION_END:
+        if data[offset] == 0:
+            offset += 1
             continue
-        length = data[place + 1] if place + 1 < len(data) else 0
-        found.setdefault(data[place], data[place + 2 : place + 2 + length])
-        place += 2 + length
+        length = data[offset + 1] if offset + 1 < len(data) else 0
+        found.setdefault(data[offset], data[offset + 2 : offset + 2 + length])
+        offset += 2 + length
     return found
 
 
-async def probe(interface: str, *, listen: float = LISTEN, transaction: int = 0) -> tuple[Offer, ...]:
-    """Return every server that answers on an interface within `listen` seconds, each once.
+async def probe_dhcp_servers(
+    interface: str, *, listen_seconds: float = OFFER_WAIT_SECONDS, transaction: int = 0
+) -> tuple[DhcpOffer, ...]:
+    """Return every server that answers on an interface within `listen_seconds` seconds, each once.
 
     Raises:
         PermissionError: root is required.
@@ -128,28 +138,28 @@ async def probe(interface: str, *, listen: float = LISTEN, transaction: int = 0)
     """
     mac = bytes([0x02, *secrets.token_bytes(5)])  # locally administered, so it is no real card's address
     transaction = transaction or secrets.randbits(32)
-    packet = discover(mac, transaction)
+    packet = encode_discover(mac, transaction)
     loop = asyncio.get_running_loop()
-    found: dict[IPv4Address, Offer] = {}
+    offer_by_server: dict[IPv4Address, DhcpOffer] = {}
     with socket.socket(socket.AF_INET, socket.SOCK_DGRAM) as sock:
         sock.setblocking(False)
         sock.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
         sock.setsockopt(socket.SOL_SOCKET, socket.SO_BROADCAST, 1)
         sock.setsockopt(socket.SOL_SOCKET, socket.SO_BINDTODEVICE, interface.encode())
         sock.bind(("0.0.0.0", 68))  # noqa: S104 - only on this interface; servers answer by broadcast
-        end = time.monotonic() + listen
-        while (left := end - time.monotonic()) > 0 and len(found) < MOST:
+        end = time.monotonic() + listen_seconds
+        while (left := end - time.monotonic()) > 0 and len(offer_by_server) < MAX_REPORTED_SERVERS:
             await loop.sock_sendto(sock, packet, ("255.255.255.255", 67))
             try:
-                async with asyncio.timeout(min(RESEND, left)):
-                    while len(found) < MOST:
+                async with asyncio.timeout(min(RESEND_INTERVAL, left)):
+                    while len(offer_by_server) < MAX_REPORTED_SERVERS:
                         await asyncio.sleep(
                             0
                         )  # buffered packets are returned without waiting, so a flood could block the loop
                         data, _ = await loop.sock_recvfrom(sock, 65535)
-                        offer = read_offer(data, mac, transaction)
+                        offer = parse_offer(data, mac, transaction)
                         if offer is not None:
-                            found.setdefault(offer.server, offer)
+                            offer_by_server.setdefault(offer.server, offer)
             except TimeoutError:
                 continue
-    return tuple(found.values())
+    return tuple(offer_by_server.values())

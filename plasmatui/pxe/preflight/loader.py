@@ -1,4 +1,4 @@
-"""Tell from its bytes which architecture a boot loader is for, and whether it is known to hang.
+"""Detect from its bytes which architecture a boot loader is for, and whether it is known to hang.
 
 PE: Microsoft, "PE Format" (offset of the header at 0x3c, machine, subsystem 10 for EFI applications). A BIOS loader has
 no signature; iPXE's and PXELINUX's begin with a jump. A Linux kernel: Documentation/arch/x86/boot.rst ("HdrS" at 0x202)
@@ -11,35 +11,35 @@ import re
 import struct
 from typing import Final
 
-MACHINES: Final = {
+ARCHITECTURE_BY_PE_MACHINE: Final = {
     0x014C: "efi-ia32", 0x8664: "efi-x64", 0x01C0: "efi-arm32", 0x01C2: "efi-arm32", 0x01C4: "efi-arm32",
     0xAA64: "efi-arm64",
 }  # fmt: skip
 """Architecture, as in `pxe.loaders`, by PE machine type."""
 
-_EFI_APPLICATION: Final = 10
-_JUMPS: Final = (0xEA, 0xEB, 0xE9, 0xFA, 0xFC)
+_EFI_APPLICATION_SUBSYSTEM: Final = 10
+_BIOS_FIRST_OPCODES: Final = (0xEA, 0xEB, 0xE9, 0xFA, 0xFC)
 """First x86 instructions of BIOS loaders: far jump, short jump, near jump; cli and cld."""
-_OLD_IPXE: Final = re.compile(rb"\0((?:1\.0\.0|1\.20\.1)(?:\+[ -~]{0,60})?)\0")
+_OLD_IPXE_VERSION_RE: Final = re.compile(rb"\0((?:1\.0\.0|1\.20\.1)(?:\+[ -~]{0,60})?)\0")
 """iPXE's versions before 1.21.1. All builds from 2010 to 2019 are called 1.0.0+."""
 
 
-def architecture(data: bytes) -> tuple[str, str]:
+def detect_architecture(data: bytes) -> tuple[str, str]:
     """Return a boot file's architecture ("" if it is not a boot file), and a description for display."""
     if data[:2] == b"MZ":
-        return _pe(data)
+        return _detect_pe_architecture(data)
     if not data:
         return "", "an empty file"
     if data[:4] == b"\x7fELF":
         return "", "an ELF program"
     if data.lstrip()[:1] in (b"<", b"#", b"{"):
         return "", "text, not a program"
-    if data[0] in _JUMPS and len(data) >= 512:
+    if data[0] in _BIOS_FIRST_OPCODES and len(data) >= 512:
         return "bios", "a program for BIOS"
     return "", "no boot loader that is known"
 
 
-def _pe(data: bytes) -> tuple[str, str]:
+def _detect_pe_architecture(data: bytes) -> tuple[str, str]:
     if len(data) < 64:
         return "", "the beginning of a PE program, cut off"
     (at,) = struct.unpack_from("<I", data, 0x3C)
@@ -47,15 +47,15 @@ def _pe(data: bytes) -> tuple[str, str]:
         return "", "a DOS program, or a PE program that is cut off"
     (machine,) = struct.unpack_from("<H", data, at + 4)
     (subsystem,) = struct.unpack_from("<H", data, at + 24 + 68)
-    name = MACHINES.get(machine, "")
+    name = ARCHITECTURE_BY_PE_MACHINE.get(machine, "")
     if not name:
         return "", f"a PE program for machine {machine:#06x}"
-    if subsystem != _EFI_APPLICATION:
+    if subsystem != _EFI_APPLICATION_SUBSYSTEM:
         return "", f"a PE program for {name}, but no EFI application (subsystem {subsystem})"
     return name, f"an EFI application for {name}"
 
 
-def hanging_ipxe(data: bytes) -> str:
+def hanging_ipxe_version(data: bytes) -> str:
     """Return the version of an iPXE for UEFI that may hang when it exits, or "". `data` is the whole file.
 
     As it exits, it frees its network interface while the firmware still polls that (corrected by iPXE's commit
@@ -64,7 +64,7 @@ def hanging_ipxe(data: bytes) -> str:
     """
     if b"Open Source Network Boot Firmware" not in data or b"\0snponly.efi\0" in data:
         return ""
-    found = _OLD_IPXE.search(data)
+    found = _OLD_IPXE_VERSION_RE.search(data)
     return found[1].decode() if found else ""
 
 

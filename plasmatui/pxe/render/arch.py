@@ -11,7 +11,7 @@ from dataclasses import dataclass
 
 
 @dataclass(frozen=True)
-class Architecture:
+class FirmwareArchitecture:
     """A firmware architecture. `name` as in `pxe.loaders`; `pxe` and `http`: values of option 93."""
 
     name: str
@@ -20,13 +20,13 @@ class Architecture:
     http: tuple[int, ...] = ()
 
 
-BIOS = Architecture("bios", "BIOS", (0x0000,))
+BIOS = FirmwareArchitecture("bios", "BIOS", (0x0000,))
 ARCHITECTURES = (
     BIOS,
-    Architecture("efi-ia32", "UEFI IA32", (0x0006,), (0x000F,)),
-    Architecture("efi-x64", "UEFI x86-64", (0x0007, 0x0009), (0x0010,)),
-    Architecture("efi-arm32", "UEFI ARM 32-bit", (0x000A,), (0x0012,)),
-    Architecture("efi-arm64", "UEFI ARM 64-bit", (0x000B,), (0x0013,)),
+    FirmwareArchitecture("efi-ia32", "UEFI IA32", (0x0006,), (0x000F,)),
+    FirmwareArchitecture("efi-x64", "UEFI x86-64", (0x0007, 0x0009), (0x0010,)),
+    FirmwareArchitecture("efi-arm32", "UEFI ARM 32-bit", (0x000A,), (0x0012,)),
+    FirmwareArchitecture("efi-arm64", "UEFI ARM 64-bit", (0x000B,), (0x0013,)),
 )
 
 IPXE_CLASS = "iPXE"

@@ -12,88 +12,90 @@ from pathlib import Path
 from typing import Final
 
 from plasmatui.model.pxe import DriftState
-from plasmatui.pxe.render.files import MANIFEST
-from plasmatui.pxe.render.output import SERVER, File
+from plasmatui.pxe.render.files import RENDER_MANIFEST_FILE
+from plasmatui.pxe.render.output import SERVER_FOLDER, RenderedFile
 from plasmatui.text import clean_line
 
-LARGEST: Final = 16 << 20
+MAX_DEPLOYED_FILE_BYTES: Final = 16 << 20
 """Most bytes of a deployed file to read. Rendered files are much smaller."""
 
 
 @dataclass(frozen=True)
-class Compared:
+class FileComparison:
     """A rendered file and the deployed one.
 
     Attributes:
-        path: of the deployed file; there: its text, None if it is missing or cannot be read.
+        deployed_path: of the deployed file; deployed_text: its text, None if it is missing or cannot be read.
         error: why it cannot be read.
     """
 
-    file: File
-    path: Path
-    there: str | None
+    file: RenderedFile
+    deployed_path: Path
+    deployed_text: str | None
     error: OSError | None = None
 
     @property
     def state(self) -> DriftState:
         if self.error is not None:
             return DriftState.UNREADABLE
-        if self.there is None:
+        if self.deployed_text is None:
             return DriftState.MISSING
-        return DriftState.SAME if self.there == self.file.text else DriftState.DIFFERS
+        return DriftState.SAME if self.deployed_text == self.file.text else DriftState.DIFFERS
 
     def diff(self) -> tuple[str, ...]:
-        """Return a unified diff from the deployed file to the rendered one, safe for a terminal; empty if they are
-        equal."""
+        """Return a unified diff from the deployed file to the rendered one; empty if they are equal.
+
+        It is safe for a terminal.
+        """
         lines = difflib.unified_diff(
-            (self.there or "").splitlines(),
+            (self.deployed_text or "").splitlines(),
             self.file.text.splitlines(),
-            f"{self.path}{'' if self.there is not None else ' (missing)'}",
-            f"rendered {self.file.relative}",
+            f"{self.deployed_path}{'' if self.deployed_text is not None else ' (missing)'}",
+            f"rendered {self.file.relative_path}",
             lineterm="",
         )
         return tuple(clean_line(line) for line in lines)
 
 
-def compare(files: Iterable[File], deployed: Path) -> tuple[Compared, ...]:
+def compare_with_deployed(files: Iterable[RenderedFile], deployed_directory: Path) -> tuple[FileComparison, ...]:
     """Compare rendered files with deployed ones.
 
     Args:
-        deployed: a directory that was rendered into; or the root of a PXE server's file system (`/`), where only the
-            server's files are compared; for other files the directory that contains them.
+        deployed_directory: a directory that was rendered into; or the root of a PXE server's file system (`/`), where
+            only the server's files are compared; for other files the directory that contains them.
     """
-    rendered = is_rendered(deployed)
+    rendered = is_render_directory(deployed_directory)
     files = list(files)
-    places = {file.place for file in files}
+    places = {file.top_folder for file in files}
     found = []
     for file in files:
-        if not rendered and len(places) > 1 and file.place != SERVER:
+        if not rendered and len(places) > 1 and file.top_folder != SERVER_FOLDER:
             continue
-        path = deployed / (file.relative if rendered else file.path)
+        path = deployed_directory / (file.relative_path if rendered else file.path)
         try:
-            found.append(Compared(file, path, read_deployed(path)))
+            found.append(FileComparison(file, path, read_deployed(path)))
         except OSError as error:
-            found.append(Compared(file, path, None, error))
+            found.append(FileComparison(file, path, None, error))
     return tuple(found)
 
 
-def drift(files: Iterable[File], deployed: Path) -> tuple[str, ...]:
-    """Return a unified diff from the deployed files to the rendered ones; see `compare`.
+def diff_with_deployed(files: Iterable[RenderedFile], deployed_directory: Path) -> tuple[str, ...]:
+    """Return a unified diff from the deployed files to the rendered ones; see `compare_with_deployed`.
 
     Raises:
         OSError: a deployed file cannot be read.
     """
     lines: list[str] = []
-    for each in compare(files, deployed):
+    for each in compare_with_deployed(files, deployed_directory):
         if each.error is not None:
             raise each.error
         lines += each.diff()
     return tuple(lines)
 
 
-def is_rendered(directory: Path) -> bool:
+def is_render_directory(directory: Path) -> bool:
     """Whether files were rendered into a directory."""
-    return (directory / MANIFEST).exists()
+    return (directory / RENDER_MANIFEST_FILE).exists()
 
 
 def read_deployed(path: Path) -> str | None:
@@ -112,7 +114,7 @@ def read_deployed(path: Path) -> str | None:
             return None
         if not stat.S_ISREG(info.st_mode):
             raise OSError(errno.EINVAL, "no regular file", str(path))
-        data = file.read(LARGEST + 1)
-    if len(data) > LARGEST:
+        data = file.read(MAX_DEPLOYED_FILE_BYTES + 1)
+    if len(data) > MAX_DEPLOYED_FILE_BYTES:
         raise OSError(errno.EFBIG, os.strerror(errno.EFBIG), str(path))
     return data.decode("utf-8", "surrogateescape")

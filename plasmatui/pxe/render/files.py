@@ -12,15 +12,15 @@ from collections.abc import Collection
 from dataclasses import dataclass
 from pathlib import Path
 
-from plasmatui.base.files import staged, write_atomic
-from plasmatui.pxe.render.output import File
+from plasmatui.base.files import temporary_file_beside, write_atomic
+from plasmatui.pxe.render.output import RenderedFile
 
-MANIFEST = ".plasmatui-render.json"
-VERSION = 1
+RENDER_MANIFEST_FILE = ".plasmatui-render.json"
+MANIFEST_VERSION = 1
 """Version of the manifest. Increase it for every new field, because an older program would write the file without
 it."""
 
-_MODE = 0o644
+_FILE_MODE = 0o644
 """Daemons of other users read the files."""
 
 
@@ -29,7 +29,7 @@ class WriteError(Exception):
 
 
 @dataclass(frozen=True)
-class Written:
+class WriteResult:
     """The changed files, as paths below the directory."""
 
     changed: tuple[str, ...]
@@ -37,24 +37,24 @@ class Written:
     removed: tuple[str, ...]
 
 
-def write(
-    files: Collection[File],
+def write_rendered_files(
+    files: Collection[RenderedFile],
     directory: Path,
-    only: Collection[str] = (),
-    ours: Collection[str] = (),
+    only_outputs: Collection[str] = (),
+    known_rendered: Collection[str] = (),
     *,
     prune: bool = True,
-    spared: Collection[str] = (),
-) -> Written:
+    unpruned_outputs: Collection[str] = (),
+) -> WriteResult:
     """Write files into a directory, and remove earlier rendered files that are no longer needed.
 
     All files are first written beside their final paths, then each is moved there atomically.
 
     Args:
-        only: outputs that were rendered; files of other outputs stay unchanged.
-        ours: paths that were rendered, although the manifest may not list them.
+        only_outputs: outputs that were rendered; files of other outputs stay unchanged.
+        known_rendered: paths that were rendered, although the manifest may not list them.
         prune: False to remove no file.
-        spared: outputs of which no file is removed.
+        unpruned_outputs: outputs of which no file is removed.
 
     Raises:
         WriteError: a path is taken by a file that was not rendered, a path leads out of the directory, or the disk is
@@ -62,15 +62,17 @@ def write(
     """
     try:
         directory.mkdir(parents=True, exist_ok=True)
-        before = _manifest(directory)
-        wanted = {file.relative: file for file in files}
+        before = _read_manifest(directory)
+        wanted = {file.relative_path: file for file in files}
         kept = {
-            path: name for path, name in before.items() if not prune or name in spared or (only and name not in only)
+            path: name
+            for path, name in before.items()
+            if not prune or name in unpruned_outputs or (only_outputs and name not in only_outputs)
         }
         stale = [path for path in before if path not in wanted and path not in kept]
-        changed = [path for path, file in wanted.items() if _text(directory / path) != file.text]
+        changed = [path for path, file in wanted.items() if _read_text_or_none(directory / path) != file.text]
         for path in changed:
-            _refuse_foreign(directory, path, path in before or path in ours)
+            _require_overwritable(directory, path, path in before or path in known_rendered)
         names = {path: file.name for path, file in wanted.items()}
         with contextlib.ExitStack() as stack:  # all are written before the first one is replaced
             written = {}
@@ -78,64 +80,65 @@ def write(
                 target = directory / path
                 target.parent.mkdir(parents=True, exist_ok=True)
                 data = wanted[path].text.encode("utf-8", "surrogateescape")
-                written[target] = stack.enter_context(staged(target, data, _MODE))
+                written[target] = stack.enter_context(temporary_file_beside(target, data, _FILE_MODE))
             _save_manifest(directory, {**before, **names})  # the next run must know them if this one is interrupted
             for target, new in written.items():
                 os.replace(new, target)
-        removed = [path for path in stale if _remove(directory, path)]
+        removed = [path for path in stale if _remove_with_empty_parents(directory, path)]
         _save_manifest(directory, {**kept, **names})
     except OSError as error:
         raise WriteError(f"{error.filename or directory}: {error.strerror or error}") from error
     same = tuple(path for path in wanted if path not in changed)
-    return Written(tuple(changed), same, tuple(removed))
+    return WriteResult(tuple(changed), same, tuple(removed))
 
 
-def rendered_in(directory: Path) -> tuple[str, ...]:
+def rendered_paths_in(directory: Path) -> tuple[str, ...]:
     """Return the paths of the files that were rendered into a directory. Raises WriteError or OSError."""
-    return tuple(_manifest(directory))
+    return tuple(_read_manifest(directory))
 
 
-def _manifest(directory: Path) -> dict[str, str]:
+def _read_manifest(directory: Path) -> dict[str, str]:
     """Return the files rendered before, each with its output's name."""
     try:
-        content = json.loads((directory / MANIFEST).read_text(encoding="utf-8"))
-        found, version = content["files"], content.get("version", VERSION)
+        content = json.loads((directory / RENDER_MANIFEST_FILE).read_text(encoding="utf-8"))
+        found, version = content["files"], content.get("version", MANIFEST_VERSION)
     except FileNotFoundError:
         return {}
     except (ValueError, KeyError, TypeError, RecursionError):
-        found, version = None, VERSION
-    if isinstance(version, int) and version > VERSION:
+        found, version = None, MANIFEST_VERSION
+    if isinstance(version, int) and version > MANIFEST_VERSION:
         raise WriteError(
-            f"{directory / MANIFEST} was written by a newer plasmatui (version {version}, this one knows {VERSION}): "
+            f"{directory / RENDER_MANIFEST_FILE} was written by a newer plasmatui (version {version}, "
+            f"this one knows {MANIFEST_VERSION}): "
             "render with that one, or into another directory"
         )
     if not isinstance(found, dict) or not all(isinstance(k, str) and isinstance(v, str) for k, v in found.items()):
-        raise WriteError(f"{directory / MANIFEST} is damaged; remove it together with the files beside it")
+        raise WriteError(f"{directory / RENDER_MANIFEST_FILE} is damaged; remove it together with the files beside it")
     return {path: name for path, name in found.items() if ".." not in Path(path).parts and not path.startswith("/")}
 
 
-def _save_manifest(directory: Path, names: dict[str, str]) -> None:
-    text = json.dumps({"version": VERSION, "files": dict(sorted(names.items()))}, indent=1) + "\n"
-    if _text(directory / MANIFEST) != text:
-        write_atomic(directory / MANIFEST, text.encode(), _MODE)
+def _save_manifest(directory: Path, output_by_path: dict[str, str]) -> None:
+    text = json.dumps({"version": MANIFEST_VERSION, "files": dict(sorted(output_by_path.items()))}, indent=1) + "\n"
+    if _read_text_or_none(directory / RENDER_MANIFEST_FILE) != text:
+        write_atomic(directory / RENDER_MANIFEST_FILE, text.encode(), _FILE_MODE)
 
 
-def _text(path: Path) -> str | None:
+def _read_text_or_none(path: Path) -> str | None:
     try:
         return path.read_bytes().decode("utf-8", "surrogateescape")
     except (FileNotFoundError, NotADirectoryError, IsADirectoryError):
         return None
 
 
-def _refuse_foreign(directory: Path, path: str, ours: bool) -> None:
+def _require_overwritable(directory: Path, path: str, was_rendered: bool) -> None:
     target = directory / path
     if not target.parent.resolve().is_relative_to(directory.resolve()):
         raise WriteError(f"{target} leads out of {directory} through a symbolic link; remove the link")
-    if os.path.lexists(target) and not ours:
+    if os.path.lexists(target) and not was_rendered:
         raise WriteError(f"{target} is there already and was not rendered; move it away, or name another directory")
 
 
-def _remove(directory: Path, path: str) -> bool:
+def _remove_with_empty_parents(directory: Path, path: str) -> bool:
     """Remove a file and the directories that become empty. Return False if it does not exist."""
     target = directory / path
     if not target.parent.resolve().is_relative_to(directory.resolve()):

@@ -8,7 +8,7 @@ from __future__ import annotations
 
 from typing import Final
 
-SCRIPT: Final = (
+PRINT_FINGERPRINTS_SCRIPT: Final = (
     "cd /dev;for t in ttyS* ttyAMA*;do "
     "grep -qw $t /proc/consoles||stty -F $t 115200&&"  # the kernel's console has its speed; stty fails without a UART
     "(echo;echo Serial port: $t;cat /etc/ssh/*_key.pub|ssh-keygen -lf -)>$t&&"

@@ -11,14 +11,14 @@ from dataclasses import dataclass
 from ipaddress import IPv4Network
 
 from plasmatui.inventory.inventory import BUILTIN
-from plasmatui.pxe.render.quoting import IPTABLES, NFT, fill, header
-from plasmatui.pxe.render.site import TFTP_PORTS, Site
-from plasmatui.pxe.render.squid import ACCELERATOR, PROXY
+from plasmatui.pxe.render.quoting import IPTABLES, NFT, generated_header, render_template
+from plasmatui.pxe.render.site import TFTP_PORT_RANGE, PxeSite
+from plasmatui.pxe.render.squid import NIX_MIRROR_PORT, PROXY_PORT
 
 
 @dataclass(frozen=True)
-class Openings:
-    """Networks that may use the server.
+class ServerOpenPorts:
+    """The PXE server's open ports, and the networks that may use them.
 
     Attributes:
         machines: networks that machines boot in.
@@ -35,26 +35,32 @@ class Openings:
     dns: bool
 
 
-def openings(site: Site) -> Openings:
+def server_open_ports(site: PxeSite) -> ServerOpenPorts:
     """Return the open ports for the server's services."""
     proxy = site.dhcp in ("dnsmasq-proxy", BUILTIN)
-    return Openings(
+    return ServerOpenPorts(
         broadcast=(67, 4011) if proxy else (67,),
         machines=tuple(subnet.network for subnet in site.subnets),
         udp=(67, 69, 4011) if proxy else (67, 69),
-        tftp_range=None if site.tftp == "atftpd" else TFTP_PORTS,
+        tftp_range=None if site.tftp == "atftpd" else TFTP_PORT_RANGE,
         nodes=site.networks,
-        tcp=tuple(sorted({site.http_port, *([site.https.port] if site.https else []), PROXY, ACCELERATOR})),
+        tcp=tuple(sorted({site.http_port, *([site.https.port] if site.https else []), PROXY_PORT, NIX_MIRROR_PORT})),
         dns=bool(site.domain),
     )
 
 
-def nftables(site: Site) -> str:
+def render_nftables(site: PxeSite) -> str:
     """Rules for nftables, in a separate table. They can be loaded repeatedly and do not change other tables."""
-    return fill(NFT, "pxe.nft.j2", header=header(NFT, site.source, "pxe and networks"), site=site, open=openings(site))
+    return render_template(
+        NFT,
+        "pxe.nft.j2",
+        header=generated_header(NFT, site.source, "pxe and networks"),
+        site=site,
+        open=server_open_ports(site),
+    )
 
 
-def iptables(site: Site) -> str:
+def render_iptables(site: PxeSite) -> str:
     """Rules for `iptables-restore`, as netfilter-persistent loads them."""
-    marked = header(IPTABLES, site.source, "pxe and networks")
-    return fill(IPTABLES, "rules.v4.j2", header=marked, site=site, open=openings(site))
+    marked = generated_header(IPTABLES, site.source, "pxe and networks")
+    return render_template(IPTABLES, "rules.v4.j2", header=marked, site=site, open=server_open_ports(site))

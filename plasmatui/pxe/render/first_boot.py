@@ -12,37 +12,39 @@ import json
 from plasmatui.inventory.inventory import Inventory
 from plasmatui.model.node import Node
 
-BOOTSTRAP = 3
+BOOTSTRAP_VOTER_COUNT = 3
 """Number of voters that bootstrap the cluster. If there are fewer voters, only one does."""
 
 
 def bootstrap_voters(inventory: Inventory) -> tuple[Node, ...]:
-    """Return the voters that form the cluster, in the inventory's order. Only those with a production address are
-    used."""
+    """Return the voters that form the cluster, in the inventory's order.
+
+    Only those with a production address are used.
+    """
     voters = tuple(node for node in inventory.nodes.values() if node.voter and node.production_ip)
-    return voters[:BOOTSTRAP] if len(voters) >= BOOTSTRAP else voters[:1]
+    return voters[:BOOTSTRAP_VOTER_COUNT] if len(voters) >= BOOTSTRAP_VOTER_COUNT else voters[:1]
 
 
-def cluster_config(inventory: Inventory, node: Node) -> str:
+def render_cluster_config(inventory: Inventory, node: Node) -> str:
     """Return a node's file; empty if the cluster has no voter, or the node no production address."""
-    first = bootstrap_voters(inventory)
-    if not first or not node.production_ip:
+    bootstrappers = bootstrap_voters(inventory)
+    if not bootstrappers or not node.production_ip:
         return ""
     chainfire, flaredb = inventory.services["chainfire"], inventory.services["flaredb"]
-    found: dict[str, object] = {
+    config: dict[str, object] = {
         "node_id": node.name,
         "node_role": node.profile,
-        "bootstrap": node in first,
+        "bootstrap": node in bootstrappers,
         "cluster_name": inventory.cluster,
-        "leader_url": f"https://{_name(inventory, first[0])}:{chainfire.port}",
+        "leader_url": f"https://{_peer_host_of(inventory, bootstrappers[0])}:{chainfire.port}",
         "raft_addr": f"{node.production_ip}:{chainfire.raft_port}",
     }
-    if node in first:
-        found["initial_peers"] = [f"{_name(inventory, each)}:{chainfire.raft_port}" for each in first]
-        found["flaredb_peers"] = [f"{_name(inventory, each)}:{flaredb.raft_port}" for each in first]
-    return json.dumps(found, indent=2) + "\n"
+    if node in bootstrappers:
+        config["initial_peers"] = [f"{_peer_host_of(inventory, each)}:{chainfire.raft_port}" for each in bootstrappers]
+        config["flaredb_peers"] = [f"{_peer_host_of(inventory, each)}:{flaredb.raft_port}" for each in bootstrappers]
+    return json.dumps(config, indent=2) + "\n"
 
 
-def _name(inventory: Inventory, node: Node) -> str:
+def _peer_host_of(inventory: Inventory, node: Node) -> str:
     """Return the name in the node's certificate, or its address if there is no domain."""
     return f"{node.name}.{inventory.domain}" if inventory.domain else node.production_ip

@@ -1,5 +1,6 @@
-"""Find settings that pass every syntax checker but would make a PXE server fail. Each is reported at its place in
-the inventory.
+"""Find settings that pass every syntax checker but would make a PXE server fail.
+
+Each is reported at its place in the inventory.
 
 `inventory.checks` checks the inventory alone (duplicate MAC or address, address outside its network, reservation inside
 the pool). These checks are about the rendered files.
@@ -18,21 +19,21 @@ from plasmatui.inventory.fields import Problems
 from plasmatui.inventory.inventory import Inventory, Network
 from plasmatui.inventory.ranges import fold
 from plasmatui.inventory.sections.nodes import Places
-from plasmatui.pxe.installers.answers import AnswersError, fill
-from plasmatui.pxe.render.dnsmasq import misread
+from plasmatui.pxe.installers.answers import AnswersError, render_answers
+from plasmatui.pxe.render.dnsmasq import is_ambiguous_host_name
 from plasmatui.pxe.render.first_boot import bootstrap_voters
 from plasmatui.pxe.render.kea import LOG_DIRECTORY, LOG_NAME
-from plasmatui.pxe.render.site import Site, SiteError, make_site
+from plasmatui.pxe.render.site import PxeSite, SiteError, make_site
 from plasmatui.pxe.render.zones import SERVER_NAME
 
-LONGEST_FILE = 127
+MAX_BOOT_FILE_NAME_BYTES = 127
 """Most bytes of a boot file's name in the fixed field of a DHCP answer (RFC 2131 section 2)."""
 
-HIDDEN = ("/home/", "/root/", "/run/user/", "/tmp/", "/var/tmp/")  # noqa: S108 - compared, not used
+DIRECTORIES_HIDDEN_BY_SYSTEMD = ("/home/", "/root/", "/run/user/", "/tmp/", "/var/tmp/")  # noqa: S108 - compared, not used
 """Directories hidden by `ProtectHome` and `PrivateTmp` (systemd.exec(5)). Debian 13's tftpd-hpa and NixOS' nginx use
 both."""
 
-SYSTEM_PORTS = {
+SERVICE_BY_SYSTEM_PORT = {
     22: "SSH",
     53: "DNS",
     67: "DHCP",
@@ -43,7 +44,7 @@ SYSTEM_PORTS = {
 }
 
 
-def lint(inventory: Inventory, places: Places, problems: Problems) -> Site | None:
+def lint_pxe_settings(inventory: Inventory, places: Places, problems: Problems) -> PxeSite | None:
     """Add the findings to `problems`. Return the site, or None if the inventory lacks the data for one."""
     try:
         site = make_site(inventory)
@@ -55,50 +56,52 @@ def lint(inventory: Inventory, places: Places, problems: Problems) -> Site | Non
         return site
     pool_networks = [inventory.networks[subnet.name] for subnet in site.subnets]
     for network in pool_networks:
-        _pool(inventory, network, places, problems)
+        _check_pool(inventory, network, places, problems)
     if site.dhcp != "dnsmasq-proxy":  # the proxy assigns no addresses
-        _without_pool(pool_networks, places, problems)
-        _free_addresses(inventory, site, places, problems)
-    _relayed(inventory, places, problems)
-    _reservations(inventory, site, places, problems)
-    _nodes(inventory, places, problems)
-    _names(inventory, site, places, problems)
-    _paths(inventory, places, problems)
-    _ports(inventory, site, places, problems)
+        _warn_of_missing_pools(pool_networks, places, problems)
+        _check_pool_size(inventory, site, places, problems)
+    _check_relayed_networks(inventory, places, problems)
+    _check_reservations(inventory, site, places, problems)
+    _check_nodes(inventory, places, problems)
+    _check_names(inventory, site, places, problems)
+    _check_paths(inventory, places, problems)
+    _check_ports(inventory, site, places, problems)
     if site.dhcp == "kea":
-        _kea_log(site, places, problems)
+        _check_kea_log(site, places, problems)
     return site
 
 
 def lint_nodes(inventory: Inventory, places: Places, problems: Problems) -> None:
     """Add only the findings that concern the nodes' own configurations."""
-    _nodes(inventory, places, problems)
-    _node_ports(inventory, places, problems)
+    _check_nodes(inventory, places, problems)
+    _check_node_ports(inventory, places, problems)
 
 
-def _renderable(inventory: Inventory, places: Places, problems: Problems) -> None:
-    """Report why the PXE configuration cannot be rendered. It is a warning, since the inventory is usable for
-    everything else."""
-    _answers(with_card(inventory), places, problems)
+def _check_renderable(inventory: Inventory, places: Places, problems: Problems) -> None:
+    """Report why the PXE configuration cannot be rendered.
+
+    It is a warning, since the inventory is usable for everything else.
+    """
+    _check_answer_files(with_card(inventory), places, problems)
     if inventory.pxe.server is None or inventory.pxe.builtin:
         return
     found = Problems(problems.file)
-    lint(inventory, places, found)
+    lint_pxe_settings(inventory, places, found)
     for each in found.diagnostics("error"):
         problems.warning((each.place.line, each.place.column), f"render: {each.message}")
 
 
-def _answers(inventory: Inventory, places: Places, problems: Problems) -> None:
+def _check_answer_files(inventory: Inventory, places: Places, problems: Problems) -> None:
     found = Gathered(problems, "warning")
     for node in filter(inventory.installer_of, inventory.nodes):
         try:
-            fill(inventory, node, "TOKEN", lambda _: "TYPE KEY", trial=True)
+            render_answers(inventory, node, "TOKEN", lambda _: "TYPE KEY", is_dry_run=True)
         except AnswersError as error:
             found.add(place_of(places, "profiles", inventory.nodes[node].profile, "install"), str(error), node)
     found.report()
 
 
-RENDERABLE = Check("pxe", "the PXE side can be rendered", _renderable)
+RENDERABLE_CHECK = Check("pxe", "the PXE side can be rendered", _check_renderable)
 
 
 def fixed_addresses(inventory: Inventory) -> Iterator[tuple[str, IPv4Address]]:
@@ -116,7 +119,7 @@ def fixed_addresses(inventory: Inventory) -> Iterator[tuple[str, IPv4Address]]:
             yield f"{name}.production_ip", IPv4Address(node.production_ip)
 
 
-def _pool(inventory: Inventory, network: Network, places: Places, problems: Problems) -> None:
+def _check_pool(inventory: Inventory, network: Network, places: Places, problems: Problems) -> None:
     label, cidr = f"networks.{network.name}", network.cidr
     if cidr.prefixlen > 30:
         problems.error(place_of(places, "networks", network.name, "cidr"), f"{label}: {cidr} has no room for machines")
@@ -135,7 +138,7 @@ def _pool(inventory: Inventory, network: Network, places: Places, problems: Prob
             problems.error(at, f"{label}: the pool {low}-{high} contains {address}, {what}")
 
 
-def _without_pool(networks: list[Network], places: Places, problems: Problems) -> None:
+def _warn_of_missing_pools(networks: list[Network], places: Places, problems: Problems) -> None:
     for network in networks:
         if network.pool is None:
             problems.warning(
@@ -145,7 +148,7 @@ def _without_pool(networks: list[Network], places: Places, problems: Problems) -
             )
 
 
-def _relayed(inventory: Inventory, places: Places, problems: Problems) -> None:
+def _check_relayed_networks(inventory: Inventory, places: Places, problems: Problems) -> None:
     for name in inventory.pxe.relayed:
         at = place_of(places, "pxe", "relayed", name)
         if name not in inventory.networks:
@@ -159,7 +162,7 @@ def _relayed(inventory: Inventory, places: Places, problems: Problems) -> None:
             )
 
 
-def _reservations(inventory: Inventory, site: Site, places: Places, problems: Problems) -> None:
+def _check_reservations(inventory: Inventory, site: PxeSite, places: Places, problems: Problems) -> None:
     without: dict[tuple[int, int], list[str]] = {}
     nameservers = {address: network.name for network in inventory.networks.values() for address in network.dns}
     for machine in site.machines:
@@ -177,7 +180,7 @@ def _reservations(inventory: Inventory, site: Site, places: Places, problems: Pr
         )
 
 
-def _free_addresses(inventory: Inventory, site: Site, places: Places, problems: Problems) -> None:
+def _check_pool_size(inventory: Inventory, site: PxeSite, places: Places, problems: Problems) -> None:
     waiting = [machine.name for machine in site.machines if machine.macs and machine.address is None]
     pool = site.subnets[0].pool
     size = 0 if pool is None else int(pool[1]) - int(pool[0]) + 1
@@ -189,7 +192,7 @@ def _free_addresses(inventory: Inventory, site: Site, places: Places, problems: 
         )
 
 
-def _nodes(inventory: Inventory, places: Places, problems: Problems) -> None:
+def _check_nodes(inventory: Inventory, places: Places, problems: Problems) -> None:
     """Report nodes that cannot get a configuration, or whose first boot would not find the cluster."""
     diskless = [node.name for node in inventory.nodes.values() if not node.disks]
     if diskless:
@@ -209,23 +212,24 @@ def _nodes(inventory: Inventory, places: Places, problems: Problems) -> None:
         )
 
 
-def _names(inventory: Inventory, site: Site, places: Places, problems: Problems) -> None:
-    if len(site.script_url) > LONGEST_FILE:
+def _check_names(inventory: Inventory, site: PxeSite, places: Places, problems: Problems) -> None:
+    if len(site.script_url) > MAX_BOOT_FILE_NAME_BYTES:
         problems.error(
-            place_of(places, "pxe", "server"), f"pxe: the boot script's URL is longer than {LONGEST_FILE} bytes"
+            place_of(places, "pxe", "server"),
+            f"pxe: the boot script's URL is longer than {MAX_BOOT_FILE_NAME_BYTES} bytes",
         )
     for loader in site.loaders:
         urls = [loader.file, *([site.loader_url(loader)] if loader.architecture.http else [])]
         longest = max(urls, key=len)
-        if len(longest) > LONGEST_FILE:
+        if len(longest) > MAX_BOOT_FILE_NAME_BYTES:
             problems.error(
                 place_of(places, "pxe", "loaders", loader.architecture.name),
-                f"pxe.loaders.{loader.architecture.name}: {longest} is longer than {LONGEST_FILE} bytes, "
+                f"pxe.loaders.{loader.architecture.name}: {longest} is longer than {MAX_BOOT_FILE_NAME_BYTES} bytes, "
                 "the room that a DHCP answer has",
             )
     for machine in site.machines:
         at = place_of(places, "nodes", machine.name)
-        if site.dhcp == "dnsmasq" and misread(machine.name):
+        if site.dhcp == "dnsmasq" and is_ambiguous_host_name(machine.name):
             problems.error(at, f"{machine.name}: dnsmasq would take this name for a lease time or a keyword")
         if machine.name.lower() == SERVER_NAME:
             problems.warning(
@@ -239,7 +243,7 @@ def _names(inventory: Inventory, site: Site, places: Places, problems: Problems)
         problems.warning(place_of(places, "cluster"), "cluster.domain: not set, so no DNS zones can be rendered")
 
 
-def _paths(inventory: Inventory, places: Places, problems: Problems) -> None:
+def _check_paths(inventory: Inventory, places: Places, problems: Problems) -> None:
     for key, path in ((("tftp", "root"), inventory.pxe.tftp.root), (("assets",), inventory.pxe.assets)):
         at, label = place_of(places, "pxe", *key), f"pxe.{'.'.join(key)}"
         if not path.startswith("/"):
@@ -248,7 +252,7 @@ def _paths(inventory: Inventory, places: Places, problems: Problems) -> None:
             problems.error(at, f"{label}: found {path!a}, expected a directory of its own")
         elif not path.isascii() or any(c in path for c in "\"'\\$`{};,# \t"):
             problems.error(at, f"{label}: found {path!a}, expected no blanks, quotes, commas or other special signs")
-        elif path.startswith(HIDDEN):
+        elif path.startswith(DIRECTORIES_HIDDEN_BY_SYSTEMD):
             problems.warning(at, f"{label}: found {path!a}: units of systemd hide such directories from most servers")
     if inventory.pxe.dhcp == "dnsmasq-proxy" and inventory.pxe.relayed:
         at = place_of(places, "pxe", "relayed")
@@ -257,29 +261,29 @@ def _paths(inventory: Inventory, places: Places, problems: Problems) -> None:
         )
 
 
-def _kea_log(site: Site, places: Places, problems: Problems) -> None:
+def _check_kea_log(site: PxeSite, places: Places, problems: Problems) -> None:
     """Check Kea's log file. `kea-dhcp4 -t` ignores it, but the server exits if it is not allowed."""
-    directory, _, name = site.kea_log.rpartition("/")
-    if not site.kea_log:
+    directory, _, name = site.kea_log_file.rpartition("/")
+    if not site.kea_log_file:
         return
-    at = place_of(places, "logs", site.kea_log)
+    at = place_of(places, "logs", site.kea_log_file)
     if directory != LOG_DIRECTORY:
         problems.warning(
             at,
-            f"logs: found {site.kea_log} for Kea, expected {LOG_DIRECTORY}/{LOG_NAME}: "
+            f"logs: found {site.kea_log_file} for Kea, expected {LOG_DIRECTORY}/{LOG_NAME}: "
             "Kea from 2.4.2, 2.6.3 and 2.7.9 on does not start with a log file elsewhere",
         )
     elif name != LOG_NAME:
         problems.warning(
-            at, f"logs: found {site.kea_log} for Kea: Debian's AppArmor profile lets it write {LOG_NAME} only"
+            at, f"logs: found {site.kea_log_file} for Kea: Debian's AppArmor profile lets it write {LOG_NAME} only"
         )
 
 
-def _ports(inventory: Inventory, site: Site, places: Places, problems: Problems) -> None:
+def _check_ports(inventory: Inventory, site: PxeSite, places: Places, problems: Problems) -> None:
     """Report two services of one host with the same port."""
     at = place_of(places, "pxe", "http_port")
-    if site.http_port in SYSTEM_PORTS:
-        what = SYSTEM_PORTS[site.http_port]
+    if site.http_port in SERVICE_BY_SYSTEM_PORT:
+        what = SERVICE_BY_SYSTEM_PORT[site.http_port]
         problems.error(at, f"pxe.http_port: found {site.http_port}, which is {what}'s, expected another")
     if site.boot_service:
         host, _, port = site.boot_service.rpartition(":")
@@ -291,19 +295,21 @@ def _ports(inventory: Inventory, site: Site, places: Places, problems: Problems)
     if site.https is not None and site.boot_service.endswith(f":{site.https.port}"):
         message = f"pxe.https: found the port {site.https.port}, which is pxe.boot_service's, expected another"
         problems.error(place_of(places, "pxe", "https"), message)
-    _node_ports(inventory, places, problems)
-    _shared_host(inventory, site, places, problems)
+    _check_node_ports(inventory, places, problems)
+    _check_all_in_one_port_clash(inventory, site, places, problems)
 
 
-def _node_ports(inventory: Inventory, places: Places, problems: Problems) -> None:
+def _check_node_ports(inventory: Inventory, places: Places, problems: Problems) -> None:
     for profile in inventory.profiles.values():
         ports: dict[int, str] = {22: "SSH"}
         for name in profile.services:
             service = inventory.services.get(name)
             if service is None:
                 continue
-            own = {p for p in (service.port, service.raft_port, service.gossip_port, service.health_port) if p}
-            for number in sorted(own):
+            service_ports = {
+                p for p in (service.port, service.raft_port, service.gossip_port, service.health_port) if p
+            }
+            for number in sorted(service_ports):
                 other = ports.setdefault(number, name)
                 if other != name:
                     own_place = place_of(places, "profiles", profile.name, "services", name)
@@ -313,7 +319,7 @@ def _node_ports(inventory: Inventory, places: Places, problems: Problems) -> Non
                     problems.error(where, message)
 
 
-def _shared_host(inventory: Inventory, site: Site, places: Places, problems: Problems) -> None:
+def _check_all_in_one_port_clash(inventory: Inventory, site: PxeSite, places: Places, problems: Problems) -> None:
     """Report the boot server and IAM on one host: the documents assign port 8080 to both."""
     used = Counter(machine.profile for machine in site.machines)
     clashing = sorted(

@@ -1,14 +1,22 @@
-"""Render the configuration of nginx. It serves boot script, kernels and initrds as files, and forwards all other
-requests to the boot service if there is one."""
+"""Render the configuration of nginx.
+
+It serves boot script, kernels and initrds as files, and forwards all other requests to the boot service if there is
+one.
+"""
 
 from __future__ import annotations
 
-from plasmatui.pxe.render.quoting import NGINX, fill, header
-from plasmatui.pxe.render.site import HTTP_PREFIX, SCRIPT, Site
+from plasmatui.pxe.render.quoting import NGINX, generated_header, render_template
+from plasmatui.pxe.render.site import BOOT_SCRIPT_PATH, HTTP_PREFIX, PxeSite
 
 
-def nginx(site: Site) -> str:
+def render_nginx_config(site: PxeSite) -> str:
     """A server block for `sites-available`."""
-    return fill(
-        NGINX, "nginx.conf.j2", header=header(NGINX, site.source, "pxe"), site=site, prefix=HTTP_PREFIX, script=SCRIPT
+    return render_template(
+        NGINX,
+        "nginx.conf.j2",
+        header=generated_header(NGINX, site.source, "pxe"),
+        site=site,
+        prefix=HTTP_PREFIX,
+        script=BOOT_SCRIPT_PATH,
     )

@@ -7,13 +7,13 @@ from collections.abc import Mapping, Sequence
 
 from plasmatui.pxe.render.quoting import Quoted, nix_string
 
-_NAME = re.compile(r"[A-Za-z_][A-Za-z0-9_'-]*")
+_IDENTIFIER_RE = re.compile(r"[A-Za-z_][A-Za-z0-9_'-]*")
 _KEYWORDS = frozenset(("assert", "else", "if", "in", "inherit", "let", "or", "rec", "then", "with"))
 
-Value = str | int | bool | None | Sequence["Value"] | Mapping[str, "Value"]
+NixValue = str | int | bool | None | Sequence["NixValue"] | Mapping[str, "NixValue"]
 
 
-def to_nix(value: Value, indent: int = 0) -> Quoted:
+def to_nix(value: NixValue, indent: int = 0) -> Quoted:
     """Return the value as a Nix expression. All lines after the first are indented."""
     pad, inner = " " * indent, " " * (indent + 2)
     if value is None:
@@ -25,7 +25,7 @@ def to_nix(value: Value, indent: int = 0) -> Quoted:
     elif isinstance(value, str):
         text = nix_string(value)
     elif isinstance(value, Mapping):
-        lines = [f"{inner}{_name(key)} = {to_nix(each, indent + 2)};\n" for key, each in value.items()]
+        lines = [f"{inner}{_format_attribute_name(key)} = {to_nix(each, indent + 2)};\n" for key, each in value.items()]
         text = "{\n" + "".join(lines) + pad + "}" if lines else "{ }"
     else:
         items = [f"{inner}{to_nix(each, indent + 2)}\n" for each in value]
@@ -33,5 +33,5 @@ def to_nix(value: Value, indent: int = 0) -> Quoted:
     return Quoted(text)
 
 
-def _name(key: str) -> str:
-    return key if _NAME.fullmatch(key) and key not in _KEYWORDS else nix_string(key)
+def _format_attribute_name(key: str) -> str:
+    return key if _IDENTIFIER_RE.fullmatch(key) and key not in _KEYWORDS else nix_string(key)

@@ -5,40 +5,47 @@ from __future__ import annotations
 from collections import defaultdict
 
 from plasmatui.pxe.render import dnsmasq, firewall, kea, tftp
-from plasmatui.pxe.render.nix import Value, to_nix
-from plasmatui.pxe.render.quoting import NIX, Quoted, fill, header, nix_string, word_of
-from plasmatui.pxe.render.site import HTTP_PREFIX, SCRIPT, Site
+from plasmatui.pxe.render.nix import NixValue, to_nix
+from plasmatui.pxe.render.quoting import (
+    NIX,
+    Quoted,
+    generated_header,
+    make_bare_word_check,
+    nix_string,
+    render_template,
+)
+from plasmatui.pxe.render.site import BOOT_SCRIPT_PATH, HTTP_PREFIX, PxeSite
 
-_WORD = word_of("a command of a NixOS unit")
+_require_bare_word = make_bare_word_check("a command of a NixOS unit")
 
 
-def module(site: Site) -> str:
-    """`pxe-server.nix`."""
-    return fill(
+def render_server_module(site: PxeSite) -> str:
+    """Render `pxe-server.nix`."""
+    return render_template(
         NIX,
         "pxe-server.nix.j2",
-        header=header(NIX, site.source, "pxe, networks and nodes"),
+        header=generated_header(NIX, site.source, "pxe, networks and nodes"),
         site=site,
         prefix=HTTP_PREFIX,
-        script=SCRIPT,
+        script=BOOT_SCRIPT_PATH,
         https_listen=Quoted(f' {{ addr = "0.0.0.0"; port = {site.https.port}; ssl = true; }}' if site.https else ""),
-        dhcp=_dhcp(site),
-        tftp=_tftp(site),
-        firewall=_firewall(site),
+        dhcp=_render_dhcp_service(site),
+        tftp=_render_tftp_service(site),
+        firewall=_render_firewall_rules(site),
     )
 
 
-def _dhcp(site: Site) -> Quoted:
+def _render_dhcp_service(site: PxeSite) -> Quoted:
     if site.dhcp == "dnsmasq":
-        return _dnsmasq(site, dnsmasq.full(site))
+        return _render_dnsmasq_service(site, dnsmasq.dhcp_server_settings(site))
     if site.dhcp == "dnsmasq-proxy":
-        return _dnsmasq(site, dnsmasq.proxy(site))
-    return _kea(site)
+        return _render_dnsmasq_service(site, dnsmasq.proxy_settings(site))
+    return _render_kea_service(site)
 
 
-def _kea(site: Site) -> Quoted:
-    text = f"services.kea.dhcp4 = {to_nix({'enable': True, 'settings': kea.settings(site)}, 2)};"
-    if site.kea_log:
+def _render_kea_service(site: PxeSite) -> Quoted:
+    text = f"services.kea.dhcp4 = {to_nix({'enable': True, 'settings': kea.dhcp4_settings(site)}, 2)};"
+    if site.kea_log_file:
         directory = nix_string(kea.LOG_DIRECTORY.removeprefix("/var/log/"))
         text += (
             "\n  # Members of the group kea can read the log. Only root could read that of a dynamic user.\n"
@@ -53,35 +60,41 @@ def _kea(site: Site) -> Quoted:
     return Quoted(text)
 
 
-def _dnsmasq(site: Site, lines: dnsmasq.Lines) -> Quoted:
-    """Return dnsmasq's settings for NixOS: repeated keys become lists, flags become `true`. Reservations are a file
-    in /etc, as on other systems."""
+def _render_dnsmasq_service(site: PxeSite, lines: dnsmasq.DnsmasqSettings) -> Quoted:
+    """Return dnsmasq's settings for NixOS: repeated keys become lists, flags become `true`.
+
+    Reservations are a file in /etc, as on other systems.
+    """
     grouped: dict[str, list[str]] = defaultdict(list)
     for key, value in lines:
         grouped[key].append(value)
-    settings: dict[str, Value] = {
+    settings: dict[str, NixValue] = {
         key: True if values == [""] else values[0] if len(values) == 1 else values for key, values in grouped.items()
     }
     # Without this the module makes dnsmasq the machine's own resolver.
-    service: dict[str, Value] = {"enable": True, "resolveLocalQueries": False, "settings": settings}
+    service: dict[str, NixValue] = {"enable": True, "resolveLocalQueries": False, "settings": settings}
     text = f"services.dnsmasq = {to_nix(service, 2)};"
     if site.dhcp == "dnsmasq":
-        name = nix_string(dnsmasq.HOSTS.removeprefix("/etc/"))
-        text += f"\n  environment.etc.{name}.text = {nix_string(dnsmasq.hosts(site))};"
+        name = nix_string(dnsmasq.HOSTS_FILE_PATH.removeprefix("/etc/"))
+        text += f"\n  environment.etc.{name}.text = {nix_string(dnsmasq.render_reservations(site))};"
         text += f"\n  systemd.services.dnsmasq.reloadTriggers = [ config.environment.etc.{name}.text ];"
     return Quoted(text)
 
 
-def _tftp(site: Site) -> Quoted:
+def _render_tftp_service(site: PxeSite) -> Quoted:
     if site.tftp == "dnsmasq":
         above = Quoted("# TFTP is dnsmasq's, see above.")
-        return above if site.dhcp.startswith("dnsmasq") else _dnsmasq(site, dnsmasq.tftp_only(site))
+        return (
+            above
+            if site.dhcp.startswith("dnsmasq")
+            else _render_dnsmasq_service(site, dnsmasq.tftp_only_settings(site))
+        )
     if site.tftp == "atftpd":
         # No address here: the unit does not wait until the server has one.
-        own = list(tftp.arguments(site)[2:-1])
-        options: dict[str, Value] = {"enable": True, "root": site.tftp_root, "extraOptions": own}
+        own = list(tftp.server_arguments(site)[2:-1])
+        options: dict[str, NixValue] = {"enable": True, "root": site.tftp_root, "extraOptions": own}
         return Quoted(f"services.atftpd = {to_nix(options, 2)};")
-    words = " ".join(_WORD(word) for word in tftp.arguments(site))
+    words = " ".join(_require_bare_word(word) for word in tftp.server_arguments(site))
     return Quoted(
         "systemd.services.tftpd = {\n"
         '    description = "TFTP server for network boots";\n'
@@ -95,25 +108,25 @@ def _tftp(site: Site) -> Quoted:
     )
 
 
-def _firewall(site: Site) -> Quoted:
+def _render_firewall_rules(site: PxeSite) -> Quoted:
     """Return firewall rules by source address, or by interface for machines that have no address yet."""
-    found = firewall.openings(site)
-    machines = ", ".join(str(network) for network in found.machines)
-    nodes = ", ".join(str(network) for network in found.nodes)
+    open_ports = firewall.server_open_ports(site)
+    machines = ", ".join(str(network) for network in open_ports.machines)
+    nodes = ", ".join(str(network) for network in open_ports.nodes)
     lines = [
-        f'iifname "{_WORD(site.interface)}" udp dport {{ {_ports(found.broadcast)} }} accept',
-        f"ip saddr {{ {machines} }} udp dport {{ {_ports(found.udp)} }} accept",
-        f"ip saddr {{ {nodes} }} tcp dport {{ {_ports(found.tcp)} }} accept",
+        f'iifname "{_require_bare_word(site.interface)}" udp dport {{ {_join_ports(open_ports.broadcast)} }} accept',
+        f"ip saddr {{ {machines} }} udp dport {{ {_join_ports(open_ports.udp)} }} accept",
+        f"ip saddr {{ {nodes} }} tcp dport {{ {_join_ports(open_ports.tcp)} }} accept",
     ]
     ranged: tuple[str, ...] = ()
-    if found.tftp_range is not None:
-        first, last = found.tftp_range
+    if open_ports.tftp_range is not None:
+        first, last = open_ports.tftp_range
         ranged = (f"{first}:{last}",)
         lines.insert(2, f"ip saddr {{ {machines} }} udp dport {first}-{last} accept")
     sources = (
-        (f"-i {_WORD(site.interface)}", "udp", found.broadcast),
-        *((f"-s {network}", "udp", (*found.udp, *ranged)) for network in found.machines),
-        *((f"-s {network}", "tcp", found.tcp) for network in found.nodes),
+        (f"-i {_require_bare_word(site.interface)}", "udp", open_ports.broadcast),
+        *((f"-s {network}", "udp", (*open_ports.udp, *ranged)) for network in open_ports.machines),
+        *((f"-s {network}", "tcp", open_ports.tcp) for network in open_ports.nodes),
     )
     commands = [
         f"iptables -A nixos-fw {source} -p {protocol} --dport {port} -j nixos-fw-accept"
@@ -122,14 +135,16 @@ def _firewall(site: Site) -> Quoted:
     ]
     return Quoted(
         "# The same rules for both firewalls of NixOS: the host keeps the one that it has.\n"
-        f"  networking.firewall.extraInputRules = lib.mkIf config.networking.nftables.enable {_lines(lines)};\n"
-        f"  networking.firewall.extraCommands = lib.mkIf (!config.networking.nftables.enable) {_lines(commands)};"
+        "  networking.firewall.extraInputRules = lib.mkIf "
+        f"config.networking.nftables.enable {_multiline_nix_string(lines)};\n"
+        "  networking.firewall.extraCommands = lib.mkIf "
+        f"(!config.networking.nftables.enable) {_multiline_nix_string(commands)};"
     )
 
 
-def _lines(lines: list[str]) -> str:
+def _multiline_nix_string(lines: list[str]) -> str:
     return "''\n" + "".join(f"    {line}\n" for line in lines) + "  ''"
 
 
-def _ports(ports: tuple[int, ...]) -> str:
+def _join_ports(ports: tuple[int, ...]) -> str:
     return ", ".join(str(port) for port in ports)

@@ -20,36 +20,36 @@ from plasmatui.pxe.render import (
     tftp,
     zones,
 )
-from plasmatui.pxe.render.kept_defaults import Kept, Notice, find_kept, notices
-from plasmatui.pxe.render.netboot import Netboot
-from plasmatui.pxe.render.site import SCRIPT, Site
+from plasmatui.pxe.render.kept_defaults import KeptDefaultNotice, KeptDefaults, find_kept_defaults, kept_default_notices
+from plasmatui.pxe.render.netboot import NetbootScript
+from plasmatui.pxe.render.site import BOOT_SCRIPT_PATH, PxeSite
 
-SERVER = "server"
+SERVER_FOLDER = "server"
 """Directory of the PXE server's files. The path below it is the path on the server."""
 
 
 @dataclass(frozen=True)
-class File:
+class RenderedFile:
     """A rendered file.
 
     Attributes:
         name: of its output, as in `--only`.
-        place: first directory: `server`, or that of an independent part.
+        top_folder: first directory: `server`, or that of an independent part.
         path: below the place.
     """
 
     name: str
-    place: str
+    top_folder: str
     path: str
     text: str
 
     @property
-    def relative(self) -> str:
-        return f"{self.place}/{self.path}"
+    def relative_path(self) -> str:
+        return f"{self.top_folder}/{self.path}"
 
 
 @dataclass(frozen=True)
-class Request:
+class RenderRequest:
     """Input for the rendering.
 
     Attributes:
@@ -59,133 +59,147 @@ class Request:
     """
 
     inventory: Inventory
-    site: Site
-    images: Mapping[str, Netboot] = field(default_factory=dict)
+    site: PxeSite
+    images: Mapping[str, NetbootScript] = field(default_factory=dict)
     pending: Collection[str] = ()
-    kept: Kept | None = None
+    kept: KeptDefaults | None = None
 
-    def replacing(self, *directories: Path) -> Request:
+    def keeping_defaults_of(self, *directories: Path) -> RenderRequest:
         """Return the request for files that replace those in these directories, and keep what they did."""
-        kept, site = find_kept(self.inventory, directories), self.site
+        kept, site = find_kept_defaults(self.inventory, directories), self.site
         authoritative, script_file = site.authoritative or kept.authoritative, site.script_file or kept.script_file
         return replace(self, kept=kept, site=replace(site, authoritative=authoritative, script_file=script_file))
 
-    def notices(self, outputs: Collection[str]) -> list[Notice]:
+    def kept_default_notices(self, outputs: Collection[str]) -> list[KeptDefaultNotice]:
         """Return what these outputs keep of the files that they replace."""
-        found = notices(self.inventory, self.site, self.kept or Kept())
+        found = kept_default_notices(self.inventory, self.site, self.kept or KeptDefaults())
         return [each for each in found if not set(each.outputs).isdisjoint(outputs)]
 
 
-Files = list[tuple[str, str, str]]
+OutputFiles = list[tuple[str, str, str]]
 """Place, path and text."""
-Outputs = Mapping[str, Callable[[Request], Files]]
+RendererByOutput = Mapping[str, Callable[[RenderRequest], OutputFiles]]
 
 
-def _kea(request: Request) -> Files:
-    return [(SERVER, "etc/kea/kea-dhcp4.conf", kea.kea(request.site))]
+def _kea_files(request: RenderRequest) -> OutputFiles:
+    return [(SERVER_FOLDER, "etc/kea/kea-dhcp4.conf", kea.render_kea_config(request.site))]
 
 
-def _dhcpd(request: Request) -> Files:
+def _dhcpd_files(request: RenderRequest) -> OutputFiles:
     return [
-        (SERVER, "etc/dhcp/dhcpd.conf", dhcpd.dhcpd(request.site)),
-        (SERVER, "etc/default/isc-dhcp-server", dhcpd.defaults(request.site)),
+        (SERVER_FOLDER, "etc/dhcp/dhcpd.conf", dhcpd.render_dhcpd_conf(request.site)),
+        (SERVER_FOLDER, "etc/default/isc-dhcp-server", dhcpd.render_debian_defaults(request.site)),
     ]
 
 
-def _dnsmasq(request: Request) -> Files:
+def _dnsmasq_files(request: RenderRequest) -> OutputFiles:
     return [
-        (SERVER, "etc/dnsmasq.d/pxe.conf", dnsmasq.dnsmasq(request.site)),
-        (SERVER, dnsmasq.HOSTS.lstrip("/"), dnsmasq.hosts(request.site)),
+        (SERVER_FOLDER, "etc/dnsmasq.d/pxe.conf", dnsmasq.render_server_config(request.site)),
+        (SERVER_FOLDER, dnsmasq.HOSTS_FILE_PATH.lstrip("/"), dnsmasq.render_reservations(request.site)),
     ]
 
 
-def _dnsmasq_proxy(request: Request) -> Files:
-    return [(SERVER, "etc/dnsmasq.d/pxe.conf", dnsmasq.dnsmasq_proxy(request.site))]
+def _dnsmasq_proxy_files(request: RenderRequest) -> OutputFiles:
+    return [(SERVER_FOLDER, "etc/dnsmasq.d/pxe.conf", dnsmasq.render_proxy_config(request.site))]
 
 
-def _tftp(request: Request) -> Files:
+def _tftp_files(request: RenderRequest) -> OutputFiles:
     if request.site.tftp == "dnsmasq":
         beside = not request.site.dhcp.startswith("dnsmasq")
-        return [(SERVER, "etc/dnsmasq.d/pxe.conf", dnsmasq.dnsmasq_tftp(request.site))] if beside else []
+        return [(SERVER_FOLDER, "etc/dnsmasq.d/pxe.conf", dnsmasq.render_tftp_config(request.site))] if beside else []
     return [
-        (SERVER, f"etc/default/{request.site.tftp}", tftp.defaults(request.site)),
-        (SERVER, "etc/systemd/system/pxe-tftp.service", tftp.unit(request.site)),
+        (SERVER_FOLDER, f"etc/default/{request.site.tftp}", tftp.render_debian_defaults(request.site)),
+        (SERVER_FOLDER, "etc/systemd/system/pxe-tftp.service", tftp.render_systemd_unit(request.site)),
     ]
 
 
-def _nginx(request: Request) -> Files:
-    return [(SERVER, "etc/nginx/sites-available/pxe", nginx.nginx(request.site))]
+def _nginx_files(request: RenderRequest) -> OutputFiles:
+    return [(SERVER_FOLDER, "etc/nginx/sites-available/pxe", nginx.render_nginx_config(request.site))]
 
 
-def _ipxe(request: Request) -> Files:
+def _ipxe_files(request: RenderRequest) -> OutputFiles:
     site, root = request.site, request.site.http_root.lstrip("/")
     return [
-        (SERVER, f"{root}/{SCRIPT}", ipxe.boot_script(site, request.images, request.pending)),
-        (SERVER, f"{root}/ipxe/mac-mappings.txt", ipxe.mac_mappings(site)),
+        (SERVER_FOLDER, f"{root}/{BOOT_SCRIPT_PATH}", ipxe.render_boot_script(site, request.images, request.pending)),
+        (SERVER_FOLDER, f"{root}/ipxe/mac-mappings.txt", ipxe.render_mac_mappings(site)),
     ]
 
 
-def _dns(request: Request) -> Files:
-    found = zones.zones(request.inventory, request.site)
-    directory = zones.DIRECTORY.lstrip("/")
-    files = [(SERVER, f"{directory}/db.{name}", text) for name, text in found.items()]
-    return [*files, (SERVER, "etc/bind/named.conf.pxe", zones.named_conf(request.site, tuple(found)))] if found else []
+def _dns_files(request: RenderRequest) -> OutputFiles:
+    found = zones.render_zones(request.inventory, request.site)
+    directory = zones.ZONES_DIRECTORY.lstrip("/")
+    files = [(SERVER_FOLDER, f"{directory}/db.{name}", text) for name, text in found.items()]
+    return (
+        [*files, (SERVER_FOLDER, "etc/bind/named.conf.pxe", zones.render_named_conf(request.site, tuple(found)))]
+        if found
+        else []
+    )
 
 
-def _firewall(request: Request) -> Files:
+def _firewall_files(request: RenderRequest) -> OutputFiles:
     return [
-        (SERVER, "etc/nftables.d/pxe.nft", firewall.nftables(request.site)),
-        (SERVER, "etc/iptables/rules.v4", firewall.iptables(request.site)),
+        (SERVER_FOLDER, "etc/nftables.d/pxe.nft", firewall.render_nftables(request.site)),
+        (SERVER_FOLDER, "etc/iptables/rules.v4", firewall.render_iptables(request.site)),
     ]
 
 
-def _squid(request: Request) -> Files:
+def _squid_files(request: RenderRequest) -> OutputFiles:
     merges = request.inventory.render.rpm_mirrors == "merged"
-    rules = [(SERVER, squid.STORE_IDS, squid.store_ids(request.site))] if merges else []
-    return [(SERVER, "etc/squid/squid.conf", squid.squid(request.site, merges_mirrors=merges)), *rules]
+    rules = [(SERVER_FOLDER, squid.STORE_IDS_FILE, squid.render_store_id_rules(request.site))] if merges else []
+    return [
+        (SERVER_FOLDER, "etc/squid/squid.conf", squid.render_squid_config(request.site, merges_mirrors=merges)),
+        *rules,
+    ]
 
 
-def _nixos(request: Request) -> Files:
-    return [("nixos", "pxe-server.nix", nixos_server.module(request.site))]
+def _nixos_module_files(request: RenderRequest) -> OutputFiles:
+    return [("nixos", "pxe-server.nix", nixos_server.render_server_module(request.site))]
 
 
-def _secrets(request: Request) -> Files:
-    """Return the files that an installation copies besides certificates and keys, in the form of the inventory's
-    `secrets`."""
-    found = {node.name: first_boot.cluster_config(request.inventory, node) for node in request.inventory.nodes.values()}
+def _first_boot_files(request: RenderRequest) -> OutputFiles:
+    """Return the files that an installation copies besides certificates and keys.
+
+    They are in the form of the inventory's `secrets`.
+    """
+    found = {
+        node.name: first_boot.render_cluster_config(request.inventory, node)
+        for node in request.inventory.nodes.values()
+    }
     return [("secrets", f"{name}/cluster-config.json", text) for name, text in found.items() if text]
 
 
-DHCP: dict[str, Callable[[Request], Files]] = {
-    "kea": _kea,
-    "dhcpd": _dhcpd,
-    "dnsmasq": _dnsmasq,
-    "dnsmasq-proxy": _dnsmasq_proxy,
+RENDERER_BY_DHCP_SERVER: dict[str, Callable[[RenderRequest], OutputFiles]] = {
+    "kea": _kea_files,
+    "dhcpd": _dhcpd_files,
+    "dnsmasq": _dnsmasq_files,
+    "dnsmasq-proxy": _dnsmasq_proxy_files,
 }
-OUTPUTS: dict[str, Callable[[Request], Files]] = {
-    "dhcp": lambda request: DHCP[request.site.dhcp](request),
-    "tftp": _tftp,
-    "nginx": _nginx,
-    "ipxe": _ipxe,
-    "dns": _dns,
-    "firewall": _firewall,
-    "squid": _squid,
-    "nixos": _nixos,
-    "first-boot": _secrets,
+RENDERER_BY_OUTPUT: dict[str, Callable[[RenderRequest], OutputFiles]] = {
+    "dhcp": lambda request: RENDERER_BY_DHCP_SERVER[request.site.dhcp](request),
+    "tftp": _tftp_files,
+    "nginx": _nginx_files,
+    "ipxe": _ipxe_files,
+    "dns": _dns_files,
+    "firewall": _firewall_files,
+    "squid": _squid_files,
+    "nixos": _nixos_module_files,
+    "first-boot": _first_boot_files,
 }
-OF_OWN_SERVERS = ("dhcp", "tftp", "nginx", "ipxe", "nixos")
+EXTERNAL_SERVER_OUTPUTS = ("dhcp", "tftp", "nginx", "ipxe", "nixos")
 """Outputs that the built-in servers make needless."""
 
 
-def render(request: Request, only: Collection[str] = (), outputs: Outputs = OUTPUTS) -> tuple[File, ...]:
+def render_outputs(
+    request: RenderRequest, only: Collection[str] = (), outputs: RendererByOutput = RENDERER_BY_OUTPUT
+) -> tuple[RenderedFile, ...]:
     """Render all outputs, or the named ones. The same request and earlier flake always give the same bytes.
 
     Raises:
         RefusedError: a text of the inventory cannot be written in a file's language.
     """
-    needless = OF_OWN_SERVERS if request.site.dhcp in (BUILTIN, NO_DHCP) else ()
+    needless = EXTERNAL_SERVER_OUTPUTS if request.site.dhcp in (BUILTIN, NO_DHCP) else ()
     return tuple(
-        File(name, place, path, text)
+        RenderedFile(name, place, path, text)
         for name, output in outputs.items()
         if (not only or name in only) and name not in needless
         for place, path, text in output(request)

@@ -11,30 +11,36 @@ from plasmatui.inventory.builtin import with_card
 from plasmatui.inventory.checks import cross_check
 from plasmatui.inventory.inventory import Diagnostic, Inventory, InventoryError
 from plasmatui.inventory.loader import read, read_text
-from plasmatui.pxe.render.ipxe import RESCUE
-from plasmatui.pxe.render.lint import lint, lint_nodes
-from plasmatui.pxe.render.netboot import Netboot, NetbootError, parse_netboot
-from plasmatui.pxe.render.output import OUTPUTS, File, Outputs, Request, render
-from plasmatui.pxe.render.site import IMAGES, SCRIPT, Site
+from plasmatui.pxe.render.ipxe import RESCUE_PROFILE
+from plasmatui.pxe.render.lint import lint_nodes, lint_pxe_settings
+from plasmatui.pxe.render.netboot import NetbootError, NetbootScript, parse_netboot
+from plasmatui.pxe.render.output import (
+    RENDERER_BY_OUTPUT,
+    RenderedFile,
+    RendererByOutput,
+    RenderRequest,
+    render_outputs,
+)
+from plasmatui.pxe.render.site import BOOT_SCRIPT_PATH, IMAGES_FOLDER, PxeSite
 
-SCRIPT_OUTPUT = "ipxe"
+BOOT_SCRIPT_OUTPUT = "ipxe"
 """The output with the boot script, which may contain the images of a directory."""
 
 
-class ImagesError(ValueError):
+class UnusableImageScriptError(ValueError):
     """The script of a build cannot be used. The message says which and why."""
 
 
 @dataclass(frozen=True)
-class Prepared:
+class RenderableInventory:
     """An inventory that can be rendered, with its warnings."""
 
     inventory: Inventory
-    site: Site
+    site: PxeSite
     warnings: tuple[Diagnostic, ...]
 
 
-def prepare(path: Path, dhcp: str = "") -> Prepared:
+def read_for_rendering(path: Path, dhcp: str = "") -> RenderableInventory:
     """Read an inventory for rendering.
 
     Args:
@@ -50,19 +56,19 @@ def prepare(path: Path, dhcp: str = "") -> Prepared:
         inventory = replace(inventory, pxe=replace(inventory.pxe, dhcp=dhcp))
     if reading.complete:
         cross_check(inventory, reading.places, reading.problems)
-        card = with_card(reading.inventory)
-        inventory = replace(card, pxe=replace(card.pxe, dhcp=inventory.pxe.dhcp))
-        site = lint(inventory, reading.places, reading.problems)
+        with_nic_settings = with_card(reading.inventory)
+        inventory = replace(with_nic_settings, pxe=replace(with_nic_settings.pxe, dhcp=inventory.pxe.dhcp))
+        site = lint_pxe_settings(inventory, reading.places, reading.problems)
     if reading.problems.failed or site is None:
         raise InventoryError(reading.problems.diagnostics())
-    return Prepared(inventory, site, reading.problems.diagnostics("warning"))
+    return RenderableInventory(inventory, site, reading.problems.diagnostics("warning"))
 
 
-def prepare_for_flake(path: Path) -> Inventory:
-    """Read an inventory for the generation of its flake, which needs no boot server. Raises as `prepare`."""
+def read_for_flake(path: Path) -> Inventory:
+    """Read an inventory for the generation of its flake, which needs no boot server. Raises as `read_for_rendering`."""
     reading = read(path, read_text(path))
     if reading.inventory.pxe.builtin:
-        return prepare(path).inventory
+        return read_for_rendering(path).inventory
     if reading.complete:
         cross_check(reading.inventory, reading.places, reading.problems)
         lint_nodes(reading.inventory, reading.places, reading.problems)
@@ -71,50 +77,52 @@ def prepare_for_flake(path: Path) -> Inventory:
     return reading.inventory
 
 
-def images_in(directory: Path, site: Site) -> dict[str, Netboot]:
+def read_netboot_scripts(directory: Path, site: PxeSite) -> dict[str, NetbootScript]:
     """Read the builds' own scripts, for the profiles that have one in the directory.
 
     Raises:
         ImagesError: a script cannot be read or used.
     """
-    found: dict[str, Netboot] = {}
-    for profile in dict.fromkeys((*site.profiles, RESCUE)):
+    found: dict[str, NetbootScript] = {}
+    for profile in dict.fromkeys((*site.profiles, RESCUE_PROFILE)):
         path = directory / profile / "netboot.ipxe"
         try:
             found[profile] = parse_netboot(path.read_text(encoding="utf-8", errors="replace"))
         except FileNotFoundError:
             continue
         except (OSError, NetbootError) as error:
-            raise ImagesError(f"{path} cannot be used: {error}") from None
+            raise UnusableImageScriptError(f"{path} cannot be used: {error}") from None
     return found
 
 
-def active_images(site: Site) -> Path:
+def active_images_directory(site: PxeSite) -> Path:
     """Return the directory of the images that machines currently boot."""
-    return Path(os.path.expanduser(site.http_root)) / IMAGES
+    return Path(os.path.expanduser(site.http_root)) / IMAGES_FOLDER
 
 
-def expected(
-    prepared: Prepared,
-    script: str,
+def render_expected_files(
+    prepared: RenderableInventory,
+    deployed_script: str,
     only: Collection[str] = (),
     deployed: Collection[Path] = (),
-    outputs: Outputs = OUTPUTS,
-) -> tuple[tuple[File, ...], bool]:
+    outputs: RendererByOutput = RENDERER_BY_OUTPUT,
+) -> tuple[tuple[RenderedFile, ...], bool]:
     """Render every file as it should be deployed. Also return whether the boot script contains the active images.
 
-    It does if the deployed script, whose text is `script`, contains images, which means that it was rendered with
-    `--images`. `deployed`: directories with the files that would be replaced.
+    It does if the deployed script, whose text is `deployed_script`, contains images, which means that it was rendered
+    with `--images`. `deployed`: directories with the files that would be replaced.
 
     Raises:
         RefusedError: a text of the inventory cannot be written in a file's language.
-        ImagesError: as `images_in`.
+        ImagesError: as `read_netboot_scripts`.
     """
     site = prepared.site
-    images = images_in(active_images(site), site) if "init=/" in script else {}
-    return render(Request(prepared.inventory, site, images).replacing(*deployed), only, outputs), bool(images)
+    images = read_netboot_scripts(active_images_directory(site), site) if "init=/" in deployed_script else {}
+    return render_outputs(
+        RenderRequest(prepared.inventory, site, images).keeping_defaults_of(*deployed), only, outputs
+    ), bool(images)
 
 
-def script_path(site: Site) -> str:
+def boot_script_path(site: PxeSite) -> str:
     """Return the path of the boot script on the PXE server, without the leading slash."""
-    return f"{site.http_root.lstrip('/')}/{SCRIPT}"
+    return f"{site.http_root.lstrip('/')}/{BOOT_SCRIPT_PATH}"

@@ -13,21 +13,21 @@ from pathlib import Path
 from plasmatui.inventory.builtin import IPXE_DIRECTORIES, IPXE_VARIABLE
 from plasmatui.inventory.inventory import Https, Inventory, Network, Pxe
 from plasmatui.model.node import Node
-from plasmatui.pxe.render.arch import ARCHITECTURES, Architecture
-from plasmatui.pxe.render.arguments import CONSOLES, node_arguments
+from plasmatui.pxe.render.arch import ARCHITECTURES, FirmwareArchitecture
+from plasmatui.pxe.render.arguments import DEFAULT_CONSOLE_ARGUMENTS, node_arguments
 
 HTTP_PREFIX = "/boot/"
 """URL path of the HTTP root."""
 
-SCRIPT = "ipxe/boot.ipxe"
-IMAGES = "nixos"
+BOOT_SCRIPT_PATH = "ipxe/boot.ipxe"
+IMAGES_FOLDER = "nixos"
 """Directory below the HTTP root with the boot script, and one directory per profile with `bzImage`, `initrd`,
 `netboot.ipxe`."""
 
 FALLBACK_IMAGE = "installer"
 """Name of the image for nodes without a profile, and for profiles without an image of their own."""
 
-TFTP_PORTS = (31000, 31999)
+TFTP_PORT_RANGE = (31000, 31999)
 """UDP ports that a TFTP server answers from, if it can be configured. The firewall must allow them."""
 
 
@@ -36,25 +36,25 @@ class SiteError(ValueError):
 
 
 @dataclass(frozen=True)
-class Loader:
+class BootLoaderFile:
     """A boot file: its name below the TFTP root, and below `ipxe/` of the HTTP root for UEFI HTTP boot."""
 
-    architecture: Architecture
+    architecture: FirmwareArchitecture
     file: str
 
 
 @dataclass(frozen=True)
-class Lease:
+class LeaseTimes:
     """Lease times in seconds. A client may request more than `default`, up to `longest`."""
 
     default: int
 
     @property
-    def renew(self) -> int:
+    def renew_seconds(self) -> int:
         return self.default // 2
 
     @property
-    def rebind(self) -> int:
+    def rebind_seconds(self) -> int:
         return self.default * 7 // 8
 
     @property
@@ -63,15 +63,17 @@ class Lease:
 
 
 @dataclass(frozen=True)
-class Machine:
-    """A machine of the inventory with the data for network boot. `address` is its reservation, and `arguments` are
+class PxeMachine:
+    """A machine of the inventory with the data for network boot.
+
+    `address` is its reservation, and `kernel_arguments` are
     its own for the kernel."""
 
     name: str
     profile: str
     macs: tuple[str, ...]
     address: IPv4Address | None
-    arguments: tuple[str, ...] = CONSOLES
+    kernel_arguments: tuple[str, ...] = DEFAULT_CONSOLE_ARGUMENTS
 
 
 @dataclass(frozen=True)
@@ -84,16 +86,16 @@ class Subnet:
     gateway: IPv4Address | None
     dns: tuple[IPv4Address, ...]
     pool: tuple[IPv4Address, IPv4Address] | None
-    machines: tuple[Machine, ...]
+    machines: tuple[PxeMachine, ...]
 
     @property
-    def reserved(self) -> tuple[Machine, ...]:
+    def reserved(self) -> tuple[PxeMachine, ...]:
         """The machines that a reservation can be made for."""
         return tuple(machine for machine in self.machines if machine.macs)
 
 
 @dataclass(frozen=True)
-class Site:
+class PxeSite:
     """A PXE server and the machines that boot from it.
 
     Attributes:
@@ -101,7 +103,7 @@ class Site:
         subnets: the server's own first, then those behind relays.
         machines: all, with or without reservation.
         profiles: those that have a netboot image.
-        kea_log: log file of Kea; empty for standard output, which goes to the journal.
+        kea_log_file: log file of Kea; empty for standard output, which goes to the journal.
         boot_service: `HOST:PORT`, empty for none.
         networks: all of the inventory, with those of machines, nodes and BMCs.
     """
@@ -116,13 +118,13 @@ class Site:
     dhcp: str
     tftp: str
     tftp_root: str
-    loaders: tuple[Loader, ...]
+    loaders: tuple[BootLoaderFile, ...]
     subnets: tuple[Subnet, ...]
-    machines: tuple[Machine, ...]
+    machines: tuple[PxeMachine, ...]
     profiles: tuple[str, ...]
-    lease: Lease
+    lease: LeaseTimes
     menu_timeout: int
-    kea_log: str = ""
+    kea_log_file: str = ""
     boot_service: str = ""
     networks: tuple[IPv4Network, ...] = ()
     authoritative: bool = False
@@ -131,7 +133,7 @@ class Site:
     replaces_plain_ipxe: bool = False
 
     @property
-    def unreserved(self) -> tuple[Machine, ...]:
+    def unreserved(self) -> tuple[PxeMachine, ...]:
         """The known machines that get an address from a pool."""
         return tuple(machine for machine in self.machines if machine.macs and machine.address is None)
 
@@ -144,26 +146,26 @@ class Site:
     def base_url(self) -> str:
         """URL from which iPXE fetches the files of the HTTP root, without a slash at the end."""
         if self.https is None:
-            return self.plain_url
+            return self.plain_http_url
         port = "" if self.https.port == 443 else f":{self.https.port}"
         return f"https://{self.server}{port}{HTTP_PREFIX.rstrip('/')}"
 
     @property
-    def plain_url(self) -> str:
+    def plain_http_url(self) -> str:
         """The same over HTTP, for clients that do not have the site's CA."""
         port = "" if self.http_port == 80 else f":{self.http_port}"
         return f"http://{self.server}{port}{HTTP_PREFIX.rstrip('/')}"
 
     @property
     def script_url(self) -> str:
-        return f"{self.base_url}/{SCRIPT}"
+        return f"{self.base_url}/{BOOT_SCRIPT_PATH}"
 
-    def loader_url(self, loader: Loader) -> str:
+    def loader_url(self, loader: BootLoaderFile) -> str:
         """Return the URL of a boot file for UEFI HTTP boot."""
-        return f"{self.plain_url}/ipxe/{loader.file}"
+        return f"{self.plain_http_url}/ipxe/{loader.file}"
 
 
-def make_site(inventory: Inventory) -> Site:
+def make_site(inventory: Inventory) -> PxeSite:
     """Return the site that the inventory describes.
 
     Raises:
@@ -177,9 +179,9 @@ def make_site(inventory: Inventory) -> Site:
         raise SiteError("pxe.interface: the interface that DHCP listens on is not set, expected interface: NAME")
     if "provisioning" not in inventory.networks:
         raise SiteError("networks.provisioning: the network in which machines boot is not set")
-    machines = tuple(_machine(inventory, node) for node in inventory.nodes.values())
+    machines = tuple(_make_machine(inventory, node) for node in inventory.nodes.values())
     named = ("provisioning", *(name for name in pxe.relayed if name in inventory.networks and name != "provisioning"))
-    return Site(
+    return PxeSite(
         source=inventory.path.name,
         cluster=inventory.cluster,
         domain=inventory.domain,
@@ -190,13 +192,15 @@ def make_site(inventory: Inventory) -> Site:
         dhcp=pxe.dhcp,
         tftp=pxe.tftp.engine,
         tftp_root=str(pxe.signed_loaders) if pxe.builtin and pxe.secure_boot else pxe.tftp.root.rstrip("/"),
-        loaders=tuple(Loader(each, pxe.loaders[each.name]) for each in ARCHITECTURES if each.name in pxe.loaders),
-        subnets=tuple(_subnet(n, inventory.networks[name], machines) for n, name in enumerate(named, 1)),
+        loaders=tuple(
+            BootLoaderFile(each, pxe.loaders[each.name]) for each in ARCHITECTURES if each.name in pxe.loaders
+        ),
+        subnets=tuple(_make_subnet(n, inventory.networks[name], machines) for n, name in enumerate(named, 1)),
         machines=machines,
         profiles=image_profiles(inventory),
-        lease=Lease(pxe.lease),
+        lease=LeaseTimes(pxe.lease),
         menu_timeout=pxe.menu_timeout,
-        kea_log=next((log.file for log in inventory.logs if log.format == "kea" and log.file), ""),
+        kea_log_file=next((log.file for log in inventory.logs if log.format == "kea" and log.file), ""),
         boot_service=pxe.boot_service,
         networks=tuple(network.cidr for network in inventory.networks.values()),
         authoritative=pxe.authoritative,
@@ -220,8 +224,11 @@ def image_profiles(inventory: Inventory) -> tuple[str, ...]:
 
 
 def _has_own_loaders(pxe: Pxe) -> bool:
-    """Only then does an iPXE without HTTPS get the loader instead of the script. A distribution's loader may lack HTTPS
-    too: it would load itself endlessly, and the machine would never reach its disk."""
+    """Whether the TFTP root has the site's own loaders, and not those of a distribution.
+
+    Only then does an iPXE without HTTPS get the loader instead of the script. A distribution's loader may lack HTTPS
+    too: it would load itself endlessly, and the machine would never reach its disk.
+    """
     directories = [Path(each) for each in (os.environ.get(IPXE_VARIABLE), *IPXE_DIRECTORIES) if each]
     packaged = [file for directory in directories for file in directory.rglob("*")]
     for name, file in itertools.product(pxe.loaders.values(), packaged):
@@ -231,11 +238,11 @@ def _has_own_loaders(pxe: Pxe) -> bool:
     return Path(pxe.tftp.root) not in directories
 
 
-def _machine(inventory: Inventory, node: Node) -> Machine:
+def _make_machine(inventory: Inventory, node: Node) -> PxeMachine:
     address = IPv4Address(node.provisioning_ip) if node.provisioning_ip else None
-    return Machine(node.name, node.profile, node.macs, address, node_arguments(inventory, node))
+    return PxeMachine(node.name, node.profile, node.macs, address, node_arguments(inventory, node))
 
 
-def _subnet(number: int, network: Network, machines: tuple[Machine, ...]) -> Subnet:
+def _make_subnet(number: int, network: Network, machines: tuple[PxeMachine, ...]) -> Subnet:
     inside = tuple(each for each in machines if each.address is not None and each.address in network.cidr)
     return Subnet(number, network.name, network.cidr, network.gateway, network.dns, network.pool, inside)

@@ -9,12 +9,12 @@ from __future__ import annotations
 
 import base64
 
-from plasmatui.pxe.addresses import OwnAddress
+from plasmatui.pxe.addresses import StaticAddress
 
 
-def static_address_argument(mac: str, own: OwnAddress) -> str:
-    """Return the kernel argument that gives the card with this MAC an address, a router and two name servers."""
-    name_servers = [str(each) for each in own.name_servers[:2]]
+def static_address_argument(mac: str, static: StaticAddress) -> str:
+    """Return the kernel argument that gives the NIC with this MAC an address, a router and two name servers."""
+    name_servers = [str(each) for each in static.name_servers[:2]]
     keyfile = (
         "[connection]",
         "type=ethernet",
@@ -23,15 +23,15 @@ def static_address_argument(mac: str, own: OwnAddress) -> str:
         "[ipv4]",
         "method=manual",
         "route-metric=1",  # otherwise the routes of another card win if its link comes up first
-        f"address1={own.address}" + (f",{own.gateway}" if own.gateway else ""),
+        f"address1={static.address}" + (f",{static.gateway}" if static.gateway else ""),
         *([f"dns={';'.join(name_servers)}"] if name_servers else []),
     )
     network = (
         "[Match]",
         f"MACAddress={mac}",
         "[Network]",
-        f"Address={own.address}",
-        *([f"Gateway={own.gateway}"] if own.gateway else []),
+        f"Address={static.address}",
+        *([f"Gateway={static.gateway}"] if static.gateway else []),
         *([f"DNS={' '.join(name_servers)}"] if name_servers else []),
     )
     # Below /run, NetworkManager ignores a file without this ending, and one that others can read.

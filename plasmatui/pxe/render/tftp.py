@@ -6,31 +6,31 @@ the kernel's TFTP helper for it.
 
 from __future__ import annotations
 
-from plasmatui.pxe.render.quoting import BARE, SHELL, SYSTEMD, Quoted, fill, header
-from plasmatui.pxe.render.site import TFTP_PORTS, Site
+from plasmatui.pxe.render.quoting import BARE_WORD_RE, SHELL, SYSTEMD, Quoted, generated_header, render_template
+from plasmatui.pxe.render.site import TFTP_PORT_RANGE, PxeSite
 
-BLOCK_SIZE = 1468
+MAX_BLOCK_BYTES = 1468
 """Largest block in bytes that fits an Ethernet frame. Larger blocks are fragmented, and some firmware cannot
 reassemble them."""
 
 
-def arguments(site: Site) -> tuple[str, ...]:
+def server_arguments(site: PxeSite) -> tuple[str, ...]:
     """Return the arguments of the site's TFTP server, without the options that keep it in the foreground."""
     if site.tftp == "atftpd":
         return ("--bind-address", str(site.server), "--maxthread", "256", "--verbose=5", site.tftp_root)
-    ports = f"{TFTP_PORTS[0]}:{TFTP_PORTS[1]}"
-    options = ("--secure", "--blocksize", str(BLOCK_SIZE), "--port-range", ports, "--verbose")
+    ports = f"{TFTP_PORT_RANGE[0]}:{TFTP_PORT_RANGE[1]}"
+    options = ("--secure", "--blocksize", str(MAX_BLOCK_BYTES), "--port-range", ports, "--verbose")
     return ("--address", f"{site.server}:69", *options, site.tftp_root)
 
 
-def defaults(site: Site) -> str:
+def render_debian_defaults(site: PxeSite) -> str:
     """Return Debian's `/etc/default/tftpd-hpa` or `/etc/default/atftpd`.
 
     Raises:
         RefusedError: the path of the TFTP root contains a character that would be split or expanded.
     """
-    words = [SHELL.quote(word)[1:-1] for word in arguments(site)]
-    text = header(SHELL, site.source, "pxe.tftp and pxe.server")
+    words = [SHELL.quote(word)[1:-1] for word in server_arguments(site)]
+    text = generated_header(SHELL, site.source, "pxe.tftp and pxe.server")
     if site.tftp == "atftpd":
         # Debian's unit passes a systemd socket to atftpd, which exits if it is also given --daemon or an address.
         # Debian's init script adds --daemon itself.
@@ -43,13 +43,13 @@ def defaults(site: Site) -> str:
     )
 
 
-def unit(site: Site) -> str:
+def render_systemd_unit(site: PxeSite) -> str:
     """Return a systemd unit for systems whose package has none."""
     program = "/usr/sbin/atftpd --daemon --no-fork" if site.tftp == "atftpd" else "/usr/sbin/in.tftpd --foreground"
-    words = " ".join(word if BARE.fullmatch(word) else SYSTEMD.quote(word) for word in arguments(site))
-    return fill(
+    words = " ".join(word if BARE_WORD_RE.fullmatch(word) else SYSTEMD.quote(word) for word in server_arguments(site))
+    return render_template(
         SYSTEMD,
         "tftp.service.j2",
-        header=header(SYSTEMD, site.source, "pxe.tftp and pxe.server"),
+        header=generated_header(SYSTEMD, site.source, "pxe.tftp and pxe.server"),
         command=Quoted(f"{program} {words}"),
     )

@@ -17,20 +17,29 @@ import grpc
 from google.protobuf.message import DecodeError
 
 from plasmatui.pxe.rpc.messages import request_class, response_class
-from plasmatui.pxe.rpc.store import GROUPS, PROFILES, Fields, Store, StoreError, group_file, path_of, profile_file
+from plasmatui.pxe.rpc.store import (
+    GROUPS_FOLDER,
+    PROFILES_FOLDER,
+    MatchboxStore,
+    MatchboxStoreError,
+    MessageFields,
+    encode_group,
+    encode_profile,
+    path_of,
+)
 from plasmatui.pxe.service.matchbox import MatchboxSource
 
-LARGEST_REQUEST: Final = 4 << 20
+MAX_REQUEST_BYTES: Final = 4 << 20
 """Most bytes of a request. It is the default of Go's gRPC, and so matchbox's limit."""
-_GRACE: Final = 5.0
+_SHUTDOWN_GRACE_SECONDS: Final = 5.0
 """Seconds that running calls get when the service ends."""
-_OPTIONS: Final = (
-    ("grpc.max_receive_message_length", LARGEST_REQUEST),
+_GRPC_OPTIONS: Final = (
+    ("grpc.max_receive_message_length", MAX_REQUEST_BYTES),
     ("grpc.so_reuseport", 0),  # otherwise a second server could share the port, and take half of the calls
     ("grpc.server_handshake_timeout_ms", 20_000),
 )
 
-Method = Callable[[Any, str], Awaitable[Fields]]
+RpcMethod = Callable[[Any, str], Awaitable[MessageFields]]
 """Takes a request and the name of its client, and returns the fields of the response."""
 
 
@@ -43,7 +52,7 @@ class _NoMatchError(Exception):
 
 
 @dataclass(frozen=True)
-class Credentials:
+class RpcTlsCredentials:
     """The server's certificate and key, and the CA that signs the certificates of clients, all as PEM."""
 
     certificate: bytes
@@ -54,28 +63,28 @@ class Credentials:
         return "<credentials>"
 
 
-class Api:
-    """The methods of the API. `note` gets a line for each change."""
+class MatchboxApi:
+    """The methods of matchbox's API. `notify` gets a line for each change."""
 
-    def __init__(self, store: Store, source: MatchboxSource, note: Callable[[str], None]) -> None:
+    def __init__(self, store: MatchboxStore, source: MatchboxSource, notify: Callable[[str], None]) -> None:
         self._store = store
         self._source = source
-        self._note = note
+        self._notify = notify
 
-    def services(self) -> Mapping[str, Mapping[str, Method]]:
+    def methods_by_service(self) -> Mapping[str, Mapping[str, RpcMethod]]:
         """Return the methods of each service."""
         return {
             "Groups": {
                 "GroupPut": self._put_group,
                 "GroupGet": self._get_group,
-                "GroupDelete": partial(self._delete_record, GROUPS),
-                "GroupList": partial(self._list, GROUPS, self._store.group),
+                "GroupDelete": partial(self._delete_record, GROUPS_FOLDER),
+                "GroupList": partial(self._list_records, GROUPS_FOLDER, self._store.read_group),
             },
             "Profiles": {
                 "ProfilePut": self._put_profile,
                 "ProfileGet": self._get_profile,
-                "ProfileDelete": partial(self._delete_record, PROFILES),
-                "ProfileList": partial(self._list, PROFILES, self._store.profile),
+                "ProfileDelete": partial(self._delete_record, PROFILES_FOLDER),
+                "ProfileList": partial(self._list_records, PROFILES_FOLDER, self._store.read_profile),
             },
             **{
                 service: {
@@ -88,24 +97,24 @@ class Api:
             "Select": {"SelectGroup": self._select_group, "SelectProfile": self._select_profile},
         }
 
-    async def _put_group(self, request: Any, client: str) -> Fields:
-        path = path_of(GROUPS, request.group.id)
-        return await self._change(path, await asyncio.to_thread(group_file, request.group), client)
+    async def _put_group(self, request: Any, client: str) -> MessageFields:
+        path = path_of(GROUPS_FOLDER, request.group.id)
+        return await self._write_or_delete(path, await asyncio.to_thread(encode_group, request.group), client)
 
-    async def _put_profile(self, request: Any, client: str) -> Fields:
-        path = path_of(PROFILES, request.profile.id)
-        return await self._change(path, await asyncio.to_thread(profile_file, request.profile), client)
+    async def _put_profile(self, request: Any, client: str) -> MessageFields:
+        path = path_of(PROFILES_FOLDER, request.profile.id)
+        return await self._write_or_delete(path, await asyncio.to_thread(encode_profile, request.profile), client)
 
-    async def _put_template(self, folder: str, request: Any, client: str) -> Fields:
-        return await self._change(path_of(folder, request.name), request.config, client)
+    async def _put_template(self, folder: str, request: Any, client: str) -> MessageFields:
+        return await self._write_or_delete(path_of(folder, request.name), request.config, client)
 
-    async def _delete_record(self, folder: str, request: Any, client: str) -> Fields:
-        return await self._change(path_of(folder, request.id), None, client)
+    async def _delete_record(self, folder: str, request: Any, client: str) -> MessageFields:
+        return await self._write_or_delete(path_of(folder, request.id), None, client)
 
-    async def _delete_template(self, folder: str, request: Any, client: str) -> Fields:
-        return await self._change(path_of(folder, request.name), None, client)
+    async def _delete_template(self, folder: str, request: Any, client: str) -> MessageFields:
+        return await self._write_or_delete(path_of(folder, request.name), None, client)
 
-    async def _change(self, path: str, data: bytes | None, client: str) -> Fields:
+    async def _write_or_delete(self, path: str, data: bytes | None, client: str) -> MessageFields:
         """Write a file, or delete it if there is no data."""
 
         async def change() -> None:
@@ -113,49 +122,51 @@ class Api:
                 await asyncio.to_thread(self._store.delete, path)
             else:
                 await asyncio.to_thread(self._store.write, path, data)
-            self._source.replaced(path)
-            self._note(f"gRPC: {client} {'deleted' if data is None else 'wrote'} {path}")
+            self._source.mark_replaced(path)
+            self._notify(f"gRPC: {client} {'deleted' if data is None else 'wrote'} {path}")
 
         await asyncio.shield(change())  # the change happens, and is logged, also if the client hangs up meanwhile
         return {}
 
-    async def _get_group(self, request: Any, client: str) -> Fields:
-        return {"group": await asyncio.to_thread(self._store.group, request.id)}
+    async def _get_group(self, request: Any, client: str) -> MessageFields:
+        return {"group": await asyncio.to_thread(self._store.read_group, request.id)}
 
-    async def _get_profile(self, request: Any, client: str) -> Fields:
-        return {"profile": await asyncio.to_thread(self._store.profile, request.id)}
+    async def _get_profile(self, request: Any, client: str) -> MessageFields:
+        return {"profile": await asyncio.to_thread(self._store.read_profile, request.id)}
 
-    async def _get_template(self, folder: str, request: Any, client: str) -> Fields:
+    async def _get_template(self, folder: str, request: Any, client: str) -> MessageFields:
         return {"config": await asyncio.to_thread(self._store.read, path_of(folder, request.name))}
 
-    async def _list(self, folder: str, read: Callable[[str], Fields], request: Any, client: str) -> Fields:
-        return {folder: await asyncio.to_thread(self._store.all, folder, read)}
+    async def _list_records(
+        self, folder: str, read: Callable[[str], MessageFields], request: Any, client: str
+    ) -> MessageFields:
+        return {folder: await asyncio.to_thread(self._store.read_all, folder, read)}
 
-    async def _select_group(self, request: Any, client: str) -> Fields:
+    async def _select_group(self, request: Any, client: str) -> MessageFields:
         await self._source.refresh()
         group = self._source.group_for(dict(request.labels))
         if group is None:
             raise _NoMatchError("matchbox: No matching Group")
-        return {"group": await asyncio.to_thread(self._store.group, group.id)}
+        return {"group": await asyncio.to_thread(self._store.read_group, group.id)}
 
-    async def _select_profile(self, request: Any, client: str) -> Fields:
+    async def _select_profile(self, request: Any, client: str) -> MessageFields:
         name = (await self._select_group(request, client))["group"]["profile"]
         try:
-            return {"profile": await asyncio.to_thread(self._store.profile, name)}
-        except StoreError:
+            return {"profile": await asyncio.to_thread(self._store.read_profile, name)}
+        except MatchboxStoreError:
             raise _NoMatchError("matchbox: No matching Profile") from None
 
 
 @contextlib.asynccontextmanager
-async def serving(api: Api, address: str, credentials: Credentials) -> AsyncIterator[int]:
+async def serve_rpc_api(api: MatchboxApi, address: str, credentials: RpcTlsCredentials) -> AsyncIterator[int]:
     """Serve the API at `HOST:PORT`, and yield the port. Raises ListenError."""
     handlers = [
         grpc.method_handlers_generic_handler(
-            f"rpcpb.{service}", {name: _handler(name, method) for name, method in methods.items()}
+            f"rpcpb.{service}", {name: _make_handler(name, method) for name, method in methods.items()}
         )
-        for service, methods in api.services().items()
+        for service, methods in api.methods_by_service().items()
     ]
-    server = grpc.aio.server(handlers=handlers, options=_OPTIONS)
+    server = grpc.aio.server(handlers=handlers, options=_GRPC_OPTIONS)
     tls = grpc.ssl_server_credentials(
         [(credentials.key, credentials.certificate)], credentials.ca, require_client_auth=True
     )
@@ -167,27 +178,27 @@ async def serving(api: Api, address: str, credentials: Credentials) -> AsyncIter
     try:
         yield port
     finally:
-        await server.stop(_GRACE)
+        await server.stop(_SHUTDOWN_GRACE_SECONDS)
 
 
-def _handler(name: str, method: Method) -> grpc.RpcMethodHandler:
+def _make_handler(name: str, method: RpcMethod) -> grpc.RpcMethodHandler:
     request_type, response_type = request_class(name), response_class(name)
 
     async def handle(data: bytes, context: grpc.aio.ServicerContext) -> bytes:
         try:
-            fields = await method(request_type.FromString(data), _client(context))
+            fields = await method(request_type.FromString(data), _describe_client(context))
         except DecodeError:
             await context.abort(grpc.StatusCode.INTERNAL, f"The request is not a valid {name}Request.")
         except _NoMatchError as error:
             await context.abort(grpc.StatusCode.NOT_FOUND, str(error))
-        except StoreError as error:
+        except MatchboxStoreError as error:
             await context.abort(grpc.StatusCode.UNKNOWN, str(error)[:1000])  # clients limit the size of a status
         return bytes(response_type(**fields).SerializeToString())
 
     return grpc.unary_unary_rpc_method_handler(handle)
 
 
-def _client(context: grpc.aio.ServicerContext) -> str:
+def _describe_client(context: grpc.aio.ServicerContext) -> str:
     """Return the name in the client's certificate, with its address."""
     names = context.auth_context().get("x509_common_name", ())
     name = b", ".join(names).decode(errors="replace") or "a client"

@@ -1,2 +1,4 @@
-"""The boot service: boot scripts, configurations and images over HTTP. It replaces bootcfg or matchbox, or uses an
-inventory."""
+"""The boot service: boot scripts, configurations and images over HTTP.
+
+It replaces bootcfg or matchbox, or uses an inventory.
+"""

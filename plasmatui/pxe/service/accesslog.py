@@ -16,44 +16,50 @@ from collections import deque
 from pathlib import Path
 from typing import Final
 
-from plasmatui.pxe.service.exchange import Exchange
+from plasmatui.pxe.service.exchange import HttpExchange
 
-_ODD: Final = re.compile(r'["\\\x00-\x1f\x7f-\U0010ffff]')
-_SECRET: Final = re.compile(r"(?i)([?&]token=)[^&]*|(/answers/+[^/]+/+)[^/]+")
-_KEPT: Final = 100_000
+_NEEDS_ESCAPE_RE: Final = re.compile(r'["\\\x00-\x1f\x7f-\U0010ffff]')
+_URL_TOKEN_RE: Final = re.compile(r"(?i)([?&]token=)[^&]*|(/answers/+[^/]+/+)[^/]+")
+_MAX_QUEUED_LINES: Final = 100_000
 """Most lines to keep while the disk does not accept them. Older ones are dropped."""
 
 
-def stamp(wall: float) -> str:
+def format_log_time(unix_time: float) -> str:
     """Return a time in the combined format."""
-    return time.strftime("%d/%b/%Y:%H:%M:%S %z", time.localtime(wall))  # noqa: TID251 - the combined log format
+    return time.strftime("%d/%b/%Y:%H:%M:%S %z", time.localtime(unix_time))  # noqa: TID251 - the combined log format
 
 
 def escape(text: str) -> str:
-    """Escape a client's text (bytes as Latin-1) like nginx, so that it cannot end a field or send control characters
-    to a terminal."""
-    return _ODD.sub(lambda match: "".join(f"\\x{byte:02X}" for byte in match[0].encode("latin-1", "replace")), text)
+    """Escape a client's text (bytes as Latin-1) like nginx.
+
+    It then cannot end a field or send control characters to a terminal.
+    """
+    return _NEEDS_ESCAPE_RE.sub(
+        lambda match: "".join(f"\\x{byte:02X}" for byte in match[0].encode("latin-1", "replace")), text
+    )
 
 
-def _target(target: str) -> str:
-    return escape(_SECRET.sub(r"\1\2-", target))
+def _mask_and_escape_target(target: str) -> str:
+    return escape(_URL_TOKEN_RE.sub(r"\1\2-", target))
 
 
-def access_line(exchange: Exchange, wall: float) -> str:
+def access_line(exchange: HttpExchange, unix_time: float) -> str:
     """Return the line of a finished exchange."""
-    request = f"{escape(exchange.method)} {_target(exchange.target)} HTTP/{exchange.http}"
-    agent = escape(exchange.agent) or "-"
+    request = f"{escape(exchange.method)} {_mask_and_escape_target(exchange.target)} HTTP/{exchange.http_version}"
+    agent = escape(exchange.user_agent) or "-"
     return (
-        f'{escape(exchange.peer)} - - [{stamp(wall)}] "{request}" {exchange.status or 499} {exchange.taken} "-" '
+        f'{escape(exchange.peer)} - - [{format_log_time(unix_time)}] "{request}" '
+        f'{exchange.status or 499} {exchange.delivered_bytes} "-" '
         f'"{agent}" {exchange.duration:.3f}'
     )
 
 
-def transfer_line(exchange: Exchange, wall: float) -> str:
+def transfer_line(exchange: HttpExchange, unix_time: float) -> str:
     """Return a progress line of a running exchange."""
     return (
-        f"transfer {escape(exchange.peer)} [{stamp(wall)}] {exchange.taken}/{exchange.total} {exchange.status} "
-        f'"{escape(exchange.method)} {_target(exchange.target)}" "{escape(exchange.agent) or "-"}"'
+        f"transfer {escape(exchange.peer)} [{format_log_time(unix_time)}] "
+        f"{exchange.delivered_bytes}/{exchange.content_length} {exchange.status} "
+        f'"{escape(exchange.method)} {_mask_and_escape_target(exchange.target)}" "{escape(exchange.user_agent) or "-"}"'
     )
 
 
@@ -66,26 +72,26 @@ class AccessLog:
     def __init__(self, path: Path | None) -> None:
         """Open the log. Raises OSError if the file cannot be opened."""
         self._path = path
-        self._lines: deque[str] = deque(maxlen=_KEPT)
-        self._written = asyncio.Event()
-        self._writing = threading.RLock()  # a cancelled `run` leaves its thread at work, with the lines that it took
+        self._queued_lines: deque[str] = deque(maxlen=_MAX_QUEUED_LINES)
+        self._lines_queued = asyncio.Event()
+        self._write_lock = threading.RLock()  # a cancelled `run` leaves its thread at work, with the lines that it took
         self._descriptor = self._open() if path is not None else sys.stdout.fileno()
 
     def write(self, line: str) -> None:
         """Add a line to the queue."""
-        self._lines.append(line)
-        self._written.set()
+        self._queued_lines.append(line)
+        self._lines_queued.set()
 
     async def run(self) -> None:
         """Write until cancelled."""
         while True:
-            await self._written.wait()
-            self._written.clear()
+            await self._lines_queued.wait()
+            self._lines_queued.clear()
             await asyncio.to_thread(self._flush)
 
     def close(self) -> None:
         """Write the remaining lines."""
-        with self._writing:
+        with self._write_lock:
             self._flush()
             if self._path is not None and self._descriptor >= 0:
                 os.close(self._descriptor)
@@ -96,13 +102,13 @@ class AccessLog:
         return os.open(self._path, os.O_WRONLY | os.O_APPEND | os.O_CREAT | os.O_CLOEXEC, 0o640)
 
     def _flush(self) -> None:
-        with self._writing:
+        with self._write_lock:
             self._write_lines()
 
     def _write_lines(self) -> None:
         lines = []
-        while self._lines:
-            lines.append(self._lines.popleft())
+        while self._queued_lines:
+            lines.append(self._queued_lines.popleft())
         data = "".join(f"{line}\n" for line in lines).encode("ascii", "backslashreplace")
         try:
             if self._path is not None:

@@ -8,12 +8,12 @@ from typing import Final
 import msgspec
 
 from plasmatui.pxe.images.choice import published_architecture
-from plasmatui.pxe.installers.offers import Offers
+from plasmatui.pxe.installers.offers import OfferStore
 from plasmatui.pxe.service.inventory_source import InventorySource
-from plasmatui.pxe.service.query import Query
-from plasmatui.pxe.service.scripts import local_boot
+from plasmatui.pxe.service.query import BootQuery
+from plasmatui.pxe.service.scripts import local_boot_script
 
-_BUILDS: Final = {
+_ARCHITECTURE_BY_BUILDARCH: Final = {
     "i386": "x86-64",  # iPXE for a BIOS has 32 bits, whatever the processor has
     "x86_64": "x86-64",
     "arm64": "arm64",
@@ -24,16 +24,18 @@ _BUILDS: Final = {
 """Architectures by iPXE's setting `buildarch`."""
 
 
-def refusal(source: InventorySource, offers: Offers, query: Query) -> str | None:
-    """Return a script that boots nothing if an order waits for a node that is of another architecture than its image,
-    and let the order know. Raises StateFileError."""
-    node, found = source.node(query), _BUILDS.get(query.values.get("arch", ""))
-    if node is None or found is None or source.has_installer(node):
+def refuse_wrong_architecture(source: InventorySource, offers: OfferStore, query: BootQuery) -> str | None:
+    """Return a script that boots nothing if a node's architecture is not that of its image.
+
+    This applies only while an operation waits for the node, and the operation is notified. Raises StateFileError.
+    """
+    node, architecture = source.node(query), _ARCHITECTURE_BY_BUILDARCH.get(query.values.get("arch", ""))
+    if node is None or architecture is None or source.has_installer(node):
         return None
     offer = offers.get(node.name)
-    if offer is None or not offer.waits or offer.image:
+    if offer is None or not offer.awaits_boot or offer.image:
         return None
-    if published_architecture(node, source.inventory, Path(source.inventory.pxe.assets)) in (found, ""):
+    if published_architecture(node, source.inventory, Path(source.inventory.pxe.assets)) in (architecture, ""):
         return None
-    offers.change(node.name, lambda offer: offer and msgspec.structs.replace(offer, other_architecture=found))
-    return local_boot(f"This machine is {found}, and the installer of {node.name} is not")
+    offers.update(node.name, lambda offer: offer and msgspec.structs.replace(offer, other_architecture=architecture))
+    return local_boot_script(f"This machine is {architecture}, and the installer of {node.name} is not")

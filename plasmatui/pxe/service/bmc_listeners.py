@@ -1,4 +1,7 @@
-"""Let BMCs fetch ISOs at other cards than the one that the built-in servers listen on. Nothing else is served there."""
+"""Let BMCs fetch ISOs on other NICs than the one that the built-in servers listen on.
+
+Nothing else is served there.
+"""
 
 from __future__ import annotations
 
@@ -11,36 +14,40 @@ from typing import Final
 from starlette.routing import compile_path
 from starlette.types import ASGIApp, Receive, Scope, Send
 
-from plasmatui.base.host_nics import Card
-from plasmatui.pxe.iso.location import bmc_cards, has_virtual_cd
+from plasmatui.base.host_nics import HostNic
+from plasmatui.pxe.iso.location import has_virtual_cd, host_nics_facing_bmcs
 from plasmatui.pxe.service.files import not_found
 from plasmatui.pxe.service.inventory_source import InventorySource
-from plasmatui.pxe.service.isos import ISO_ROUTE, ONLY_ISOS
+from plasmatui.pxe.service.isos import ISO_ROUTE, ONLY_ISOS_SCOPE_KEY
 
-INTERVAL: Final = 0.5
+INVENTORY_POLL_INTERVAL: Final = 0.5
 """Seconds between two looks at the inventory."""
-ROUTES_INTERVAL: Final = 30.0
+ROUTES_POLL_INTERVAL: Final = 30.0
 """Seconds between two looks at this host's cards and routes, while the BMCs stay the same."""
 
-Accept = Callable[[socket.socket], Awaitable[asyncio.Server]]
-Listen = Callable[[str, int, str], socket.socket]
+StartServer = Callable[[socket.socket], Awaitable[asyncio.Server]]
+OpenListener = Callable[[str, int, str], socket.socket]
 
 
-def only_isos(app: ASGIApp) -> ASGIApp:
+def restrict_to_isos(app: ASGIApp) -> ASGIApp:
     """Return an application that passes on only requests for ISOs."""
     pattern = compile_path(ISO_ROUTE)[0]
 
     async def filtered(scope: Scope, receive: Receive, send: Send) -> None:
-        await (app if pattern.fullmatch(scope["path"]) else not_found())({**scope, ONLY_ISOS: True}, receive, send)
+        await (app if pattern.fullmatch(scope["path"]) else not_found())(
+            {**scope, ONLY_ISOS_SCOPE_KEY: True}, receive, send
+        )
 
     return filtered
 
 
-async def listen_for_bmcs(source: InventorySource, listen: Listen, accept: Accept, note: Callable[[str], None]) -> None:
-    """Keep listening at the cards that lead to BMCs with a virtual CD, until cancelled."""
+async def listen_for_bmcs(
+    source: InventorySource, open_listener: OpenListener, start_server: StartServer, notify: Callable[[str], None]
+) -> None:
+    """Keep listening on the NICs that lead to BMCs with a virtual CD, until cancelled."""
     port = source.inventory.pxe.http_port
-    servers: dict[Card, asyncio.Server] = {}
-    failed: set[Card] = set()
+    servers: dict[HostNic, asyncio.Server] = {}
+    failed: set[HostNic] = set()
     inventory, bmcs, due = None, None, 0.0
     try:
         while True:
@@ -49,19 +56,19 @@ async def listen_for_bmcs(source: InventorySource, listen: Listen, accept: Accep
                 wanted = {node: bmc for node, bmc in inventory.bmcs.items() if has_virtual_cd(inventory, node)}
                 bmcs, due = wanted, due if wanted == bmcs else 0.0
             if time.monotonic() >= due:
-                due = time.monotonic() + ROUTES_INTERVAL
-                cards = set(await asyncio.to_thread(bmc_cards, source.inventory) if bmcs else ())
-                for card in servers.keys() - cards:
-                    servers.pop(card).close()
-                for card in cards - servers.keys():
+                due = time.monotonic() + ROUTES_POLL_INTERVAL
+                nics = set(await asyncio.to_thread(host_nics_facing_bmcs, source.inventory) if bmcs else ())
+                for nic in servers.keys() - nics:
+                    servers.pop(nic).close()
+                for nic in nics - servers.keys():
                     try:
-                        servers[card] = await accept(listen(str(card.address.ip), port, card.name))
-                        note(f"ISOs for the BMCs on {card.name}, port {port}")
+                        servers[nic] = await start_server(open_listener(str(nic.address.ip), port, nic.name))
+                        notify(f"ISOs for the BMCs on {nic.name}, port {port}")
                     except OSError as error:
-                        if card not in failed:
-                            note(f"error: BMCs cannot fetch ISOs on {card.name}, port {port}: {error.strerror}")
-                        failed.add(card)
-            await asyncio.sleep(INTERVAL)
+                        if nic not in failed:
+                            notify(f"error: BMCs cannot fetch ISOs on {nic.name}, port {port}: {error.strerror}")
+                        failed.add(nic)
+            await asyncio.sleep(INVENTORY_POLL_INTERVAL)
     finally:
         for server in servers.values():
             server.close()

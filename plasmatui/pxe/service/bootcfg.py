@@ -1,5 +1,7 @@
-"""Read a bootcfg data directory: `boot/` and `cloud/`, each with `uuid/`, `mac/`, `default` (bootcfg of December
-2015)."""
+"""Read a data directory of bootcfg (of December 2015).
+
+It has `boot/` and `cloud/`, each with `uuid/`, `mac/` and `default`.
+"""
 
 from __future__ import annotations
 
@@ -9,26 +11,26 @@ from pathlib import Path
 from typing import Any, Final
 
 from plasmatui.base.macs import parse_mac
-from plasmatui.pxe.service.boot_source import Answer, Boot, Choice, Problem, Terms
-from plasmatui.pxe.service.documents import Document, WrongDocumentError, go_text, go_true
+from plasmatui.pxe.service.boot_source import BootChoice, BootConfig, ConfigResponse, ScriptOptions, StoreProblem
+from plasmatui.pxe.service.documents import InvalidDocumentError, JsonDocument, format_like_go, is_true_in_go
 from plasmatui.pxe.service.folder import StoredFile, StoreFolder
-from plasmatui.pxe.service.query import Query
-from plasmatui.pxe.service.scripts import plain_script
+from plasmatui.pxe.service.query import BootQuery
+from plasmatui.pxe.service.scripts import script_without_menu
 
-_KINDS: Final = ("boot", "cloud")
-_DIRECTORIES: Final = tuple(f"{kind}{below}" for kind in _KINDS for below in ("", "/uuid", "/mac"))
-_HEADER: Final = b"#cloud-config"
+_CONFIG_KINDS: Final = ("boot", "cloud")
+_DIRECTORIES: Final = tuple(f"{kind}{below}" for kind in _CONFIG_KINDS for below in ("", "/uuid", "/mac"))
+_CLOUD_CONFIG_HEADER: Final = b"#cloud-config"
 
-Parsed = Boot | bytes
+ParsedBootcfgFile = BootConfig | bytes
 
 
 @dataclass(frozen=True)
-class _Search:
+class _SearchResult:
     """The paths that were searched, and the first file found."""
 
     steps: tuple[str, ...]
     path: str = ""
-    file: StoredFile[Parsed] | None = None
+    file: StoredFile[ParsedBootcfgFile] | None = None
 
 
 class BootcfgSource:
@@ -37,82 +39,91 @@ class BootcfgSource:
     kind = "bootcfg"
 
     def __init__(self, root: Path) -> None:
-        self._warnings: tuple[Problem, ...] = ()
-        self._folder = StoreFolder[Parsed](root, _DIRECTORIES, _parse, self._digest)
+        self._warnings: tuple[StoreProblem, ...] = ()
+        self._folder = StoreFolder[ParsedBootcfgFile](root, _DIRECTORIES, _parse_file, self._update_warnings)
 
     @property
-    def problems(self) -> Sequence[Problem]:
+    def problems(self) -> Sequence[StoreProblem]:
         return (*self._folder.problems, *self._warnings)
 
     @property
-    def rules(self) -> int:
+    def rule_count(self) -> int:
         return sum(path.startswith("boot/") for path in self._folder.files)
 
     async def refresh(self) -> bool:
         return await self._folder.refresh()
 
-    async def look(self) -> bool:
-        return await self._folder.look()
+    async def rescan(self) -> bool:
+        return await self._folder.rescan()
 
     def close(self) -> None:
         self._folder.close()
 
-    def boot(self, query: Query) -> Boot | None:
-        """See `Source`. If the machine's own file is damaged, the default is not used instead."""
+    def boot_config_for(self, query: BootQuery) -> BootConfig | None:
+        """Return the machine's boot configuration.
+
+        If its own file is damaged, the default is not used instead.
+        """
         file = self._search("boot", query).file
-        return file.value if file is not None and isinstance(file.value, Boot) else None
+        return file.value if file is not None and isinstance(file.value, BootConfig) else None
 
-    def script(self, query: Query, terms: Terms) -> str | None:
-        return plain_script(self.boot(query), query, terms)
+    def script_for(self, query: BootQuery, options: ScriptOptions) -> str | None:
+        return script_without_menu(self.boot_config_for(query), query, options)
 
-    def macs(self, mac: str) -> tuple[str, ...]:
+    def macs_of_machine(self, mac: str) -> tuple[str, ...]:
         return (mac,)
 
-    def choice(self, query: Query) -> Choice:
+    def explain_choice(self, query: BootQuery) -> BootChoice:
         steps: list[str] = []
         boot = None
         rule = why = ""
-        for kind in _KINDS:
+        for kind in _CONFIG_KINDS:
             search = self._search(kind, query)
             steps += search.steps
             if search.file is not None and search.file.problem is not None:
                 steps.append(f"{search.file.problem}")
             if kind == "boot":
                 rule, why = search.path, steps[-1]
-                boot = search.file.value if search.file is not None and isinstance(search.file.value, Boot) else None
-        return Choice(tuple(steps), rule, boot, why)
+                boot = (
+                    search.file.value if search.file is not None and isinstance(search.file.value, BootConfig) else None
+                )
+        return BootChoice(tuple(steps), rule, boot, why)
 
-    def answer(self, endpoint: str, query: Query) -> Answer | None:
-        """See `Source`. Only cloud configurations exist."""
+    def config_for(self, endpoint: str, query: BootQuery) -> ConfigResponse | None:
+        """Return the machine's cloud configuration. No other configuration exists."""
         if endpoint != "cloud":
             return None
         file = self._search("cloud", query).file
         if file is None or not isinstance(file.value, bytes):
             return None
-        return Answer(file.value, modified=file.modified)
+        return ConfigResponse(file.value, modified_at=file.modified_at)
 
-    def _search(self, kind: str, query: Query) -> _Search:
+    def _search(self, kind: str, query: BootQuery) -> _SearchResult:
         steps: list[str] = []
-        for below, name, lack in (("uuid", query.uuid, "UUID"), ("mac", query.mac, "MAC"), ("default", "", "")):
-            if below == "default":
+        for subfolder, name, label in (("uuid", query.uuid, "UUID"), ("mac", query.mac, "MAC"), ("default", "", "")):
+            if subfolder == "default":
                 path = f"{kind}/default"
             elif name and "/" not in name:
-                path = f"{kind}/{below}/{name}"
+                path = f"{kind}/{subfolder}/{name}"
             else:
-                given = query.values.get(below, "")
-                steps.append(f"{kind}/{below}: " + (f"{given!r} is no {lack}" if given else f"no {lack} was given"))
+                given = query.values.get(subfolder, "")
+                steps.append(
+                    f"{kind}/{subfolder}: " + (f"{given!r} is no {label}" if given else f"no {label} was given")
+                )
                 continue
             file = self._folder.files.get(path)
             if file is not None:
-                return _Search((*steps, f"{path}: is there, chosen"), path, file)
+                return _SearchResult((*steps, f"{path}: is there, chosen"), path, file)
             steps.append(f"{path}: not there")
-        return _Search(tuple(steps))
+        return _SearchResult(tuple(steps))
 
-    def _digest(self, files: dict[str, StoredFile[Parsed]]) -> None:
-        self._warnings = tuple(problem for path in sorted(files) for problem in _suspicious(path, files[path].value))
+    def _update_warnings(self, files: dict[str, StoredFile[ParsedBootcfgFile]]) -> None:
+        self._warnings = tuple(
+            problem for path in sorted(files) for problem in _warnings_for_file(path, files[path].value)
+        )
 
 
-def _suspicious(path: str, value: Parsed | None) -> list[Problem]:
+def _warnings_for_file(path: str, value: ParsedBootcfgFile | None) -> list[StoreProblem]:
     """Report valid files that no request can match, or that boot nothing."""
     found = []
     _, _, rest = path.partition("/")
@@ -120,30 +131,38 @@ def _suspicious(path: str, value: Parsed | None) -> list[Problem]:
     if below == "mac" and parse_mac(name) != name:
         right = parse_mac(name)
         expected = f"the name {right}" if right else "a MAC as name, aa:bb:cc:dd:ee:ff"
-        found.append(Problem(path, 0, f"is never found: expected {expected}", warning=True))
+        found.append(StoreProblem(path, 0, f"is never found: expected {expected}", is_warning=True))
     elif below == "uuid" and name != name.lower():
-        found.append(Problem(path, 0, "UUIDs are compared as they are, and iPXE sends lower case", warning=True))
+        found.append(
+            StoreProblem(path, 0, "UUIDs are compared as they are, and iPXE sends lower case", is_warning=True)
+        )
     elif not name and below != "default":
-        found.append(Problem(path, 0, "is never found: expected default, uuid/ or mac/", warning=True))
-    if isinstance(value, Boot) and not value.kernel:
-        found.append(Problem(path, 1, "names no kernel", warning=True))
+        found.append(StoreProblem(path, 0, "is never found: expected default, uuid/ or mac/", is_warning=True))
+    if isinstance(value, BootConfig) and not value.kernel:
+        found.append(StoreProblem(path, 1, "names no kernel", is_warning=True))
     return found
 
 
-def _parse(path: str, data: bytes) -> Parsed:
+def _parse_file(path: str, data: bytes) -> ParsedBootcfgFile:
     if path.startswith("cloud/"):
-        if data.partition(b"\n")[0].rstrip() != _HEADER:
-            raise WrongDocumentError(1, "expected #cloud-config as the first line")
+        if data.partition(b"\n")[0].rstrip() != _CLOUD_CONFIG_HEADER:
+            raise InvalidDocumentError(1, "expected #cloud-config as the first line")
         return data
-    document = Document(data.decode("utf-8", "replace"))
-    message = document.text("message")
-    if document.has_text("cmdline"):  # as Pixiecore's API has it today
-        line = document.text("cmdline")
-        return Boot(document.text("kernel"), document.texts("initrd"), (line,) if line else (), line, message)
-    cmdline = document.object("cmdline")
-    return Boot(document.text("kernel"), document.texts("initrd"), _options(cmdline), cmdline, message)
+    document = JsonDocument(data.decode("utf-8", "replace"))
+    message = document.get_string("message")
+    if document.has_string("cmdline"):  # as Pixiecore's API has it today
+        line = document.get_string("cmdline")
+        return BootConfig(
+            document.get_string("kernel"), document.get_strings("initrd"), (line,) if line else (), line, message
+        )
+    cmdline = document.get_object("cmdline")
+    return BootConfig(
+        document.get_string("kernel"), document.get_strings("initrd"), _format_kernel_options(cmdline), cmdline, message
+    )
 
 
-def _options(cmdline: Mapping[str, Any]) -> tuple[str, ...]:
+def _format_kernel_options(cmdline: Mapping[str, Any]) -> tuple[str, ...]:
     """Return kernel options sorted by key. A value that is empty, null, false or zero gives a bare key."""
-    return tuple(f"{key}={go_text(cmdline[key])}" if go_true(cmdline[key]) else key for key in sorted(cmdline))
+    return tuple(
+        f"{key}={format_like_go(cmdline[key])}" if is_true_in_go(cmdline[key]) else key for key in sorted(cmdline)
+    )

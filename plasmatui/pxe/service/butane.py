@@ -8,54 +8,54 @@ from collections import OrderedDict
 from typing import Final
 
 from plasmatui.base import process
-from plasmatui.pxe.service.boot_source import JSON, Answer
+from plasmatui.pxe.service.boot_source import JSON_CONTENT_TYPE, ConfigResponse
 
-_LIMIT: Final = 10.0
-_LARGEST: Final = 16 * 1024 * 1024
-_KEPT: Final = 256
-_AT_ONCE: Final = 4
+_BUTANE_TIMEOUT: Final = 10.0
+_MAX_OUTPUT_BYTES: Final = 16 * 1024 * 1024
+_MAX_CACHED_RESULTS: Final = 256
+_MAX_PARALLEL_RUNS: Final = 4
 
 
 class ButaneError(Exception):
     """A configuration cannot be converted; the message says why."""
 
 
-class Butane:
+class ButaneConverter:
     """Converts configurations and caches the results."""
 
     def __init__(self) -> None:
-        self._known: OrderedDict[bytes, bytes] = OrderedDict()
-        self._turn = asyncio.Semaphore(_AT_ONCE)
+        self._ignition_cache: OrderedDict[bytes, bytes] = OrderedDict()
+        self._run_slots = asyncio.Semaphore(_MAX_PARALLEL_RUNS)
 
-    async def convert(self, answer: Answer) -> Answer:
+    async def convert(self, answer: ConfigResponse) -> ConfigResponse:
         """Convert a Butane configuration to Ignition.
 
         Raises:
             ButaneError: the program is missing, reports an error, or takes too long.
         """
-        found = self._known.get(answer.body)
-        if found is None:
-            async with self._turn:
-                found = await _run(answer.body)
-            self._known[answer.body] = found
-            if len(self._known) > _KEPT:
-                self._known.popitem(last=False)
-        return Answer(found, JSON)
+        ignition = self._ignition_cache.get(answer.body)
+        if ignition is None:
+            async with self._run_slots:
+                ignition = await _run_butane(answer.body)
+            self._ignition_cache[answer.body] = ignition
+            if len(self._ignition_cache) > _MAX_CACHED_RESULTS:
+                self._ignition_cache.popitem(last=False)
+        return ConfigResponse(ignition, JSON_CONTENT_TYPE)
 
 
-def program() -> str | None:
+def find_butane() -> str | None:
     """Return the program's path, or None if it is not installed."""
     return shutil.which("butane")
 
 
-async def _run(text: bytes) -> bytes:
-    path = program()
+async def _run_butane(text: bytes) -> bytes:
+    path = find_butane()
     if path is None:
         raise ButaneError("the program butane is not installed")
     try:
-        done = await process.run((path,), timeout=_LIMIT, stdin=text, max_bytes=_LARGEST + 1)
+        done = await process.run((path,), timeout=_BUTANE_TIMEOUT, stdin=text, max_bytes=_MAX_OUTPUT_BYTES + 1)
     except TimeoutError:
-        raise ButaneError(f"butane took longer than {_LIMIT:g} s") from None
-    if done.code or len(done.out) > _LARGEST:
-        raise ButaneError(done.err.decode("utf-8", "replace").strip()[:500] or f"butane ended with {done.code}")
-    return done.out
+        raise ButaneError(f"butane took longer than {_BUTANE_TIMEOUT:g} s") from None
+    if done.exit_code or len(done.stdout) > _MAX_OUTPUT_BYTES:
+        raise ButaneError(done.stderr.decode("utf-8", "replace").strip()[:500] or f"butane ended with {done.exit_code}")
+    return done.stdout

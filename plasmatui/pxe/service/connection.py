@@ -1,5 +1,7 @@
-"""uvicorn's HTTP protocol with limits for the size and duration of request heads, for stalled clients, and for the
-number of connections."""
+"""uvicorn's HTTP protocol with limits for request heads, stalled clients and the number of connections.
+
+Both the size and the duration of a request's head are limited.
+"""
 
 from __future__ import annotations
 
@@ -20,26 +22,26 @@ from uvicorn.protocols.http.httptools_impl import HttpToolsProtocol, RequestResp
 from uvicorn.server import ServerState
 
 from plasmatui.pxe.service.exchange import SentByKernel
-from plasmatui.pxe.service.peers import is_of_this_host
+from plasmatui.pxe.service.peers import is_loopback_address
 
-HEAD_LARGEST: Final = 32 * 1024
+MAX_REQUEST_HEAD_BYTES: Final = 32 * 1024
 """Most bytes of a request's head, and of other parts outside the body: trailers, chunk sizes."""
-PIPELINED: Final = 32
+MAX_PIPELINED_REQUESTS: Final = 32
 """Most pipelined requests that may wait while one is answered."""
-OF_AN_ADDRESS: Final = 512
+MAX_CONNECTIONS_PER_ADDRESS: Final = 512
 """Most connections from one address, so that it cannot block others. Addresses of this host are exempt, since a
 proxy may run there."""
-MOST: Final = 16_384
+MAX_CONNECTIONS: Final = 16_384
 """Most connections at once. The limit is lower if the process may open fewer files, since each connection may need
 two for itself and one to send."""
-_RESERVE: Final = 64
-HEAD_LIMIT: Final = 20.0
+_RESERVED_DESCRIPTORS: Final = 64
+REQUEST_HEAD_TIMEOUT: Final = 20.0
 """Timeout in seconds for the head of a request."""
-IDLE_LIMIT: Final = 60.0
+IDLE_TIMEOUT: Final = 60.0
 """Seconds after which an idle client is disconnected."""
 
 
-class _HostError(Exception):
+class _HostHeaderError(Exception):
     """The request does not have exactly one Host header."""
 
 
@@ -47,7 +49,7 @@ class _TooManyRequestsError(Exception):
     """Stops the parser."""
 
 
-class Connection(HttpToolsProtocol):
+class LimitedHttpProtocol(HttpToolsProtocol):
     """One connection. The application finds it as `wire` in the scope's state.
 
     Header names are capitalised, because GRUB and U-Boot search for exactly `Content-Length`, and uvicorn writes lower
@@ -55,7 +57,7 @@ class Connection(HttpToolsProtocol):
     `transport`, `client`, `connections`, `cycle` and its `transport`, `pipeline`, and the parser's callbacks.
     """
 
-    of_address: ClassVar[Counter[str]] = Counter()
+    count_by_address: ClassVar[Counter[str]] = Counter()
 
     def __init__(
         self,
@@ -65,37 +67,37 @@ class Connection(HttpToolsProtocol):
         _loop: asyncio.AbstractEventLoop | None = None,
     ) -> None:
         super().__init__(config, server_state, {**app_state, "wire": self}, _loop)
-        self._no_body = 0
+        self._non_body_bytes = 0
         self._cycles: list[RequestResponseCycle] = []
-        self._address = ""
-        self._head_since: float | None = None
+        self._peer_address = ""
+        self._head_started_at: float | None = None
         self._active_at = 0.0
-        self._unsent = 0
-        self._buffered = 0
-        self._lost_with: int | None = None
+        self._last_unsent_bytes = 0
+        self._buffered_bytes = 0
+        self._unsent_bytes_at_close: int | None = None
         self._writable = asyncio.Event()
-        self._below_tls: asyncio.Transport | None = None
+        self._transport_below_tls: asyncio.Transport | None = None
         self._on_lost: Callable[[], None] = lambda: None
 
-    def run_over(self, tcp: asyncio.Transport, on_lost: Callable[[], None]) -> None:
+    def set_transport_below_tls(self, tcp: asyncio.Transport, on_lost: Callable[[], None]) -> None:
         """Note that the transport will be TLS over this one."""
-        self._below_tls, self._on_lost = tcp, on_lost
+        self._transport_below_tls, self._on_lost = tcp, on_lost
 
     @property
-    def _tcp(self) -> asyncio.Transport:
-        return self._below_tls or self.transport
+    def _tcp_transport(self) -> asyncio.Transport:
+        return self._transport_below_tls or self.transport
 
     @property
-    def lost(self) -> bool:
+    def is_lost(self) -> bool:
         """Whether the connection is closed."""
-        return self._lost_with is not None
+        return self._unsent_bytes_at_close is not None
 
     def connection_lost(self, exc: Exception | None) -> None:
-        self._lost_with = self._buffered + _unconfirmed(self._tcp)
+        self._unsent_bytes_at_close = self._buffered_bytes + _unacknowledged_bytes(self._tcp_transport)
         self._on_lost()
-        self.of_address[self._address] -= 1
-        if self.of_address[self._address] <= 0:
-            del self.of_address[self._address]
+        self.count_by_address[self._peer_address] -= 1
+        if self.count_by_address[self._peer_address] <= 0:
+            del self.count_by_address[self._peer_address]
         for cycle in self._cycles:  # uvicorn notifies only the newest of several pipelined requests
             cycle.disconnected = not cycle.response_complete
         self._cycles.clear()
@@ -104,21 +106,23 @@ class Connection(HttpToolsProtocol):
 
     def connection_made(self, transport: asyncio.Transport) -> None:  # type: ignore[override]
         super().connection_made(transport)
-        self._head_since = self._active_at = time.monotonic()
-        self._address = self.client[0] if self.client is not None else ""
-        self.of_address[self._address] += 1
-        of_this_host = not self._address or is_of_this_host(self._address)
-        if len(self.connections) > _most() or (not of_this_host and self.of_address[self._address] > OF_AN_ADDRESS):
+        self._head_started_at = self._active_at = time.monotonic()
+        self._peer_address = self.client[0] if self.client is not None else ""
+        self.count_by_address[self._peer_address] += 1
+        of_this_host = not self._peer_address or is_loopback_address(self._peer_address)
+        if len(self.connections) > _connection_limit() or (
+            not of_this_host and self.count_by_address[self._peer_address] > MAX_CONNECTIONS_PER_ADDRESS
+        ):
             self._refuse("503 Service Unavailable", "too many connections")
 
     def data_received(self, data: bytes) -> None:
         self._active_at = time.monotonic()
-        if self._head_since is None and self.cycle is not None and self.cycle.response_complete:
-            self._head_since = self._active_at
-        for place in range(0, len(data), HEAD_LARGEST):
-            part = data[place : place + HEAD_LARGEST]
-            self._no_body += len(part)
-            if self._no_body > HEAD_LARGEST:
+        if self._head_started_at is None and self.cycle is not None and self.cycle.response_complete:
+            self._head_started_at = self._active_at
+        for offset in range(0, len(data), MAX_REQUEST_HEAD_BYTES):
+            part = data[offset : offset + MAX_REQUEST_HEAD_BYTES]
+            self._non_body_bytes += len(part)
+            if self._non_body_bytes > MAX_REQUEST_HEAD_BYTES:
                 self._refuse("431 Request Header Fields Too Large", "the head of the request is too long")
             if self.transport.is_closing():
                 return
@@ -127,46 +131,49 @@ class Connection(HttpToolsProtocol):
     def on_headers_complete(self) -> None:
         hosts = sum(name == b"host" for name, _ in self.headers)
         if hosts > 1 or (not hosts and self.parser.get_http_version() == "1.1"):  # RFC 9112, section 3.2
-            raise _HostError  # uvicorn answers 400
-        if len(self.pipeline) >= PIPELINED:
+            raise _HostHeaderError  # uvicorn answers 400
+        if len(self.pipeline) >= MAX_PIPELINED_REQUESTS:
             self.abort()
             raise _TooManyRequestsError
-        self._head_since = None
-        self._no_body = 0
+        self._head_started_at = None
+        self._non_body_bytes = 0
         before = self.cycle
         super().on_headers_complete()
         if self.cycle is not before:
             self._cycles = [cycle for cycle in self._cycles if not cycle.response_complete]
             self._cycles.append(self.cycle)
-            self.cycle.transport = _Capitals(self.transport)  # type: ignore[assignment]
+            self.cycle.transport = _HeaderCapitalisingTransport(self.transport)  # type: ignore[assignment]
 
     def on_body(self, body: bytes) -> None:
-        self._no_body = 0
+        self._non_body_bytes = 0
         super().on_body(body)
 
     async def send_file(self, descriptor: int, offset: int, length: int) -> SentByKernel:
-        """Let the kernel send up to `length` bytes of a file. It sends none if the file ends there, the connection is
-        lost, or the file system does not support this. Pass the result on as the body of an ASGI message."""
+        """Let the kernel send up to `length` bytes of a file.
+
+        It sends none if the file ends there, the connection is lost, or the file system does not support this. Pass the
+        result on as the body of an ASGI message.
+        """
         await asyncio.sleep(0)  # a fast client must not hold up the others
-        if self._below_tls is not None:  # the kernel would send the file past the encryption
+        if self._transport_below_tls is not None:  # the kernel would send the file past the encryption
             self._active_at = time.monotonic()
             return SentByKernel(0)
         while not self.transport.is_closing():
-            endpoint = self.transport.get_extra_info("socket").fileno()
+            socket_fd = self.transport.get_extra_info("socket").fileno()
             try:
                 if not self.transport.get_write_buffer_size():
-                    sent = os.sendfile(endpoint, descriptor, offset, length)
+                    sent = os.sendfile(socket_fd, descriptor, offset, length)
                     self._active_at = time.monotonic()
                     return SentByKernel(sent)
             except BlockingIOError:
                 pass
             except OSError:  # the transport finds out at its next write if the connection is the cause
                 break
-            await self._wait_writable(endpoint)
+            await self._wait_writable(socket_fd)
         return SentByKernel(0)
 
-    async def _wait_writable(self, endpoint: int) -> None:
-        copy = os.dup(endpoint)  # asyncio refuses a writer on the descriptor of a transport
+    async def _wait_writable(self, socket_fd: int) -> None:
+        copy = os.dup(socket_fd)  # asyncio refuses a writer on the descriptor of a transport
         self._writable.clear()
         self.loop.add_writer(copy, self._writable.set)
         try:
@@ -175,29 +182,29 @@ class Connection(HttpToolsProtocol):
             self.loop.remove_writer(copy)
             os.close(copy)
 
-    def unsent(self) -> int:
+    def unsent_bytes(self) -> int:
         """Return the written bytes that the client has not acknowledged. After a disconnect, it never will."""
-        if self._lost_with is not None:
-            return self._lost_with
-        self._buffered = self._tcp.get_write_buffer_size()
-        if self._below_tls is not None and not self.transport.is_closing():
-            self._buffered += self.transport.get_write_buffer_size()
-        return self._buffered + _unconfirmed(self._tcp)
+        if self._unsent_bytes_at_close is not None:
+            return self._unsent_bytes_at_close
+        self._buffered_bytes = self._tcp_transport.get_write_buffer_size()
+        if self._transport_below_tls is not None and not self.transport.is_closing():
+            self._buffered_bytes += self.transport.get_write_buffer_size()
+        return self._buffered_bytes + _unacknowledged_bytes(self._tcp_transport)
 
     def abort(self) -> None:
         """Reset the connection, so that the client sees that the answer is incomplete."""
-        self.unsent()  # read it while the socket is open
-        self._tcp.abort()
+        self.unsent_bytes()  # read it while the socket is open
+        self._tcp_transport.abort()
 
-    def check(self, now: float) -> None:
+    def abort_if_too_slow(self, now: float) -> None:
         """Disconnect the client if it is too slow. Called every few seconds."""
-        if self._head_since is not None and now - self._head_since > HEAD_LIMIT:
+        if self._head_started_at is not None and now - self._head_started_at > REQUEST_HEAD_TIMEOUT:
             self.abort()
             return
-        unsent = self.unsent()
-        if unsent != self._unsent:
-            self._unsent, self._active_at = unsent, now
-        if now - self._active_at > IDLE_LIMIT:
+        unsent = self.unsent_bytes()
+        if unsent != self._last_unsent_bytes:
+            self._last_unsent_bytes, self._active_at = unsent, now
+        if now - self._active_at > IDLE_TIMEOUT:
             self.abort()
 
     def _refuse(self, status: str, why: str) -> None:
@@ -211,37 +218,43 @@ class Connection(HttpToolsProtocol):
         self.transport.close()
 
 
-def _most() -> int:
+def _connection_limit() -> int:
     files, _ = resource.getrlimit(resource.RLIMIT_NOFILE)
-    return MOST if files == resource.RLIM_INFINITY else max(1, min(MOST, (files - _RESERVE) // 3))
+    return (
+        MAX_CONNECTIONS
+        if files == resource.RLIM_INFINITY
+        else max(1, min(MAX_CONNECTIONS, (files - _RESERVED_DESCRIPTORS) // 3))
+    )
 
 
-class _Capitals:
-    """Transport wrapper that capitalises header names. The first write is the head of the answer, unless it is an
-    interim answer."""
+class _HeaderCapitalisingTransport:
+    """Transport wrapper that capitalises header names.
+
+    The first write is the head of the answer, unless it is an interim answer.
+    """
 
     def __init__(self, transport: asyncio.Transport) -> None:
         self._transport = transport
-        self._head = True
+        self._is_head_pending = True
         self.is_closing = transport.is_closing
         self.close = transport.close
 
     def write(self, data: bytes | SentByKernel) -> None:
         if isinstance(data, SentByKernel):
             return
-        if self._head and not data.startswith(b"HTTP/1.1 100 "):
-            self._head = False
+        if self._is_head_pending and not data.startswith(b"HTTP/1.1 100 "):
+            self._is_head_pending = False
             status, *fields = data.split(b"\r\n")
-            data = b"\r\n".join((status, *(_capital(field) for field in fields)))
+            data = b"\r\n".join((status, *(_capitalise_header(field) for field in fields)))
         self._transport.write(data)
 
 
-def _capital(line: bytes) -> bytes:
+def _capitalise_header(line: bytes) -> bytes:
     name, colon, value = line.partition(b":")
     return name.title() + colon + value
 
 
-def _unconfirmed(transport: asyncio.Transport) -> int:
+def _unacknowledged_bytes(transport: asyncio.Transport) -> int:
     """Return the bytes in the kernel's send queue that the peer has not acknowledged (tcp(7), SIOCOUTQ)."""
     endpoint: socket.socket | None = transport.get_extra_info("socket")
     if endpoint is None or endpoint.fileno() < 0:

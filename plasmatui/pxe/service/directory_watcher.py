@@ -9,12 +9,12 @@ from collections.abc import Iterable
 from pathlib import Path
 from typing import Final
 
-_MASK: Final = 0x2 | 0x4 | 0x8 | 0x40 | 0x80 | 0x100 | 0x200 | 0x400 | 0x800
+_INOTIFY_MASK: Final = 0x2 | 0x4 | 0x8 | 0x40 | 0x80 | 0x100 | 0x200 | 0x400 | 0x800
 # modify, attributes, written, moved from, moved to, created, deleted, itself deleted, itself moved: <sys/inotify.h>
-_BUFFER: Final = 65_536
+_READ_BUFFER_BYTES: Final = 65_536
 
 
-class DirectoryNotices:
+class DirectoryWatcher:
     """Watches directories and the files in them for changes. A missing directory is watched once it exists."""
 
     def __init__(self) -> None:
@@ -28,15 +28,15 @@ class DirectoryNotices:
         if self._descriptor < 0:
             return
         for directory in directories:
-            self._libc.inotify_add_watch(self._descriptor, os.fsencode(directory), ctypes.c_uint32(_MASK))
+            self._libc.inotify_add_watch(self._descriptor, os.fsencode(directory), ctypes.c_uint32(_INOTIFY_MASK))
 
-    def changed(self) -> bool:
+    def has_changed(self) -> bool:
         """Whether there was a change since the last call."""
         if self._descriptor < 0:
             return False
         seen = False
         try:
-            while os.read(self._descriptor, _BUFFER):
+            while os.read(self._descriptor, _READ_BUFFER_BYTES):
                 seen = True
         except OSError:  # nothing more to read
             pass

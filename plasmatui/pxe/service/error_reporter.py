@@ -6,26 +6,26 @@ from collections import OrderedDict
 from collections.abc import Callable
 from typing import Final
 
-_KEPT: Final = 1000
+_MAX_REMEMBERED_MESSAGES: Final = 1000
 
 
-class Complaints:
+class RequestErrorReporter:
     """Reports each message once. A message is forgotten after a thousand others.
 
     Args:
-        note: receives lines for the operator; they may contain text from clients.
+        notify: receives lines for the operator; they may contain text from clients.
     """
 
-    def __init__(self, note: Callable[[str], None]) -> None:
-        self._note = note
-        self._told: OrderedDict[str, None] = OrderedDict()
+    def __init__(self, notify: Callable[[str], None]) -> None:
+        self._notify = notify
+        self._reported_messages: OrderedDict[str, None] = OrderedDict()
 
-    def tell(self, text: str) -> None:
+    def report_once(self, message: str) -> None:
         """Report a message unless it was already reported."""
-        if text in self._told:
-            self._told.move_to_end(text)
+        if message in self._reported_messages:
+            self._reported_messages.move_to_end(message)
             return
-        self._told[text] = None
-        if len(self._told) > _KEPT:
-            self._told.popitem(last=False)
-        self._note(text)
+        self._reported_messages[message] = None
+        if len(self._reported_messages) > _MAX_REMEMBERED_MESSAGES:
+            self._reported_messages.popitem(last=False)
+        self._notify(message)

@@ -9,13 +9,13 @@ from typing import Final, Protocol
 
 from starlette.types import Message, Scope
 
-from plasmatui.pxe.service.peers import sender
+from plasmatui.pxe.service.peers import client_address
 
-PROGRESS_FROM: Final = 1024 * 1024
+MIN_BYTES_FOR_PROGRESS: Final = 1024 * 1024
 """Fewest bytes of an answer whose progress is logged."""
 
-_NEARLY: Final = 128 * 1024
-_LONGEST_PAUSE: Final = 0.1
+_TOLERATED_UNSENT_BYTES: Final = 128 * 1024
+_MAX_POLL_INTERVAL: Final = 0.1
 
 
 class ClientGoneError(Exception):
@@ -32,14 +32,14 @@ class SentByKernel:
         return self.length
 
 
-class Wire(Protocol):
+class ClientConnection(Protocol):
     """The connection of an exchange."""
 
     @property
-    def lost(self) -> bool:
+    def is_lost(self) -> bool:
         """Whether the connection is closed."""
 
-    def unsent(self) -> int:
+    def unsent_bytes(self) -> int:
         """Return the written bytes that the client does not have yet, as far as that is known."""
 
     def abort(self) -> None:
@@ -49,98 +49,100 @@ class Wire(Protocol):
         """Let the kernel send up to `length` bytes of a file."""
 
 
-async def settle(wire: Wire, unsent: int = _NEARLY) -> None:
-    """Wait until the client has received all written bytes but `unsent`."""
+async def wait_until_received(connection: ClientConnection, max_unsent_bytes: int = _TOLERATED_UNSENT_BYTES) -> None:
+    """Wait until the client has received all written bytes but `max_unsent_bytes`."""
     pause = 0.001
-    while not wire.lost and wire.unsent() > unsent:
+    while not connection.is_lost and connection.unsent_bytes() > max_unsent_bytes:
         await asyncio.sleep(pause)
-        pause = min(pause * 2, _LONGEST_PAUSE)
+        pause = min(pause * 2, _MAX_POLL_INTERVAL)
 
 
 @dataclass(eq=False)
-class Exchange:
+class HttpExchange:
     """A request and the state of its answer.
 
     Attributes:
         peer: the client's address.
         status: 0 until the answer begins.
-        total: Content-Length, None when there is none.
-        handed: bytes of the body written to the connection.
-        left: bytes of `handed` that the client had not received when the answer was broken off.
-        told: `taken` at the last progress line.
+        content_length: Content-Length, None when there is none.
+        written_bytes: bytes of the body written to the connection.
+        undelivered_bytes: bytes of `written_bytes` that the client had not received when the answer was broken off.
+        last_logged_bytes: `delivered_bytes` at the last progress line.
     """
 
     peer: str
     method: str
     target: str
-    http: str
-    agent: str
-    wire: Wire | None
-    began: float = field(default_factory=time.monotonic)
+    http_version: str
+    user_agent: str
+    connection: ClientConnection | None
+    started_at: float = field(default_factory=time.monotonic)
     status: int = 0
-    total: int | None = None
-    handed: int = 0
-    ended: bool = False
-    left: int = 0
-    told: int = 0
+    content_length: int | None = None
+    written_bytes: int = 0
+    has_ended: bool = False
+    undelivered_bytes: int = 0
+    last_logged_bytes: int = 0
 
     @property
     def duration(self) -> float:
-        return time.monotonic() - self.began
+        return time.monotonic() - self.started_at
 
     @property
-    def large(self) -> bool:
+    def is_large(self) -> bool:
         """Whether the answer is large enough to log its progress."""
-        return self.method == "GET" and self.total is not None and self.total >= PROGRESS_FROM
+        return (
+            self.method == "GET" and self.content_length is not None and self.content_length >= MIN_BYTES_FOR_PROGRESS
+        )
 
     @property
-    def taken(self) -> int:
+    def delivered_bytes(self) -> int:
         """Bytes that the client has received, as far as that is known."""
-        if self.ended or self.wire is None:
-            return max(0, self.handed - self.left)
-        return max(0, self.handed - self.wire.unsent())
+        if self.has_ended or self.connection is None:
+            return max(0, self.written_bytes - self.undelivered_bytes)
+        return max(0, self.written_bytes - self.connection.unsent_bytes())
 
-    def see(self, message: Message) -> None:
+    def record_sent_message(self, message: Message) -> None:
         """Record a sent message.
 
         Raises:
             ClientGoneError: it was not sent.
         """
-        if self.wire is not None and self.wire.lost:
+        if self.connection is not None and self.connection.is_lost:
             raise ClientGoneError
         if message["type"] == "http.response.start":
             self.status = message["status"]
             for name, value in message["headers"]:
                 if name == b"content-length":
-                    self.total = int(value)
+                    self.content_length = int(value)
         elif message["type"] == "http.response.body" and self.method != "HEAD":
-            self.handed += len(message.get("body", b""))
-            if message.get("more_body") and self.wire is not None:
-                self.wire.unsent()  # stores the value, in case the connection is lost
+            self.written_bytes += len(message.get("body", b""))
+            if message.get("more_body") and self.connection is not None:
+                self.connection.unsent_bytes()  # stores the value, in case the connection is lost
 
-    async def settle(self) -> None:
+    async def wait_until_received(self) -> None:
         """Wait until the client has received nearly all written bytes.
 
         The kernel buffers megabytes. Without this wait, an answer would count as sent long before it is, and a client
         that disconnects in the middle would count as having received everything.
         """
-        if self.wire is not None:
-            await settle(self.wire)
+        if self.connection is not None:
+            await wait_until_received(self.connection)
 
-    def end(self) -> None:
+    def mark_ended(self) -> None:
         """Record the end of the answer, complete or not."""
-        whole = self.total is None or self.handed >= self.total
-        self.left = 0 if whole or self.wire is None else self.wire.unsent()
-        self.ended = True
+        whole = self.content_length is None or self.written_bytes >= self.content_length
+        self.undelivered_bytes = 0 if whole or self.connection is None else self.connection.unsent_bytes()
+        self.has_ended = True
 
 
-def make_exchange(scope: Scope) -> Exchange:
+def make_exchange(scope: Scope) -> HttpExchange:
     """Return the exchange of an ASGI scope."""
     headers = {name: value for name, value in scope["headers"] if name == b"user-agent"}
     query = scope["query_string"].decode("latin-1")
     target = scope.get("raw_path", b"/").decode("latin-1") + (f"?{query}" if query else "")
-    return Exchange(
-        sender(scope),
+    return HttpExchange(
+        client_address(scope),
         scope["method"],
         target,
         scope.get("http_version", "1.1"),

@@ -17,19 +17,19 @@ from starlette.datastructures import Headers
 from starlette.responses import PlainTextResponse, Response
 from starlette.types import Receive, Scope, Send
 
-from plasmatui.pxe.service.exchange import SentByKernel, Wire, settle
-from plasmatui.pxe.service.ranges import Plan, Version, plan
+from plasmatui.pxe.service.exchange import ClientConnection, SentByKernel, wait_until_received
+from plasmatui.pxe.service.ranges import CacheValidators, ResponsePlan, plan_response
 
-CHUNK: Final = 256 * 1024
-KERNEL_CHUNK: Final = 4 << 20
+READ_CHUNK_BYTES: Final = 256 * 1024
+SENDFILE_CHUNK_BYTES: Final = 4 << 20
 """Most bytes of one call of sendfile(2), which spares copying them through this process."""
-_TYPES: Final = {".ipxe": "text/plain; charset=utf-8", ".cfg": "text/plain; charset=utf-8"}
-_OPEN_NAMES: Final = frozenset({".treeinfo", ".discinfo", ".disk", ".buildstamp"})
+_CONTENT_TYPE_BY_SUFFIX: Final = {".ipxe": "text/plain; charset=utf-8", ".cfg": "text/plain; charset=utf-8"}
+_SERVED_HIDDEN_NAMES: Final = frozenset({".treeinfo", ".discinfo", ".disk", ".buildstamp"})
 """Hidden files that Anaconda and debian-installer request from an installation tree."""
-_OPEN: Final = os.O_RDONLY | os.O_CLOEXEC | os.O_NONBLOCK | os.O_NOCTTY
+_OPEN_FLAGS: Final = os.O_RDONLY | os.O_CLOEXEC | os.O_NONBLOCK | os.O_NOCTTY
 
 
-class BrokenFileError(Exception):
+class FileChangedError(Exception):
     """A file was changed while it was being sent. The rest is not sent, since it would not match the first part."""
 
 
@@ -39,14 +39,14 @@ class OpenFile:
 
     descriptor: int
     size: int
-    version: Version
+    validators: CacheValidators
     type: str
 
     def close(self) -> None:
         os.close(self.descriptor)
 
 
-class Images:
+class ServedDirectory:
     """The files below a directory, without hidden files and links that lead outside.
 
     Hidden files that installers request from distribution trees are served. The directory may be a link that is later
@@ -67,37 +67,37 @@ class Images:
             PermissionError: it may not be read.
         """
         parts = path.split("/")
-        if "\0" in path or any(not _served(part) for part in parts):
+        if "\0" in path or any(not _may_serve_name(part) for part in parts):
             raise FileNotFoundError(errno.ENOENT, os.strerror(errno.ENOENT), path)
         try:
             root = os.path.realpath(self._root, strict=True)
             real = os.path.realpath(os.path.join(root, *parts), strict=True)
-            _confine(real, root)
-            descriptor = os.open(real, _OPEN | os.O_NOFOLLOW)
+            _require_inside_root(real, root)
+            descriptor = os.open(real, _OPEN_FLAGS | os.O_NOFOLLOW)
         except PermissionError:
             raise
         except OSError as error:
             raise FileNotFoundError(error.errno, os.strerror(error.errno or errno.ENOENT), path) from None
         try:
-            return _opened(descriptor, path, root)
+            return _make_open_file(descriptor, path, root)
         except BaseException:
             os.close(descriptor)
             raise
 
 
-def _served(part: str) -> bool:
-    return part in _OPEN_NAMES or (bool(part) and not part.startswith("."))
+def _may_serve_name(part: str) -> bool:
+    return part in _SERVED_HIDDEN_NAMES or (bool(part) and not part.startswith("."))
 
 
-def _opened(descriptor: int, path: str, root: str) -> OpenFile:
+def _make_open_file(descriptor: int, path: str, root: str) -> OpenFile:
     info = os.fstat(descriptor)
     if not stat.S_ISREG(info.st_mode):
         raise FileNotFoundError(errno.ENOENT, os.strerror(errno.ENOENT), path)
-    _confine(_path_of(descriptor), root)  # a parent directory may have been replaced by a link meanwhile
-    return OpenFile(descriptor, info.st_size, _version(info), _type(path))
+    _require_inside_root(_path_of(descriptor), root)  # a parent directory may have been replaced by a link meanwhile
+    return OpenFile(descriptor, info.st_size, _validators_of(info), _content_type_of(path))
 
 
-def _confine(real: str | None, root: str) -> None:
+def _require_inside_root(real: str | None, root: str) -> None:
     if real is not None and os.path.commonpath([real, root]) != root:
         raise FileNotFoundError(errno.ENOENT, os.strerror(errno.ENOENT), real)
 
@@ -110,14 +110,14 @@ def _path_of(descriptor: int) -> str | None:
     return path.removesuffix(" (deleted)")
 
 
-def _version(info: os.stat_result) -> Version:
-    return Version(f'"{info.st_ino:x}-{info.st_size:x}-{info.st_mtime_ns:x}"', int(info.st_mtime))
+def _validators_of(info: os.stat_result) -> CacheValidators:
+    return CacheValidators(f'"{info.st_ino:x}-{info.st_size:x}-{info.st_mtime_ns:x}"', int(info.st_mtime))
 
 
-def _type(path: str) -> str:
+def _content_type_of(path: str) -> str:
     suffix = os.path.splitext(path)[1].lower()
     return (
-        _TYPES.get(suffix)
+        _CONTENT_TYPE_BY_SUFFIX.get(suffix)
         or (mimetypes.guess_type(path)[0] if suffix == ".json" else None)
         or ("application/octet-stream")
     )
@@ -127,26 +127,28 @@ class FileResponse(Response):
     """Answers a GET or HEAD with a file, or part of it; closes the file.
 
     Args:
-        wire: the connection, None without a real one.
-        broken: called if the file was changed while it was being sent.
+        connection: the connection, None without a real one.
+        on_file_changed: called if the file was changed while it was being sent.
     """
 
-    def __init__(self, file: OpenFile, headers: Headers, wire: Wire | None, broken: Callable[[], None]) -> None:
+    def __init__(
+        self, file: OpenFile, headers: Headers, connection: ClientConnection | None, on_file_changed: Callable[[], None]
+    ) -> None:
         self._file = file
-        self._wire = wire
-        self._broken = broken
-        self._plan = plan({name: headers[name] for name in headers}, file.version, file.size)
+        self._connection = connection
+        self._on_file_changed = on_file_changed
+        self._plan = plan_response({name: headers[name] for name in headers}, file.validators, file.size)
         self.status_code = self._plan.status
         self.background = None
         self.body = b""
-        self.init_headers(self._head(self._plan))
+        self.init_headers(self._response_headers(self._plan))
 
-    def _head(self, plan: Plan) -> dict[str, str]:
+    def _response_headers(self, plan: ResponsePlan) -> dict[str, str]:
         file = self._file
         headers = {
             "accept-ranges": "bytes",
-            "etag": file.version.etag,
-            "last-modified": formatdate(file.version.modified, usegmt=True),
+            "etag": file.validators.etag,
+            "last-modified": formatdate(file.validators.modified_at, usegmt=True),
         }
         if plan.status in (200, 206):
             headers |= {"content-type": file.type, "content-length": str(plan.end - plan.begin)}
@@ -165,88 +167,93 @@ class FileResponse(Response):
                 await send({"type": "http.response.body", "body": b"", "more_body": False})
             else:
                 await self._send_bytes(send)
-        except BrokenFileError:
-            self._broken()
-            if self._wire is None:
+        except FileChangedError:
+            self._on_file_changed()
+            if self._connection is None:
                 raise
-            self._wire.abort()  # so that the client sees that the answer is incomplete
+            self._connection.abort()  # so that the client sees that the answer is incomplete
             await asyncio.sleep(0)  # let a lost connection be noticed before the answer is aborted
         finally:
             self._file.close()
 
     async def _send_bytes(self, send: Send) -> None:
-        at, end, file, wire = self._plan.begin, self._plan.end, self._file, self._wire
+        offset, end, file, connection = self._plan.begin, self._plan.end, self._file, self._connection
         data: bytes | memoryview | SentByKernel
-        while at < end:
+        while offset < end:
             data = b""
-            length = min(KERNEL_CHUNK, end - CHUNK - at)
-            if wire is not None and length > 0 and _is_cached(file.descriptor, at, length):
-                data = await wire.send_file(file.descriptor, at, length)
+            length = min(SENDFILE_CHUNK_BYTES, end - READ_CHUNK_BYTES - offset)
+            if connection is not None and length > 0 and _is_cached(file.descriptor, offset, length):
+                data = await connection.send_file(file.descriptor, offset, length)
                 _check_unchanged(file)
-            elif wire is not None and length <= 0 and at > self._plan.begin:
+            elif connection is not None and length <= 0 and offset > self._plan.begin:
                 # The kernel reads a file as late as it sends it. Only then does the check of the last part cover all.
-                await settle(wire, 0)
-            data = data or await read(file, at, min(CHUNK, end - at))
-            at += len(data)
-            await send({"type": "http.response.body", "body": data, "more_body": at < end})
+                await wait_until_received(connection, 0)
+            data = data or await read_unchanged(file, offset, min(READ_CHUNK_BYTES, end - offset))
+            offset += len(data)
+            await send({"type": "http.response.body", "body": data, "more_body": offset < end})
 
 
-async def read(file: OpenFile, at: int, length: int) -> bytes | memoryview:
-    """Read bytes of a file, and check that it is still the same. Does not block the event loop while it waits for a
-    disk.
+async def read_unchanged(file: OpenFile, offset: int, length: int) -> bytes | memoryview:
+    """Read bytes of a file, and check that it is still the same.
+
+    Does not block the event loop while it waits for a disk.
 
     Raises:
         BrokenFileError: the file was changed or truncated meanwhile.
     """
     buffer = bytearray(length)
-    got = _read_cached(file.descriptor, buffer, at)
-    if got < length:
+    read_bytes = _read_cached(file.descriptor, buffer, offset)
+    if read_bytes < length:
         try:
-            got = await asyncio.to_thread(_read_all, file.descriptor, buffer, at, got)
+            read_bytes = await asyncio.to_thread(_read_all, file.descriptor, buffer, offset, read_bytes)
         except OSError as error:
-            raise BrokenFileError(str(error)) from error
-    if got < length:
-        raise BrokenFileError("the file was truncated while it was sent")
+            raise FileChangedError(str(error)) from error
+    if read_bytes < length:
+        raise FileChangedError("the file was truncated while it was sent")
     _check_unchanged(file)
     return memoryview(buffer)
 
 
 def _check_unchanged(file: OpenFile) -> None:
-    if _version(os.fstat(file.descriptor)) != file.version:
-        raise BrokenFileError("the file was changed while it was sent")
+    if _validators_of(os.fstat(file.descriptor)) != file.validators:
+        raise FileChangedError("the file was changed while it was sent")
 
 
-def _is_cached(descriptor: int, at: int, length: int) -> bool:
-    """Whether both ends of a part are in the page cache, so that sendfile(2) is unlikely to block for the disk. File
-    systems that cannot tell, such as tmpfs and overlayfs, count as cached."""
+def _is_cached(descriptor: int, offset: int, length: int) -> bool:
+    """Whether both ends of a part are in the page cache, so that sendfile(2) is unlikely to block for the disk.
+
+    File systems that cannot tell, such as tmpfs and overlayfs, count as cached.
+    """
     try:
-        return all(os.preadv(descriptor, [bytearray(1)], each, os.RWF_NOWAIT) for each in (at, at + length - 1))
+        return all(os.preadv(descriptor, [bytearray(1)], each, os.RWF_NOWAIT) for each in (offset, offset + length - 1))
     except AttributeError:  # conda's Python, built for an old C library, has no RWF_NOWAIT
         return True
     except OSError as error:
         return error.errno == errno.EOPNOTSUPP
 
 
-def _read_cached(descriptor: int, buffer: bytearray, at: int) -> int:
-    """Read the part that is in the page cache (preadv2(2), RWF_NOWAIT). Return 0 if the system does not support
-    this."""
+def _read_cached(descriptor: int, buffer: bytearray, offset: int) -> int:
+    """Read the part that is in the page cache (preadv2(2), RWF_NOWAIT).
+
+    Return 0 if the system does not support this.
+    """
     flag = getattr(os, "RWF_NOWAIT", None)
     if flag is None:
         return 0
     try:
-        return os.preadv(descriptor, [buffer], at, flag)
+        return os.preadv(descriptor, [buffer], offset, flag)
     except OSError:
         return 0
 
 
-def _read_all(descriptor: int, buffer: bytearray, at: int, got: int) -> int:
+def _read_all(descriptor: int, buffer: bytearray, offset: int, read_bytes: int) -> int:
     view = memoryview(buffer)
-    while got < len(buffer):
-        count = os.preadv(descriptor, [view[got:]], at + got)
+    while read_bytes < len(buffer):
+        count = os.preadv(descriptor, [view[read_bytes:]], offset + read_bytes)
         if not count:
             break
-        got += count
-    return got
+        read_bytes += count
+    return read_bytes
 
 
 def not_found() -> Response:

@@ -8,29 +8,31 @@ from collections.abc import Callable, Mapping
 from typing import Any, Final
 from urllib.parse import quote_plus
 
-from plasmatui.pxe.service.documents import go_text, go_true, kind_of
+from plasmatui.pxe.service.documents import format_like_go, is_true_in_go, json_type_name
 
 
-class TemplateError(Exception):
+class GoTemplateError(Exception):
     """A template cannot be filled in. The message says where and why."""
 
 
-class Texts(dict[str, str]):
-    """A map that contains only strings. `index` returns "" for a missing key."""
+class StringMap(dict[str, str]):
+    """A map that contains only strings. `go_index` returns "" for a missing key."""
 
 
-def index(value: object, *keys: object) -> object:
-    """Return an element, or an element of an element and so on: maps by key, lists by number. A missing key gives
-    null."""
+def go_index(value: object, *keys: object) -> object:
+    """Return an element, or an element of an element and so on: maps by key, lists by number.
+
+    A missing key gives null.
+    """
     for key in keys:
         if isinstance(value, Mapping):
-            value = value.get(key, "" if isinstance(value, Texts) else None)
+            value = value.get(key, "" if isinstance(value, StringMap) else None)
         elif isinstance(value, list | str) and isinstance(key, int | float) and float(key).is_integer():
             if not 0 <= int(key) < len(value):
-                raise TemplateError(f"index: {key} is out of range")
+                raise GoTemplateError(f"index: {key} is out of range")
             value = value[int(key)]
         else:
-            raise TemplateError(f"index: {kind_of(value)} has no element {key!r}")
+            raise GoTemplateError(f"index: {json_type_name(value)} has no element {key!r}")
     return value
 
 
@@ -42,35 +44,35 @@ def _less(first: Any, second: Any) -> bool:
     try:
         return bool(first < second)
     except TypeError:
-        raise TemplateError(f"{kind_of(first)} and {kind_of(second)} cannot be compared") from None
+        raise GoTemplateError(f"{json_type_name(first)} and {json_type_name(second)} cannot be compared") from None
 
 
 def _length(value: object) -> int:
     if not isinstance(value, str | list | Mapping):
-        raise TemplateError(f"len: {kind_of(value)} has no length")
+        raise GoTemplateError(f"len: {json_type_name(value)} has no length")
     return len(value.encode()) if isinstance(value, str) else len(value)
 
 
 def _slice(value: object, *bounds: object) -> object:
     if not isinstance(value, str | list):
-        raise TemplateError(f"slice: {kind_of(value)} cannot be sliced")
+        raise GoTemplateError(f"slice: {json_type_name(value)} cannot be sliced")
     numbers = [int(bound) for bound in bounds if isinstance(bound, int | float)]
     if len(numbers) != len(bounds) or any(not 0 <= number <= len(value) for number in numbers):
-        raise TemplateError("slice: out of range")
+        raise GoTemplateError("slice: out of range")
     return value[slice(*(numbers[:2] if len(numbers) > 1 else [*numbers, None]))]
 
 
-def _print(*values: object) -> str:
+def _sprint(*values: object) -> str:
     """Join operands. There is a space between two if neither is a string (fmt.Sprint)."""
     text = ""
     for at, value in enumerate(values):
         if at and not isinstance(value, str) and not isinstance(values[at - 1], str):
             text += " "
-        text += go_text(value)
+        text += format_like_go(value)
     return text
 
 
-_VERB: Final = re.compile(r"%([-+# 0]*)(\d*)(?:\.(\d+))?([a-zA-Z%])")
+_PRINTF_VERB_RE: Final = re.compile(r"%([-+# 0]*)(\d*)(?:\.(\d+))?([a-zA-Z%])")
 
 
 def _printf(form: object, *values: object) -> str:
@@ -82,35 +84,35 @@ def _printf(form: object, *values: object) -> str:
             return "%"
         if not rest:
             return f"%!{verb}(MISSING)"
-        return _verb(verb, flags, width, precision, rest.pop(0))
+        return _format_verb(verb, flags, width, precision, rest.pop(0))
 
-    text = _VERB.sub(fill, go_text(form))
-    return text + (f"%!(EXTRA {', '.join(go_text(value) for value in rest)})" if rest else "")
+    text = _PRINTF_VERB_RE.sub(fill, format_like_go(form))
+    return text + (f"%!(EXTRA {', '.join(format_like_go(value) for value in rest)})" if rest else "")
 
 
-def _verb(verb: str, flags: str, width: str, precision: str | None, value: object) -> str:
+def _format_verb(verb: str, flags: str, width: str, precision: str | None, value: object) -> str:
     form = f"%{flags}{width}{f'.{precision}' if precision is not None else ''}"
     number = isinstance(value, int | float) and not isinstance(value, bool)
     if verb in "vs":
-        return f"{form}s" % go_text(value)
+        return f"{form}s" % format_like_go(value)
     if verb == "t" and isinstance(value, bool):
-        return go_text(value)
+        return format_like_go(value)
     if verb == "q":
-        return json.dumps(go_text(value), ensure_ascii=False)
+        return json.dumps(format_like_go(value), ensure_ascii=False)
     if verb in "eEfFgG" and number:
         return f"{form}{verb}" % value
     if verb in "dxXo" and isinstance(value, int | float) and number and float(value).is_integer():
         return f"{form}{verb}" % int(value)
     if verb in "xX" and isinstance(value, str):
         return value.encode().hex() if verb == "x" else value.encode().hex().upper()
-    return f"%!{verb}({go_text(value)})"
+    return f"%!{verb}({format_like_go(value)})"
 
 
-_HTML: Final = str.maketrans({"&": "&amp;", "<": "&lt;", ">": "&gt;", "'": "&#39;", '"': "&#34;"})
-_JS: Final = str.maketrans({"<": "\\u003C", ">": "\\u003E", "&": "\\u0026", "=": "\\u003D", "'": "\\'"})
+_HTML_ESCAPES: Final = str.maketrans({"&": "&amp;", "<": "&lt;", ">": "&gt;", "'": "&#39;", '"': "&#34;"})
+_JS_ESCAPES: Final = str.maketrans({"<": "\\u003C", ">": "\\u003E", "&": "\\u0026", "=": "\\u003D", "'": "\\'"})
 
-FUNCTIONS: Final[dict[str, Callable[..., object]]] = {
-    "not": lambda value: not go_true(value),
+GO_FUNCTION_BY_NAME: Final[dict[str, Callable[..., object]]] = {
+    "not": lambda value: not is_true_in_go(value),
     "eq": _equal,
     "ne": lambda first, second: not _equal(first, second),
     "lt": _less,
@@ -118,13 +120,13 @@ FUNCTIONS: Final[dict[str, Callable[..., object]]] = {
     "gt": lambda first, second: _less(second, first),
     "ge": lambda first, second: not _less(first, second),
     "len": _length,
-    "index": index,
+    "index": go_index,
     "slice": _slice,
-    "print": _print,
-    "println": lambda *values: " ".join(go_text(value) for value in values) + "\n",
+    "print": _sprint,
+    "println": lambda *values: " ".join(format_like_go(value) for value in values) + "\n",
     "printf": _printf,
-    "html": lambda *values: _print(*values).translate(_HTML),
-    "js": lambda *values: json.dumps(_print(*values))[1:-1].translate(_JS),
-    "urlquery": lambda *values: quote_plus(_print(*values)),
+    "html": lambda *values: _sprint(*values).translate(_HTML_ESCAPES),
+    "js": lambda *values: json.dumps(_sprint(*values))[1:-1].translate(_JS_ESCAPES),
+    "urlquery": lambda *values: quote_plus(_sprint(*values)),
 }
 """Functions by name. `and` and `or` are missing: the interpreter handles them, since they may skip operands."""

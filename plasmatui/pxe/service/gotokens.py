@@ -9,9 +9,9 @@ from collections.abc import Iterator
 from dataclasses import dataclass
 from typing import Final
 
-from plasmatui.pxe.service.documents import WrongDocumentError
+from plasmatui.pxe.service.documents import InvalidDocumentError
 
-_WORD: Final = re.compile(
+_TOKEN_RE: Final = re.compile(
     r"""(?P<space>\s+)
       |(?P<string>"(?:[^"\\\n]|\\.)*")
       |(?P<raw>`[^`]*`)
@@ -28,24 +28,27 @@ _WORD: Final = re.compile(
 
 
 @dataclass(frozen=True)
-class Word:
-    """A word of an action. `glued`: there is no space before it, so that `.b` is a field of the previous word."""
+class ActionToken:
+    """A token of an action.
+
+    `is_adjacent` means that there is no space before it, so that `.b` is a field of the previous token.
+    """
 
     kind: str
     text: str
-    glued: bool = False
+    is_adjacent: bool = False
 
 
 @dataclass(frozen=True)
-class Piece:
+class TemplatePiece:
     """Literal text, or the words of an action; `line` counts from 1."""
 
     line: int
     text: str = ""
-    words: tuple[Word, ...] | None = None
+    words: tuple[ActionToken, ...] | None = None
 
 
-def split_template(text: str) -> Iterator[Piece]:
+def split_template(text: str) -> Iterator[TemplatePiece]:
     """Return the pieces of a template. Blanks beside `{{-` and `-}}`, and comments, are removed.
 
     Raises:
@@ -59,7 +62,7 @@ def split_template(text: str) -> Iterator[Piece]:
         shown = plain.lstrip() if trim else plain
         shown = shown.rstrip() if trim_right else shown
         if shown:
-            yield Piece(line, shown)
+            yield TemplatePiece(line, shown)
         line += plain.count("\n")
         if begin < 0:
             return
@@ -68,35 +71,36 @@ def split_template(text: str) -> Iterator[Piece]:
         if comment is not None:
             end, trim = comment.end(), bool(comment[1])
         else:
-            words, end, trim = _words(text, start, line)
-            yield Piece(line, words=words)
+            words, end, trim = _tokenize_action(text, start, line)
+            yield TemplatePiece(line, words=words)
         line += text.count("\n", begin, end)
         at = end
 
 
-def _words(text: str, at: int, line: int) -> tuple[tuple[Word, ...], int, bool]:
+def _tokenize_action(text: str, at: int, line: int) -> tuple[tuple[ActionToken, ...], int, bool]:
     """Return the words up to `}}`, the offset of its end, and whether to remove the blanks after it."""
-    words: list[Word] = []
+    words: list[ActionToken] = []
     glued = False
     while True:
         if text.startswith("}}", at):
             return tuple(words), at + 2, False
         if not glued and text.startswith("-}}", at):
             return tuple(words), at + 3, True
-        match = _WORD.match(text, at)
+        match = _TOKEN_RE.match(text, at)
         if match is None or at >= len(text):
             rest = text[at : at + 12].partition("\n")[0]
-            raise WrongDocumentError(line, f"template: found {rest!r} in an action" if rest else "template: no }}")
+            raise InvalidDocumentError(line, f"template: found {rest!r} in an action" if rest else "template: no }}")
         at = match.end()
         kind = match.lastgroup or ""
         if kind != "space":
-            words.append(Word(kind, match[0], glued))
+            words.append(ActionToken(kind, match[0], glued))
         glued = kind != "space"
 
 
-def number_value(word: Word) -> int | float:
-    """Return the value of a number constant, in Go's forms: `17`, `0x11`, `0b10001`, `0o21`, `021`, `1_7`, `'a'`,
-    `1.7e1`.
+def number_value(word: ActionToken) -> int | float:
+    """Return the value of a number constant.
+
+    Go's forms are `17`, `0x11`, `0b10001`, `0o21`, `021`, `1_7`, `'a'` and `1.7e1`.
 
     Raises:
         ValueError: it is not a number.
@@ -115,7 +119,7 @@ def number_value(word: Word) -> int | float:
     return int(digits, 8) if plain.startswith("0") and plain.isdecimal() else int(digits)
 
 
-def string_value(word: Word) -> str:
+def string_value(word: ActionToken) -> str:
     """Return the text of a string constant."""
     if word.kind == "raw":
         return word.text[1:-1]

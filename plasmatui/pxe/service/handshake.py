@@ -14,10 +14,10 @@ from collections.abc import Callable
 from dataclasses import dataclass, field
 from typing import Final
 
-from plasmatui.pxe.service.connection import HEAD_LIMIT, OF_AN_ADDRESS, Connection
-from plasmatui.pxe.service.peers import is_of_this_host, plain
+from plasmatui.pxe.service.connection import MAX_CONNECTIONS_PER_ADDRESS, REQUEST_HEAD_TIMEOUT, LimitedHttpProtocol
+from plasmatui.pxe.service.peers import is_loopback_address, unmap_ipv4
 
-MOST: Final = 2048
+MAX_TLS_CONNECTIONS: Final = 2048
 """Most HTTPS connections at once. asyncio keeps a buffer of 256 KiB for each."""
 
 
@@ -27,69 +27,74 @@ class TlsListener:
 
     socket: socket.socket
     context: ssl.SSLContext
-    of_address: Counter[str] = field(default_factory=Counter, init=False)
-    handshakes: set[asyncio.Task[None]] = field(default_factory=set, init=False)
+    count_by_address: Counter[str] = field(default_factory=Counter, init=False)
+    handshake_tasks: set[asyncio.Task[None]] = field(default_factory=set, init=False)
 
     def admit(self, address: str) -> bool:
         """Count a new connection, unless there are too many."""
-        if self.of_address.total() >= MOST:
+        if self.count_by_address.total() >= MAX_TLS_CONNECTIONS:
             return False
-        if self.of_address[address] >= OF_AN_ADDRESS and not is_of_this_host(address):
+        if self.count_by_address[address] >= MAX_CONNECTIONS_PER_ADDRESS and not is_loopback_address(address):
             return False
-        self.of_address[address] += 1
+        self.count_by_address[address] += 1
         return True
 
     def release(self, address: str) -> None:
-        self.of_address[address] -= 1
-        if not self.of_address[address]:
-            del self.of_address[address]
+        self.count_by_address[address] -= 1
+        if not self.count_by_address[address]:
+            del self.count_by_address[address]
 
 
-class Handshake(asyncio.Protocol):
-    """A connection until its handshake has ended. `complain` gets a line for the operator if that fails."""
+class TlsHandshakeProtocol(asyncio.Protocol):
+    """A connection until its handshake has ended. `report_error` gets a line for the operator if that fails."""
 
-    def __init__(self, listener: TlsListener, http: Callable[[], Connection], complain: Callable[[str], None]) -> None:
+    def __init__(
+        self,
+        listener: TlsListener,
+        make_http_protocol: Callable[[], LimitedHttpProtocol],
+        report_error: Callable[[str], None],
+    ) -> None:
         self._listener = listener
-        self._http = http
-        self._complain = complain
-        self._early = bytearray()
+        self._make_http_protocol = make_http_protocol
+        self._report_error = report_error
+        self._early_data = bytearray()
 
     def connection_made(self, transport: asyncio.BaseTransport) -> None:
         assert isinstance(transport, asyncio.Transport)
         peer = transport.get_extra_info("peername")
-        if peer is None or not self._listener.admit(address := plain(peer[0])):
+        if peer is None or not self._listener.admit(address := unmap_ipv4(peer[0])):
             transport.abort()
             return
         transport.pause_reading()
-        task = asyncio.create_task(self._run(transport, address), name=f"TLS of {address}")
-        self._listener.handshakes.add(task)
-        task.add_done_callback(self._listener.handshakes.discard)
+        task = asyncio.create_task(self._do_handshake(transport, address), name=f"TLS of {address}")
+        self._listener.handshake_tasks.add(task)
+        task.add_done_callback(self._listener.handshake_tasks.discard)
 
     def data_received(self, data: bytes) -> None:
         """Keep a request that has arrived together with the end of the handshake."""
-        self._early += data
+        self._early_data += data
 
-    async def _run(self, tcp: asyncio.Transport, address: str) -> None:
+    async def _do_handshake(self, tcp: asyncio.Transport, address: str) -> None:
         try:
             tls = await asyncio.get_running_loop().start_tls(
-                tcp, self, self._listener.context, server_side=True, ssl_handshake_timeout=HEAD_LIMIT
+                tcp, self, self._listener.context, server_side=True, ssl_handshake_timeout=REQUEST_HEAD_TIMEOUT
             )
         except OSError as error:
-            self._complain(f"the TLS handshake with {address} failed: {_explain(error)}")
+            self._report_error(f"the TLS handshake with {address} failed: {_explain_handshake_error(error)}")
             tls = None
         if tls is None or tcp.is_closing():
             tcp.abort()
             self._listener.release(address)
             return
-        connection = self._http()
-        connection.run_over(tcp, lambda: self._listener.release(address))
+        connection = self._make_http_protocol()
+        connection.set_transport_below_tls(tcp, lambda: self._listener.release(address))
         tls.set_protocol(connection)
         connection.connection_made(tls)
-        if self._early:
-            connection.data_received(bytes(self._early))
+        if self._early_data:
+            connection.data_received(bytes(self._early_data))
 
 
-def _explain(error: OSError) -> str:
+def _explain_handshake_error(error: OSError) -> str:
     reason = (error.reason or "") if isinstance(error, ssl.SSLError) else ""
     if reason == "HTTP_REQUEST":
         return "it speaks plain HTTP. Give it a URL that begins with https://."

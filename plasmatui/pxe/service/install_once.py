@@ -26,7 +26,7 @@ from plasmatui.decoding import prepare_decoding
 PENDING: Final = "pending"
 INSTALLED: Final = "installed"
 
-VERSION: Final = 1
+STATE_FILE_VERSION: Final = 1
 """Version of the file. Increase it for every new field, because an older program would write the file without it."""
 
 
@@ -49,17 +49,17 @@ class MachineState(msgspec.Struct, frozen=True):
     by: str
 
 
-class _File(msgspec.Struct, frozen=True):
+class _StateFile(msgspec.Struct, frozen=True):
     version: int
     secret: str
     machines: dict[str, MachineState] = {}
 
 
-prepare_decoding(_File)
+prepare_decoding(_StateFile)
 
 
 @dataclass
-class BootStates:
+class InstallStateStore:
     """The states of machines by MAC. Several processes may use one file, and see each other's changes.
 
     Args:
@@ -68,8 +68,8 @@ class BootStates:
 
     path: Path
     clock: Callable[[], float] = time.time
-    _known: _File | None = field(default=None, repr=False)
-    _signature: tuple[int, ...] = field(default=(), repr=False)
+    _cached_content: _StateFile | None = field(default=None, repr=False)
+    _stat_signature: tuple[int, ...] = field(default=(), repr=False)
 
     def get(self, mac: str) -> MachineState | None:
         """Return a machine's state, or None if it is not known.
@@ -79,16 +79,16 @@ class BootStates:
         """
         return self._load().machines.get(mac)
 
-    def all(self) -> dict[str, MachineState]:
+    def read_all(self) -> dict[str, MachineState]:
         """Return all states. Raises StateFileError."""
         return dict(self._load().machines)
 
-    def installed(self, mac: str) -> bool:
+    def is_installed(self, mac: str) -> bool:
         """Whether a machine is installed and boots from its disk. Raises StateFileError."""
         state = self.get(mac)
         return state is not None and state.state == INSTALLED
 
-    def set(self, macs: Iterable[str], state: str, by: str) -> tuple[str, ...]:
+    def set_state(self, macs: Iterable[str], state: str, reported_by: str) -> tuple[str, ...]:
         """Set the state of machines. Return the addresses whose state has changed.
 
         Raises:
@@ -98,34 +98,34 @@ class BootStates:
             with self._locked():
                 known = self._load()
                 machines = dict(known.machines)
-                fresh = []
+                changed_macs = []
                 for mac in macs:
                     old = machines.get(mac)
                     if old is None or old.state != state:
                         changes = old.changes + 1 if old is not None else 1
-                        machines[mac] = MachineState(state, changes, self.clock(), by)
-                        fresh.append(mac)
-                if fresh:
-                    self._write(_File(VERSION, known.secret, machines))
-                return tuple(fresh)
+                        machines[mac] = MachineState(state, changes, self.clock(), reported_by)
+                        changed_macs.append(mac)
+                if changed_macs:
+                    self._write(_StateFile(STATE_FILE_VERSION, known.secret, machines))
+                return tuple(changed_macs)
         except OSError as error:
             raise StateFileError(f"{self.path} cannot be written: {error.strerror or error}") from error
 
-    def token(self, mac: str) -> str:
+    def make_token(self, mac: str) -> str:
         """Return a token for the machine's script, with which the machine can report that it is installed.
 
         Raises:
             StateFileError: the file cannot be read or created.
         """
         nonce = secrets.token_hex(8)
-        return f"{nonce}.{self._proof(mac, nonce)}"
+        return f"{nonce}.{self._sign_token(mac, nonce)}"
 
-    def redeem(self, mac: str, token: str) -> bool:
+    def is_token_valid(self, mac: str, token: str) -> bool:
         """Whether a token is valid for the machine, and its state has not changed since. Raises StateFileError."""
         nonce, _, proof = token.partition(".")
-        return hmac.compare_digest(proof.encode(), self._proof(mac, nonce).encode())
+        return hmac.compare_digest(proof.encode(), self._sign_token(mac, nonce).encode())
 
-    def prepare(self) -> None:
+    def ensure_file(self) -> None:
         """Create the file if it is missing, and check that it can be read.
 
         Raises:
@@ -134,29 +134,29 @@ class BootStates:
         try:
             with self._locked():
                 if not self.path.exists():
-                    self._write(_File(VERSION, secrets.token_hex(32)))
+                    self._write(_StateFile(STATE_FILE_VERSION, secrets.token_hex(32)))
         except OSError as error:
             raise StateFileError(f"{self.path} cannot be made: {error.strerror or error}") from error
         self._load()
 
-    def _proof(self, mac: str, nonce: str) -> str:
+    def _sign_token(self, mac: str, nonce: str) -> str:
         known = self._load()
         machine = known.machines.get(mac)
         text = f"{mac} {machine.changes if machine is not None else 0} {nonce}"
         return hmac.new(bytes.fromhex(known.secret), text.encode(), hashlib.sha256).hexdigest()[:32]
 
-    def _load(self) -> _File:
+    def _load(self) -> _StateFile:
         try:
             info = os.stat(self.path)
             signature = (info.st_mtime_ns, info.st_size, info.st_ino)
-            if self._known is not None and signature == self._signature:
-                return self._known
-            known = msgspec.json.decode(self.path.read_bytes(), type=_File)
+            if self._cached_content is not None and signature == self._stat_signature:
+                return self._cached_content
+            known = msgspec.json.decode(self.path.read_bytes(), type=_StateFile)
             bytes.fromhex(known.secret)
-            if known.version > VERSION:
+            if known.version > STATE_FILE_VERSION:
                 raise StateFileError(
                     f"{self.path} was written by a newer plasmatui (version {known.version}, this one knows "
-                    f"{VERSION}): use that one"
+                    f"{STATE_FILE_VERSION}): use that one"
                 )
         except (msgspec.DecodeError, ValueError, RecursionError) as error:
             raise StateFileError(
@@ -164,10 +164,10 @@ class BootStates:
             ) from error
         except OSError as error:
             raise StateFileError(f"{self.path} cannot be read: {error.strerror or error}") from error
-        self._known, self._signature = known, signature
+        self._cached_content, self._stat_signature = known, signature
         return known
 
-    def _write(self, content: _File) -> None:
+    def _write(self, content: _StateFile) -> None:
         write_atomic(self.path, msgspec.json.format(msgspec.json.encode(content)) + b"\n")
 
     def _locked(self) -> FileLock:

@@ -1,5 +1,8 @@
-"""The boot service's part of learning MACs and addresses: report who asks while an order boots a node, and keep an
-unknown machine waiting until the order has decided whether it is that node."""
+"""The boot service's part of learning MACs and addresses.
+
+It reports who asks while an operation boots a node, and keeps an unknown machine waiting until the operation has
+decided whether it is that node.
+"""
 
 from __future__ import annotations
 
@@ -13,56 +16,66 @@ from starlette.requests import Request
 from starlette.responses import PlainTextResponse, Response
 
 from plasmatui.model.boot import WAITING_SCRIPT
-from plasmatui.pxe.installers.arrivals import HOLD, Arrival, Arrivals
-from plasmatui.pxe.installers.offers import Offers
-from plasmatui.pxe.service.boot_source import BOOTSTRAP
+from plasmatui.pxe.installers.arrivals import REQUEST_HOLD_SECONDS, Arrival, ArrivalStore
+from plasmatui.pxe.installers.offers import OfferStore
+from plasmatui.pxe.service.boot_source import BOOTSTRAP_SCRIPT
 from plasmatui.pxe.service.inventory_source import InventorySource
-from plasmatui.pxe.service.neighbours import card_of
-from plasmatui.pxe.service.peers import own_address, sender
-from plasmatui.pxe.service.query import Query
+from plasmatui.pxe.service.neighbours import mac_of_address
+from plasmatui.pxe.service.peers import client_address, server_address
+from plasmatui.pxe.service.query import BootQuery
 from plasmatui.text import clean_line
 
-INTERVAL: Final = 0.25
+DECISION_POLL_INTERVAL: Final = 0.25
 
-_ASK_AGAIN: Final = BOOTSTRAP.replace("chain ipxe?", f"echo Waiting for plasmatui\nchain --replace /{WAITING_SCRIPT}?")
+_RETRY_SCRIPT: Final = BOOTSTRAP_SCRIPT.replace(
+    "chain ipxe?", f"echo Waiting for plasmatui\nchain --replace /{WAITING_SCRIPT}?"
+)
 
 
 @dataclass(frozen=True)
-class Newcomers:
-    """See the module."""
+class UnknownMachineGate:
+    """Records who asks for a script, and holds an unknown machine until an operation has decided about it."""
 
     source: InventorySource
-    offers: Offers
-    arrivals: Arrivals
+    offers: OfferStore
+    arrivals: ArrivalStore
 
-    async def hold(self, query: Query, request: Request) -> Response | None:
+    async def hold_until_identified(self, query: BootQuery, request: Request) -> Response | None:
         """Return a script that asks again, or None when the request can be answered."""
-        mac, address = query.mac, sender(request.scope)
-        card = card_of(address)
+        mac, address = query.mac, client_address(request.scope)
+        sender_mac = mac_of_address(address)
         # Anybody can name a MAC in a URL. Only the machine itself may teach us anything.
-        if mac is None or request.method != "GET" or address == own_address(request.scope) or card not in (None, mac):
+        if (
+            mac is None
+            or request.method != "GET"
+            or address == server_address(request.scope)
+            or sender_mac not in (None, mac)
+        ):
             return None
         node = self.source.node(query)
         if node is not None:
-            is_news = (mac, address) != (node.macs[0], node.provisioning_ip)
-            if is_news and (offer := self.offers.get(node.name)) is not None and offer.waits:
+            has_changed = (mac, address) != (node.macs[0], node.provisioning_ip)
+            if has_changed and (offer := self.offers.get(node.name)) is not None and offer.awaits_boot:
                 self.arrivals.add(Arrival(mac, time.time(), address))
             return None
-        if not any(self._undecided(mac)):
+        if not any(self._nodes_that_may_claim(mac)):
             return None
-        began = time.time()
+        started_at = time.time()
         uuid, serial = (clean_line(query.values.get(name, ""), 64) for name in ("uuid", "serial"))
-        self.arrivals.add(Arrival(mac, began, address, uuid, serial))
-        while self.source.node(query) is None and any(self._undecided(mac)):
-            if time.time() - began >= HOLD:
-                asks = any(node is not None and not node.macs for node in map(self.source.named, self._undecided(mac)))
-                return PlainTextResponse(_ASK_AGAIN) if asks else None  # only then may a person be deciding
-            await asyncio.sleep(INTERVAL)
+        self.arrivals.add(Arrival(mac, started_at, address, uuid, serial))
+        while self.source.node(query) is None and any(self._nodes_that_may_claim(mac)):
+            if time.time() - started_at >= REQUEST_HOLD_SECONDS:
+                may_ask_user = any(
+                    node is not None and not node.macs
+                    for node in map(self.source.node_named, self._nodes_that_may_claim(mac))
+                )
+                return PlainTextResponse(_RETRY_SCRIPT) if may_ask_user else None  # only then may a person be deciding
+            await asyncio.sleep(DECISION_POLL_INTERVAL)
             await self.source.refresh()
         if self.source.node(query) is None:
-            await self.source.look()  # the order may have written the MAC just before it ended
+            await self.source.rescan()  # the order may have written the MAC just before it ended
         return None
 
-    def _undecided(self, mac: str) -> Iterator[str]:
-        """Return the nodes whose orders may still claim a card."""
-        return (name for name, offer in self.offers.each_waiting() if offer.learns and mac not in offer.dismissed)
+    def _nodes_that_may_claim(self, mac: str) -> Iterator[str]:
+        """Return the nodes whose operations may still claim a MAC."""
+        return (name for name, offer in self.offers.iter_awaiting_boot() if offer.learns and mac not in offer.dismissed)

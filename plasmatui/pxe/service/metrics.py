@@ -7,51 +7,57 @@ from typing import Final
 
 from prometheus_client import CollectorRegistry, Counter, Gauge, generate_latest
 
-from plasmatui.pxe.service.exchange import Exchange
+from plasmatui.pxe.service.exchange import HttpExchange
 
-_ENDPOINTS: Final = frozenset(
+_ENDPOINT_LABELS: Final = frozenset(
     {
         "boot.ipxe", "boot.ipxe.0", "ipxe", "grub", "pixiecore", "cloud", "ignition", "generic", "metadata", "images",
         "assets", "boot", "installed", "health", "metrics",
     }
 )  # fmt: skip
-_METHODS: Final = frozenset({"GET", "HEAD", "POST"})
+_METHOD_LABELS: Final = frozenset({"GET", "HEAD", "POST"})
 
 
-class Meters:
-    """Metrics of one service. `text` returns the content of `/metrics`."""
+class BootServiceMetrics:
+    """Metrics of one service. `render` returns the content of `/metrics`."""
 
     def __init__(self) -> None:
         registry = self._registry = CollectorRegistry()
-        self._requests = Counter(
+        self._request_counter = Counter(
             "plasmatui_serve_requests_total", "Requests answered.", ["endpoint", "method", "status"], registry=registry
         )
-        self._bytes = Counter(
+        self._sent_bytes_counter = Counter(
             "plasmatui_serve_sent_bytes_total", "Bytes of bodies sent.", ["endpoint"], registry=registry
         )
-        self._cut = Counter("plasmatui_serve_transfers_cut_total", "Answers that were broken off.", registry=registry)
-        self._installed = Counter(
+        self._aborted_counter = Counter(
+            "plasmatui_serve_transfers_cut_total", "Answers that were broken off.", registry=registry
+        )
+        self._installed_counter = Counter(
             "plasmatui_serve_installed_total", "Machines that said that they are installed.", registry=registry
         )
 
-    def watch(self, name: str, text: str, read: Callable[[], float]) -> None:
+    def add_gauge(self, name: str, description: str, read: Callable[[], float]) -> None:
         """Add a gauge whose value is read at each request for the metrics."""
-        Gauge(f"plasmatui_serve_{name}", text, registry=self._registry).set_function(read)
+        Gauge(f"plasmatui_serve_{name}", description, registry=self._registry).set_function(read)
 
-    def count(self, path: str, exchange: Exchange) -> None:
+    def count_exchange(self, path: str, exchange: HttpExchange) -> None:
         """Count a finished exchange."""
         first = path.split("/", 2)[1] if path.startswith("/") else ""
-        endpoint = first if first in _ENDPOINTS else "other"
-        method = exchange.method if exchange.method in _METHODS else "other"
-        self._requests.labels(endpoint, method, str(exchange.status or 499)).inc()
-        if exchange.taken:
-            self._bytes.labels(endpoint).inc(exchange.taken)
-        if exchange.total is not None and exchange.method != "HEAD" and exchange.handed < exchange.total:
-            self._cut.inc()
+        endpoint = first if first in _ENDPOINT_LABELS else "other"
+        method = exchange.method if exchange.method in _METHOD_LABELS else "other"
+        self._request_counter.labels(endpoint, method, str(exchange.status or 499)).inc()
+        if exchange.delivered_bytes:
+            self._sent_bytes_counter.labels(endpoint).inc(exchange.delivered_bytes)
+        if (
+            exchange.content_length is not None
+            and exchange.method != "HEAD"
+            and exchange.written_bytes < exchange.content_length
+        ):
+            self._aborted_counter.inc()
 
     def count_installed(self) -> None:
-        self._installed.inc()
+        self._installed_counter.inc()
 
-    def text(self) -> bytes:
+    def render(self) -> bytes:
         """Return the metrics in Prometheus' text format."""
         return generate_latest(self._registry)

@@ -2,14 +2,14 @@
 
 from __future__ import annotations
 
-from plasmatui.pxe.installers.offers import Offers
-from plasmatui.pxe.service.boot_source import Source
-from plasmatui.pxe.service.install_once import INSTALLED, BootStates
+from plasmatui.pxe.installers.offers import OfferStore
+from plasmatui.pxe.service.boot_source import BootConfigSource
+from plasmatui.pxe.service.install_once import INSTALLED, InstallStateStore
 from plasmatui.pxe.service.inventory_source import InventorySource
 from plasmatui.pxe.service.query import make_query
 
 
-def left_to_disk(source: Source, states: BootStates, mac: str) -> float | None:
+def boots_from_disk_since(source: BootConfigSource, states: InstallStateStore, mac: str) -> float | None:
     """Return since when a machine is left to its disk, in Unix seconds and 0 for always. None: it gets its installer.
 
     An order counts first, then what a person or the machine has reported. Of a machine that nobody has spoken for, the
@@ -22,8 +22,8 @@ def left_to_disk(source: Source, states: BootStates, mac: str) -> float | None:
     if isinstance(source, InventorySource):
         node = source.node(make_query({"mac": mac}))
         if node is not None and not source.has_installer(node):
-            offer = Offers(states.path).get(node.name)
-            if offer is not None and offer.waits:
+            offer = OfferStore(states.path).get(node.name)
+            if offer is not None and offer.awaits_boot:
                 return None
         if state is None and source.inventory.pxe.builtin:
             return 0.0

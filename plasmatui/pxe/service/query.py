@@ -8,12 +8,12 @@ from urllib.parse import parse_qsl
 
 from plasmatui.base.macs import parse_go_mac
 
-PARAMETERS = 256
+MAX_QUERY_PARAMETERS = 256
 """Most query parameters to read. A boot client sends about ten."""
 
 
 @dataclass(frozen=True)
-class Query:
+class BootQuery:
     """A request's query.
 
     Attributes:
@@ -36,11 +36,11 @@ class Query:
         return self.values.get("uuid", "")
 
 
-def parse_query(raw: str) -> Query:
+def parse_query(raw: str) -> BootQuery:
     """Parse a query string. Invalid parameters are left out."""
     values: dict[str, str] = {}
     try:
-        pairs = parse_qsl(raw, keep_blank_values=True, max_num_fields=PARAMETERS)
+        pairs = parse_qsl(raw, keep_blank_values=True, max_num_fields=MAX_QUERY_PARAMETERS)
     except ValueError:
         pairs = []
     for name, value in pairs:
@@ -48,7 +48,7 @@ def parse_query(raw: str) -> Query:
     return make_query(values, raw)
 
 
-def make_query(values: Mapping[str, str], raw: str = "") -> Query:
+def make_query(values: Mapping[str, str], raw: str = "") -> BootQuery:
     """Return a query with these parameters."""
     labels: dict[str, str] = {}
     for name, value in values.items():
@@ -58,4 +58,4 @@ def make_query(values: Mapping[str, str], raw: str = "") -> Query:
                 labels[name] = mac
         else:
             labels[name] = value
-    return Query(raw, values, labels)
+    return BootQuery(raw, values, labels)

@@ -4,12 +4,12 @@ from __future__ import annotations
 
 from pathlib import Path
 
-from plasmatui.pxe.service.boot_source import Source
+from plasmatui.pxe.service.boot_source import BootConfigSource
 from plasmatui.pxe.service.bootcfg import BootcfgSource
 from plasmatui.pxe.service.matchbox import MatchboxSource
 
 
-def open_directory(root: Path) -> Source:
+def open_data_directory(root: Path) -> BootConfigSource:
     """Open the store in a directory: matchbox's if it has `groups/` or `profiles/`, otherwise bootcfg's.
 
     Raises:

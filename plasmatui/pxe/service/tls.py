@@ -58,13 +58,16 @@ def check_certificates(path: Path) -> None:
         raise TlsFileError(f"{path} has no certificate in PEM form") from None
 
 
-def ipxe_objections(certificate: Certificate, server: str, now: float) -> list[str]:
+def why_ipxe_would_refuse(certificate: Certificate, server: str, now: float) -> list[str]:
     """Return why iPXE would refuse a server's certificate even if it trusts the CA. `server`: its address, or ""."""
     found = []
     if server and missing_names(certificate, (server,)):
         found.append(f"it does not name {server}, which boot scripts use; issue it with subjectAltName=IP:{server}")
-    if not certificate.begin <= now <= certificate.end:
-        found.append(f"it is valid only from {units.dated(certificate.begin)} to {units.dated(certificate.end)}")
+    if not certificate.valid_from <= now <= certificate.expires_at:
+        found.append(
+            f"it is valid only from {units.date_and_time(certificate.valid_from)} "
+            f"to {units.date_and_time(certificate.expires_at)}"
+        )
     if certificate.parsed.public_key_algorithm_oid != PublicKeyAlgorithmOID.RSAES_PKCS1_v1_5:
         found.append("it has no RSA key, and iPXE before 2.0 knows no other")
     return found

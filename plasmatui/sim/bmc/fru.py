@@ -47,8 +47,10 @@ class Fru:
 
 
 def text_field(text: str) -> bytes:
-    """Return a type/length byte and 8-bit text (section 13), at most 63 characters. Length 1 would mean "no more
-    fields"."""
+    """Return a type/length byte and 8-bit text (section 13), at most 63 characters.
+
+    Length 1 would mean "no more fields".
+    """
     raw = text.encode("latin-1", "replace")[:63]
     if len(raw) == 1:
         raw += b" "

@@ -69,8 +69,10 @@ def _set_privilege(call: Call) -> bytes:
 
 
 def _close_session(call: Call) -> bytes:
-    """Close Session (section 22.19). A client's own session is dropped after the answer. Closing another one needs
-    administrator privilege."""
+    """Close Session (section 22.19).
+
+    A client's own session is dropped after the answer. Closing another one needs administrator privilege.
+    """
     if len(call.data) < 4:
         raise CommandError(0xC7)
     session, table = _session(call), call.bmc.sessions

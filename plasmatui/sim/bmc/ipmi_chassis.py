@@ -33,8 +33,10 @@ def _status(call: Call) -> bytes:
 
 
 def chassis_status(machine: Machine) -> bytes:
-    """Power with its restore policy, last power event, intrusion, and the identify light: temporary 01, indefinite 10
-    in bits 5:4 (section 28.2)."""
+    """Return the power with its restore policy, the last power event, intrusion, and the identify light.
+
+    The light is in bits 5:4, where 01 means temporary and 10 means indefinite (section 28.2).
+    """
     light = machine.identify
     state = 2 if math.isinf(light) else 1 if light else 0
     policy = 0 if "stays-off" in machine.faults else 0x20

@@ -1,5 +1,7 @@
-"""Table of all commands of the BMC. Those about its LAN and serial port are defined here (IPMI 2.0, sections 23 and
-26)."""
+"""Table of all commands of the BMC.
+
+Those about its LAN and serial port are defined here (IPMI 2.0, sections 23 and 26).
+"""
 
 from __future__ import annotations
 

@@ -1,5 +1,7 @@
-"""An IPMI 2.0 BMC on a UDP port: packets, sessions, and the owner of the serial console. Commands are in other
-modules."""
+"""An IPMI 2.0 BMC on a UDP port: packets, sessions, and the owner of the serial console.
+
+Commands are in other modules.
+"""
 
 from __future__ import annotations
 

@@ -361,8 +361,10 @@ class RedfishBmc:
         return Response(204)
 
     def _boot_flags(self, boot: object) -> BootFlags | None:
-        """Return the boot flags for a Boot object. Properties that it does not have stay unchanged. None: a value is
-        not allowed."""
+        """Return the boot flags for a Boot object.
+
+        Properties that it does not have stay unchanged. None: a value is not allowed.
+        """
         if not isinstance(boot, dict):
             return None
         now = self._machine.flags

@@ -1,5 +1,7 @@
-"""BIOS settings, Secure Boot and firmware versions of a simulated machine (DSP0268). Changes wait for a boot, and do
-not affect it."""
+"""BIOS settings, Secure Boot and firmware versions of a simulated machine (DSP0268).
+
+Changes wait for a boot, and do not affect it.
+"""
 
 from __future__ import annotations
 

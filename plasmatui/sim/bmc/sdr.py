@@ -55,8 +55,10 @@ class Sensor:
         return round(raw * self.factor * 10.0**self.exponent, 3)
 
     def reading(self, powered: bool, load: float, seconds: float, phase: float) -> float | None:
-        """Return the value in units, or None if it cannot be read. `load` is 0 to 1, `phase` differs between
-        machines."""
+        """Return the value in units, or None if it cannot be read.
+
+        `load` is 0 to 1, `phase` differs between machines.
+        """
         if not powered:
             return self.off
         wave = math.sin(seconds / 37.0 + phase + self.number) + 0.5 * math.sin(seconds / 5.3 + 2 * phase + self.number)

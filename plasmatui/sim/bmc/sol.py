@@ -21,8 +21,9 @@ CLIENT_NACK, CLIENT_BREAK = 0x40, 0x10
 
 
 class SolPort:
-    """The serial line of a machine while a client has it activated. At most one packet waits for its
-    acknowledgement.
+    """The serial line of a machine while a client has it activated.
+
+    At most one packet waits for its acknowledgement.
 
     Args:
         send: sends a SOL payload to the client.

@@ -154,8 +154,10 @@ class Api:
         return Response(200, {"metric": metric, "written": 1})
 
     def _query(self, node: ClusterNode, group: Group, body: Json) -> Response:
-        """Return the newest point of a metric for `time`, all points for `start` and `end`. The values of the times
-        are ignored."""
+        """Return the newest point of a metric for `time`, all points for `start` and `end`.
+
+        The values of the times are ignored.
+        """
         query = body.get("query")
         if not isinstance(query, str) or not ("time" in body or ("start" in body and "end" in body)):
             return _problem(400, 'expected {"query": ..., "time": ...} or {"query": ..., "start": ..., "end": ...}')

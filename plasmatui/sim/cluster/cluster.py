@@ -127,8 +127,9 @@ class Cluster:
         return f"{self.nodes[name].address}:{RAFT_PORTS[group]}"
 
     def system_changed(self, name: str, system: System | None) -> None:
-        """Attach an installed system that has started: its units are defined, but not active yet. None: it has
-        ended.
+        """Attach an installed system that has started: its units are defined, but not active yet.
+
+        None: it has ended.
 
         The cluster notices the end of a system by its units, which stop.
         """
@@ -225,8 +226,10 @@ class Cluster:
             units.log(service, {"level": "ERROR", "message": message}, priority=3)
 
     def raft_unit(self, node: ClusterNode, group: str) -> str:
-        """Return the unit that holds a node's raft membership: chainfire, or plasmavmc on workers, which have no
-        chainfire."""
+        """Return the unit that holds a node's raft membership.
+
+        It is chainfire, or plasmavmc on workers, which have no chainfire.
+        """
         return group if node.units is not None and group in node.units else "plasmavmc"
 
     def _open(self, node: ClusterNode, service: str) -> bool:

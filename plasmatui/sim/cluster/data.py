@@ -102,8 +102,11 @@ def snapshot(group: Group, node: str) -> dict[str, Any]:
 
 
 def restore(group: Group, state: dict[str, Any], now: float) -> None:
-    """Start a replica from a snapshot. In a running group, it copies what is missing. If there is no leader and no
-    voter has more, its snapshot becomes the group's state: other members follow it and drop newer entries."""
+    """Start a replica from a snapshot.
+
+    In a running group, it copies what is missing. If there is no leader and no voter has more, its snapshot becomes the
+    group's state: other members follow it and drop newer entries.
+    """
     node, incarnation, applied = str(state["member"]), int(state["incarnation"]), int(state["applied"])
     others = [
         replica for name, replica in group.replicas.items() if name != node and replica.incarnation == incarnation

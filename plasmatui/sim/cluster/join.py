@@ -59,8 +59,10 @@ class Joins:
         self._bootstrapping: dict[str, dict[str, str]] = {name: {} for name in RAFT_PORTS}
 
     def begin(self, node: ClusterNode, units: Units, group: Group) -> None:
-        """Run a join unit that was started. Do nothing if its join is running: when that ends, the unit becomes
-        active, which calls this method again."""
+        """Run a join unit that was started.
+
+        Do nothing if its join is running: when that ends, the unit becomes active, which calls this method again.
+        """
         key = (node.name, group.name)
         if node.system is None or (key in self._tasks and not self._tasks[key].done()):
             return

@@ -84,6 +84,7 @@ class Certificates:
 
     def started(self, node: ClusterNode, service: str) -> None:
         """Load a service's certificate at its start from `NODE-cert.pem` and `NODE-key.pem` in the node's secrets.
+
         If they do not exist, the rack's authority issues one.
 
         Raises:

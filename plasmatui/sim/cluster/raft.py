@@ -205,8 +205,9 @@ class Group:
     # Membership
 
     def form(self, peers: dict[str, str], now: float, *, voters: set[str] | None = None) -> None:
-        """Start a new group of these peers (raft addresses by id), which all vote. The data of an earlier group is
-        lost.
+        """Start a new group of these peers (raft addresses by id), which all vote.
+
+        The data of an earlier group is lost.
 
         Args:
             voters: for a group that is to look long established: only these vote, every peer has its data, and none has

@@ -45,8 +45,10 @@ class FileTree:
         self._files: MutableMapping[str, File] = {"/": File(DIRECTORY)}
 
     def over(self, below: dict[str, File]) -> FileTree:
-        """Return a tree that shows the files of another one where this one has none. Changes are made only in this
-        one."""
+        """Return a tree that shows the files of another one where this one has none.
+
+        Changes are made only in this one.
+        """
         tree = FileTree(self._wall)
         tree._files = ChainMap(cast(dict[str, File], self._files), below)
         return tree

@@ -18,8 +18,12 @@ def start_flawed_unit(host: Host) -> None:
 
 
 async def _run(host: Host, unit: Unit, flaw: str) -> None:
-    """crash-loop: it ends at once, with RestartSec=5. quick-crash-loop: after a while, with the default of 100 ms.
-    late-crash: after a while, for good. slow-failure: a oneshot that holds the boot up and then fails."""
+    """Run the unit according to its flaw.
+
+    With crash-loop, it ends at once, with RestartSec=5. With quick-crash-loop, it ends after a while, with the default
+    of 100 ms. With late-crash, it ends for good after a while. With slow-failure, it is a oneshot that holds the boot
+    up and then fails.
+    """
     units = host.units
     while units.find(NAME) is unit:
         unit.waiting, unit.result = flaw == "crash-loop", "exit-code" if flaw == "crash-loop" else "success"

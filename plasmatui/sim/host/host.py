@@ -151,8 +151,10 @@ class Host:
         return self.clock.now() - self.began
 
     def authorized_keys(self, user: str, configured: Callable[[], str]) -> list[str]:
-        """Return the lines of a user's authorized_keys. The file exists from the start with the keys of the image or
-        configuration, and can be changed later."""
+        """Return the lines of a user's authorized_keys.
+
+        The file exists from the start with the keys of the image or configuration, and can be changed later.
+        """
         home = "/root" if user == "root" else f"/home/{user}"
         path = f"{home}/.ssh/authorized_keys"
         if user not in self.keyed:
@@ -164,8 +166,10 @@ class Host:
         return [] if file is None or file.mode & 0o022 else file.data.decode(errors="replace").splitlines()
 
     def host_key(self) -> bytes:
-        """The OpenSSH private key in sshd's key file. It is made when it is first needed, as at the first start of
-        sshd."""
+        """The OpenSSH private key in sshd's key file.
+
+        It is made when it is first needed, as at the first start of sshd.
+        """
         found = self.files.find(HOST_KEY)
         if found is None:
             key = make_key(f"{self.identity.seed}/{self.identity.name}/host-key/{self.number}")

@@ -50,8 +50,10 @@ class Hosting(ABC):
 
     @property
     def system(self) -> InstalledSystem | None:
-        """The installed system, if it runs and answers. None in the installer, while booting, and when the machine
-        is off."""
+        """The installed system, if it runs and answers.
+
+        None in the installer, while booting, and when the machine is off.
+        """
         return self.host.system if self.host is not None and self.host.up else None
 
     @property

@@ -1,5 +1,7 @@
-"""Parser for the part of the POSIX shell language that commands over SSH use: lists, pipes, redirections, quotes,
-variables."""
+"""Parser for the part of the POSIX shell language that commands over SSH use.
+
+That part consists of lists, pipes, redirections, quotes and variables.
+"""
 
 from __future__ import annotations
 
@@ -22,8 +24,10 @@ class ShellSyntaxError(ValueError):
 
 @dataclass(frozen=True)
 class Part:
-    """A part of a word: text, a variable (with `#`, `%` or `:-` and its operand), or a command that is replaced by
-    its output."""
+    """A part of a word.
+
+    It is text, a variable (with `#`, `%` or `:-` and its operand), or a command that is replaced by its output.
+    """
 
     kind: str
     text: str

@@ -183,8 +183,10 @@ class InstalledSystem:
         return self.generations | self.deleted
 
     def set_boot_default(self, path: str, *, uefi: bool = True, limit: int = 0) -> bool:
-        """Let the system at `path` write boot entries for all generations, or for the newest `limit`, with itself as
-        the default. Return False if no generation has that path."""
+        """Let the system at `path` write boot entries, with itself as the default.
+
+        It writes them for all generations, or for the newest `limit`. Return False if no generation has that path.
+        """
         found = [number for number, generation in self.generations.items() if generation.build.path == path]
         if not found:
             return False

@@ -125,8 +125,10 @@ class Units:
         )  # fmt: skip
 
     def remove(self, name: str) -> None:
-        """Stop and remove a unit, as systemd does with transient ones. It stays for as long as another unit names it
-        in After=."""
+        """Stop and remove a unit, as systemd does with transient ones.
+
+        It stays for as long as another unit names it in After=.
+        """
         if name in self:
             self.stop(name)
             self._unwanted.add(full_name(name))
@@ -208,8 +210,9 @@ class Units:
                 self.remove(unit.name)
 
     def set_state(self, name: str, state: UnitState) -> None:
-        """Set a unit's state and write it to the journal. Listeners are called only if it became active or stopped
-        being so.
+        """Set a unit's state and write it to the journal.
+
+        Listeners are called only if it became active or stopped being so.
 
         Raises:
             NoSuchUnitError: there is none of this name.

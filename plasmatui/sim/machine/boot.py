@@ -83,8 +83,10 @@ class Boot:
         return self._query(f"PXEClient:Arch:{arch}", kind if known else "", name if known else "", identified=False)
 
     def ipxe_query(self) -> Query:
-        """iPXE's DHCP transaction. With the fault `ipxe-loop` the server does not recognise iPXE and names the
-        loader again."""
+        """iPXE's DHCP transaction.
+
+        With the fault `ipxe-loop` the server does not recognise iPXE and names the loader again.
+        """
         arch = "00007:UNDI:003010" if self.identity.uefi else "00000:UNDI:002001"
         vendor = f"PXEClient:Arch:{arch}"
         if "ipxe-loop" in self.faults:

@@ -75,8 +75,10 @@ def init_killed(facts: Boot, seconds: float) -> Iterator[Step]:
 
 
 def log_of_panic(facts: Boot, seconds: float) -> list[str]:
-    """Return the last lines of a running kernel that panics. One that restarts prints no "end Kernel panic"
-    (kernel/panic.c)."""
+    """Return the last lines of a running kernel that panics.
+
+    One that restarts prints no "end Kernel panic" (kernel/panic.c).
+    """
     *steps, _ = _panic(facts, seconds, "Fatal exception in interrupt", _INIT_KILLED_TRACE[:2], "swapper/0")
     return [step.data.decode().rstrip() for step in steps]
 
@@ -91,8 +93,11 @@ def while_running(facts: Boot, seconds: float, pause: int) -> Iterator[Step]:
 
 
 def soft_lockup(seconds: float) -> Iterator[Step]:
-    """Reports of a stuck CPU, without an end. The watchdog looks every 4 s, and reports again after twice
-    `watchdog_thresh`, which is 10 s by default (kernel/watchdog.c)."""
+    """Reports of a stuck CPU, without an end.
+
+    The watchdog looks every 4 s, and reports again after twice `watchdog_thresh`, which is 10 s by default
+    (kernel/watchdog.c).
+    """
     yield Step(0.0, b"\r\n")
     for stuck in itertools.count(24, 24):
         report = f"watchdog: BUG: soft lockup - CPU#2 stuck for {stuck}s! [kworker/2:1:88]"

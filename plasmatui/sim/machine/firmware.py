@@ -50,8 +50,10 @@ def _uefi_post(facts: Boot) -> Iterator[Step]:
 
 
 def disk_loader(facts: Boot, system: InstalledSystem) -> Iterator[Step]:
-    """Show the menu of systemd-boot, or of GRUB on BIOS machines, with its countdown. The entry to boot is
-    highlighted."""
+    """Show the menu of systemd-boot, or of GRUB on BIOS machines, with its countdown.
+
+    The entry to boot is highlighted.
+    """
     if not facts.identity.uefi:
         yield Step(facts.around(0.6), b"\r\nBooting from Hard Disk...\r\n")
         yield Step(

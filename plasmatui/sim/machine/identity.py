@@ -1,5 +1,7 @@
-"""Properties that differ between simulated machines: name, addresses, serial numbers, hardware. They depend on a
-seed."""
+"""Properties that differ between simulated machines: name, addresses, serial numbers, hardware.
+
+They depend on a seed.
+"""
 
 from __future__ import annotations
 

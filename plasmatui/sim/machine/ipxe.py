@@ -55,8 +55,10 @@ class Ipxe:
         self._route = Route(str(facts.address), f"iPXE/{VERSION}", facts.services.aliases)
 
     async def run(self) -> Loaded | Ending:
-        """Run iPXE from the banner to the kernel's start. `EXIT`: the firmware continues; `SHELL`: a prompt waits
-        for input."""
+        """Run iPXE from the banner to the kernel's start.
+
+        `EXIT`: the firmware continues; `SHELL`: a prompt waits for input.
+        """
         while True:
             await self._player.play(self._banner())
             if self._facts.faults.use_up("port-blocks"):

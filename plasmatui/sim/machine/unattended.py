@@ -1,5 +1,8 @@
-"""Installers that take an answer file. They wipe without asking, and show a dialog when an answer is missing or a
-request fails. They differ in how they fetch their answers, and in when they can report."""
+"""Installers that take an answer file.
+
+They wipe without asking, and show a dialog when an answer is missing or a request fails. They differ in how they fetch
+their answers, and in when they can report.
+"""
 
 from __future__ import annotations
 

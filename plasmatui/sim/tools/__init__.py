@@ -1,2 +1,4 @@
-"""Simulated versions of the programs that install and update machines. They are real programs that act on a
-simulated rack."""
+"""Simulated versions of the programs that install and update machines.
+
+They are real programs that act on a simulated rack.
+"""

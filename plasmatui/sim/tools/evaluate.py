@@ -168,8 +168,10 @@ def _node_value(installable: Installable, node: str) -> object:
 
 
 def _layout(configuration: NodeConfiguration) -> dict[str, object]:
-    """Return disko's options of a node: a boot partition and one for the root, which may be encrypted or have
-    volumes."""
+    """Return disko's options of a node.
+
+    They describe a boot partition and one for the root, which may be encrypted or have volumes.
+    """
     content: dict[str, object] = {"type": "filesystem"}
     if configuration.volumes:
         content = {"type": "lvm_pv", "vg": "pool"}

@@ -85,8 +85,10 @@ def ssh_options() -> list[str]:
 
 
 def without_pairs(arguments: list[str]) -> tuple[list[str], dict[str, str]]:
-    """Return the arguments without `--option NAME VALUE` and similar ones, and the settings from these and
-    NIX_CONFIG."""
+    """Return the arguments without `--option NAME VALUE` and similar ones.
+
+    Also return the settings from these and NIX_CONFIG.
+    """
     found = settings()
     rest: list[str] = []
     todo = list(arguments)

@@ -12,8 +12,10 @@ MODULES = {"nix": "nix", "nixos-anywhere": "anywhere", "nixos-rebuild": "rebuild
 
 
 async def execute(directory: Path, name: str, arguments: Sequence[str]) -> int:
-    """Run a program of the rack in `directory` and return its exit code. Output goes to `sys.stdout` and
-    `sys.stderr`."""
+    """Run a program of the rack in `directory` and return its exit code.
+
+    Output goes to `sys.stdout` and `sys.stderr`.
+    """
     module = importlib.import_module(f"plasmatui.sim.tools.{MODULES[name]}")
     try:
         return int(await module.run(Site(directory), list(arguments)))

@@ -14,7 +14,7 @@ from pathlib import Path
 
 import msgspec
 
-from plasmatui.base.launch import own_command
+from plasmatui.base.launch import python_module_argv
 from plasmatui.sim.host.builds import STORE, Build, decode_builds
 
 PROGRAMS = ("nix", "nixos-anywhere", "nixos-rebuild", "ssh")
@@ -113,7 +113,7 @@ def create(directory: Path, speed: float) -> None:
     programs.mkdir(mode=0o700, exist_ok=True)
     for name in PROGRAMS:
         script = programs / name
-        command = shlex.join(own_command("plasmatui.sim.tools", str(directory), name))
+        command = shlex.join(python_module_argv("plasmatui.sim.tools", str(directory), name))
         script.write_text(f'#!/bin/sh\nexec {command} "$@"\n')
         script.chmod(0o700)
 

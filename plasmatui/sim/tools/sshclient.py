@@ -37,8 +37,9 @@ class Login:
 
     @classmethod
     def parse(cls, target: str, arguments: Sequence[str] = ()) -> Login:
-        """Parse `user@host` and arguments of ssh: `-p`, `-i`, `-o`, `-l`. Those of a script `ssh` in PATH come
-        first.
+        """Parse `user@host` and arguments of ssh: `-p`, `-i`, `-o`, `-l`.
+
+        Those of a script `ssh` in PATH come first.
 
         Raises:
             ToolError: an invalid port.

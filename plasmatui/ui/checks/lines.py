@@ -7,41 +7,45 @@ from plasmatui.model.checks import CHECKS, Check, CheckAnswer
 from plasmatui.report.checks import STATES_WORST_FIRST, check_result_lines, state_count_parts
 from plasmatui.report.lines import TextLine, TextPart, text_line
 from plasmatui.ui.context import Context
-from plasmatui.ui.state.checklist import Checklist, rank
-from plasmatui.units import first_few
+from plasmatui.ui.state.checklist import ChecklistState, check_sort_rank
+from plasmatui.units import join_first_few
 
-WAITED = 4
+MAX_NAMED_RUNNING_CHECKS = 4
 """Running checks listed by name. The others are counted."""
 
 
-def check_lines(context: Context, words: str = "") -> list[TextLine]:
+def check_lines(context: Context, filter_text: str = "") -> list[TextLine]:
     """Return all checks that contain these words. The key of each line is the check's id."""
     checklist = context.store.checklist
     groups: dict[str, list[Check]] = {}
     for check in CHECKS:
-        if _passes(checklist, check, words.lower().split()):
+        if _matches_filter(checklist, check, filter_text.lower().split()):
             groups.setdefault(check.group, []).append(check)
     lines: list[TextLine] = []
-    for group, checks in sorted(groups.items(), key=lambda item: min(rank(checklist, each) for each in item[1])):
-        lines.append(text_line((f" {group}", "bold"), *_counted(checklist, checks)))
-        for check in sorted(checks, key=lambda each: rank(checklist, each)):
-            lines += _lines(context, check)
-    return lines or [text_line((f" no check matches {words!r}", "role-muted"))]
+    for group, checks in sorted(
+        groups.items(), key=lambda item: min(check_sort_rank(checklist, each) for each in item[1])
+    ):
+        lines.append(text_line((f" {group}", "bold"), *_problem_count_parts(checklist, checks)))
+        for check in sorted(checks, key=lambda each: check_sort_rank(checklist, each)):
+            lines += _lines_of_check(context, check)
+    return lines or [text_line((f" no check matches {filter_text!r}", "role-muted"))]
 
 
 def progress_parts(context: Context) -> list[TextPart]:
     """Return the progress of the run, the running checks, and the number of answers of each kind."""
     checklist = context.store.checklist
     parts: list[TextPart] = [(" checklist  ", "bold")]
-    if checklist.running:
+    if checklist.is_running:
         waiting = [check.id for check in CHECKS if check.id in checklist.waiting]
         parts.append((f"{len(CHECKS) - len(waiting)} of {len(CHECKS)} checked  ", "bold role-busy"))
         parts += state_count_parts(
-            context.glyphs, _answers(checklist), STATES_WORST_FIRST[:2]
+            context.glyphs, _finished_answers(checklist), STATES_WORST_FIRST[:2]
         )  # names have no room beside all of them
-        parts.append((f"waiting for {first_few(waiting, WAITED)}" if waiting else "ending", "role-muted"))
+        parts.append(
+            (f"waiting for {join_first_few(waiting, MAX_NAMED_RUNNING_CHECKS)}" if waiting else "ending", "role-muted")
+        )
         return parts
-    parts += state_count_parts(context.glyphs, _answers(checklist))
+    parts += state_count_parts(context.glyphs, _finished_answers(checklist))
     if checklist.problem:
         parts.append((f" {context.glyphs['error']} {checklist.problem}", "role-error"))
     elif checklist.end:
@@ -49,12 +53,12 @@ def progress_parts(context: Context) -> list[TextPart]:
     return parts
 
 
-def _counted(checklist: Checklist, checks: list[Check]) -> list[TextPart]:
-    wrong = sum(rank(checklist, check) < 3 for check in checks)
+def _problem_count_parts(checklist: ChecklistState, checks: list[Check]) -> list[TextPart]:
+    wrong = sum(check_sort_rank(checklist, check) < 3 for check in checks)
     return [(f"  {wrong} of {len(checks)} not ok", "role-muted")] if wrong else []
 
 
-def _lines(context: Context, check: Check) -> list[TextLine]:
+def _lines_of_check(context: Context, check: Check) -> list[TextLine]:
     checklist = context.store.checklist
     seen = checklist.seen.get(check.id)
     name: TextPart = (f"{check.id}  ", "bold")
@@ -68,11 +72,11 @@ def _lines(context: Context, check: Check) -> list[TextLine]:
     return check_result_lines(context.glyphs, seen.answer, old, key=check.id)
 
 
-def _answers(checklist: Checklist) -> list[CheckAnswer]:
+def _finished_answers(checklist: ChecklistState) -> list[CheckAnswer]:
     return [each.answer for name, each in checklist.seen.items() if name not in checklist.waiting]
 
 
-def _passes(checklist: Checklist, check: Check, words: list[str]) -> bool:
+def _matches_filter(checklist: ChecklistState, check: Check, words: list[str]) -> bool:
     seen = checklist.seen.get(check.id)
     text = f"{check.id} {check.group} {check.what}"
     if check.id in checklist.waiting:

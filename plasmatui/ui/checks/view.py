@@ -1,5 +1,7 @@
-"""The checklist before a deployment. It queries machines and servers, shows the answers as they arrive, and changes
-nothing."""
+"""The checklist before a deployment.
+
+It queries machines and servers, shows the answers as they arrive, and changes nothing.
+"""
 
 from __future__ import annotations
 
@@ -11,73 +13,76 @@ from plasmatui.model import wire
 from plasmatui.report.lines import TextPart
 from plasmatui.ui.checks.lines import check_lines, progress_parts
 from plasmatui.ui.lines import LinesPane
-from plasmatui.ui.prompt import PromptUse
+from plasmatui.ui.prompt import PromptSpec
 from plasmatui.ui.screens.base import View
 from plasmatui.ui.screens.messages import (
     PromptRequested,
 )
-from plasmatui.ui.state.store import Dirt, Topic
+from plasmatui.ui.state.store import ChangeTopic, StoreChanges
 from plasmatui.ui.widgets.boxes import Box
 
-AGES = 5.0
+AGE_REFRESH_INTERVAL = 5.0
 """Seconds between two updates of ages."""
 
 
 class ChecksView(View):
-    """See the module. A run goes on while another view is shown."""
+    """The view of the checklist before a deployment.
 
-    SCOPE = "checks"
+    A run continues while another view is shown.
+    """
+
+    KEY_SCOPE = "checks"
 
     def compose(self) -> ComposeResult:
         self.pane = LinesPane(wrap=True)
-        self._filter = ""
-        self._asking: Worker[None] | None = None
+        self._filter_text = ""
+        self._checks_worker: Worker[None] | None = None
         yield Box("Checklist", self.pane)
 
     def on_mount(self) -> None:
-        self.set_interval(AGES, self._tick, name="check-ages")
+        self.set_interval(AGE_REFRESH_INTERVAL, self._refresh_ages, name="check-ages")
 
-    def _tick(self) -> None:
-        if self.is_in_sight and not self.context.frozen:
+    def _refresh_ages(self) -> None:
+        if self.is_current_view and not self.context.frozen:
             self._redraw()
 
     def focus_view(self) -> None:
         self.pane.focus()
 
-    def shown(self) -> None:
-        super().shown()
+    def activate(self) -> None:
+        super().activate()
         if not self.context.store.checklist.begin:
             self.action_run()
 
-    def update_view(self, dirt: Dirt) -> None:
-        if Topic.CHECKS in dirt.topics:
+    def update_view(self, changes: StoreChanges) -> None:
+        if ChangeTopic.CHECKS in changes.topics:
             self._redraw()
 
     def _redraw(self) -> None:
-        self.pane.set_lines(check_lines(self.context, self._filter))
+        self.pane.set_lines(check_lines(self.context, self._filter_text))
         self.refresh_bars()
 
-    def crumbs(self) -> list[TextPart]:
+    def status_line_parts(self) -> list[TextPart]:
         parts = progress_parts(self.context)
-        return [parts[0], (f"/{self._filter}  ", "role-busy"), *parts[1:]] if self._filter else parts
+        return [parts[0], (f"/{self._filter_text}  ", "role-busy"), *parts[1:]] if self._filter_text else parts
 
-    def back(self) -> bool:
+    def undo_last_narrowing(self) -> bool:
         """Cancel the run, or clear the filter."""
-        if self._asking is not None and not self._asking.is_finished:
-            self._asking.cancel()
-        elif self._filter:
-            self._use("")
+        if self._checks_worker is not None and not self._checks_worker.is_finished:
+            self._checks_worker.cancel()
+        elif self._filter_text:
+            self._apply_filter("")
         else:
             return False
         return True
 
     # The run
 
-    async def _ask(self) -> None:
+    async def _run_checks(self) -> None:
         store, problem = self.context.store, "cancelled"
         try:
             async for answer in self.context.link.stream(wire.AskChecks()):
-                store.take_check(answer)
+                store.record_check_answer(answer)
             problem = ""
         except EngineError as error:
             problem = error.problem.message
@@ -91,37 +96,39 @@ class ChecksView(View):
     # Actions
 
     def action_run(self) -> None:
-        if self._asking is not None and not self._asking.is_finished:
-            self.tell("the checks are running; esc cancels them")
+        if self._checks_worker is not None and not self._checks_worker.is_finished:
+            self.show_toast("the checks are running; esc cancels them")
             return
         self.context.store.begin_checks()
-        self._asking = self.spawn(self._ask(), "checklist")
+        self._checks_worker = self.spawn(self._run_checks(), "checklist")
 
     def action_copy_fix(self) -> None:
-        seen = self.context.store.checklist.seen.get(self.pane.cursor)
+        seen = self.context.store.checklist.seen.get(self.pane.cursor_key)
         if seen is None or not seen.answer.fix:
-            self.tell("nothing to copy: select a check that has a fix", "warning")
+            self.show_toast("nothing to copy: select a check that has a fix", "warning")
             return
-        self.copy(seen.answer.fix)
+        self.copy_text(seen.answer.fix)
 
     def action_filter(self) -> None:
-        before = self._filter
+        before = self._filter_text
 
         def undo() -> None:
-            self._use(before)
+            self._apply_filter(before)
 
-        self.request(PromptRequested(PromptUse("/", self._use, change=self._use, cancel=undo, value=before)))
+        self.post_to_screen(
+            PromptRequested(PromptSpec("/", self._apply_filter, change=self._apply_filter, cancel=undo, value=before))
+        )
 
-    def _use(self, text: str) -> str:
-        self._filter = text
+    def _apply_filter(self, text: str) -> str:
+        self._filter_text = text
         self._redraw()
         return ""
 
     def action_move(self, steps: int) -> None:
-        self.pane.move(steps)
+        self.pane.move_cursor(steps)
 
     def action_page(self, pages: float) -> None:
-        self.pane.page(pages)
+        self.pane.scroll_by_pages(pages)
 
     def action_ends(self, direction: int) -> None:
-        self.pane.ends(direction)
+        self.pane.jump_to_first_or_last(direction)

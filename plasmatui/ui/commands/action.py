@@ -8,7 +8,7 @@ from plasmatui.model.order import Act, settings
 from plasmatui.model.orders import ACTS, ORDERS, orders_of
 from plasmatui.model.words import Role
 
-SCOPES = {
+TITLE_BY_SCOPE = {
     "global": "Everywhere",
     "nodes": "Nodes",
     "node": "Node detail",
@@ -26,7 +26,7 @@ SCOPES = {
 
 
 class Action(msgspec.Struct, frozen=True):
-    """One action.
+    """Something that the user can do on the screen, with its keys, title and required confirmation.
 
     Attributes:
         id: dotted name that must never change; users write it in `keymap.yaml`.
@@ -53,7 +53,7 @@ class Action(msgspec.Struct, frozen=True):
     role: Role = Role.VIEWER
 
     @property
-    def acts(self) -> bool:
+    def changes_machine(self) -> bool:
         """Return whether it changes a machine."""
         return self.confirm > 0
 
@@ -77,14 +77,16 @@ def action(
     return Action(id, title, tuple(keys.split()), scope, call, help, confirm, dialog, footer, word, role)
 
 
-MOVES = frozenset(("down", "up", "page_down", "page_up", "half_down", "half_up", "first", "last", "left", "right"))
+CURSOR_MOVE_SUFFIXES = frozenset(
+    ("down", "up", "page_down", "page_up", "half_down", "half_up", "first", "last", "left", "right")
+)
 """Ends of the ids of actions that only move the cursor. They are the same in every scope."""
 
 
-def order_actions(scope: str) -> tuple[Action, ...]:
+def node_operation_actions(scope: str) -> tuple[Action, ...]:
     """Return the actions that change nodes. They are the same in every scope that has nodes."""
     return (
-        *(_act(scope, act) for act in ACTS.values()),
+        *(_action_from_act(scope, act) for act in ACTS.values()),
         action(
             f"{scope}.all",
             "A",
@@ -96,29 +98,31 @@ def order_actions(scope: str) -> tuple[Action, ...]:
     )
 
 
-def _act(scope: str, act: Act) -> Action:
-    """Create an action from the order declared in `model/orders/`."""
-    first = orders_of(act)[0]
-    about = ORDERS[first]
-    before = [each.options[0].value.partition("|")[0] for each in settings(first) if not each.options[0].flags]
+def _action_from_act(scope: str, act: Act) -> Action:
+    """Create an action from the operation declared in `model/orders/`."""
+    first_order = orders_of(act)[0]
+    declaration = ORDERS[first_order]
+    leading_arguments = [
+        each.options[0].value.partition("|")[0] for each in settings(first_order) if not each.options[0].flags
+    ]
     note = f"{act.note[0].upper()}{act.note[1:]}."
-    word = " ".join((about.words, *before, "SET"))
+    word = " ".join((declaration.words, *leading_arguments, "SET"))
     return action(
         f"{scope}.{act.id}",
         act.key,
         f"{act.title} ...",
         f"act('{act.id}')",
         help=note,
-        confirm=about.level,
+        confirm=declaration.level,
         dialog="ActDialog",
         footer=act.footer,
         word=word,
-        role=about.role,
+        role=declaration.role,
     )
 
 
-def step_actions(scope: str) -> tuple[Action, ...]:
-    """Create the actions that look into a node's trouble, mend it, or end what goes on with it."""
+def troubleshooting_actions(scope: str) -> tuple[Action, ...]:
+    """Create the actions that investigate a node's problem, fix it, or cancel its operation."""
     return (
         action(
             f"{scope}.retry",
@@ -184,7 +188,7 @@ def step_actions(scope: str) -> tuple[Action, ...]:
     )
 
 
-def mark_actions(scope: str) -> tuple[Action, ...]:
+def lock_and_note_actions(scope: str) -> tuple[Action, ...]:
     """Create the actions for notes and locks. They have upper-case keys, because other users see the result."""
     return (
         action(

@@ -1,4 +1,6 @@
-"""Every action of the screen, once: keys, footer, finder, `docs/reference/keys.md` and `keymap.yaml` come from here.
+"""The table of all actions of the screen.
+
+Keys, footer, finder, `docs/reference/keys.md` and `keymap.yaml` come from here.
 
 Rule of the keys: lower-case looks, UPPER-CASE acts. An action that changes something has a confirm level and a dialog,
 and its keys are upper-case letters. An action that only looks has lower-case keys, except for those known from pagers
@@ -13,15 +15,22 @@ from typing import Final
 import msgspec
 
 from plasmatui.model.words import Role
-from plasmatui.ui.commands.action import Action, journal_action, mark_actions, order_actions, shell_action, step_actions
+from plasmatui.ui.commands.action import (
+    Action,
+    journal_action,
+    lock_and_note_actions,
+    node_operation_actions,
+    shell_action,
+    troubleshooting_actions,
+)
 from plasmatui.ui.commands.action import action as _a
 
-TYPING: Final = "TYPING"
+TYPING_LABEL: Final = "TYPING"
 """Marks the console that the user types on."""
-PREFIX: Final = "ctrl+e"
+CONSOLE_PREFIX_KEY: Final = "ctrl+e"
 """While the user types on a console, the key after this one is a command."""
-STOP_TYPING: Final = f"{PREFIX} . to stop"
-OTHER_BACKSPACE: Final = "ctrl+h: backspace"
+STOP_TYPING_HINT: Final = f"{CONSOLE_PREFIX_KEY} . to stop"
+BACKSPACE_HINT: Final = "ctrl+h: backspace"
 """Terminals send DEL for the backspace key. iPXE ignores that, and systemd-boot deletes forwards."""
 
 ACTIONS: tuple[Action, ...] = (
@@ -121,10 +130,10 @@ ACTIONS: tuple[Action, ...] = (
     _a("nodes.evidence", "e", "Show or hide explanations and all evidence", "evidence"),
     _a("nodes.copy", "y", "Copy ...", "copy",
        help="Name, address, MAC, row, problem or CLI command; also saved to a file."),
-    *step_actions("nodes"),
+    *troubleshooting_actions("nodes"),
     journal_action("nodes"),
-    *order_actions("nodes"),
-    *mark_actions("nodes"),
+    *node_operation_actions("nodes"),
+    *lock_and_note_actions("nodes"),
     _a("nodes.reopen", "", "Reopen the console ...", "reopen", confirm=1, dialog="ConfirmDialog",
        word="console NODE --steal", help="Ends another client's session on the BMC."),
     _a("nodes.down", "down j", "Down", "move(1)"),
@@ -148,10 +157,10 @@ ACTIONS: tuple[Action, ...] = (
     _a("node.up", "up k", "Up", "move(-1)"),
     _a("node.page_down", "pgdn ctrl+f", "Page down", "page(1)"),
     _a("node.page_up", "pgup", "Page up", "page(-1)"),
-    *step_actions("node"),
+    *troubleshooting_actions("node"),
     journal_action("node"),
-    *order_actions("node"),
-    *mark_actions("node"),
+    *node_operation_actions("node"),
+    *lock_and_note_actions("node"),
     _a("consoles.layout", "t", "Layout: 1, 2, 4, 6, 9 tiles", "layout", footer="layout"),
     _a("consoles.write", "i", "Type on this console", "write", role=Role.OPERATOR, footer="write",
        help="Sends every key except the prefix ctrl+e to the node. Asks first if someone else has write access."),
@@ -172,12 +181,12 @@ ACTIONS: tuple[Action, ...] = (
     shell_action("consoles"),
     _a("consoles.reopen", "", "Reopen the console", "reopen", confirm=1, dialog="ConfirmDialog",
        word="console NODE --steal", help="Ends another client's session on the BMC. Also ctrl+e o."),
-    _a("consoles.prefix", PREFIX, "Prefix for the keys listed under Writing", "prefix"),
+    _a("consoles.prefix", CONSOLE_PREFIX_KEY, "Prefix for the keys listed under Writing", "prefix"),
     _a("consoles.pan_left", "h shift+left", "Pan a full-screen menu to the left", "pan(-1)"),
     _a("consoles.pan_right", "l shift+right", "Pan a full-screen menu to the right", "pan(1)"),
-    *step_actions("consoles"),
+    *troubleshooting_actions("consoles"),
     journal_action("consoles"),
-    *order_actions("consoles"),
+    *node_operation_actions("consoles"),
     _a("writing.leave", ".", "Stop typing", "", footer="leave"),
     _a("writing.break", "b", "Send a break", "", footer="break"),
     _a("writing.reopen", "o", "Reopen the console", "", footer="reopen"),
@@ -220,9 +229,9 @@ ACTIONS: tuple[Action, ...] = (
     _a("logs.half_up", "ctrl+u", "Half a page up", "page(-0.5)"),
     _a("logs.first", "home g", "Oldest line", "ends(-1)"),
     _a("logs.last", "end G", "Newest line, and follow", "ends(1)"),
-    *step_actions("logs"),
+    *troubleshooting_actions("logs"),
     journal_action("logs"),
-    *order_actions("logs"),
+    *node_operation_actions("logs"),
     _a("operations.open", "enter", "Expand or collapse an operation; list the nodes of a shared row", "open",
        footer="open"),
     _a("operations.next_phase", "right", "Next phase of the node", "phase(1)",
@@ -262,7 +271,7 @@ ACTIONS: tuple[Action, ...] = (
     _a("operations.first", "home g", "Newest operation, or start of the log", "ends(-1)"),
     _a("operations.last", "end G", "Oldest operation, or end of the log and follow", "ends(1)"),
     journal_action("operations"),
-    *order_actions("operations"),
+    *node_operation_actions("operations"),
     _a("health.open", "enter", "Open the node, or list the nodes of a shared row", "open", footer="open"),
     _a("health.left", "left shift+tab", "Previous service", "column(-1)"),
     _a("health.right", "right tab", "Next service", "column(1)", footer="next service",
@@ -289,8 +298,8 @@ ACTIONS: tuple[Action, ...] = (
     _a("health.page_up", "pgup", "Page up", "page(-1)"),
     _a("health.replication", "V", "Verify replication ...", "replication", confirm=1, dialog="ConfirmDialog",
        word="replication", help="Writes a value to each raft group and reads it back from every other member."),
-    *step_actions("health"),
-    *order_actions("health"),
+    *troubleshooting_actions("health"),
+    *node_operation_actions("health"),
     _a("boot.enrol", "E", "Enrol the unknown machine ...", "enrol", confirm=1,
        role=Role.ADMIN, dialog="EnrolDialog", footer="enrol",
        help="Asks for a name and addresses, shows the change to the inventory, and writes it once you confirm."),
@@ -351,14 +360,14 @@ ACTIONS: tuple[Action, ...] = (
 BY_ID = {action.id: action for action in ACTIONS}
 
 
-def own_actions(scope: str, commands: Mapping[str, str]) -> dict[str, Action]:
+def site_command_actions(scope: str, commands: Mapping[str, str]) -> dict[str, Action]:
     """Return the site's own commands by id, if `scope` has nodes. They have no keys."""
-    any_own = BY_ID.get(f"{scope}.own")
-    if any_own is None:
+    template = BY_ID.get(f"{scope}.own")
+    if template is None:
         return {}
     return {
         f"{scope}.own:{name}": msgspec.structs.replace(
-            any_own, id=f"{scope}.own:{name}", title=f"{name}: {text}" if text else name, keys=(),
+            template, id=f"{scope}.own:{name}", title=f"{name}: {text}" if text else name, keys=(),
             call=f"own('{name}')", word=f"run {name} SET",
         )
         for name, text in commands.items()

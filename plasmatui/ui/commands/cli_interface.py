@@ -1,4 +1,7 @@
-"""What the screen must know of the real commands. They lie above it, so the command line passes this in."""
+"""The interface through which the screen runs CLI commands.
+
+They are in a higher layer, so the command line passes this in.
+"""
 
 from __future__ import annotations
 
@@ -8,8 +11,8 @@ from typing import Protocol
 from msgspec import Struct
 
 
-class Call(Struct, frozen=True):
-    """A line that is ready for the real command.
+class CliInvocation(Struct, frozen=True):
+    """A command line that is ready to be passed to the CLI.
 
     Attributes:
         words: what follows `plasmatui`, with the marked nodes in their place.
@@ -26,14 +29,16 @@ class Call(Struct, frozen=True):
     is_site_wide: bool = False
 
 
-class RealCommands(Protocol):
-    def names(self) -> list[str]:
+class CliCommands(Protocol):
+    def command_names(self) -> list[str]:
         """Return the first words of all commands."""
 
-    def following(self, words: Sequence[str], nodes: Sequence[str]) -> list[str]:
+    def completions_after(self, words: Sequence[str], nodes: Sequence[str]) -> list[str]:
         """Return what may follow these words."""
 
-    def call(self, words: Sequence[str], marked: Sequence[str], cursor: str = "") -> Call:
-        """Complete a line. Without marks, one that needs nodes gets that of the `cursor`.
+    def prepare_invocation(
+        self, words: Sequence[str], marked_nodes: Sequence[str], cursor_node: str = ""
+    ) -> CliInvocation:
+        """Complete a line. Without marks, one that needs nodes gets that of the `cursor_node`.
 
         Raises `ValueError` if it may not run from the screen."""

@@ -7,38 +7,41 @@ from time import monotonic
 
 from textual.app import App
 
-PAUSE = 0.4
+TYPING_PAUSE_SECONDS = 0.4
 """Seconds without a key that end a word."""
 
 
 class KeyPause:
-    """Calls `done` once, when no key has arrived for `PAUSE` seconds. The owner calls `key` for each key press."""
+    """Calls `on_pause` once, when no key has arrived for `TYPING_PAUSE_SECONDS`.
 
-    def __init__(self, app: App[int], done: Callable[[], None]) -> None:
+    The owner calls `record_key_press` for each key press.
+    """
+
+    def __init__(self, app: App[int], on_pause: Callable[[], None]) -> None:
         self._app = app
-        self._done = done
-        self._over = False
-        self.key()
-        self._timer = app.set_timer(PAUSE, self._look, name="key-pause")
+        self._pause_callback = on_pause
+        self._is_finished = False
+        self.record_key_press()
+        self._timer = app.set_timer(TYPING_PAUSE_SECONDS, self._check_after_queued_keys, name="key-pause")
 
-    def key(self) -> None:
+    def record_key_press(self) -> None:
         """Restart the pause after a key press."""
-        self._last = monotonic()
+        self._last_key_at = monotonic()
 
     def cancel(self) -> None:
         """Cancel the call."""
-        self._over = True
+        self._is_finished = True
         self._timer.stop()
 
-    def _look(self) -> None:
-        self._app.call_later(self._end)  # behind the keys that wait in the app's queue
+    def _check_after_queued_keys(self) -> None:
+        self._app.call_later(self._finish_if_paused)  # behind the keys that wait in the app's queue
 
-    def _end(self) -> None:
-        rest = self._last + PAUSE - monotonic()
-        if self._over:
+    def _finish_if_paused(self) -> None:
+        seconds_left = self._last_key_at + TYPING_PAUSE_SECONDS - monotonic()
+        if self._is_finished:
             return
-        if rest > 0:
-            self._timer = self._app.set_timer(rest, self._look, name="key-pause")
+        if seconds_left > 0:
+            self._timer = self._app.set_timer(seconds_left, self._check_after_queued_keys, name="key-pause")
         else:
-            self._over = True
-            self._done()
+            self._is_finished = True
+            self._pause_callback()

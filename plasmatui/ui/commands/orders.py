@@ -19,64 +19,64 @@ from plasmatui.model.words import Power
 from plasmatui.report.conditions import Condition, condition_of
 from plasmatui.report.operation import is_queued, operation_title
 from plasmatui.ui.dialogs.act import ActDialog
-from plasmatui.ui.nodes.suggested_actions import fitting_installation
-from plasmatui.ui.operations.node_lookup import at_work
-from plasmatui.ui.prompt import PromptUse
+from plasmatui.ui.nodes.suggested_actions import install_order_for
+from plasmatui.ui.operations.node_lookup import active_operation_by_node
+from plasmatui.ui.prompt import PromptSpec
 
 if TYPE_CHECKING:
     from plasmatui.ui.commands.operations import OperationActions
     from plasmatui.ui.dialogs.order import OrderDialog
-    from plasmatui.ui.screens.host import Host
+    from plasmatui.ui.screens.host import MainScreenServices
 
 
-_NO_SYSTEM = {Condition.OFF: "the power is off", Condition.READY: "the installer is running"}
+_NO_SYSTEM_REASON_BY_CONDITION = {Condition.OFF: "the power is off", Condition.READY: "the installer is running"}
 
 
-def needs(act: Act) -> str:
-    """Return the required value of an order that its dialog does not offer."""
+def required_argument_of(act: Act) -> str:
+    """Return the required value of an operation that its dialog does not offer."""
     (first, *others) = orders_of(act)
     needed = [each.options[0] for each in settings(first) if each.usual is msgspec.NODEFAULT and not others]
     return next((option.value for option in needed if not option.keys), "")
 
 
-class Orders:
+class OperationDialogOpener:
     """Opens the dialogs for one main screen."""
 
-    def __init__(self, main: Host, operations: OperationActions) -> None:
-        self._operations = operations
+    def __init__(self, main: MainScreenServices, operations: OperationActions) -> None:
+        self._operation_actions = operations
         self._main = main
 
     # Dialogs
 
-    def give(self, act: str, targets: tuple[str, ...], order: BaseOrder | None = None) -> None:
+    def open_dialog(self, act: str, targets: tuple[str, ...], order: BaseOrder | None = None) -> None:
         """Open the dialog of an action. `order` contains preset values."""
-        if act == "rollback" and order is None and (why := self._without_generations(targets)):
-            self._main.refused = monotonic()
-            self._main.tell(why, "warning")
+        if act == "rollback" and order is None and (why := self._why_generations_unavailable(targets)):
+            self._main.last_refusal_at = monotonic()
+            self._main.show_toast(why, "warning")
         elif act == "rollback" and order is None and targets:
             self._pick_generation(targets)
         elif act == "install" and order is None:
-            self._propose(act, targets, fitting_installation(self._main.context, targets))
-        elif order is None and targets and (needed := needs(ACTS[act])):
-            self._ask_for(act, needed, targets)
+            self._open_with_proposal(act, targets, install_order_for(self._main.context, targets))
+        elif order is None and targets and (needed := required_argument_of(ACTS[act])):
+            self._prompt_for_argument(act, needed, targets)
         else:
-            self._ask(targets, lambda hidden: ActDialog(ACTS[act], targets, hidden, order))
+            self._push_dialog(targets, lambda hidden: ActDialog(ACTS[act], targets, hidden, order))
 
-    def _propose(self, act: str, targets: tuple[str, ...], order: BaseOrder) -> None:
-        self._ask(targets, lambda hidden: ActDialog(ACTS[act], targets, hidden, order, proposed=True))
+    def _open_with_proposal(self, act: str, targets: tuple[str, ...], order: BaseOrder) -> None:
+        self._push_dialog(targets, lambda hidden: ActDialog(ACTS[act], targets, hidden, order, is_proposed=True))
 
-    def _without_generations(self, targets: tuple[str, ...]) -> str:
+    def _why_generations_unavailable(self, targets: tuple[str, ...]) -> str:
         """Return why none of these nodes can list its generations now, "" if one may."""
         store, reasons = self._main.context.store, dict[str, list[str]]()
-        work = at_work(store)
+        work = active_operation_by_node(store)
         for name in targets:
-            state = store.state(name)
+            state = store.state_of(name)
             if name in work and not is_queued(work[name][1]):
                 reason = f"operation {work[name][0].number} ({operation_title(work[name][0])}) is working on that node"
-            elif (condition := condition_of(state, None)) in _NO_SYSTEM:
-                reason = _NO_SYSTEM[condition]
+            elif (condition := condition_of(state, None)) in _NO_SYSTEM_REASON_BY_CONDITION:
+                reason = _NO_SYSTEM_REASON_BY_CONDITION[condition]
             elif state.power.value is Power.OFF:
-                reason = _NO_SYSTEM[Condition.OFF]
+                reason = _NO_SYSTEM_REASON_BY_CONDITION[Condition.OFF]
             else:
                 return ""
             reasons.setdefault(reason, []).append(name)
@@ -88,11 +88,11 @@ class Orders:
         def picked(number: str | None) -> None:
             if number is not None:
                 # An update reboots where the kernel differs, so its rollback does, too.
-                self._propose("rollback", targets, RollbackOrder(int(number), reboot=True))
+                self._open_with_proposal("rollback", targets, RollbackOrder(int(number), reboot=True))
 
         self._main.app.push_screen(GenerationsDialog(targets), picked)
 
-    def _ask_for(self, act: str, needed: str, targets: tuple[str, ...]) -> None:
+    def _prompt_for_argument(self, act: str, argument_name: str, targets: tuple[str, ...]) -> None:
         """Ask for the required argument before the node set on the command line, which has no default."""
 
         def accept(text: str) -> str:
@@ -101,12 +101,12 @@ class Orders:
                 order, _ = parse(orders_of(ACTS[act])[0], words, screen=self._main.context.options)
             except ValueError as error:
                 return str(error)
-            self.give(act, targets, order)
+            self.open_dialog(act, targets, order)
             return ""
 
-        self._main.ask(PromptUse(f"{needed}: ", accept))
+        self._main.open_prompt(PromptSpec(f"{argument_name}: ", accept))
 
-    def reopen(self, name: str) -> None:
+    def confirm_console_reopen(self, name: str) -> None:
         """Ask whether to close and reopen a console, which also ends another client's session."""
         from plasmatui.ui.dialogs.base import ConfirmDialog
 
@@ -117,22 +117,22 @@ class Orders:
 
         def answered(yes: bool | None) -> None:
             if yes:
-                self._main.spawn(self._reopen(name), f"reopen {name}")
+                self._main.spawn(self._reopen_console(name), f"reopen {name}")
 
         self._main.app.push_screen(ConfirmDialog(f"Reopen the console of {name}", lines), answered)
 
-    async def _reopen(self, name: str) -> None:
+    async def _reopen_console(self, name: str) -> None:
         await self._main.context.link.ask(wire.ConsoleReopen(name, takeover=True))
-        self._main.tell(f"{name}: reopening the console")
+        self._main.show_toast(f"{name}: reopening the console")
 
-    def ask_to_leave(self) -> None:
-        """Ask before leaving the screen, and say what goes on without it."""
+    def confirm_quit(self) -> None:
+        """Ask before quitting the screen, and say what keeps running without it."""
         from plasmatui.ui.dialogs.base import ConfirmDialog
 
-        running = self._main.context.store.running
+        running = self._main.context.store.running_operations
         lines = ["The engine will keep running, to record consoles and finish operations."]
         lines += [f"  operation {record.number}: {operation_title(record)}, {record.state}" for record in running]
-        again, stop = self._main.context.cli(), self._main.context.cli("engine", "stop")
+        again, stop = self._main.context.cli_command(), self._main.context.cli_command("engine", "stop")
         lines += ["", f"open it again:   {again}", f"stop the engine: {stop}"]
 
         def answered(yes: bool | None) -> None:
@@ -143,22 +143,22 @@ class Orders:
 
     # Starting
 
-    def _ask(self, targets: tuple[str, ...], dialog: Callable[[frozenset[str]], OrderDialog]) -> None:
-        """Open the dialog of an order, and tell it which targets the filter hides."""
+    def _push_dialog(self, targets: tuple[str, ...], make_dialog: Callable[[frozenset[str]], OrderDialog]) -> None:
+        """Open the dialog of an operation, and pass it the targets that the filter hides."""
         if not targets:
-            self._main.tell("no node is marked or under the cursor", "warning")
+            self._main.show_toast("no node is marked or under the cursor", "warning")
             return
-        self._main.app.push_screen(dialog(self._main.context.hidden), self._operations.start)
+        self._main.app.push_screen(make_dialog(self._main.context.hidden), self._operation_actions.start)
 
-    def refresh(self, names: tuple[str, ...]) -> None:
+    def refresh_bmcs(self, names: tuple[str, ...]) -> None:
         """Query the BMCs of these nodes now."""
-        self._main.spawn(self._refresh(names), "refresh")
+        self._main.spawn(self._query_bmcs(names), "refresh")
 
-    async def _refresh(self, names: tuple[str, ...]) -> None:
+    async def _query_bmcs(self, names: tuple[str, ...]) -> None:
         problems: list[str] = []
         async for answer in self._main.context.link.stream(wire.Query("refresh", names)):
             if answer.problem is not None:
                 problems.append(f"{answer.node}: {answer.problem.message}")
         done = len(names) - len(problems)
         text = "\n".join([f"{done} of {len(names)} BMCs answered", *problems[:5]])
-        self._main.tell(text, "warning" if problems else "information")
+        self._main.show_toast(text, "warning" if problems else "information")

@@ -1,4 +1,7 @@
-"""Plans that the engine makes in the background: report when they are ready, open their dialogs, and cancel them."""
+"""Plans that the engine makes in the background.
+
+Report when they are ready, open their dialogs, and cancel them.
+"""
 
 from __future__ import annotations
 
@@ -15,71 +18,81 @@ from plasmatui.report.operation import operation_title
 from plasmatui.ui.context import app_of
 
 if TYPE_CHECKING:
-    from plasmatui.ui.dialogs.order import OrderDialog, Outcome
-    from plasmatui.ui.screens.host import Host
-    from plasmatui.ui.terminal.bell import Bell
+    from plasmatui.ui.dialogs.order import OperationDialogResult, OrderDialog
+    from plasmatui.ui.screens.host import MainScreenServices
+    from plasmatui.ui.terminal.bell import AttentionNotifier
 
 
-class PendingPlans:
+class PendingPlanActions:
     def __init__(
         self,
-        main: Host,
-        start: Callable[[Outcome | None], None],
+        main: MainScreenServices,
+        start: Callable[[OperationDialogResult | None], None],
         cancel: Callable[[OperationRecord, tuple[str, ...]], None],
-        bell: Bell,
+        bell: AttentionNotifier,
     ) -> None:
         self._main = main
         self._start_operation, self._cancel_operation = start, cancel
         self._bell = bell
-        self._told: set[tuple[int, float]] = set()
-        self._own: set[tuple[int, float]] = set()  # the plans that this screen has left to the engine
-        self._awaited = (0, 0)  # the plan whose dialog has closed last, and the user's inputs until then
+        self._reported_plans: set[tuple[int, float]] = set()
+        self._plans_from_this_screen: set[tuple[int, float]] = (
+            set()
+        )  # the plans that this screen has left to the engine
+        self._last_plan_and_input_count = (
+            0,
+            0,
+        )  # the plan whose dialog has closed last, and the user's inputs until then
 
-    def left_dialog(self, pending: wire.PendingPlan) -> None:
+    def track_backgrounded_plan(self, pending: wire.PendingPlan) -> None:
         """Take note that the user has left the plan of a dialog to the engine."""
-        self._own.add((pending.number, pending.begin))
-        self._awaited = (pending.number, app_of(self._main.app).inputs)
-        self._main.refused = monotonic()
-        self._told.discard((pending.number, pending.begin))
-        self.look()
+        self._plans_from_this_screen.add((pending.number, pending.begin))
+        self._last_plan_and_input_count = (pending.number, app_of(self._main.app).input_event_count)
+        self._main.last_refusal_at = monotonic()
+        self._reported_plans.discard((pending.number, pending.begin))
+        self.report_ready_plans()
 
-    def look(self) -> None:
-        """Report the plans that have become ready. The dialog returns by itself only to a user who has done nothing
-        since it closed: anybody else might be typing."""
+    def report_ready_plans(self) -> None:
+        """Report the plans that have become ready.
+
+        The dialog returns by itself only to a user who has done nothing since it closed: anybody else might be typing.
+        """
         context, app = self._main.context, app_of(self._main.app)
         ready = {(each.number, each.begin): each for each in context.store.pending if each.end}
-        for pending in (each for key, each in ready.items() if key not in self._told):
-            self._bell.ring(
+        for pending in (each for key, each in ready.items() if key not in self._reported_plans):
+            self._bell.notify_unless_focused(
                 f"{report.pending_plan_title(pending)} {report.pending_plan_status(pending, context.clock())}"
             )
-            if self._awaited == (pending.number, app.inputs) and len(app.screen_stack) == 1:
-                self._open(pending)
-        self._told = set(ready)
+            if (
+                self._last_plan_and_input_count == (pending.number, app.input_event_count)
+                and len(app.screen_stack) == 1
+            ):
+                self._open_plan(pending)
+        self._reported_plans = set(ready)
 
-    def answer(self) -> bool:
+    def open_ready_plan(self) -> bool:
         """Open the dialog of a plan that is ready. Return False if there is none."""
         ready = [each for each in self._main.context.store.pending if each.end]
-        self._choose("Which plan do you want to review?", self._entries(ready, self._open))
+        self._choose_from_menu("Which plan do you want to review?", self._menu_entries(ready, self._open_plan))
         return bool(ready)
 
     def cancel(self, record: OperationRecord | None = None, *nodes: str) -> None:
         """Ask whether to cancel a plan. If the key might as well mean these nodes of an operation, ask which."""
-        entries = self._entries(list(self._main.context.store.pending), self._ask_to_drop)
+        entries = self._menu_entries(list(self._main.context.store.pending), self._confirm_drop)
         if record is not None and not record.state.ended:
             only = tuple(filter(None, nodes))
             entries.insert(
                 0,
                 (f"operation {record.number}: {operation_title(record)}", lambda: self._cancel_operation(record, only)),
             )
-        self._choose("What do you want to cancel?", entries)
+        self._choose_from_menu("What do you want to cancel?", entries)
 
     @staticmethod
-    def _entries(
-        plans: list[wire.PendingPlan], act: Callable[[wire.PendingPlan], None]
+    def _menu_entries(
+        plans: list[wire.PendingPlan], on_choice: Callable[[wire.PendingPlan], None]
     ) -> list[tuple[str, Callable[[], None]]]:
-        return [(f"{each.by}'s plan: {report.pending_plan_title(each)}", partial(act, each)) for each in plans]
+        return [(f"{each.by}'s plan: {report.pending_plan_title(each)}", partial(on_choice, each)) for each in plans]
 
-    def _choose(self, question: str, entries: list[tuple[str, Callable[[], None]]]) -> None:
+    def _choose_from_menu(self, question: str, entries: list[tuple[str, Callable[[], None]]]) -> None:
         from plasmatui.ui.dialogs.menu import MenuDialog, MenuItem
 
         def chosen(index: str | None) -> None:
@@ -92,41 +105,43 @@ class PendingPlans:
         elif entries:
             entries[0][1]()
 
-    def _ask_to_drop(self, pending: wire.PendingPlan) -> None:
+    def _confirm_drop(self, pending: wire.PendingPlan) -> None:
         from plasmatui.ui.dialogs.base import ConfirmDialog
 
         def answered(yes: bool | None) -> None:
             if yes:
-                self._drop(pending)
+                self._drop_plan(pending)
 
         lines = (
             f"Cancel {pending.by}'s plan: {report.pending_plan_title(pending)}.",
             "No machine has been changed. What nix has built stays in its store.",
         )
-        self._main.app.push_screen(ConfirmDialog("Cancel the plan", lines, yes="cancel it", no="keep it"), answered)
+        self._main.app.push_screen(
+            ConfirmDialog("Cancel the plan", lines, yes_label="cancel it", no_label="keep it"), answered
+        )
 
-    def _drop(self, pending: wire.PendingPlan) -> None:
+    def _drop_plan(self, pending: wire.PendingPlan) -> None:
         async def drop() -> None:
             await self._main.context.link.ask(wire.DropPlan(pending.number))
 
         self._main.spawn(drop(), "drop plan")
 
-    def _open(self, pending: wire.PendingPlan) -> None:
-        self._main.spawn(self._show(pending), "open plan")
+    def _open_plan(self, pending: wire.PendingPlan) -> None:
+        self._main.spawn(self._load_and_show_dialog(pending), "open plan")
 
-    async def _show(self, pending: wire.PendingPlan) -> None:
+    async def _load_and_show_dialog(self, pending: wire.PendingPlan) -> None:
         from plasmatui.ui.dialogs.act import ActDialog
         from plasmatui.ui.dialogs.running import RetryDialog
 
-        def answered(outcome: Outcome | None) -> None:
+        def answered(outcome: OperationDialogResult | None) -> None:
             if outcome is pending:  # it goes on waiting
                 return
-            is_confirmed = outcome is not None and dialog.is_prepared
+            is_confirmed = outcome is not None and dialog.shows_pending_plan
             if is_own or is_confirmed:
-                self._drop(pending)
+                self._drop_plan(pending)
             self._start_operation(outcome)
 
-        is_own = (pending.number, pending.begin) in self._own
+        is_own = (pending.number, pending.begin) in self._plans_from_this_screen
         context, request = self._main.context, pending.request
         record = await context.link.load_operation(pending.retry_of) if pending.retry_of else None
         dialog: OrderDialog
@@ -134,5 +149,5 @@ class PendingPlans:
             dialog = RetryDialog(record, request.order)
         else:
             dialog = ActDialog(ORDERS[type(request.order)].act, request.nodes, context.hidden, request.order)
-        dialog.resume(pending, is_own=is_own)
+        dialog.resume_pending_plan(pending, is_own=is_own)
         self._main.app.push_screen(dialog, answered)

@@ -1,4 +1,4 @@
-"""A recipe of the manual, for one node."""
+"""Adapt a repair recipe of the manual to one node."""
 
 from __future__ import annotations
 
@@ -13,24 +13,24 @@ from plasmatui.report.faults import faults_to_show, fits_on_tile
 from plasmatui.report.lines import TextLine, text_line
 from plasmatui.report.repair_next_steps import manual_section_for_fault
 from plasmatui.ui.context import Context
-from plasmatui.ui.nodes.remedies import step_lines
-from plasmatui.ui.screens.docs import Place
+from plasmatui.ui.nodes.remedies import next_step_lines
+from plasmatui.ui.screens.docs import ManualLocation
 
 EXAMPLE_NODE: Final = "node07"
 
 
-def place_of(context: Context, recipe: Recipe, node: str, step: ByHand | None = None) -> Place:
+def recipe_location_for_node(context: Context, recipe: Recipe, node: str, step: ByHand | None = None) -> ManualLocation:
     """Return the recipe with the node's name in it, below the faults that it is for and the step."""
     page = find_page(recipe.page)
-    is_in_manual = page is not None and page.section(recipe.heading) is not None  # a site's own findings are not
-    state = context.store.state(node)
+    is_in_manual = page is not None and page.find_section(recipe.heading) is not None  # a site's own findings are not
+    state = context.store.state_of(node)
     facts: list[TextLine] = []
-    shown = set()
+    shown_finding_ids = set()
     for fault in faults_to_show(state):
         kind = FINDINGS.get(fault.finding.id)
         if kind is None or recipe != manual_section_for_fault(fault):
             continue
-        shown.add(kind.id)
+        shown_finding_ids.add(kind.id)
         text = build_fault_text(state, (fault,), context.clock())
         part = fault.part
         fact = text.fact
@@ -42,11 +42,11 @@ def place_of(context: Context, recipe: Recipe, node: str, step: ByHand | None = 
             facts.append(text_line((f"   {text.remedy.replace('NODE', node)}", ""), hang=3))
     facts = list(dict.fromkeys(facts))  # the partitions of a disk share its headline
     if step is not None:
-        facts += step_lines(without_shown_facts(step, shown), key="")
+        facts += next_step_lines(without_shown_facts(step, shown_finding_ids), key="")
     if facts:
         facts.append(text_line())
         if recipe.heading in FINDINGS:
             facts.append(text_line(("The log lines below are examples from the manual.", "role-muted")))
     # The list of findings quotes examples of evidence. With this node's name, they would pass for its own.
     placeholder = "NODE" if recipe.heading in FINDINGS else EXAMPLE_NODE
-    return Place(recipe.page, recipe.heading, facts=tuple(facts), names={placeholder: node})
+    return ManualLocation(recipe.page, recipe.heading, fact_lines=tuple(facts), name_replacements={placeholder: node})

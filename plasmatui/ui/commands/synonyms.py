@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from plasmatui.ui.commands.action import Action
 
-SYNONYMS = {
+SYNONYMS_BY_ACTION = {
     "all": "menu actions",
     "back": "close",
     "backup": "save snapshot",
@@ -75,7 +75,7 @@ SYNONYMS = {
 """Names of actions in other tools, by the end of the action id. Used in the finder and the command line."""
 
 
-def searched(action: Action) -> str:
+def searchable_text_of(action: Action) -> str:
     """Return all text that a search for an action covers, in lower case."""
-    also = SYNONYMS.get(action.id.partition(".")[2], "")
-    return f"{action.title} {action.id} {action.word} {action.help} {also}".lower()
+    synonyms = SYNONYMS_BY_ACTION.get(action.id.partition(".")[2], "")
+    return f"{action.title} {action.id} {action.word} {action.help} {synonyms}".lower()

@@ -9,24 +9,27 @@ from collections import deque
 from collections.abc import Iterable, Iterator, Sequence
 from typing import Final
 
-from plasmatui.ui.console.vt_style import Attribute, Attributes
+from plasmatui.ui.console.vt_style import CellAttribute, CellAttributeTable
 
-Runs = tuple[tuple[str, int], ...]
+StyledRuns = tuple[tuple[str, int], ...]
 """One line: pieces of text, each with the number of its attribute."""
 
-_JUMPS: Final = 3  # moves of the cursor that show a menu
-_FEEDS: Final = 8  # line feeds after the last of them that show its end
-_COMBINED: Final = 4  # characters in one cell: a letter and a few accents
+_MIN_CURSOR_JUMPS_FOR_MENU: Final = 3  # moves of the cursor that show a menu
+_LINE_FEEDS_ENDING_MENU: Final = 8  # line feeds after the last of them that show its end
+_MAX_CHARS_PER_CELL: Final = 4  # characters in one cell: a letter and a few accents
 
 
-class Row(list[str]):
-    """The characters of a row on the screen. `wrapped`: its line goes on in the next row."""
+class ScreenRow(list[str]):
+    """The characters of a row on the screen.
+
+    `wrapped`: its line continues in the next row.
+    """
 
     wrapped = False
 
 
 class WrappedRuns(tuple[tuple[str, int], ...]):
-    """A row of the scrollback whose line goes on in the next row."""
+    """A row of the scrollback whose line continues in the next row."""
 
     __slots__ = ()
 
@@ -42,45 +45,49 @@ class Screen:
     def __init__(self, cols: int = 80, rows: int = 25, scrollback: int = 5000) -> None:
         self.cols = max(2, cols)
         self.rows = max(1, rows)
-        self.history: deque[Runs] = deque(maxlen=scrollback)
+        self.history: deque[StyledRuns] = deque(maxlen=scrollback)
         self.top_line = 0
-        self.keeps_lines = False
+        self.forces_wrapping = False
         """Wrap output in lines even if wrapping is switched off, as SeaBIOS leaves it: its ends would be lost."""
-        self.scrollback = scrollback
-        self._first_own = 0  # the lines before this one come from `prepend`
-        self._attributes = Attributes()
-        self._switch_on()
+        self.max_scrollback_lines = scrollback
+        self._first_live_line = 0  # the lines before this one come from `prepend_to_scrollback`
+        self._attributes = CellAttributeTable()
+        self._reset_to_power_on_state()
 
-    def _switch_on(self) -> None:
+    def _reset_to_power_on_state(self) -> None:
         """Reset to the state after power-on. The scrollback stays."""
-        self._x = self._y = 0
-        self._jumps = self._feeds = 0
-        self._attr = self._erased = 0
-        self._top, self._bottom = 0, self.rows - 1
-        self._wrap, self._insert = True, False
-        self._tabs = set(range(8, self.cols, 8))
-        self._main: tuple[list[Row], list[list[int]]] | None = None
+        self._cursor_x = self._cursor_y = 0
+        self._cursor_jump_count = self._line_feeds_since_jump = 0
+        self._current_attribute = self._erase_attribute = 0
+        self._top_margin, self._bottom_margin = 0, self.rows - 1
+        self._is_autowrap_on, self._is_insert_mode = True, False
+        self._tab_stops = set(range(8, self.cols, 8))
+        self._saved_main_screen: tuple[list[ScreenRow], list[list[int]]] | None = None
         self._blank_screen()
 
     def _blank_screen(self) -> None:
-        self._ch = [Row([" "] * self.cols) for _ in range(self.rows)]
-        self._at = [[self._erased] * self.cols for _ in range(self.rows)]
+        self._character_rows = [ScreenRow([" "] * self.cols) for _ in range(self.rows)]
+        self._attribute_rows = [[self._erase_attribute] * self.cols for _ in range(self.rows)]
 
     def _resize(self, cols: int, rows: int) -> None:
         """Change the size. Text keeps its place."""
-        for characters, attributes in filter(None, ((self._ch, self._at), self._main)):
-            characters[:] = [Row((row + [" "] * cols)[:cols]) for row in (characters + [Row()] * rows)[:rows]]
+        for characters, attributes in filter(
+            None, ((self._character_rows, self._attribute_rows), self._saved_main_screen)
+        ):
+            characters[:] = [
+                ScreenRow((row + [" "] * cols)[:cols]) for row in (characters + [ScreenRow()] * rows)[:rows]
+            ]
             attributes[:] = [(row + [0] * cols)[:cols] for row in (attributes + [[]] * rows)[:rows]]
         self.cols, self.rows = cols, rows
-        self._x, self._y = min(self._x, cols), min(self._y, rows - 1)
-        self._top, self._bottom = 0, rows - 1
-        self._tabs = set(range(8, cols, 8))
+        self._cursor_x, self._cursor_y = min(self._cursor_x, cols), min(self._cursor_y, rows - 1)
+        self._top_margin, self._bottom_margin = 0, rows - 1
+        self._tab_stops = set(range(8, cols, 8))
 
-    def prepend(self, rows: Sequence[Runs]) -> None:
+    def prepend_to_scrollback(self, rows: Sequence[StyledRuns]) -> None:
         """Put rows before the scrollback, in place of those of the last call. New output drops them only later."""
-        own = list(self.history)[max(0, self._first_own - self.first_line) :][-self.scrollback :]
-        self._first_own = self.top_line - len(own)
-        self.history = deque([*rows, *own], len(rows) + self.scrollback * (2 if rows else 1))
+        live_rows = list(self.history)[max(0, self._first_live_line - self.first_line) :][-self.max_scrollback_lines :]
+        self._first_live_line = self.top_line - len(live_rows)
+        self.history = deque([*rows, *live_rows], len(rows) + self.max_scrollback_lines * (2 if rows else 1))
 
     @property
     def size(self) -> tuple[int, int]:
@@ -90,7 +97,7 @@ class Screen:
     @property
     def cursor(self) -> tuple[int, int]:
         """Return column and row of the cursor, from 0."""
-        return min(self._x, self.cols - 1), self._y
+        return min(self._cursor_x, self.cols - 1), self._cursor_y
 
     @property
     def first_line(self) -> int:
@@ -98,49 +105,56 @@ class Screen:
         return self.top_line - len(self.history)
 
     @property
-    def full_screen(self) -> bool:
+    def is_full_screen(self) -> bool:
         """Return whether a program places its text all over the screen, as menus do, instead of printing lines."""
-        return self._main is not None or (self._jumps >= _JUMPS and self._feeds < _FEEDS)
+        return self._saved_main_screen is not None or (
+            self._cursor_jump_count >= _MIN_CURSOR_JUMPS_FOR_MENU
+            and self._line_feeds_since_jump < _LINE_FEEDS_ENDING_MENU
+        )
 
     @property
     def is_menu(self) -> bool:
         """Return whether the full screen is a fixed page. Editors set scroll margins or use the alternate screen."""
-        return self.full_screen and self._main is None and self._bottom == self.rows - 1
+        return self.is_full_screen and self._saved_main_screen is None and self._bottom_margin == self.rows - 1
 
-    def continues(self, number: int) -> bool:
-        """Return whether a line was too long, and goes on in the next one."""
+    def is_line_wrapped(self, number: int) -> bool:
+        """Return whether a line was too long, and continues in the next one."""
         if 0 <= number - self.top_line < self.rows:
-            return self._ch[number - self.top_line].wrapped
+            return self._character_rows[number - self.top_line].wrapped
         return isinstance(self.absolute_line(number), WrappedRuns)
 
-    def whole_lines(self, first: int, end: int) -> Iterator[dict[int, str]]:
+    def unwrapped_lines(self, first: int, end: int) -> Iterator[dict[int, str]]:
         """Yield the lines that have a row from `first` up to `end`, each as the texts of its rows by number."""
         number = first
-        while self.continues(number - 1):
+        while self.is_line_wrapped(number - 1):
             number -= 1
         while number < end:
             rows = {}
-            while self.continues(number):
+            while self.is_line_wrapped(number):
                 rows[number] = "".join([text for text, _ in self.absolute_line(number)])
                 number += 1
             yield rows | {number: self.line_text(number)}
             number += 1
 
-    def _note_jump(self, x: int, y: int) -> None:
-        """Count a move of the cursor that output in lines has no use for. Such output may be placed row by row, as a
-        menu is, but it does not paint its rows to their ends."""
-        has_painted_row = y > self._y and self._x >= self.cols - 1
-        if y != self._y and (x > 0 or 0 < y < self._y or has_painted_row):
-            self._jumps = 1 if self._feeds >= _FEEDS else self._jumps + 1
-            self._feeds = 0
+    def _count_cursor_jump(self, x: int, y: int) -> None:
+        """Count a move of the cursor that output in lines has no use for.
 
-    def attribute(self, number: int) -> Attribute:
+        Such output may be placed row by row, as a menu is, but it does not paint its rows to their ends.
+        """
+        has_painted_row = y > self._cursor_y and self._cursor_x >= self.cols - 1
+        if y != self._cursor_y and (x > 0 or 0 < y < self._cursor_y or has_painted_row):
+            self._cursor_jump_count = (
+                1 if self._line_feeds_since_jump >= _LINE_FEEDS_ENDING_MENU else self._cursor_jump_count + 1
+            )
+            self._line_feeds_since_jump = 0
+
+    def attribute(self, number: int) -> CellAttribute:
         """Return the attribute with this number."""
         return self._attributes[number]
 
-    def line(self, y: int) -> Runs:
+    def line(self, y: int) -> StyledRuns:
         """Return a row of the screen as pieces with the same attribute, `cols` cells in total."""
-        characters, attributes = self._ch[y], self._at[y]
+        characters, attributes = self._character_rows[y], self._attribute_rows[y]
         first = attributes[0]
         if attributes.count(first) == self.cols:
             return (("".join(characters), first),)
@@ -153,7 +167,7 @@ class Screen:
         runs.append(("".join(characters[start:]), first))
         return tuple(runs)
 
-    def absolute_line(self, number: int) -> Runs:
+    def absolute_line(self, number: int) -> StyledRuns:
         """Return a line of scrollback or screen by its absolute number, empty if it does not exist (any more)."""
         if self.top_line <= number < self.top_line + self.rows:
             return self.line(number - self.top_line)
@@ -167,116 +181,116 @@ class Screen:
 
     def text(self) -> str:
         """Return the screen as lines of text without trailing blanks."""
-        return "\n".join("".join(row).rstrip() for row in self._ch)
+        return "\n".join("".join(row).rstrip() for row in self._character_rows)
 
     # Text
 
-    def _place(self, text: str) -> None:
+    def _write_narrow(self, text: str) -> None:
         """Write characters of one cell each at the cursor."""
-        cols, attr = self.cols, self._attr
+        cols, attr = self.cols, self._current_attribute
         position, length = 0, len(text)
         while position < length:
-            x = self._x
+            x = self._cursor_x
             if x >= cols:
-                if self._wrap or (self.keeps_lines and not self.full_screen):
+                if self._is_autowrap_on or (self.forces_wrapping and not self.is_full_screen):
                     x = 0
-                    self._ch[self._y].wrapped = True
+                    self._character_rows[self._cursor_y].wrapped = True
                     self._line_feed()
                 else:  # each further character replaces the one in the last column
                     x = cols - 1
                     position = length - 1
             count = min(cols - x, length - position)
             end = x + count
-            row, numbers = self._ch[self._y], self._at[self._y]
-            if self._insert:
-                self._open(row, numbers, x, count)
+            row, attribute_row = self._character_rows[self._cursor_y], self._attribute_rows[self._cursor_y]
+            if self._is_insert_mode:
+                self._insert_blank_cells(row, attribute_row, x, count)
             else:
-                self._mend(row, x, end)
+                self._blank_split_wide_characters(row, x, end)
             row[x:end] = text[position : position + count]
-            numbers[x:end] = [attr] * count
-            self._x = end
+            attribute_row[x:end] = [attr] * count
+            self._cursor_x = end
             position += count
 
-    def _place_wide(self, character: str) -> None:
+    def _write_wide(self, character: str) -> None:
         """Write a character that is two cells wide."""
-        if self._x >= self.cols - 1:
-            if self._wrap:
-                self._place(" " * (self.cols - self._x))
+        if self._cursor_x >= self.cols - 1:
+            if self._is_autowrap_on:
+                self._write_narrow(" " * (self.cols - self._cursor_x))
             else:
-                self._x = self.cols - 2
-        self._place("  ")
-        row, x = self._ch[self._y], self._x - 2
+                self._cursor_x = self.cols - 2
+        self._write_narrow("  ")
+        row, x = self._character_rows[self._cursor_y], self._cursor_x - 2
         row[x], row[x + 1] = character, ""
 
-    def _combine(self, character: str) -> None:
+    def _add_combining_mark(self, character: str) -> None:
         """Add a combining accent to the character before the cursor."""
-        row, x = self._ch[self._y], min(self._x, self.cols) - 1
+        row, x = self._character_rows[self._cursor_y], min(self._cursor_x, self.cols) - 1
         if x > 0 and row[x] == "":
             x -= 1
-        if x >= 0 and len(row[x]) < _COMBINED:
+        if x >= 0 and len(row[x]) < _MAX_CHARS_PER_CELL:
             row[x] += character
 
-    def _mend(self, row: list[str], start: int, end: int) -> None:
+    def _blank_split_wide_characters(self, row: list[str], start: int, end: int) -> None:
         """Blank the halves of wide characters left by a change of cells `start` to `end`."""
         if row[start] == "":
             row[start - 1] = " "
         if end < self.cols and row[end] == "":
             row[end] = " "
 
-    def _open(self, row: list[str], numbers: list[int], x: int, count: int) -> None:
+    def _insert_blank_cells(self, row: list[str], attribute_row: list[int], x: int, count: int) -> None:
         """Insert blank cells. Cells pushed over the right edge are lost."""
         if row[x] == "":
             row[x - 1] = row[x] = " "
         row[x:x] = " " * count
-        numbers[x:x] = [self._erased] * count
+        attribute_row[x:x] = [self._erase_attribute] * count
         if len(row) > self.cols and row[self.cols] == "":
             row[self.cols - 1] = " "
-        del row[self.cols :], numbers[self.cols :]
+        del row[self.cols :], attribute_row[self.cols :]
 
     # Erasing and rows that move
 
     def _erase_cells(self, y: int, start: int, end: int) -> None:
-        row = self._ch[y]
+        row = self._character_rows[y]
         if end == self.cols:
             row.wrapped = False
-        self._mend(row, start, end)
+        self._blank_split_wide_characters(row, start, end)
         row[start:end] = " " * (end - start)
-        self._at[y][start:end] = [self._erased] * (end - start)
+        self._attribute_rows[y][start:end] = [self._erase_attribute] * (end - start)
 
     def _erase_rows(self, rows: Iterable[int]) -> None:
         for y in rows:
             self._erase_cells(y, 0, self.cols)
 
     def _line_feed(self) -> None:
-        self._feeds += 1
-        if self._y == self._bottom:
+        self._line_feeds_since_jump += 1
+        if self._cursor_y == self._bottom_margin:
             self._scroll_up(1)
-        elif self._y < self.rows - 1:
-            self._y += 1
+        elif self._cursor_y < self.rows - 1:
+            self._cursor_y += 1
 
     def _scroll_up(self, count: int) -> None:
-        if self._top == 0 and self._main is None:
-            self._keep(min(count, self._bottom + 1))
-        self._move_rows(self._top, self._bottom, count)
+        if self._top_margin == 0 and self._saved_main_screen is None:
+            self._save_rows_to_scrollback(min(count, self._bottom_margin + 1))
+        self._move_rows(self._top_margin, self._bottom_margin, count)
 
     def _scroll_down(self, count: int) -> None:
-        self._move_rows(self._top, self._bottom, -count)
+        self._move_rows(self._top_margin, self._bottom_margin, -count)
 
     def _move_rows(self, top: int, bottom: int, count: int) -> None:
         """Move the rows top to bottom up by `count` (down if negative), and fill with blank rows."""
         size = bottom - top + 1
         lost = min(abs(count), size)
         out, into = (top, bottom + 1 - lost) if count > 0 else (bottom + 1 - lost, top)
-        del self._ch[out : out + lost], self._at[out : out + lost]
-        self._ch[into:into] = [Row([" "] * self.cols) for _ in range(lost)]
-        self._at[into:into] = [[self._erased] * self.cols for _ in range(lost)]
+        del self._character_rows[out : out + lost], self._attribute_rows[out : out + lost]
+        self._character_rows[into:into] = [ScreenRow([" "] * self.cols) for _ in range(lost)]
+        self._attribute_rows[into:into] = [[self._erase_attribute] * self.cols for _ in range(lost)]
 
-    def _keep(self, count: int) -> None:
+    def _save_rows_to_scrollback(self, count: int) -> None:
         """Append the first rows of the screen to the scrollback, without trailing blanks."""
         for y in range(count):
             runs = self.line(y)
             text, number = runs[-1]
-            if self._ch[y].wrapped:
+            if self._character_rows[y].wrapped:
                 runs = WrappedRuns(runs)
             elif number == 0:
                 text = text.rstrip(" ")
@@ -284,8 +298,8 @@ class Screen:
             self.history.append(runs)
         self.top_line += count
 
-    def _keep_screen(self) -> None:
+    def _save_screen_to_scrollback(self) -> None:
         """Append the rows that contain text to the scrollback."""
-        used = [y for y in range(self.rows) if not "".join(self._ch[y]).isspace()]
+        used = [y for y in range(self.rows) if not "".join(self._character_rows[y]).isspace()]
         if used:
-            self._keep(used[-1] + 1)
+            self._save_rows_to_scrollback(used[-1] + 1)

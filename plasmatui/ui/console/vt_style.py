@@ -11,10 +11,21 @@ from typing import Final
 Colour = int | tuple[int, int, int] | None
 """Palette index 0 to 255, red-green-blue, or None for the terminal's default."""
 
-_MOST: Final = 4096  # combinations kept; a hostile stream of true colours must not fill the memory
+_MAX_ATTRIBUTE_COMBINATIONS: Final = (
+    4096  # combinations kept; a hostile stream of true colours must not fill the memory
+)
 
-_FLAGS: Final = {1: "bold", 2: "dim", 3: "italic", 4: "underline", 5: "blink", 6: "blink", 7: "reverse", 9: "strike"}
-_RESETS: Final = {
+_STYLE_BY_SGR_CODE: Final = {
+    1: "bold",
+    2: "dim",
+    3: "italic",
+    4: "underline",
+    5: "blink",
+    6: "blink",
+    7: "reverse",
+    9: "strike",
+}
+_CLEARED_STYLES_BY_SGR_CODE: Final = {
     22: ("bold", "dim"),
     23: ("italic",),
     24: ("underline",),
@@ -25,7 +36,7 @@ _RESETS: Final = {
 
 
 @dataclass(frozen=True, slots=True)
-class Attribute:
+class CellAttribute:
     """Colours and styles of a character."""
 
     fg: Colour = None
@@ -39,43 +50,45 @@ class Attribute:
     strike: bool = False
 
 
-class Attributes:
+class CellAttributeTable:
     """Table of the attributes in use, by number. Number 0 is plain text."""
 
     def __init__(self) -> None:
-        self._by_number = [Attribute()]
-        self._numbers = {Attribute(): 0}
-        self._after: dict[tuple[int, str], int] = {}
+        self._attribute_by_number = [CellAttribute()]
+        self._number_by_attribute = {CellAttribute(): 0}
+        self._sgr_result_cache: dict[tuple[int, str], int] = {}
 
-    def __getitem__(self, number: int) -> Attribute:
-        return self._by_number[number]
+    def __getitem__(self, number: int) -> CellAttribute:
+        return self._attribute_by_number[number]
 
-    def number(self, attribute: Attribute) -> int:
+    def number_of(self, attribute: CellAttribute) -> int:
         """Return the number of an attribute, 0 if the table is full."""
-        number = self._numbers.get(attribute)
+        number = self._number_by_attribute.get(attribute)
         if number is None:
-            if len(self._by_number) >= _MOST:
+            if len(self._attribute_by_number) >= _MAX_ATTRIBUTE_COMBINATIONS:
                 return 0
-            number = self._numbers[attribute] = len(self._by_number)
-            self._by_number.append(attribute)
+            number = self._number_by_attribute[attribute] = len(self._attribute_by_number)
+            self._attribute_by_number.append(attribute)
         return number
 
     def after_sgr(self, current: int, parameters: str) -> int:
         """Return the attribute after `CSI parameters m`."""
         key = (current, parameters)
-        number = self._after.get(key)
+        number = self._sgr_result_cache.get(key)
         if number is None:
-            if len(self._after) >= _MOST:
-                self._after.clear()
-            number = self._after[key] = self.number(_apply(self._by_number[current], parameters))
+            if len(self._sgr_result_cache) >= _MAX_ATTRIBUTE_COMBINATIONS:
+                self._sgr_result_cache.clear()
+            number = self._sgr_result_cache[key] = self.number_of(
+                _apply_sgr(self._attribute_by_number[current], parameters)
+            )
         return number
 
-    def erased(self, current: int) -> int:
+    def erase_attribute_for(self, current: int) -> int:
         """Return the attribute of a cell erased while `current` is set: only its background stays."""
-        return self.number(Attribute(bg=self._by_number[current].bg)) if current else 0
+        return self.number_of(CellAttribute(bg=self._attribute_by_number[current].bg)) if current else 0
 
 
-def _apply(attribute: Attribute, parameters: str) -> Attribute:
+def _apply_sgr(attribute: CellAttribute, parameters: str) -> CellAttribute:
     """Apply one SGR sequence. Ignore unknown and invalid values."""
     fields = parameters.split(";")
     position = 0
@@ -83,30 +96,30 @@ def _apply(attribute: Attribute, parameters: str) -> Attribute:
         field = fields[position]
         position += 1
         code, _, rest = field.partition(":")
-        number = _number(code)
+        number = _parse_parameter(code)
         if number == 0:
-            attribute = Attribute()
+            attribute = CellAttribute()
         elif number in (38, 48):
             if rest:
-                colour = _colour(rest.split(":"))
+                colour = _parse_extended_colour(rest.split(":"))
             else:
                 used = {"5": 2, "2": 4}.get(fields[position] if position < len(fields) else "", 1)
-                colour = _colour(fields[position : position + used])
+                colour = _parse_extended_colour(fields[position : position + used])
                 position += used
             if colour is not None:
                 attribute = replace(attribute, fg=colour) if number == 38 else replace(attribute, bg=colour)
         elif number == 4:
             attribute = replace(attribute, underline=rest != "0")
         else:
-            attribute = _simple(attribute, number)
+            attribute = _apply_simple_sgr_code(attribute, number)
     return attribute
 
 
-def _simple(attribute: Attribute, number: int) -> Attribute:
-    if number in _FLAGS:
-        return replace(attribute, **{_FLAGS[number]: True})
-    if number in _RESETS:
-        return replace(attribute, **dict.fromkeys(_RESETS[number], False))
+def _apply_simple_sgr_code(attribute: CellAttribute, number: int) -> CellAttribute:
+    if number in _STYLE_BY_SGR_CODE:
+        return replace(attribute, **{_STYLE_BY_SGR_CODE[number]: True})
+    if number in _CLEARED_STYLES_BY_SGR_CODE:
+        return replace(attribute, **dict.fromkeys(_CLEARED_STYLES_BY_SGR_CODE[number], False))
     if 30 <= number <= 37 or number == 39:
         return replace(attribute, fg=None if number == 39 else number - 30)
     if 40 <= number <= 47 or number == 49:
@@ -118,9 +131,9 @@ def _simple(attribute: Attribute, number: int) -> Attribute:
     return attribute
 
 
-def _colour(fields: list[str]) -> Colour:
+def _parse_extended_colour(fields: list[str]) -> Colour:
     """Parse `5;n` or `2;r;g;b`, and with colons `2:colour-space:r:g:b`."""
-    values = [_number(field) for field in fields]
+    values = [_parse_parameter(field) for field in fields]
     if values[:1] == [5] and len(values) >= 2:
         return values[1] if values[1] <= 255 else None
     if values[:1] == [2] and len(values) >= 4:
@@ -129,7 +142,7 @@ def _colour(fields: list[str]) -> Colour:
     return None
 
 
-def _number(field: str) -> int:
+def _parse_parameter(field: str) -> int:
     """Parse a parameter. An empty one is 0; an invalid one gives a number too large to have a meaning."""
     if not field:
         return 0

@@ -1,4 +1,4 @@
-"""Typing on a console, or on all visible ones after a question: write permission, prefix key, pastes."""
+"""Type on a console, or on all visible ones after a confirmation: write permission, prefix key, pastes."""
 
 from __future__ import annotations
 
@@ -21,34 +21,41 @@ from plasmatui.model import wire
 from plasmatui.model.words import ConsoleStatus
 from plasmatui.report.lines import TextPart
 from plasmatui.text import clean_line, decode
-from plasmatui.ui.commands.actions import ACTIONS, BY_ID, OTHER_BACKSPACE, PREFIX, STOP_TYPING, TYPING
-from plasmatui.ui.commands.key_pause import PAUSE, KeyPause
-from plasmatui.ui.console.typing_stopped import Stop, Stopped, characters
+from plasmatui.ui.commands.actions import (
+    ACTIONS,
+    BACKSPACE_HINT,
+    BY_ID,
+    CONSOLE_PREFIX_KEY,
+    STOP_TYPING_HINT,
+    TYPING_LABEL,
+)
+from plasmatui.ui.commands.key_pause import TYPING_PAUSE_SECONDS, KeyPause
+from plasmatui.ui.console.typing_stopped import InterruptedTypingGuard, TypingInterruption, format_character_count
 from plasmatui.ui.context import Context
 from plasmatui.ui.dialogs.base import ConfirmDialog
-from plasmatui.ui.nodes.detail_lines import console_text
-from plasmatui.ui.screens.toasts_and_workers import Work
-from plasmatui.ui.terminal.typeahead import TypeAheadApp, Typed, length
+from plasmatui.ui.nodes.detail_lines import describe_console_state
+from plasmatui.ui.screens.toasts_and_workers import WorkerCoroutine
+from plasmatui.ui.terminal.typeahead import TypeAheadApp, TypedEvent, typed_character_count
 from plasmatui.ui.widgets.console import ConsoleView
 
 if TYPE_CHECKING:
-    from plasmatui.ui.console.tile import Tile
+    from plasmatui.ui.console.tile import ConsoleTile
 
 PREFIX_BYTE = b"\x05"
-HELP = "   ".join(f"{action.keys[0]} {action.footer}" for action in ACTIONS if action.scope == "writing")
-COMMANDS = {BY_ID[f"writing.{command}"].keys[0]: command for command in Command}
+PREFIX_KEYS_HELP = "   ".join(f"{action.keys[0]} {action.footer}" for action in ACTIONS if action.scope == "writing")
+COMMAND_BY_PREFIXED_KEY = {BY_ID[f"writing.{command}"].keys[0]: command for command in Command}
 """The keys after the prefix."""
 
-_SHUT = (ConsoleStatus.CLOSED, ConsoleStatus.WAITING, ConsoleStatus.HELD, ConsoleStatus.UNAVAILABLE)
+_NOT_OPEN_STATUSES = (ConsoleStatus.CLOSED, ConsoleStatus.WAITING, ConsoleStatus.HELD, ConsoleStatus.UNAVAILABLE)
 
 
-class Tiles(Protocol):
+class ConsoleWriterHost(Protocol):
     """What the writer needs of the view of the consoles."""
 
-    tiles: list[Tile]
+    tiles: list[ConsoleTile]
 
     @property
-    def tile(self) -> Tile: ...
+    def focused_console_tile(self) -> ConsoleTile: ...
     @property
     def app(self) -> App[object]: ...
     @property
@@ -56,273 +63,316 @@ class Tiles(Protocol):
     @property
     def context(self) -> Context: ...
     @property
-    def is_in_sight(self) -> bool: ...
-    def tell(self, text: str, severity: str = "information") -> None: ...
-    def spawn(self, coroutine: Work, name: str) -> Worker[None]: ...
+    def is_current_view(self) -> bool: ...
+    def show_toast(self, text: str, severity: str = "information") -> None: ...
+    def spawn(self, coroutine: WorkerCoroutine, name: str) -> Worker[None]: ...
     def refresh_bars(self) -> None: ...
-    def make_room(self) -> None: ...
-    def go_to(self, node: str) -> None: ...
+    def maximise_typed_console(self) -> None: ...
+    def focus_node(self, node: str) -> None: ...
     def action_reopen(self) -> None: ...
     def action_search(self) -> None: ...
     def action_save(self) -> None: ...
     async def come_to_front(self) -> None: ...
 
 
-class Writer:
-    """The write permission of this screen.
+class ConsoleTypingController:
+    """Holds this screen's write permission, and sends the user's keys to the consoles.
 
     If the user types on several consoles, typing ends for all of them when it ends for one.
     """
 
-    def __init__(self, view: Tiles) -> None:
+    def __init__(self, view: ConsoleWriterHost) -> None:
         self._view = view
-        self._tile: Tile | None = None
-        self._node = ""
-        self._all: tuple[tuple[Tile, str], ...] = ()
-        self._queue: asyncio.Queue[bytes | Command] | None = None
-        self._early: list[Typed] = []
-        self._welcome: wire.Welcome | None = None
-        self._question: Screen[object] | None = None
-        self._stopped: Stopped | None = None
-        self._last = 0.0
-        self._prefix = PrefixParser(COMMANDS)
+        self._typing_tile: ConsoleTile | None = None
+        self._typing_node = ""
+        self._target_tiles_and_nodes: tuple[tuple[ConsoleTile, str], ...] = ()
+        self._send_queue: asyncio.Queue[bytes | Command] | None = None
+        self._keys_before_permission: list[TypedEvent] = []
+        self._welcome_at_start: wire.Welcome | None = None
+        self._own_dialog: Screen[object] | None = None
+        self._interruption_guard: InterruptedTypingGuard | None = None
+        self._last_key_at = 0.0
+        self._prefix_parser = PrefixParser(COMMAND_BY_PREFIXED_KEY)
 
     @property
-    def armed(self) -> bool:
+    def is_prefix_pending(self) -> bool:
         """Return whether the next key may be a command."""
-        return self._prefix.armed
+        return self._prefix_parser.armed
 
     @property
     def _app(self) -> TypeAheadApp:
         return cast(TypeAheadApp, self._view.app)
 
-    def parts(self) -> list[TextPart]:
+    def status_parts(self) -> list[TextPart]:
         """Return the text for the second line."""
         parts: list[TextPart] = []
-        if self._tile is not None:
+        if self._typing_tile is not None:
             parts += [
-                (f"  {TYPING} ON {fold(node for _, node in self._all)} ", "reverse role-write"),
-                (f"  {STOP_TYPING}", "bold role-write"),
+                (
+                    f"  {TYPING_LABEL} ON {fold(node for _, node in self._target_tiles_and_nodes)} ",
+                    "reverse role-write",
+                ),
+                (f"  {STOP_TYPING_HINT}", "bold role-write"),
             ]
-        if self.armed:
-            parts.append((f"  {PREFIX}: {HELP}", "role-busy"))
-        elif self._tile is not None:
-            parts.append((f"  {OTHER_BACKSPACE}", "role-muted"))
+        if self.is_prefix_pending:
+            parts.append((f"  {CONSOLE_PREFIX_KEY}: {PREFIX_KEYS_HELP}", "role-busy"))
+        elif self._typing_tile is not None:
+            parts.append((f"  {BACKSPACE_HINT}", "role-muted"))
         return parts
 
     # Beginning
 
-    def take(self) -> None:
+    def start_typing(self) -> None:
         """Request write permission for the focused tile from the engine."""
-        node = self._view.tile.node
-        if node is not None and self._may(node):
-            self._wait((node,))
+        node = self._view.focused_console_tile.node
+        if node is not None and self._can_type_or_warn(node):
+            self._start_after_key_pause((node,))
 
-    def take_all(self) -> None:
+    def start_typing_on_all(self) -> None:
         """Ask whether to type on all visible consoles, and request write permission for them."""
-        here = self._view.tile.node
+        focused_node = self._view.focused_console_tile.node
         nodes = tuple(tile.node for tile in self._view.tiles if tile.node is not None)
-        if here is None or not self._may(here):
+        if focused_node is None or not self._can_type_or_warn(focused_node):
             return
         if len(nodes) < 2:
-            self._view.tell("only one console is shown. Press t to show more, or i to type on this one", "warning")
+            self._view.show_toast(
+                "only one console is shown. Press t to show more, or i to type on this one", "warning"
+            )
             return
 
         def answered(yes: bool | None) -> None:
             if yes:
-                self._wait((here, *(node for node in nodes if node != here)))
+                self._start_after_key_pause((focused_node, *(node for node in nodes if node != focused_node)))
 
-        states = [self._view.context.store.state(node) for node in nodes]
-        lines = [f"{state.name:<16} power {state.power.value}  {console_text(state)}" for state in states]
+        states = [self._view.context.store.state_of(node) for node in nodes]
+        lines = [f"{state.name:<16} power {state.power.value}  {describe_console_state(state)}" for state in states]
         lines += ["", f"Every key will go to all {len(nodes)} machines. If one console closes, typing stops on all."]
         self._view.app.push_screen(ConfirmDialog(f"Type on {len(nodes)} consoles", lines, level=2), answered)
 
-    def _may(self, node: str) -> bool:
+    def _can_type_or_warn(self, node: str) -> bool:
         """Return whether this screen may type now. If not, show the reason."""
         context = self._view.context
         if context.read_only:
-            self._view.tell("read-only: this screen may not write to consoles", "warning")
+            self._view.show_toast("read-only: this screen may not write to consoles", "warning")
         elif not context.store.link.online:
-            self._stop(Stop(node, "The engine is not connected."))
-        elif reason := context.disabled(BY_ID["consoles.write"]):
-            self._view.tell(reason, "warning")
+            self._interrupt_typing(TypingInterruption(node, "The engine is not connected."))
+        elif reason := context.why_disabled(BY_ID["consoles.write"]):
+            self._view.show_toast(reason, "warning")
         else:
             return True
         return False
 
-    def _wait(self, nodes: tuple[str, ...]) -> None:
-        """Drop keys that arrive together with `i`. They were meant for something else, such as the next pane of
-        tmux."""
-        in_text = monotonic() - self._view.context.strayed < PAUSE
+    def _start_after_key_pause(self, nodes: tuple[str, ...]) -> None:
+        """Drop keys that arrive together with `i`, then request write permission.
+
+        Those keys were meant for something else, such as the next pane of tmux.
+        """
+        is_mid_text = monotonic() - self._view.context.strayed < TYPING_PAUSE_SECONDS
         dropped = 0
 
-        def drop(event: Typed) -> bool:
+        def drop(event: TypedEvent) -> bool:
             nonlocal dropped
-            dropped += length(event)
-            pause.key()
+            dropped += typed_character_count(event)
+            pause.record_key_press()
             return True
 
         def paused() -> None:
             if dropped:
-                then = f"Press i to type on {nodes[0]}." if in_text else f"You can type on {fold(nodes)} now."
-                self._view.tell(f"Dropped the input right after i: {characters(dropped)}. {then}", "warning")
-            if dropped and in_text:
-                self._app.grab = None
+                advice = f"Press i to type on {nodes[0]}." if is_mid_text else f"You can type on {fold(nodes)} now."
+                self._view.show_toast(
+                    f"Dropped the input right after i: {format_character_count(dropped)}. {advice}", "warning"
+                )
+            if dropped and is_mid_text:
+                self._app.input_interceptor = None
             else:
-                self._early = []
-                self._app.grab = self._keep
-                self._view.spawn(self._take(nodes, steal=False), f"type on {nodes[0]}")
+                self._keys_before_permission = []
+                self._app.input_interceptor = self._buffer_early_key
+                self._view.spawn(self._request_write_permission(nodes, steal=False), f"type on {nodes[0]}")
 
-        self._app.grab = drop
+        self._app.input_interceptor = drop
         pause = KeyPause(self._app, paused)
 
-    def _keep(self, event: Typed) -> bool:
-        self._early.append(event)
+    def _buffer_early_key(self, event: TypedEvent) -> bool:
+        self._keys_before_permission.append(event)
         return True
 
-    async def _take(self, nodes: tuple[str, ...], *, steal: bool) -> None:
+    async def _request_write_permission(self, nodes: tuple[str, ...], *, steal: bool) -> None:
         """Request write permission. Keys typed before the answer are kept for the machines."""
-        taken: list[str] = []
-        several = len(nodes) > 1
+        granted: list[str] = []
+        has_several_nodes = len(nodes) > 1
         for node in nodes:
             try:
                 await self._view.context.link.ask(wire.ConsolePen(node, take=True, steal=steal))
-                taken.append(node)
+                granted.append(node)
             except EngineError as error:
-                held = error.problem.id == "pen-held"
-                why = (self._holder(node) if held else "") or error.problem.message
-                again = "" if several else "take over" if held else "try again"
-                self._stop(Stop(node, f"{node}: {why}" if several else why, again, steal=held, asked=held))
+                is_held_by_other = error.problem.id == "pen-held"
+                why = (self._describe_other_writer(node) if is_held_by_other else "") or error.problem.message
+                resume_label = "" if has_several_nodes else "take over" if is_held_by_other else "try again"
+                self._interrupt_typing(
+                    TypingInterruption(
+                        node,
+                        f"{node}: {why}" if has_several_nodes else why,
+                        resume_label,
+                        takes_over_writing=is_held_by_other,
+                        is_question=is_held_by_other,
+                    )
+                )
                 break
             except EngineUnreachableError:
-                self._stop(Stop(node, "The engine is not connected."))
+                self._interrupt_typing(TypingInterruption(node, "The engine is not connected."))
                 return
         tiles = {tile.node: tile for tile in self._view.tiles}
-        if len(taken) == len(nodes):
-            if self._view.is_in_sight and self._view.tile.node == nodes[0] and tiles.keys() >= set(nodes):
-                self._begin(tuple((tiles[node], node) for node in nodes))
+        if len(granted) == len(nodes):
+            if (
+                self._view.is_current_view
+                and self._view.focused_console_tile.node == nodes[0]
+                and tiles.keys() >= set(nodes)
+            ):
+                self._begin_typing(tuple((tiles[node], node) for node in nodes))
                 return
-            self._stop(Stop(nodes[0], "Another view opened."))
-        await self._stop_typing(taken)
+            self._interrupt_typing(TypingInterruption(nodes[0], "Another view opened."))
+        await self._release_write_permission(granted)
 
-    async def _stop_typing(self, nodes: Iterable[str]) -> None:
+    async def _release_write_permission(self, nodes: Iterable[str]) -> None:
         for node in nodes:
             with contextlib.suppress(EngineError, EngineUnreachableError):  # closed or taken over meanwhile
                 await self._view.context.link.ask(wire.ConsolePen(node, take=False))
 
-    def _begin(self, places: tuple[tuple[Tile, str], ...]) -> None:
-        self._all = places
-        self._tile, self._node = tile, node = places[0]
-        self._welcome = self._view.context.store.welcome
-        self._question = None
-        self._queue = asyncio.Queue()
-        for each, _ in places:
+    def _begin_typing(self, tiles_and_nodes: tuple[tuple[ConsoleTile, str], ...]) -> None:
+        self._target_tiles_and_nodes = tiles_and_nodes
+        self._typing_tile, self._typing_node = tile, node = tiles_and_nodes[0]
+        self._welcome_at_start = self._view.context.store.welcome
+        self._own_dialog = None
+        self._send_queue = asyncio.Queue()
+        for each, _ in tiles_and_nodes:
             each.console.writing = True
-            each.retitle()
-        self._view.make_room()
+            each.update_title()
+        self._view.maximise_typed_console()
         tile.console.focus()
-        self._app.grab = self._astray
-        for event in self._early:
+        self._app.input_interceptor = self._swallow_misdirected_key
+        for event in self._keys_before_permission:
             if isinstance(event, events.Key):
                 tile.console.on_key(event)
             else:
                 tile.console.on_paste(event)
-        self._view.spawn(self._send(tuple(node for _, node in places), self._queue), f"write {node}")
+        self._view.spawn(
+            self._send_queued_input(tuple(node for _, node in tiles_and_nodes), self._send_queue), f"write {node}"
+        )
         self._view.refresh_bars()
 
     # Ending
 
-    def leave(self) -> None:
+    def stop_typing(self) -> None:
         """End typing, as the user asked."""
-        if self._tile is not None:
-            self._app.grab = None
-            self._put_down()
+        if self._typing_tile is not None:
+            self._app.input_interceptor = None
+            self._end_typing()
 
-    def _put_down(self) -> None:
-        tile, self._tile = self._tile, None
-        self._prefix = PrefixParser(COMMANDS)
+    def _end_typing(self) -> None:
+        tile, self._typing_tile = self._typing_tile, None
+        self._prefix_parser = PrefixParser(COMMAND_BY_PREFIXED_KEY)
         if tile is None:
             return
-        if self._queue is not None:
-            self._queue.put_nowait(Command.LEAVE)
-            self._queue = None
-        for each, _ in self._all:
+        if self._send_queue is not None:
+            self._send_queue.put_nowait(Command.LEAVE)
+            self._send_queue = None
+        for each, _ in self._target_tiles_and_nodes:
             each.console.writing = False
-            each.retitle()
-        self._all = ()
-        self._view.make_room()
+            each.update_title()
+        self._target_tiles_and_nodes = ()
+        self._view.maximise_typed_console()
         self._view.refresh_bars()
 
-    def check(self) -> None:
+    def interrupt_if_blocked(self) -> None:
         """End typing if it cannot continue, without the user's request."""
-        if self._tile is not None and (stop := self._obstacle()) is not None:
-            self._stop(stop)
+        if self._typing_tile is not None and (interruption := self._find_interruption()) is not None:
+            self._interrupt_typing(interruption)
 
-    def _obstacle(self) -> Stop | None:
+    def _find_interruption(self) -> TypingInterruption | None:
         """Return what prevents typing, None if nothing does."""
-        for tile, node in self._all:
-            stop = self._obstacle_at(tile, node)
-            if stop is not None and len(self._all) == 1:
-                return stop
-            if stop is not None:
-                why = stop.why if node in stop.why else f"{node}: {stop.why}"
-                return replace(stop, why=f"{why} Typing has stopped on all consoles.", again="", steal=False)
+        for tile, node in self._target_tiles_and_nodes:
+            interruption = self._find_interruption_of_tile(tile, node)
+            if interruption is not None and len(self._target_tiles_and_nodes) == 1:
+                return interruption
+            if interruption is not None:
+                why = interruption.reason if node in interruption.reason else f"{node}: {interruption.reason}"
+                return replace(
+                    interruption,
+                    reason=f"{why} Typing has stopped on all consoles.",
+                    resume_label="",
+                    takes_over_writing=False,
+                )
         return None
 
-    def _obstacle_at(self, tile: Tile, node: str) -> Stop | None:
+    def _find_interruption_of_tile(self, tile: ConsoleTile, node: str) -> TypingInterruption | None:
         store, screen = self._view.context.store, self._app.screen
-        if not store.link.online or store.welcome is not self._welcome:
-            return Stop(node, "The connection to the engine was lost.")
+        if not store.link.online or store.welcome is not self._welcome_at_start:
+            return TypingInterruption(node, "The connection to the engine was lost.")
         if node not in store.nodes:
-            return Stop(node, f"{node} is no longer in the inventory.", again="")
-        if holder := self._holder(node):
-            return Stop(node, holder, "take over", steal=True)
-        console = store.state(node).console
-        if console.status in _SHUT:
-            return Stop(node, f"The console of {node} closed: {console.message or console.status}")
-        if not self._view.is_in_sight or tile.node != node:
-            return Stop(node, "Another view opened.")
-        if self._view.tile is not self._tile and self._view.tile.node is not None:
-            return Stop(self._view.tile.node, f"You left {self._node} for {self._view.tile.node}.", "type here")
-        if screen is not self._view.screen and screen is not self._question:
-            return Stop(node, "A dialog opened.", read="go to it")
+            return TypingInterruption(node, f"{node} is no longer in the inventory.", resume_label="")
+        if holder := self._describe_other_writer(node):
+            return TypingInterruption(node, holder, "take over", takes_over_writing=True)
+        console = store.state_of(node).console
+        if console.status in _NOT_OPEN_STATUSES:
+            return TypingInterruption(node, f"The console of {node} closed: {console.message or console.status}")
+        if not self._view.is_current_view or tile.node != node:
+            return TypingInterruption(node, "Another view opened.")
+        if (
+            self._view.focused_console_tile is not self._typing_tile
+            and self._view.focused_console_tile.node is not None
+        ):
+            return TypingInterruption(
+                self._view.focused_console_tile.node,
+                f"You left {self._typing_node} for {self._view.focused_console_tile.node}.",
+                "type here",
+            )
+        if screen is not self._view.screen and screen is not self._own_dialog:
+            return TypingInterruption(node, "A dialog opened.", escape_label="go to it")
         return None
 
-    def _holder(self, node: str) -> str:
+    def _describe_other_writer(self, node: str) -> str:
         """Return a sentence that names another client with write permission, "" if there is none."""
         store = self._view.context.store
-        pen = store.state(node).console.pen
+        pen = store.state_of(node).console.pen
         if pen is None or store.welcome is None or pen.client == store.welcome.client:
             return ""
         return f"{pen.user} ({pen.terminal}) has write access."
 
-    def _stop(self, stop: Stop) -> None:
+    def _interrupt_typing(self, interruption: TypingInterruption) -> None:
         """Ignore keys until the user says whether to continue."""
-        while len(self._all) > 1 and self._queue is not None and not self._queue.empty():
-            self._queue.get_nowait()  # the text would reach only some machines
-        self._put_down()
-        if self._stopped is not None:
-            self._stopped.close()
-        self._stopped = Stopped(self._app, stop, self._view.tile.console, self._last, self._chosen)
+        while len(self._target_tiles_and_nodes) > 1 and self._send_queue is not None and not self._send_queue.empty():
+            self._send_queue.get_nowait()  # the text would reach only some machines
+        self._end_typing()
+        if self._interruption_guard is not None:
+            self._interruption_guard.close()
+        self._interruption_guard = InterruptedTypingGuard(
+            self._app,
+            interruption,
+            self._view.focused_console_tile.console,
+            self._last_key_at,
+            self._handle_interruption_answer,
+        )
 
-    def _chosen(self, stop: Stop, again: bool) -> None:
-        self._stopped = None
-        if again:
-            self._early = []
-            self._app.grab = self._keep
-            self._view.spawn(self._go_back(stop), f"type on {stop.node}")
+    def _handle_interruption_answer(self, interruption: TypingInterruption, should_resume: bool) -> None:
+        self._interruption_guard = None
+        if should_resume:
+            self._keys_before_permission = []
+            self._app.input_interceptor = self._buffer_early_key
+            self._view.spawn(self._resume_typing(interruption), f"type on {interruption.node}")
 
-    async def _go_back(self, stop: Stop) -> None:
+    async def _resume_typing(self, interruption: TypingInterruption) -> None:
         """Continue typing. Show the same consoles first."""
         while self._app.screen is not self._view.screen:
             await self._app.screen.dismiss(None)
         await self._view.come_to_front()
-        self._view.go_to(stop.node)
-        await self._take((stop.node,), steal=stop.steal)
+        self._view.focus_node(interruption.node)
+        await self._request_write_permission((interruption.node,), steal=interruption.takes_over_writing)
 
-    async def _send(self, nodes: tuple[str, ...], queue: asyncio.Queue[bytes | Command]) -> None:
-        """Send keys and breaks in order, which SysRq depends on. Keys typed while sending are sent together. `LEAVE`
-        ends typing and releases the permission."""
+    async def _send_queued_input(self, nodes: tuple[str, ...], queue: asyncio.Queue[bytes | Command]) -> None:
+        """Send keys and breaks in order, which SysRq depends on.
+
+        Keys typed while sending are sent together. `LEAVE` ends typing and releases the permission.
+        """
         link = self._view.context.link
         try:
             item = None
@@ -334,96 +384,99 @@ class Writer:
                 for node in nodes if data else ():
                     await link.ask(wire.ConsoleWrite(node, bytes(data)))
                 if item is Command.BREAK:
-                    await self._break(nodes)
-            await self._stop_typing(nodes)
+                    await self._send_break(nodes)
+            await self._release_write_permission(nodes)
         except (EngineError, EngineUnreachableError) as error:
             if nodes[1:]:
-                self._view.spawn(self._stop_typing(nodes), "stop typing")
-            if self._queue is not queue:
+                self._view.spawn(self._release_write_permission(nodes), "stop typing")
+            if self._send_queue is not queue:
                 return  # typing has ended, and the user knows why
-            assert self._tile is not None
+            assert self._typing_tile is not None
             why = error.problem.message if isinstance(error, EngineError) else "The connection to the engine was lost."
-            self._stop(self._obstacle() or Stop(nodes[0], why, again="" if nodes[1:] else "type again"))
+            self._interrupt_typing(
+                self._find_interruption()
+                or TypingInterruption(nodes[0], why, resume_label="" if nodes[1:] else "type again")
+            )
 
     # Keys
 
-    def _astray(self, event: Typed) -> bool:
+    def _swallow_misdirected_key(self, event: TypedEvent) -> bool:
         """Return whether a key would reach something other than the console. It is then dropped."""
-        self._last = monotonic()
-        self.check()
-        return self._stopped is not None and self._stopped.typed(event)
+        self._last_key_at = monotonic()
+        self.interrupt_if_blocked()
+        return self._interruption_guard is not None and self._interruption_guard.handle_input(event)
 
-    def key(self, event: ConsoleView.ConsoleInput) -> None:
+    def handle_console_input(self, event: ConsoleView.ConsoleInput) -> None:
         """Handle a key or a paste while typing."""
-        if self._tile is None or event.console is not self._tile.console:
+        if self._typing_tile is None or event.console is not self._typing_tile.console:
             return
         if event.pasted:
-            self._paste(event.data)
+            self._handle_paste(event.data)
         else:
-            self.feed(event.data)
+            self.handle_typed_bytes(event.data)
 
-    def feed(self, data: bytes) -> None:
+    def handle_typed_bytes(self, data: bytes) -> None:
         """Obey the commands among typed bytes. Send the rest, if the user types on a console."""
-        was_armed = self.armed
-        for item in self._prefix.feed(data):
+        was_armed = self.is_prefix_pending
+        for item in self._prefix_parser.feed(data):
             if isinstance(item, Command):
-                self.command(item)
-            elif self._queue is not None:
-                self._queue.put_nowait(item)
-        if self.armed != was_armed:
+                self.run_prefix_command(item)
+            elif self._send_queue is not None:
+                self._send_queue.put_nowait(item)
+        if self.is_prefix_pending != was_armed:
             self._view.refresh_bars()
 
-    def arm(self) -> None:
+    def press_prefix_key(self) -> None:
         """Handle the prefix key."""
-        self.feed(PREFIX_BYTE)
+        self.handle_typed_bytes(PREFIX_BYTE)
 
-    def command(self, command: Command) -> None:
+    def run_prefix_command(self, command: Command) -> None:
         """Obey a command that was typed after the prefix, or clicked."""
-        self._prefix = PrefixParser(COMMANDS)
+        self._prefix_parser = PrefixParser(COMMAND_BY_PREFIXED_KEY)
         if command is Command.LEAVE:
-            self.leave()
-        elif command is Command.LITERAL and self._queue is not None:
-            self._queue.put_nowait(PREFIX_BYTE)
-        elif command is Command.BREAK and self._queue is not None:
-            self._queue.put_nowait(command)
-        elif command is Command.REOPEN and not self._view.context.disabled(BY_ID["consoles.reopen"]):
+            self.stop_typing()
+        elif command is Command.LITERAL and self._send_queue is not None:
+            self._send_queue.put_nowait(PREFIX_BYTE)
+        elif command is Command.BREAK and self._send_queue is not None:
+            self._send_queue.put_nowait(command)
+        elif command is Command.REOPEN and not self._view.context.why_disabled(BY_ID["consoles.reopen"]):
             self._view.action_reopen()
-            self._question = self._app.screen
+            self._own_dialog = self._app.screen
         elif command is Command.SEARCH:
-            self.leave()
+            self.stop_typing()
             self._view.action_search()
         elif command is Command.SAVE:
             self._view.action_save()
         elif command is Command.HELP:
-            self._view.tell(f"{PREFIX}: {HELP}")
+            self._view.show_toast(f"{CONSOLE_PREFIX_KEY}: {PREFIX_KEYS_HELP}")
         self._view.refresh_bars()
 
-    async def _break(self, nodes: tuple[str, ...]) -> None:
+    async def _send_break(self, nodes: tuple[str, ...]) -> None:
         try:
             for node in nodes:
                 await self._view.context.link.ask(wire.ConsoleBreak(node))
         except EngineError as error:  # typing goes on if the line has no break
-            self._view.tell(error.problem.message, "error")
+            self._view.show_toast(error.problem.message, "error")
         else:
-            self._view.tell(f"{fold(nodes)}: break sent")
+            self._view.show_toast(f"{fold(nodes)}: break sent")
 
-    def _paste(self, pasted: bytes) -> None:
+    def _handle_paste(self, pasted: bytes) -> None:
         """Ask before sending a line end. Terminals paste it as CR, LF or both."""
-        queue = self._queue
+        queue = self._send_queue
         if queue is None:
             return
-        if self.armed:  # ctrl-e was meant for the machine, to paste at the end of the line
-            self.command(Command.LITERAL)
+        if self.is_prefix_pending:  # ctrl-e was meant for the machine, to paste at the end of the line
+            self.run_prefix_command(Command.LITERAL)
         data = pasted.replace(b"\r\n", b"\r").replace(b"\n", b"\r")
         if b"\r" not in data:
             queue.put_nowait(data)
             return
 
         def answered(yes: bool | None) -> None:
-            if yes and self._queue is queue:
+            if yes and self._send_queue is queue:
                 queue.put_nowait(data)
 
-        lines, names = data.splitlines(), fold(node for _, node in self._all)
+        lines, names = data.splitlines(), fold(node for _, node in self._target_tiles_and_nodes)
         count = "1 line" if len(lines) == 1 else f"{len(lines)} lines"
         question = (
             f"{names} will get {count}, {len(data)} bytes. A shell will run each line immediately.",
@@ -431,4 +484,4 @@ class Writer:
             *(clean_line(decode(line)) for line in lines[:8]),
         )
         self._view.app.push_screen(ConfirmDialog(f"Paste into {names}", question, level=1), answered)
-        self._question = self._app.screen
+        self._own_dialog = self._app.screen

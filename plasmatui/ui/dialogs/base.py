@@ -17,26 +17,26 @@ from textual.widgets import Input, Static
 
 from plasmatui.report.lines import TextLine, TextPart, text_line
 from plasmatui.text import clean_line
-from plasmatui.ui.commands.keymap import typed
+from plasmatui.ui.commands.keymap import normalise_key_press
 from plasmatui.ui.context import Context, app_of, context_of
-from plasmatui.ui.dialogs.option import Option
+from plasmatui.ui.dialogs.option import DialogOption
 from plasmatui.ui.lines import Line, LinesPane
 from plasmatui.ui.paragraph import Paragraph
-from plasmatui.ui.terminal.internals import TypedInput
+from plasmatui.ui.terminal.internals import NoPasteInput
 from plasmatui.ui.terminal.pacing import PacedScreen
 from plasmatui.ui.terminal.too_small import TooSmall
 
-GUARD = 0.5
+CONFIRM_KEY_DELAY = 0.5
 """Seconds during which a level 2 question ignores `y`, so that a key meant for the previous screen does nothing."""
 
-ROOMY = 24
+MIN_ROOMY_HEIGHT = 24
 """Terminal height in lines from which on the text has a blank line before it."""
-AROUND = 5
+DIALOG_CHROME_LINES = 5
 """Lines of a dialog besides its text and paragraphs: frame, phrase, choices."""
 
-GONE = "nothing was done, because the engine is not connected. Press the key again to retry"
+ENGINE_OFFLINE_MESSAGE = "nothing was done, because the engine is not connected. Press the key again to retry"
 
-Answer = TypeVar("Answer")
+DialogResult = TypeVar("DialogResult")
 
 
 class Choice(Static, can_focus=True):
@@ -46,43 +46,45 @@ class Choice(Static, can_focus=True):
         super().__init__(text, id=id, markup=False)
 
 
-class Dialog(PacedScreen[Answer], ModalScreen[Answer]):
-    """A modal dialog. Escape and `n` cancel it. Use `set_focus`: `Widget.focus` waits behind keys that were typed
-    ahead."""
+class Dialog(PacedScreen[DialogResult], ModalScreen[DialogResult]):
+    """A modal dialog.
+
+    Escape and `n` cancel it. Use `set_focus`: `Widget.focus` waits behind keys that were typed ahead.
+    """
 
     AUTO_FOCUS = ""
-    INPUT_KEYS: ClassVar[frozenset[str]] = frozenset(("escape",))
+    KEYS_HANDLED_DURING_INPUT: ClassVar[frozenset[str]] = frozenset(("escape",))
     """Keys that the dialog handles even if an input has the focus."""
 
     def __init__(self, title: str) -> None:
         super().__init__()
         self._title = clean_line(title, 200)
-        self._typed_at = 0.0
+        self._last_key_at = 0.0
 
     @property
     def context(self) -> Context:
         return context_of(self)
 
     def compose(self) -> ComposeResult:
-        frame = Vertical(*self.contents(), id="frame")
+        frame = Vertical(*self.content_widgets(), id="frame")
         frame.border_title = self._title.replace("[", "\\[")
         yield frame
         yield TooSmall()
 
     def on_resize(self, event: events.Resize) -> None:
-        self.query_one(TooSmall).look(self, event.size)
+        self.query_one(TooSmall).update_for_size(self, event.size)
 
-    def contents(self) -> Sequence[Widget]:
+    def content_widgets(self) -> Sequence[Widget]:
         """Return the widgets in the frame."""
         return ()
 
-    def dismiss(self, result: Answer | None = None) -> AwaitComplete:
+    def dismiss(self, result: DialogResult | None = None) -> AwaitComplete:
         """Close with an answer. Ignore a second key that arrives before the dialog is gone."""
         if self.app.screen is not self:
             return AwaitComplete()
         return super().dismiss(result)
 
-    def say(self, text: str) -> None:
+    def show_message(self, text: str) -> None:
         """Show a message on the lower border. A toast would wait until the dialog is closed."""
         for frame in self.query("#frame"):  # there is none if the dialog was closed while it waited for the engine
             frame.border_subtitle = Content(clean_line(text, 200))
@@ -96,36 +98,44 @@ class Dialog(PacedScreen[Answer], ModalScreen[Answer]):
             return
         if isinstance(self.focused, Input) and event.is_printable:
             return
-        action = self.context.keymap.find("global", typed(event.key, event.character))
+        action = self.context.keymap.find_action("global", normalise_key_press(event.key, event.character))
         if action is not None and action.id in ("global.pager", "global.editor"):
             event.stop()
             event.prevent_default()
-            self.run_worker(self._open_outside(action.id), name=action.id)
+            self.run_worker(self._open_in_pager_or_editor(action.id), name=action.id)
             return
         if action is not None and action.id == "global.redraw":
             event.stop()
-            app_of(self).redraw()
+            app_of(self).redraw_all_cells()
             return
-        if isinstance(self.focused, Input) and event.key not in self.INPUT_KEYS:
+        if isinstance(self.focused, Input) and event.key not in self.KEYS_HANDLED_DURING_INPUT:
             return
-        self._typed_at = event.time
-        if await self.pressed(typed(event.key, event.character)):
+        self._last_key_at = event.time
+        if await self.handle_dialog_key(normalise_key_press(event.key, event.character)):
             event.stop()
             event.prevent_default()
 
-    async def press(self, key: str) -> None:
-        self._typed_at = monotonic()
-        await self.pressed(key)
+    async def press_clicked_key(self, key: str) -> None:
+        self._last_key_at = monotonic()
+        await self.handle_dialog_key(key)
 
-    async def _open_outside(self, action: str) -> None:
+    async def _open_in_pager_or_editor(self, action: str) -> None:
         """Open the text of the dialog in the pager or the editor."""
-        from plasmatui.ui.terminal.external_viewers import editor, open_text, pager, shown_text, write_text
+        from plasmatui.ui.terminal.external_viewers import (
+            editor_argv,
+            make_text_writer,
+            open_text_in_program,
+            pager_argv,
+            text_of_visible_widgets,
+        )
 
-        argv = pager() if action == "global.pager" else editor()
-        if problem := await open_text(self.app, argv, self._title.partition("   ")[0], write_text(shown_text(self))):
-            self.say(problem)
+        argv = pager_argv() if action == "global.pager" else editor_argv()
+        if problem := await open_text_in_program(
+            self.app, argv, self._title.partition("   ")[0], make_text_writer(text_of_visible_widgets(self))
+        ):
+            self.show_message(problem)
 
-    async def pressed(self, key: str) -> bool:
+    async def handle_dialog_key(self, key: str) -> bool:
         """Handle a key. Return False to leave it to the widgets."""
         if key in ("esc", "n"):
             self.cancel()
@@ -133,36 +143,36 @@ class Dialog(PacedScreen[Answer], ModalScreen[Answer]):
         return False
 
 
-class Confirm(Dialog[Answer]):
+class Confirm(Dialog[DialogResult]):
     """Asks for confirmation. `Cancel` has the focus and enter cancels; the confirm level decides how to accept."""
 
-    INPUT_KEYS = frozenset(("escape", "tab", "shift+tab", "up", "down", "pageup", "pagedown"))
+    KEYS_HANDLED_DURING_INPUT = frozenset(("escape", "tab", "shift+tab", "up", "down", "pageup", "pagedown"))
 
     def __init__(self, title: str) -> None:
         super().__init__(title)
-        self.level = 1
-        self.phrase = ""
-        self.blocked = ""
-        self.missing = ""
-        self.escape_word = "cancel"
-        self._left_field = False
+        self.confirm_level = 1
+        self.confirm_phrase = ""
+        self.blocked_reason = ""
+        self.pending_requirement = ""
+        self.escape_label = "cancel"
+        self._has_left_phrase_field = False
         self._shown_at = 0.0
         self.body = LinesPane(id="body", wrap=True)
-        self.verdict = Paragraph(id="verdict")
+        self.status_paragraph = Paragraph(id="verdict")
         self.phrase_line = Line(id="phrase-line")
-        self.more = Line(id="more")
-        self.phrase_input = TypedInput(id="phrase", select_on_focus=False)  # pasting would defeat the phrase
+        self.hint_line = Line(id="more")
+        self.phrase_input = NoPasteInput(id="phrase", select_on_focus=False)  # pasting would defeat the phrase
         self.phrase_input.cursor_blink = False
         self.phrase_input.display = self.phrase_line.display = False
 
-    def contents(self) -> Sequence[Widget]:
+    def content_widgets(self) -> Sequence[Widget]:
         cancel, yes = Choice("[ esc: cancel ]", id="cancel"), Choice("[ y: yes ]", id="yes")
         return (
             self.body,
-            self.verdict,
+            self.status_paragraph,
             self.phrase_line,
             self.phrase_input,
-            Horizontal(cancel, yes, self.more, classes="choices"),
+            Horizontal(cancel, yes, self.hint_line, classes="choices"),
         )
 
     def on_mount(self) -> None:
@@ -171,155 +181,188 @@ class Confirm(Dialog[Answer]):
             frame, rack = self.query_one("#frame"), f"{welcome.cluster} ({welcome.environment})"
             frame.border_title = Content(clean_line(f"{self._title}  on {rack}", 250))
         self.set_focus(self.query_one("#cancel"))
-        self._fit()
+        self._fit_body_height()
 
     def on_resize(self, event: events.Resize) -> None:
-        self._fit()
+        self._fit_body_height()
 
     def on_paragraph_grown(self, event: Paragraph.Grown) -> None:
         event.stop()
-        self._fit()
+        self._fit_body_height()
 
     def paragraphs(self) -> Sequence[Paragraph]:
         """Return the paragraphs around the text. They take as many lines as needed."""
-        return (self.verdict,)
+        return (self.status_paragraph,)
 
-    def other_lines(self) -> int:
+    def extra_widget_height(self) -> int:
         """Return how many lines the dialog's further widgets may take."""
         return 0
 
-    def _fit(self) -> None:
+    def _fit_body_height(self) -> None:
         """Give the text the remaining lines, so that question and answers always stay visible."""
-        cramped = self.app.size.height < ROOMY
-        self.set_class(cramped, "cramped")
-        around = AROUND + (not cramped) + sum(each.height for each in self.paragraphs() if each.display)
-        around += self.other_lines()
-        self.body.styles.max_height = max(3, int(self.app.size.height * 0.9) - around)
+        is_cramped = self.app.size.height < MIN_ROOMY_HEIGHT
+        self.set_class(is_cramped, "cramped")
+        other_height = (
+            DIALOG_CHROME_LINES + (not is_cramped) + sum(each.line_count for each in self.paragraphs() if each.display)
+        )
+        other_height += self.extra_widget_height()
+        self.body.styles.max_height = max(3, int(self.app.size.height * 0.9) - other_height)
 
-    def question(
+    def show_question(
         self,
         lines: Sequence[TextLine],
         level: int,
         *,
         phrase: str = "",
-        blocked: str = "",
-        missing: str = "",
-        yes: str = "yes",
-        no: str = "",
+        blocked_reason: str = "",
+        pending_requirement: str = "",
+        yes_label: str = "yes",
+        no_label: str = "",
     ) -> None:
-        """Show the question. `blocked` says why it cannot be accepted, `missing` what has to come first. `yes`, `no`:
-        what the keys do."""
-        self.level, self.phrase, self.blocked, self.missing = level, phrase, blocked, missing
+        """Show the question.
+
+        `blocked_reason` says why it cannot be accepted, and `pending_requirement` what has to come first. `yes_label`
+        and `no_label` say what the keys do.
+        """
+        self.confirm_level, self.confirm_phrase, self.blocked_reason, self.pending_requirement = (
+            level,
+            phrase,
+            blocked_reason,
+            pending_requirement,
+        )
         self._shown_at = monotonic()
         for number in (1, 2, 3):
             self.set_class(level == number, f"level-{number}")
         self.body.set_lines(lines)
-        open_ = not blocked and not missing
+        can_accept = not blocked_reason and not pending_requirement
         self.phrase_input.cursor_blink = False
-        self.phrase_input.display = self.phrase_line.display = level == 3 and open_
+        self.phrase_input.display = self.phrase_line.display = level == 3 and can_accept
         accept = self.query_one("#yes", Choice)
-        accept.display = level < 3 and open_
-        accept.update(clean_line(f"[ y: {yes} ]", 80))
-        self.query_one("#cancel", Choice).update(f"[ esc: {no or self.escape_word} ]")
-        self.ask_for_phrase()
-        self.verdict.say(self._verdict())
-        if self.phrase_input.display and not self._left_field:
+        accept.display = level < 3 and can_accept
+        accept.update(clean_line(f"[ y: {yes_label} ]", 80))
+        self.query_one("#cancel", Choice).update(f"[ esc: {no_label or self.escape_label} ]")
+        self.show_phrase_prompt()
+        self.status_paragraph.set_parts(self._status_parts())
+        if self.phrase_input.display and not self._has_left_phrase_field:
             self.set_focus(self.phrase_input)
         elif self.focused in (None, self.phrase_input):  # a dialog's own fields keep the focus
             self.set_focus(self.query_one("#cancel"))
 
-    def to_choose(self) -> Option | None:
+    def unchosen_option(self) -> DialogOption | None:
         """Return the option that must be chosen before there is a question."""
         return None
 
-    def offer(self, lines: Sequence[TextLine]) -> None:
-        """Show the values of `to_choose` as a list below these lines. Enter presses the letter of the selected one."""
-        option = self.to_choose()
+    def show_option_list(self, lines: Sequence[TextLine]) -> None:
+        """Show the values of `unchosen_option` as a list below these lines.
+
+        Enter presses the letter of the selected one.
+        """
+        option = self.unchosen_option()
         assert option is not None
-        self.question([*lines, *option.lines()], 1, missing="Choose with the arrows and enter, or press a letter.")
-        self.body.choose(option.letters[option.proposed])
+        self.show_question(
+            [*lines, *option.lines()], 1, pending_requirement="Choose with the arrows and enter, or press a letter."
+        )
+        self.body.select_line(option.letters[option.proposed_index])
 
     async def on_lines_pane_chosen(self, event: LinesPane.Chosen) -> None:
-        if self.to_choose() is not None:
+        if self.unchosen_option() is not None:
             event.stop()
-            await self.pressed(event.key)
+            await self.handle_dialog_key(event.key)
 
-    def ask_for_phrase(self) -> None:
+    def show_phrase_prompt(self) -> None:
         asked: list[TextPart] = [
             ('To go ahead, type "', ""),
-            (self.phrase, "bold role-error"),
+            (self.confirm_phrase, "bold role-error"),
             ('" and press enter:', ""),
         ]
-        self.phrase_line.say(asked, [("shift+tab: change options ", "role-muted")] if self.shows_options() else [])
+        self.phrase_line.set_parts(
+            asked, [("shift+tab: change options ", "role-muted")] if self.shows_options() else []
+        )
 
     def shows_options(self) -> bool:
-        """Whether options are in sight, whose letters the field of the phrase would take."""
+        """Return whether options are visible, whose letters the field of the phrase would take."""
         return False
 
-    def _verdict(self) -> list[TextPart]:
-        if self.blocked:
-            return [(f"{self.context.glyphs['error']} {self.blocked}", "bold role-error")]
-        return [(self.missing, "bold role-busy")] if self.missing else []
+    def _status_parts(self) -> list[TextPart]:
+        if self.blocked_reason:
+            return [(f"{self.context.glyphs['error']} {self.blocked_reason}", "bold role-error")]
+        return [(self.pending_requirement, "bold role-busy")] if self.pending_requirement else []
 
-    def accepted(self) -> None:
+    def handle_confirmation(self) -> None:
         """Called when the user confirmed. Override it."""
 
-    def _accept(self) -> None:
-        if self.blocked or self.missing or (self.level == 2 and monotonic() - self._shown_at < GUARD):
+    def _accept_if_allowed(self) -> None:
+        if (
+            self.blocked_reason
+            or self.pending_requirement
+            or (self.confirm_level == 2 and monotonic() - self._shown_at < CONFIRM_KEY_DELAY)
+        ):
             return
-        if self.level and (not self.context.store.link.online or self.context.store.link.silent):
-            self.verdict.say([(GONE, "bold role-error")])
+        if self.confirm_level and (not self.context.store.link.online or self.context.store.link.silent):
+            self.status_paragraph.set_parts([(ENGINE_OFFLINE_MESSAGE, "bold role-error")])
             return
-        self.accepted()
+        self.handle_confirmation()
 
-    async def pressed(self, key: str) -> bool:
+    async def handle_dialog_key(self, key: str) -> bool:
         if key == "y":
-            if self.level < 3:
-                self._accept()
-        elif key in ("up", "down") and self.to_choose() is not None:
-            self.body.move(-1 if key == "up" else 1)
-        elif key == "enter" and self.to_choose() is not None:
-            await self.pressed(self.body.cursor)
+            if self.confirm_level < 3:
+                self._accept_if_allowed()
+        elif key in ("up", "down") and self.unchosen_option() is not None:
+            self.body.move_cursor(-1 if key == "up" else 1)
+        elif key == "enter" and self.unchosen_option() is not None:
+            await self.handle_dialog_key(self.body.cursor_key)
         elif key == "enter":
             self.cancel()
         elif key in ("tab", "shift+tab") and self.phrase_input.display:
-            self._left_field = key == "shift+tab" and not self._left_field  # to the keys of the options, and back
-            self.set_focus(self.query_one("#cancel") if self._left_field else self.phrase_input)
+            self._has_left_phrase_field = (
+                key == "shift+tab" and not self._has_left_phrase_field
+            )  # to the keys of the options, and back
+            self.set_focus(self.query_one("#cancel") if self._has_left_phrase_field else self.phrase_input)
         elif key in ("up", "down"):
-            self.body.page(-0.2 if key == "up" else 0.2)
+            self.body.scroll_by_pages(-0.2 if key == "up" else 0.2)
         elif key in ("pgup", "pgdn"):
-            self.body.page(-1 if key == "pgup" else 1)
+            self.body.scroll_by_pages(-1 if key == "pgup" else 1)
         else:
-            return await super().pressed(key)
+            return await super().handle_dialog_key(key)
         return True
 
     def on_click(self, event: events.Click) -> None:
         if event.widget is not None and event.widget.id == "cancel":
             self.cancel()
-        elif event.widget is not None and event.widget.id == "yes" and self.level < 3:
-            self._accept()
+        elif event.widget is not None and event.widget.id == "yes" and self.confirm_level < 3:
+            self._accept_if_allowed()
 
     def on_input_submitted(self, event: Input.Submitted) -> None:
         event.stop()
-        if self.level == 3 and self.phrase and event.value == self.phrase:
-            self._accept()
-        elif self.level == 3:
-            self.verdict.say([(f"that is not {self.phrase}; nothing was done; esc cancels", "bold role-error")])
+        if self.confirm_level == 3 and self.confirm_phrase and event.value == self.confirm_phrase:
+            self._accept_if_allowed()
+        elif self.confirm_level == 3:
+            self.status_paragraph.set_parts(
+                [(f"that is not {self.confirm_phrase}; nothing was done; esc cancels", "bold role-error")]
+            )
 
 
 class ConfirmDialog(Confirm[bool]):
     """Question with a few lines of text. Level 0 is for questions that change no machine."""
 
     def __init__(
-        self, title: str, lines: Sequence[str | TextLine], level: int = 1, *, yes: str = "yes", no: str = "cancel"
+        self,
+        title: str,
+        lines: Sequence[str | TextLine],
+        level: int = 1,
+        *,
+        yes_label: str = "yes",
+        no_label: str = "cancel",
     ) -> None:
         super().__init__(title)
-        self._yes, self._no = yes, no
+        self._yes_label, self._no_label = yes_label, no_label
         self._lines = tuple(text_line((line, "")) if isinstance(line, str) else line for line in lines)
-        self._level = level
+        self._requested_confirm_level = level
 
     def on_mount(self) -> None:
-        self.question(self._lines, self._level, yes=self._yes, no=self._no)
+        self.show_question(
+            self._lines, self._requested_confirm_level, yes_label=self._yes_label, no_label=self._no_label
+        )
 
-    def accepted(self) -> None:
+    def handle_confirmation(self) -> None:
         self.dismiss(True)

@@ -6,47 +6,47 @@ import asyncio
 
 from plasmatui.client.engines import ClusterLine, all_clusters
 from plasmatui.report.lines import TextLine, text_line
-from plasmatui.ui.dialogs.lists import KeyDialog
-from plasmatui.ui.screens.toasts_and_workers import spawn
+from plasmatui.ui.dialogs.lists import LineKeyListDialog
+from plasmatui.ui.screens.toasts_and_workers import spawn_worker
 
-PACE = 5.0
+POLL_INTERVAL = 5.0
 """Seconds between two queries of all engines."""
 
 
-class ClustersDialog(KeyDialog):
+class ClustersDialog(LineKeyListDialog):
     """Returns the inventory of the selected cluster."""
 
-    FITS = True
+    SHRINKS_TO_CONTENT = True
 
     def __init__(self) -> None:
         super().__init__("Clusters   enter: switch to it  esc: close")
-        self._found: tuple[ClusterLine, ...] | None = None
+        self._clusters: tuple[ClusterLine, ...] | None = None
 
     def on_mount(self) -> None:
         super().on_mount()
-        spawn(self, self._ask(), "clusters")
+        spawn_worker(self, self._poll_clusters(), "clusters")
 
-    async def _ask(self) -> None:
+    async def _poll_clusters(self) -> None:
         while True:
-            self._found = await all_clusters()
+            self._clusters = await all_clusters()
             self.show_lines()
-            await asyncio.sleep(PACE)
+            await asyncio.sleep(POLL_INTERVAL)
 
     def lines(self) -> list[TextLine]:
-        if self._found is None:
+        if self._clusters is None:
             return [text_line(("asking the engines ...", "role-muted"))]
-        here = self.context.options.place
-        lines, width = [], max((len(f"{each.name} {each.environment}") for each in self._found), default=0)
-        for each in self._found:
-            wrong = each.lost or "; ".join(each.wrong)
+        current_inventory = self.context.options.inventory_address
+        lines, width = [], max((len(f"{each.name} {each.environment}") for each in self._clusters), default=0)
+        for each in self._clusters:
+            problems = each.lost or "; ".join(each.wrong)
             name = f"{each.name} {each.environment}".strip()
             lines.append(
                 text_line(
                     (f" {name:<{width}} ", "bold"),
                     (f"{each.nodes:>5} nodes  ", "role-muted"),
                     (f"{each.running} running  " if each.running else "", "role-busy"),
-                    (wrong or "ok", "role-error" if wrong else "role-ok"),
-                    ("  this screen" if each.inventory == here else "", "role-muted"),
+                    (problems or "ok", "role-error" if problems else "role-ok"),
+                    ("  this screen" if each.inventory == current_inventory else "", "role-muted"),
                     key=each.inventory,
                 )
             )

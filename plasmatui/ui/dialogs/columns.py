@@ -8,10 +8,10 @@ from plasmatui.ui.nodes.columns import COLUMNS
 
 
 class ColumnsDialog(ChecklistDialog):
-    """All columns except the name, which is always shown."""
+    """Offers all columns except the name, which is always shown."""
 
-    def __init__(self, chosen: tuple[str, ...]) -> None:
-        super().__init__("Columns", chosen)
+    def __init__(self, checked_keys: tuple[str, ...]) -> None:
+        super().__init__("Columns", checked_keys)
 
     def entries(self) -> dict[str, list[TextPart]]:
         return {field.id: [(field.title.lower(), "")] for field in COLUMNS[1:]}

@@ -1,4 +1,4 @@
-"""The field for a shell command in the dialog of an order."""
+"""The field for a shell command in the dialog of an operation."""
 
 from __future__ import annotations
 
@@ -6,11 +6,14 @@ from textual import events
 from textual.message import Message
 from textual.widgets import TextArea
 
-from plasmatui.ui.shell_text import pasted_command
+from plasmatui.ui.shell_text import normalise_pasted_command
 
 
 class CommandField(TextArea):
-    """Takes several lines. It has the focus only while its dialog lets the user edit it."""
+    """A text field for a shell command of several lines.
+
+    It has the focus only while its dialog lets the user edit it.
+    """
 
     MAX_HEIGHT = 6
 
@@ -38,7 +41,7 @@ class CommandField(TextArea):
         event.stop()
         event.prevent_default()
         try:
-            edit = self.replace(pasted_command(event.text), *self.selection)
+            edit = self.replace(normalise_pasted_command(event.text), *self.selection)
         except ValueError as error:
             self.post_message(self.Refused(str(error)))
         else:

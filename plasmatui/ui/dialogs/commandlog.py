@@ -1,4 +1,4 @@
-"""The command log: who ordered what, and each command sent by the engine, live. Typing filters it."""
+"""The command log: who ran what, and each command sent by the engine, live. Typing filters it."""
 
 from __future__ import annotations
 
@@ -12,49 +12,52 @@ from plasmatui.inventory.nodesets import NodeSetError, resolve
 from plasmatui.model.event import AuditLine
 from plasmatui.report.audit import audit_lines
 from plasmatui.report.lines import TextLine, text_line
-from plasmatui.ui.dialogs.lists import KeyDialog
+from plasmatui.ui.dialogs.lists import LineKeyListDialog
 from plasmatui.ui.lines import LinesPane
-from plasmatui.ui.state.store import Store
+from plasmatui.ui.state.store import EngineStateStore
 
-SLACK = 2.0
+OPERATION_MARGIN_SECONDS = 2.0
 """Seconds around an operation in which its log lines may have been written."""
 
-Test = Callable[[AuditLine], bool]
+AuditLinePredicate = Callable[[AuditLine], bool]
 
 
-class CommandLogDialog(KeyDialog):
-    """See the module. The newest line is at the end. The list only scrolls by itself while the cursor is there."""
+class CommandLogDialog(LineKeyListDialog):
+    """Shows the command log, with a field that filters it.
 
-    INPUT_KEYS: ClassVar[frozenset[str]] = frozenset(("escape", "up", "down", "pageup", "pagedown"))
+    The newest line is at the end. The list only scrolls by itself while the cursor is there.
+    """
 
-    def __init__(self, narrowed: str = "") -> None:
+    KEYS_HANDLED_DURING_INPUT: ClassVar[frozenset[str]] = frozenset(("escape", "up", "down", "pageup", "pagedown"))
+
+    def __init__(self, initial_filter: str = "") -> None:
         super().__init__("Command log   type to filter, esc: close")
         self.pane = LinesPane(id="list", wrap=True, follow=True)
-        self._search = Input(narrowed, placeholder="words, node[01-03], @worker, op:12", id="search",
+        self._filter_input = Input(initial_filter, placeholder="words, node[01-03], @worker, op:12", id="search",
                              select_on_focus=False)  # fmt: skip
-        self._search.cursor_blink = False
+        self._filter_input.cursor_blink = False
 
-    def contents(self) -> Sequence[Widget]:
-        return (self._search, self.pane)
+    def content_widgets(self) -> Sequence[Widget]:
+        return (self._filter_input, self.pane)
 
     def on_input_changed(self, event: Input.Changed) -> None:
         event.stop()
-        self.pane.begin(follow=True)
+        self.pane.reset_content(follow=True)
         self.pane.set_lines(self.lines())
 
     def lines(self) -> list[TextLine]:
-        tests = [test_of(word, self.context.store) for word in self._search.value.split()]
-        found = [line for line in self.context.store.audit if all(test(line) for test in tests)]
+        predicates = [predicate_for_word(word, self.context.store) for word in self._filter_input.value.split()]
+        found = [line for line in self.context.store.audit if all(test(line) for test in predicates)]
         if found:
             return audit_lines(self.context.glyphs, self.context.clock(), found)
-        return [text_line(("Nothing matches this filter" if tests else "No commands yet", "role-muted"))]
+        return [text_line(("Nothing matches this filter" if predicates else "No commands yet", "role-muted"))]
 
 
-def test_of(word: str, store: Store) -> Test:
-    """Return the test for a filter word: an operation (`op:12`), a node set, or text in the line."""
+def predicate_for_word(word: str, store: EngineStateStore) -> AuditLinePredicate:
+    """Return the predicate for a filter word: an operation (`op:12`), a node set, or text in the line."""
     name, _, number = word.partition(":")
     if name == "op" and number.isdecimal():
-        return _of_operation(int(number), store)
+        return _predicate_for_operation(int(number), store)
     try:
         names = frozenset(resolve(word, tuple(store.nodes.values())))
     except NodeSetError:
@@ -65,13 +68,16 @@ def test_of(word: str, store: Store) -> Test:
     return lambda line: line.node in names or any(name in line.text for name in names)
 
 
-def _of_operation(number: int, store: Store) -> Test:
+def _predicate_for_operation(number: int, store: EngineStateStore) -> AuditLinePredicate:
     """Match the lines of the operation, and lines about its nodes while it ran."""
     record = store.operations.get(number)
     if record is None:
         return lambda line: line.operation == number
     nodes = {node.node for node in record.nodes}
-    begin, end = record.begin - SLACK, record.end + SLACK if record.end else float("inf")
+    begin, end = (
+        record.begin - OPERATION_MARGIN_SECONDS,
+        record.end + OPERATION_MARGIN_SECONDS if record.end else float("inf"),
+    )
 
     def passes(line: AuditLine) -> bool:
         return line.operation == number or (line.node in nodes and begin <= line.wall <= end)

@@ -1,4 +1,7 @@
-"""The finder: every action with its keys, found by what it does, also in the words of other tools. Enter runs it."""
+"""The finder, which searches all actions by what they do, also in the words of other tools.
+
+It shows their keys, and enter runs the selected one.
+"""
 
 from __future__ import annotations
 
@@ -12,25 +15,25 @@ from textual.widgets import Input
 from plasmatui.inventory.ranges import fold
 from plasmatui.report.conditions import legend_lines
 from plasmatui.report.lines import TextLine, text_line
-from plasmatui.ui.commands.action import MOVES, SCOPES, Action
-from plasmatui.ui.commands.actions import ACTIONS, BY_ID, own_actions
-from plasmatui.ui.commands.synonyms import SYNONYMS, searched
+from plasmatui.ui.commands.action import CURSOR_MOVE_SUFFIXES, TITLE_BY_SCOPE, Action
+from plasmatui.ui.commands.actions import ACTIONS, BY_ID, site_command_actions
+from plasmatui.ui.commands.synonyms import SYNONYMS_BY_ACTION, searchable_text_of
 from plasmatui.ui.dialogs.base import Dialog
 from plasmatui.ui.dialogs.lists import ListDialog
 from plasmatui.ui.lines import LinesPane
-from plasmatui.ui.nodes.suggested_actions import next_steps
+from plasmatui.ui.nodes.suggested_actions import suggested_actions
 from plasmatui.ui.paragraph import Paragraph
 
-KEYS, TITLES = 14, 56
+KEY_COLUMN_WIDTH, TITLE_COLUMN_WIDTH = 14, 56
 """Widths of the columns."""
-WIDE = 110
+MIN_WIDTH_FOR_COMMANDS = 110
 """Terminal width from which on commands are shown, too."""
 
 
-def score(words: list[str], action: Action) -> int:
+def match_score(words: list[str], action: Action) -> int:
     """Return how well an action matches, 0 if not at all. Matches at the start of a word count more."""
-    text = searched(action)
-    synonyms = SYNONYMS.get(action.id.partition(".")[2], "")
+    text = searchable_text_of(action)
+    synonyms = SYNONYMS_BY_ACTION.get(action.id.partition(".")[2], "")
     named = f" {action.title} {synonyms}".lower()
     total = 1
     for word in words:
@@ -44,7 +47,7 @@ def score(words: list[str], action: Action) -> int:
 
 
 class LegendDialog(ListDialog[None]):
-    FITS = True
+    SHRINKS_TO_CONTENT = True
 
     def __init__(self) -> None:
         super().__init__("Legend of symbols   esc: close")
@@ -57,125 +60,146 @@ class LegendDialog(ListDialog[None]):
 
 
 class FinderDialog(Dialog[Action]):
-    """Returns the chosen action. `nodes`: those that orders would go to. The actions that fit them are listed
-    first. `looks_first`: the other orders come last, behind the keys that only look."""
+    """Lists and searches the actions, and returns the chosen one.
 
-    INPUT_KEYS: ClassVar[frozenset[str]] = frozenset(("escape", "up", "down", "pageup", "pagedown"))
+    `nodes` are those that operations would apply to; the actions that fit them are listed first. With
+    `read_only_first`, the other operations come last, behind the read-only keys.
+    """
 
-    def __init__(self, scope: str, nodes: tuple[str, ...], *, looks_first: bool = False) -> None:
+    KEYS_HANDLED_DURING_INPUT: ClassVar[frozenset[str]] = frozenset(("escape", "up", "down", "pageup", "pagedown"))
+
+    def __init__(self, scope: str, nodes: tuple[str, ...], *, read_only_first: bool = False) -> None:
         super().__init__("Keys and actions   type to search, enter: run, esc: close")
         self.add_class("tall")
-        self._scope, self._targets, self._looks_first = scope, nodes, looks_first
-        self._search = Input(
+        self._scope, self._targets, self._lists_read_only_first = scope, nodes, read_only_first
+        self._search_input = Input(
             placeholder="What do you want to do? For example: reboot, rescue, ssh, legend",
             id="search",
             select_on_focus=False,
         )
-        self._search.cursor_blink = False
+        self._search_input.cursor_blink = False
         self.pane = LinesPane(id="list", wrap=True)
         self.pane.can_focus = False
-        self._about = Paragraph(id="note", indent=0)
-        self._actions: dict[str, Action] = {}
+        self._help_paragraph = Paragraph(id="note", indent=0)
+        self._listed_actions: dict[str, Action] = {}
 
-    def contents(self) -> Sequence[Widget]:
-        return (self._search, self.pane, self._about)
+    def content_widgets(self) -> Sequence[Widget]:
+        return (self._search_input, self.pane, self._help_paragraph)
 
     def on_mount(self) -> None:
-        self.set_focus(self._search)
-        self._fill()
+        self.set_focus(self._search_input)
+        self._fill_list()
 
     def on_resize(self, event: events.Resize) -> None:
-        cursor = self.pane.cursor
-        self._fill()
-        self.pane.choose(cursor)
-        self._explain()
+        cursor = self.pane.cursor_key
+        self._fill_list()
+        self.pane.select_line(cursor)
+        self._show_selected_help()
 
     def on_input_changed(self, event: Input.Changed) -> None:
         event.stop()
-        self._fill()
+        self._fill_list()
 
-    def _sections(self) -> dict[str, list[Action]]:
+    def _actions_by_section(self) -> dict[str, list[Action]]:
         welcome, scope = self.context.store.welcome, self._scope
-        own = [action for action in ACTIONS if action.scope == scope and action.call != "all_actions"]
-        own += own_actions(scope, welcome.actions if welcome is not None else {}).values()
-        steps = next_steps(self.context, self._targets) if f"{scope}.all" in BY_ID else []
-        fitting = [found for name, _ in steps if (found := BY_ID.get(f"{scope}.{name}") or BY_ID.get(f"global.{name}"))]
-        sections = {SCOPES.get(scope, ""): [action for action in own if not action.acts]}
+        scope_actions = [action for action in ACTIONS if action.scope == scope and action.call != "all_actions"]
+        scope_actions += site_command_actions(scope, welcome.actions if welcome is not None else {}).values()
+        steps = suggested_actions(self.context, self._targets) if f"{scope}.all" in BY_ID else []
+        suggested = [
+            found for name, _ in steps if (found := BY_ID.get(f"{scope}.{name}") or BY_ID.get(f"global.{name}"))
+        ]
+        sections = {TITLE_BY_SCOPE.get(scope, ""): [action for action in scope_actions if not action.changes_machine]}
         others = ("global", *(("writing",) if scope == "consoles" else ()), "dialog")
-        sections |= {SCOPES[each]: [action for action in ACTIONS if action.scope == each] for each in others}
-        acts = {"Other changes" if fitting else "Changes": [action for action in own if action.acts]}
-        sections = sections | acts if self._looks_first and fitting else acts | sections
-        rest = {title: [each for each in actions if each not in fitting] for title, actions in sections.items()}
-        return {f"For {fold(self._targets)}": fitting} | rest
+        sections |= {TITLE_BY_SCOPE[each]: [action for action in ACTIONS if action.scope == each] for each in others}
+        change_section = {
+            "Other changes" if suggested else "Changes": [action for action in scope_actions if action.changes_machine]
+        }
+        sections = sections | change_section if self._lists_read_only_first and suggested else change_section | sections
+        rest = {title: [each for each in actions if each not in suggested] for title, actions in sections.items()}
+        return {f"For {fold(self._targets)}": suggested} | rest
 
-    def _fill(self) -> None:
-        sections, words = self._sections(), self._search.value.lower().split()
-        self._actions = {action.id: action for actions in sections.values() for action in actions}
+    def _fill_list(self) -> None:
+        sections, words = self._actions_by_section(), self._search_input.value.lower().split()
+        self._listed_actions = {action.id: action for actions in sections.values() for action in actions}
         lines: list[TextLine] = []
         if words:
-            matches = self._found(words)
-            lines = [self._line(action) for action in matches] or [text_line((" nothing found", "role-muted"))]
+            matches = self._best_matches(words)
+            lines = [self._line_for_action(action) for action in matches] or [
+                text_line((" nothing found", "role-muted"))
+            ]
             if matches[:1] == [BY_ID["global.legend"]]:
                 lines += [text_line(), *legend_lines(self.context.glyphs)]
         for title, actions in () if words else sections.items():
-            moves = [action for action in actions if action.id.partition(".")[2] in MOVES]
-            found = [self._line(action) for action in actions if action not in moves]
+            moves = [action for action in actions if action.id.partition(".")[2] in CURSOR_MOVE_SUFFIXES]
+            found = [self._line_for_action(action) for action in actions if action not in moves]
             if moves:
-                keys = [key for each in moves for key in self.context.keymap.keys(each.id) if "+" not in key]
-                found.append(text_line((f" {'':<{KEYS}} Move with ", ""), (" ".join(keys), "bold role-busy"), cut=True))
+                keys = [key for each in moves for key in self.context.keymap.keys_of(each.id) if "+" not in key]
+                found.append(
+                    text_line(
+                        (f" {'':<{KEY_COLUMN_WIDTH}} Move with ", ""), (" ".join(keys), "bold role-busy"), cut=True
+                    )
+                )
             lines += [text_line((title, "bold")), *found, text_line()] if found else []
-        self.pane.begin(follow=False)
+        self.pane.reset_content(follow=False)
         self.pane.set_lines(lines)
-        self.pane.move(0)
+        self.pane.move_cursor(0)
         self.pane.scroll_home(animate=False, force=True)
-        self._explain()
+        self._show_selected_help()
 
-    def _found(self, words: list[str]) -> list[Action]:
+    def _best_matches(self, words: list[str]) -> list[Action]:
         """Return the best matches first. A key finds its action."""
-        typed = self._search.value.strip()
+        typed = self._search_input.value.strip()
         points = {
-            id_: 100 if typed in self._keys(action) else score(words, action) for id_, action in self._actions.items()
+            id_: 100 if typed in self._keys_of(action) else match_score(words, action)
+            for id_, action in self._listed_actions.items()
         }
-        return [self._actions[id_] for id_ in sorted(points, key=lambda id_: -points[id_]) if points[id_]]
+        return [self._listed_actions[id_] for id_ in sorted(points, key=lambda id_: -points[id_]) if points[id_]]
 
-    def _keys(self, action: Action) -> tuple[str, ...]:
-        return self.context.keymap.keys(action.id) if action.id in BY_ID else ()
+    def _keys_of(self, action: Action) -> tuple[str, ...]:
+        return self.context.keymap.keys_of(action.id) if action.id in BY_ID else ()
 
-    def _line(self, action: Action) -> TextLine:
-        reason = self.context.disabled(action)
-        word = f"  :{action.word}" if action.word and not reason and self.app.size.width >= WIDE else ""
+    def _line_for_action(self, action: Action) -> TextLine:
+        reason = self.context.why_disabled(action)
+        word = (
+            f"  :{action.word}" if action.word and not reason and self.app.size.width >= MIN_WIDTH_FOR_COMMANDS else ""
+        )
         return text_line(
-            (f" {' '.join(self._keys(action)):<{KEYS}} ", "bold role-write" if action.acts else "bold role-busy"),
-            (f"{action.title:<{TITLES if word else 0}}", "dim" if reason else ""),
+            (
+                f" {' '.join(self._keys_of(action)):<{KEY_COLUMN_WIDTH}} ",
+                "bold role-write" if action.changes_machine else "bold role-busy",
+            ),
+            (f"{action.title:<{TITLE_COLUMN_WIDTH if word else 0}}", "dim" if reason else ""),
             (f"  not now: {reason}", "role-error") if reason else (word, "role-muted"),
             key=action.id,
             cut=True,
         )
 
-    def _explain(self) -> None:
-        action = self._actions.get(self.pane.cursor)
-        asks = "Asks first. " if action is not None and action.acts else ""
-        self._about.say([(asks, "role-warning"), (action.help if action is not None else "", "role-muted")])
+    def _show_selected_help(self) -> None:
+        action = self._listed_actions.get(self.pane.cursor_key)
+        asks = "Asks first. " if action is not None and action.changes_machine else ""
+        self._help_paragraph.set_parts(
+            [(asks, "role-warning"), (action.help if action is not None else "", "role-muted")]
+        )
 
-    async def pressed(self, key: str) -> bool:
+    async def handle_dialog_key(self, key: str) -> bool:
         steps = {"up": -1, "down": 1, "pgup": -self.pane.size.height, "pgdn": self.pane.size.height}
         if key not in steps:
-            return await super().pressed(key)
-        self.pane.move(steps[key])
-        self._explain()
+            return await super().handle_dialog_key(key)
+        self.pane.move_cursor(steps[key])
+        self._show_selected_help()
         return True
 
     def on_input_submitted(self, event: Input.Submitted) -> None:
         event.stop()
-        self._choose()
+        self._choose_selected_action()
 
     def on_lines_pane_chosen(self, event: LinesPane.Chosen) -> None:
         event.stop()
-        self._choose()
+        self._choose_selected_action()
 
-    def _choose(self) -> None:
-        action = self._actions.get(self.pane.cursor)
+    def _choose_selected_action(self) -> None:
+        action = self._listed_actions.get(self.pane.cursor_key)
         if action is not None and action.call:
             self.dismiss(action)
         elif action is not None:
-            self.say("this action can only be run with its key")
+            self.show_message("this action can only be run with its key")

@@ -21,17 +21,17 @@ from plasmatui.ui.paragraph import Paragraph
 from plasmatui.ui.terminal import clipboard
 from plasmatui.ui.widgets.logpane import LogPane
 
-INTERVAL: Final = 3.0
+FOLLOW_POLL_INTERVAL: Final = 3.0
 """Seconds between two readings while the dialog follows the journal."""
 
-PREVIOUS_BOOT, REFRESH = "p", "r"
-_HINTS: Final = {"logs.search": "search", "logs.follow": "follow", "logs.copy": "copy"}
+PREVIOUS_BOOT_KEY, REFRESH_KEY = "p", "r"
+_HINT_BY_ACTION_ID: Final = {"logs.search": "search", "logs.follow": "follow", "logs.copy": "copy"}
 
 
 class JournalPane(LogPane, can_focus=False):
     def __init__(self) -> None:
         super().__init__(lambda line: [(line.text, "")])
-        self.wrap = True
+        self.wraps_lines = True
 
     def all_text(self) -> str:
         """Return the text for the pager and the editor."""
@@ -39,61 +39,69 @@ class JournalPane(LogPane, can_focus=False):
 
 
 class JournalDialog(Dialog[None]):
-    """The journal of a service, of the `failed` units, or else of the whole node. It has the keys of the Logs view."""
+    """Shows the journal of a service, of the `failed_units`, or else of the whole node.
 
-    def __init__(self, node: str, service: str = "", *, failed: tuple[str, ...] = ()) -> None:
-        subject = service or units.first_few(failed)
+    It has the keys of the Logs view.
+    """
+
+    def __init__(self, node: str, service: str = "", *, failed_units: tuple[str, ...] = ()) -> None:
+        subject = service or units.join_first_few(failed_units)
         super().__init__(f"Journal of {subject} on {node}" if subject else f"Journal of {node}")
         self.add_class("tall")
         self.pane = JournalPane()
-        self._status = Paragraph(indent=0)
-        self._keys = Paragraph(indent=0)
-        self._search = Input(placeholder="regular expression", id="search")
-        self._search.display = self._search.cursor_blink = False
-        self._request = wire.AskJournal(node, service, failed)
-        self._problem = ""
-        self._updated = ""
+        self._status_paragraph = Paragraph(indent=0)
+        self._hints_paragraph = Paragraph(indent=0)
+        self._search_input = Input(placeholder="regular expression", id="search")
+        self._search_input.display = self._search_input.cursor_blink = False
+        self._request = wire.AskJournal(node, service, failed_units)
+        self._read_error = ""
+        self._last_update_text = ""
         self._is_reading = False
 
-    def contents(self) -> Sequence[Widget]:
-        return (self.pane, self._search, self._status, self._keys)
+    def content_widgets(self) -> Sequence[Widget]:
+        return (self.pane, self._search_input, self._status_paragraph, self._hints_paragraph)
 
     def on_mount(self) -> None:
-        hints = {self.context.keymap.first(action): word for action, word in _HINTS.items()}
-        hints |= {PREVIOUS_BOOT: "previous boot", REFRESH: "refresh", "esc": "close"}
-        self._keys.say_units([((key, "bold role-busy"), (f": {word} ", "")) for key, word in hints.items()])
-        self.set_interval(INTERVAL, self._poll, name="journal")
+        hints = {self.context.keymap.first_key_of(action): word for action, word in _HINT_BY_ACTION_ID.items()}
+        hints |= {PREVIOUS_BOOT_KEY: "previous boot", REFRESH_KEY: "refresh", "esc": "close"}
+        self._hints_paragraph.set_unbreakable_parts(
+            [((key, "bold role-busy"), (f": {word} ", "")) for key, word in hints.items()]
+        )
+        self.set_interval(FOLLOW_POLL_INTERVAL, self._poll, name="journal")
         self._reload()
 
     @property
     def _is_following(self) -> bool:
-        """A failed login is not repeated, because fail2ban would ban this host."""
-        return self.pane.following and not self._request.previous_boot and not self._problem
+        """Return whether the journal is read again periodically.
+
+        A failed login is not repeated, because fail2ban would ban this host.
+        """
+        return self.pane.is_following and not self._request.previous_boot and not self._read_error
 
     def _poll(self) -> None:
         if self._is_following and not self._is_reading:
-            self._read()
+            self._start_reading()
 
     def _reload(self) -> None:
         self.pane.set_lines((), follow=True)
-        self.pane.say_if_empty(f"Reading the journal of {self._request.node} over SSH ...")
-        self._read()
+        self.pane.set_placeholder(f"Reading the journal of {self._request.node} over SSH ...")
+        self._start_reading()
 
-    def _read(self) -> None:
+    def _start_reading(self) -> None:
         self._is_reading = True
-        self.run_worker(self._fetch(), name=f"journal {self._request.node}", group="journal", exclusive=True)
+        self.run_worker(self._fetch_and_show(), name=f"journal {self._request.node}", group="journal", exclusive=True)
 
-    async def _fetch(self) -> None:
+    async def _fetch_and_show(self) -> None:
         journal = await fetch_journal(self.context, self._request)
         self._is_reading = False
-        self._problem = journal.problem
-        if self.pane.following and (journal.lines or not journal.problem):
+        self._read_error = journal.problem
+        if self.pane.is_following and (journal.lines or not journal.problem):
             node = self._request.node
             lines = [LogLine(number, 0.0, "journal", "", node, text) for number, text in enumerate(journal.lines)]
             self.pane.set_lines(lines, follow=True)
-            subject = units.first_few(journal.units) or "all units"
-            self._updated = f"{subject}, updated {units.clock(self.context.clock())}"
-        self.pane.say_if_empty("" if journal.problem else "No entries.")
+            subject = units.join_first_few(journal.units) or "all units"
+            self._last_update_text = f"{subject}, updated {units.time_of_day(self.context.clock())}"
+        self.pane.set_placeholder("" if journal.problem else "No entries.")
         self._show_status()
 
     def on_log_pane_moved(self, event: LogPane.Moved) -> None:
@@ -104,19 +112,21 @@ class JournalDialog(Dialog[None]):
         mode: TextPart = ("FOLLOW ", "bold role-ok") if self._is_following else ("FOLLOW off ", "role-warning")
         if self._request.previous_boot:
             mode = ("PREVIOUS BOOT ", "bold role-warning")
-        self._status.say([mode, (self._problem, "role-error") if self._problem else (self._updated, "role-muted")])
+        self._status_paragraph.set_parts(
+            [mode, (self._read_error, "role-error") if self._read_error else (self._last_update_text, "role-muted")]
+        )
 
-    async def pressed(self, key: str) -> bool:
-        if self._search.display:
+    async def handle_dialog_key(self, key: str) -> bool:
+        if self._search_input.display:
             self._close_search()
         elif key in ("esc", "q", "enter"):
             self.cancel()
-        elif key == PREVIOUS_BOOT:
+        elif key == PREVIOUS_BOOT_KEY:
             self._request = replace(self._request, previous_boot=not self._request.previous_boot)
             self._reload()
-        elif key == REFRESH:
+        elif key == REFRESH_KEY:
             self._reload()
-        elif (action := self.context.keymap.find("logs", key)) is not None:
+        elif (action := self.context.keymap.find_action("logs", key)) is not None:
             self._run_log_action(action.id)
         else:
             return False
@@ -127,54 +137,56 @@ class JournalDialog(Dialog[None]):
         moves = {
             "logs.down": 1,
             "logs.up": -1,
-            "logs.page_down": pane.lines_in(1),
-            "logs.page_up": pane.lines_in(-1),
-            "logs.half_down": pane.lines_in(0.5),
-            "logs.half_up": pane.lines_in(-0.5),
+            "logs.page_down": pane.lines_in_pages(1),
+            "logs.page_up": pane.lines_in_pages(-1),
+            "logs.half_down": pane.lines_in_pages(0.5),
+            "logs.half_up": pane.lines_in_pages(-0.5),
         }
         match action:
             case _ if action in moves:
-                pane.move(moves[action])
+                pane.move_cursor(moves[action])
             case "logs.first":
-                pane.first()
-            case "logs.follow" if pane.following:
-                pane.move(0)
+                pane.go_to_first()
+            case "logs.follow" if pane.is_following:
+                pane.move_cursor(0)
             case "logs.follow" | "logs.last":
                 pane.follow()
             case "logs.wrap":
-                pane.wrap = not pane.wrap
+                pane.wraps_lines = not pane.wraps_lines
                 pane.redraw()
-            case "logs.copy" if pane.current is not None:
-                self.say(clipboard.copy(self.app, pane.current.text))
+            case "logs.copy" if pane.cursor_line is not None:
+                self.show_message(clipboard.copy(self.app, pane.cursor_line.text))
             case "logs.search":
-                self._search.display = True
-                self.set_focus(self._search)
-            case "logs.next_hit" | "logs.previous_hit" if pane.current is not None:
-                self._go_to_match(pane.current.seq, is_forward=action == "logs.next_hit")
+                self._search_input.display = True
+                self.set_focus(self._search_input)
+            case "logs.next_hit" | "logs.previous_hit" if pane.cursor_line is not None:
+                self._go_to_match(pane.cursor_line.seq, is_forward=action == "logs.next_hit")
 
     def _close_search(self) -> None:
-        self._search.display = False
+        self._search_input.display = False
         self.set_focus(None)
 
     def on_input_submitted(self, event: Input.Submitted) -> None:
         event.stop()
         text = event.value
         try:
-            self.pane.pattern = re.compile(text, re.IGNORECASE if text == text.lower() else 0) if text else None
+            self.pane.highlight_pattern = (
+                re.compile(text, re.IGNORECASE if text == text.lower() else 0) if text else None
+            )
         except re.error as error:
-            self.say(f"Invalid regular expression: {error}")
+            self.show_message(f"Invalid regular expression: {error}")
             return
         self._close_search()
         self.pane.redraw()
         self._go_to_match(len(self.pane.lines), is_forward=False)
 
     def _go_to_match(self, start: int, *, is_forward: bool) -> None:
-        pattern = self.pane.pattern
+        pattern = self.pane.highlight_pattern
         matches = [line.seq for line in self.pane.lines if pattern is not None and pattern.search(line.text)]
         if not matches:
-            self.say("" if pattern is None else "No matches")
+            self.show_message("" if pattern is None else "No matches")
             return
         index = bisect_right(matches, start) if is_forward else bisect_left(matches, start) - 1
         index %= len(matches)
-        self.pane.go_to(matches[index])
-        self.say(f"Match {index + 1} of {len(matches)}")
+        self.pane.go_to_line(matches[index])
+        self.show_message(f"Match {index + 1} of {len(matches)}")

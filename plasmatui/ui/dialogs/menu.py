@@ -16,34 +16,40 @@ from textual.widgets.option_list import Option
 from plasmatui.text import clean_line
 from plasmatui.ui.dialogs.base import Dialog
 from plasmatui.ui.paragraph import Paragraph
-from plasmatui.ui.widgets.drawing import fit
+from plasmatui.ui.widgets.drawing import fit_to_width
 
-WIDEST = 40
+MAX_TITLE_WIDTH = 40
 """Widest column of titles."""
 
-_MOST = 18
+_MAX_VISIBLE_ENTRIES = 18
 """Most entries in sight."""
 
-_PADDING = 2
+_ENTRY_PADDING_COLUMNS = 2
 """Columns around an entry."""
 
-_BORDER = 2
+_BORDER_LINES = 2
 """Lines around a dialog."""
 
 
 @dataclass(frozen=True)
 class MenuItem:
-    """An entry. `disabled` says why it is unavailable. `key`: the key that does the same without the menu."""
+    """An entry.
+
+    `disabled_reason` says why it is unavailable. `shortcut`: the key that does the same without the menu.
+    """
 
     id: str
     title: str
     note: str = ""
-    disabled: str = ""
-    key: str = ""
+    disabled_reason: str = ""
+    shortcut: str = ""
 
 
-class _Options(OptionList):
-    """Textual raises KeyError for a page of a list that has no room: before its layout, or in a tiny terminal."""
+class _MenuOptionList(OptionList):
+    """An option list that ignores the paging keys while it has no room.
+
+    Textual raises KeyError for a page of a list that has no room: before its layout, or in a tiny terminal.
+    """
 
     def check_action(self, action: str, parameters: tuple[object, ...]) -> bool:
         return bool(self.scrollable_content_region) or action not in ("page_up", "page_down")
@@ -56,71 +62,79 @@ class MenuDialog(Dialog[str]):
     The letter of an unavailable entry shows there why it is unavailable.
     """
 
-    LETTERS = string.digits[1:] + "abcdefghilmopqrstuvwxz"
+    ENTRY_LETTERS = string.digits[1:] + "abcdefghilmopqrstuvwxz"
 
     def __init__(self, title: str, items: Sequence[MenuItem]) -> None:
         super().__init__(title)
         self._items = tuple(items)
-        self._titles = min(WIDEST, max((cell_len(item.title) for item in items), default=0))
-        self._keys = max((len(item.key) for item in items), default=0)
-        self._about = Paragraph(id="note")
-        self._list = _Options(*(self._option(place, item) for place, item in enumerate(self._items)), markup=False)
+        self._title_width = min(MAX_TITLE_WIDTH, max((cell_len(item.title) for item in items), default=0))
+        self._shortcut_width = max((len(item.shortcut) for item in items), default=0)
+        self._note_paragraph = Paragraph(id="note")
+        self._option_list = _MenuOptionList(
+            *(self._make_option(index, item) for index, item in enumerate(self._items)), markup=False
+        )
 
-    def contents(self) -> Sequence[Widget]:
-        return (self._list, self._about)
+    def content_widgets(self) -> Sequence[Widget]:
+        return (self._option_list, self._note_paragraph)
 
     def on_mount(self) -> None:
-        self.set_focus(self._list)
-        self._list.highlighted = next((i for i, item in enumerate(self._items) if not item.disabled), None)
+        self.set_focus(self._option_list)
+        self._option_list.highlighted = next(
+            (i for i, item in enumerate(self._items) if not item.disabled_reason), None
+        )
 
-    def _option(self, place: int, item: MenuItem) -> Option:
-        letter = self.LETTERS[place] if place < len(self.LETTERS) else " "
-        title = fit(item.title, max(self._titles, cell_len(item.title)))
-        key = f"  {item.key:<{self._keys}}" if self._keys else ""
+    def _make_option(self, index: int, item: MenuItem) -> Option:
+        letter = self.ENTRY_LETTERS[index] if index < len(self.ENTRY_LETTERS) else " "
+        title = fit_to_width(item.title, max(self._title_width, cell_len(item.title)))
+        key = f"  {item.shortcut:<{self._shortcut_width}}" if self._shortcut_width else ""
         text = Content.assemble((f"{letter}  ", "bold $role-busy"), title, (key, "bold $role-busy"))
-        if note := _note(item):
+        if note := _note_of(item):
             text = Content.assemble(text, (f"  {note}", "$role-muted"))
-        return Option(text, id=str(place), disabled=bool(item.disabled))
+        return Option(text, id=str(index), disabled=bool(item.disabled_reason))
 
     def on_resize(self, event: events.Resize) -> None:
-        room = self._list.scrollable_content_region.width - _PADDING
-        cut = any(isinstance(each.prompt, Content) and each.prompt.cell_length > room for each in self._list.options)
-        self._about.display = cut
-        self._fit()
+        room = self._option_list.scrollable_content_region.width - _ENTRY_PADDING_COLUMNS
+        cut = any(
+            isinstance(each.prompt, Content) and each.prompt.cell_length > room for each in self._option_list.options
+        )
+        self._note_paragraph.display = cut
+        self._fit_list_height()
 
     def on_paragraph_grown(self, event: Paragraph.Grown) -> None:
         event.stop()
-        self._fit()
+        self._fit_list_height()
 
-    def _fit(self) -> None:
-        around = _BORDER + (self._about.height if self._about.display else 0)
-        self._list.styles.max_height = min(_MOST, max(3, int(self.app.size.height * 0.9) - around))
+    def _fit_list_height(self) -> None:
+        around = _BORDER_LINES + (self._note_paragraph.line_count if self._note_paragraph.display else 0)
+        self._option_list.styles.max_height = min(
+            _MAX_VISIBLE_ENTRIES, max(3, int(self.app.size.height * 0.9) - around)
+        )
 
     def on_option_list_option_highlighted(self, event: OptionList.OptionHighlighted) -> None:
         event.stop()
-        self._explain(self._items[int(event.option.id or 0)])
+        self._show_note(self._items[int(event.option.id or 0)])
 
-    def _explain(self, item: MenuItem) -> None:
-        self._about.say([(_note(item), "role-muted")])
+    def _show_note(self, item: MenuItem) -> None:
+        self._note_paragraph.set_parts([(_note_of(item), "role-muted")])
 
-    async def pressed(self, key: str) -> bool:
+    async def handle_dialog_key(self, key: str) -> bool:
         if key in ("j", "k"):
-            self._list.action_cursor_down() if key == "j" else self._list.action_cursor_up()
+            self._option_list.action_cursor_down() if key == "j" else self._option_list.action_cursor_up()
             return True
-        place = self.LETTERS.find(key) if len(key) == 1 else -1
-        if 0 <= place < len(self._items):
-            if self._items[place].disabled:
-                self._about.display = True
-                self._explain(self._items[place])
+        index = self.ENTRY_LETTERS.find(key) if len(key) == 1 else -1
+        if 0 <= index < len(self._items):
+            if self._items[index].disabled_reason:
+                self._note_paragraph.display = True
+                self._show_note(self._items[index])
             else:
-                self.dismiss(self._items[place].id)
+                self.dismiss(self._items[index].id)
             return True
-        return await super().pressed(key)
+        return await super().handle_dialog_key(key)
 
     def on_option_list_option_selected(self, event: OptionList.OptionSelected) -> None:
         event.stop()
         self.dismiss(self._items[int(event.option.id or 0)].id)
 
 
-def _note(item: MenuItem) -> str:
-    return clean_line(item.disabled or item.note, 200)
+def _note_of(item: MenuItem) -> str:
+    return clean_line(item.disabled_reason or item.note, 200)

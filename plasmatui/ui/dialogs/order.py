@@ -1,4 +1,7 @@
-"""Dialogs that confirm an order: the plan in a few lines, details and steps one key away, focus on Cancel."""
+"""Dialogs that confirm an operation.
+
+They show the plan in a few lines, with details and steps one key away, and the focus on Cancel.
+"""
 
 from __future__ import annotations
 
@@ -30,456 +33,524 @@ from plasmatui.report.plan_details import (
     target_node_lines,
 )
 from plasmatui.ui.dialogs.base import Confirm
-from plasmatui.ui.dialogs.option import Option
-from plasmatui.ui.dialogs.summary import refusal_sentence, summary_page
-from plasmatui.ui.paragraph import Paragraph, Unit
+from plasmatui.ui.dialogs.option import DialogOption
+from plasmatui.ui.dialogs.summary import refusal_sentence, summary_page_lines
+from plasmatui.ui.paragraph import Paragraph, UnbreakableParts
 from plasmatui.ui.screens.messages import BellRequested
-from plasmatui.ui.screens.toasts_and_workers import spawn
+from plasmatui.ui.screens.toasts_and_workers import spawn_worker
 
-PARALLEL = (0, 1, 4, 16, 64)
+PARALLEL_CHOICES = (0, 1, 4, 16, 64)
 """Nodes in parallel. 0 uses the inventory's policy."""
 
-STAGGER = (0.0, 1.0, 2.0, 5.0, 10.0)
+STAGGER_SECONDS_CHOICES = (0.0, 1.0, 2.0, 5.0, 10.0)
 """Seconds between two starts. 0 uses the inventory's policy."""
 
-PER_RACK = (0, 1, 2, 4)
+PER_RACK_CHOICES = (0, 1, 2, 4)
 """Nodes of one rack in parallel. 0 uses the inventory's policy."""
 
-BREAK = "L"
+BREAK_LOCK_KEY = "L"
 """Key to break other users' locks, for admins."""
 
-OVERRIDE = "v"
+OVERRIDE_GUARD_KEY = "v"
 """Key to override the quorum guard."""
 
-PLANNING = "Asking the engine for the plan ..."
+PLANNING_MESSAGE = "Asking the engine for the plan ..."
 
-ANSWERED = "Someone else has confirmed or cancelled this plan. Nothing was started from here."
+ALREADY_ANSWERED_MESSAGE = "Someone else has confirmed or cancelled this plan. Nothing was started from here."
 
-PATIENCE = 2.0
+PLANNING_PROGRESS_DELAY = 2.0
 """Seconds after which the dialog shows how long the plan takes."""
 
-LONG = 4.0
+LONG_PLANNING_SECONDS = 4.0
 """Seconds of planning after which the user may have looked away, so that the plan is announced."""
 
-ROOMY = 100
+MIN_WIDTH_FOR_OPTIONS_HINT = 100
 """Columns from which on the buttons leave room to name the options, too."""
 
-BACKGROUND = "&"
+BACKGROUND_KEY = "&"
 """Key that closes the dialog, and leaves its plan with the engine. Letters belong to the options of orders."""
 
-STEPS = "tab"
+NEXT_PAGE_KEY = "tab"
 """Key for the next page: the summary, the details with the options, and the steps with their commands."""
-SUMMARY, DETAILS, STEP_LIST = range(3)
-EVERY = "e"
+SUMMARY_PAGE, DETAILS_PAGE, STEPS_PAGE = range(3)
+LIST_EVERY_NODE_KEY = "e"
 """Key to list the commands of every node, even if they differ only in the node."""
 
-RECIPE = "?"
+OPEN_RECIPE_KEY = "?"
 """Opens the recipe of the step by hand that has opened the dialog."""
 
-SAME = "="
+COPY_COMMAND_KEY = "="
 """Key to copy the equivalent command line."""
 
-Request = wire.StartOrder | wire.RetryOperation
-Outcome = Request | wire.PendingPlan
+StartOrRetryRequest = wire.StartOrder | wire.RetryOperation
+OperationDialogResult = StartOrRetryRequest | wire.PendingPlan
 
 
-class OrderDialog(Confirm[Outcome]):
+class OrderDialog(Confirm[OperationDialogResult]):
     """Requests the plan of the selected options, shows it, and returns the request that starts it.
 
     If the quorum guard refuses a plan, the user must press a separate key and type the cluster's name to accept it.
     If only workloads refuse it, their names are typed instead, and every other guard stays in force.
     """
 
-    retry_of = 0
+    retried_operation = 0
     """The operation that the dialog retries."""
 
-    retries = False
+    is_retry = False
     """See `wire.PlanOrder.retry`."""
 
-    def __init__(self, title: str, targets: tuple[str, ...], hidden: frozenset[str]) -> None:
-        count = targets[0] if len(targets) == 1 else f"{len(targets)} nodes"
-        gone = len(hidden & set(targets))
-        super().__init__(f"{title}: {count}" + (f" ({gone} hidden by the filter)" if gone else ""))
+    def __init__(self, title: str, targets: tuple[str, ...], hidden_nodes: frozenset[str]) -> None:
+        subject = targets[0] if len(targets) == 1 else f"{len(targets)} nodes"
+        hidden_count = len(hidden_nodes & set(targets))
+        super().__init__(f"{title}: {subject}" + (f" ({hidden_count} hidden by the filter)" if hidden_count else ""))
         self.targets = targets
-        self.hidden_marks = hidden
+        self.hidden_marked_nodes = hidden_nodes
         self.plan: Plan | None = None
-        self.parallel = Option("batch size", tuple(str(n) if n else "default" for n in PARALLEL), "a")
-        self.stagger = Option("delay", tuple(f"{s:g}s" if s else "default" for s in STAGGER), "t")
-        self.per_rack = Option("per rack", tuple(str(n) if n else "default" for n in PER_RACK), "k")
+        self.parallel_option = DialogOption(
+            "batch size", tuple(str(n) if n else "default" for n in PARALLEL_CHOICES), "a"
+        )
+        self.stagger_option = DialogOption(
+            "delay", tuple(f"{s:g}s" if s else "default" for s in STAGGER_SECONDS_CHOICES), "t"
+        )
+        self.per_rack_option = DialogOption(
+            "per rack", tuple(str(n) if n else "default" for n in PER_RACK_CHOICES), "k"
+        )
         self._option_lines = [
-            Paragraph(id=name, indent=LABEL_WIDTH - 1, most=4) for name in ("kinds", "options", "pace")
+            Paragraph(id=name, indent=LABEL_WIDTH - 1, max_lines=4) for name in ("kinds", "options", "pace")
         ]
-        self._planning: Worker[None] | None = None
-        self._overriding = False
-        self._override = ""
-        self._guards: tuple[str, ...] = ()
-        self._break_lock = False
-        self._every = False
-        self._page = SUMMARY
-        self._waits_for = ""
-        self._early = False
-        self._asked_at = 0.0
-        self._leaving = False
-        self._pending: wire.PendingPlan | None = None
+        self._planning_worker: Worker[None] | None = None
+        self._wants_override = False
+        self._override_phrase = ""
+        self._overridden_guards: tuple[str, ...] = ()
+        self._should_break_lock = False
+        self._lists_every_node = False
+        self._page = SUMMARY_PAGE
+        self._planning_progress_text = ""
+        self._ignores_early_typing = False
+        self._plan_requested_at = 0.0
+        self._is_moving_to_background = False
+        self._pending_plan: wire.PendingPlan | None = None
 
-    def resume(self, pending: wire.PendingPlan, *, is_own: bool) -> None:
-        """Begin with a plan that the engine has made in the background. Call it before the dialog is shown.
-        `is_own`: this screen has ordered it. Esc does not cancel the plan of another one."""
+    def resume_pending_plan(self, pending: wire.PendingPlan, *, is_own: bool) -> None:
+        """Begin with a plan that the engine has made in the background.
+
+        Call it before the dialog is shown. `is_own`: this screen has requested it. Esc does not cancel the plan of
+        another one.
+        """
         if not is_own:
-            self.escape_word = "leave it waiting"
-        self._pending, choice = pending, pending.request.choice
-        self.parallel.chosen = PARALLEL.index(choice.parallel or 0)
-        self.stagger.chosen = STAGGER.index(choice.stagger or 0.0)
-        self.per_rack.chosen = PER_RACK.index(choice.per_rack or 0)
+            self.escape_label = "leave it waiting"
+        self._pending_plan, choice = pending, pending.request.choice
+        self.parallel_option.chosen_index = PARALLEL_CHOICES.index(choice.parallel or 0)
+        self.stagger_option.chosen_index = STAGGER_SECONDS_CHOICES.index(choice.stagger or 0.0)
+        self.per_rack_option.chosen_index = PER_RACK_CHOICES.index(choice.per_rack or 0)
 
     @property
-    def is_prepared(self) -> bool:
-        """Whether the dialog still shows the plan of `resume`. A changed option makes a new one."""
-        return self._pending is not None
+    def shows_pending_plan(self) -> bool:
+        """Whether the dialog still shows the plan of `resume_pending_plan`. A changed option makes a new one."""
+        return self._pending_plan is not None
 
-    def contents(self) -> Sequence[Widget]:
-        body, *rest = super().contents()
+    def content_widgets(self) -> Sequence[Widget]:
+        body, *rest = super().content_widgets()
         return (body, *self._option_lines, *rest)
 
     def paragraphs(self) -> Sequence[Paragraph]:
         return (*self._option_lines, *super().paragraphs())
 
     def on_mount(self) -> None:
-        self.set_interval(1.0, self._say_how_long, name="planning")
-        self._changed()
+        self.set_interval(1.0, self._show_planning_time, name="planning")
+        self._replan()
 
-    def _say_how_long(self) -> None:
-        """A plan may take long: the engine asks the nodes, and for some orders evaluates the flake."""
+    def _show_planning_time(self) -> None:
+        """Show how long the planning has taken so far.
+
+        A plan may take long: the engine asks the nodes, and for some operations evaluates the flake.
+        """
         if not self._is_planning:
             return
-        took = monotonic() - self._asked_at
-        if took >= PATIENCE or self._waits_for:
-            self.verdict.say([(f"{self._waits_for or PLANNING} {units.age(took)}", "bold role-busy")])
-            self.more.say([], [(f" {BACKGROUND}", "bold role-busy"), (" continue in the background ", "")])
+        took = monotonic() - self._plan_requested_at
+        if took >= PLANNING_PROGRESS_DELAY or self._planning_progress_text:
+            self.status_paragraph.set_parts(
+                [(f"{self._planning_progress_text or PLANNING_MESSAGE} {units.age(took)}", "bold role-busy")]
+            )
+            self.hint_line.set_parts(
+                [], [(f" {BACKGROUND_KEY}", "bold role-busy"), (" continue in the background ", "")]
+            )
 
     @property
     def _is_planning(self) -> bool:
-        return self._planning is not None and not self._planning.is_finished
+        return self._planning_worker is not None and not self._planning_worker.is_finished
 
-    def _to_background(self) -> None:
-        if self._pending is not None:
-            self.dismiss(self._pending)
-        elif self._is_planning and not self._leaving:
-            self._leaving = True
+    def _move_to_background(self) -> None:
+        if self._pending_plan is not None:
+            self.dismiss(self._pending_plan)
+        elif self._is_planning and not self._is_moving_to_background:
+            self._is_moving_to_background = True
             # The screen below owns the worker, which must drop the plan if esc closes this dialog first.
-            spawn(self.app.screen_stack[0], self._leave(), "keep plan")
+            spawn_worker(self.app.screen_stack[0], self._keep_plan_and_close(), "keep plan")
 
     def on_input_changed(self, event: Input.Changed) -> None:
-        if event.value == BACKGROUND and self._pending is not None:
-            self._to_background()
+        if event.value == BACKGROUND_KEY and self._pending_plan is not None:
+            self._move_to_background()
 
-    async def _leave(self) -> None:
-        """Let the engine go on with the plan, and close."""
-        planning = self._planning
+    async def _keep_plan_and_close(self) -> None:
+        """Let the engine continue with the plan, and close."""
+        planning = self._planning_worker
         link = self.context.link
         try:
-            reply = await link.ask(wire.KeepPlan(self.retry_of))
+            reply = await link.ask(wire.KeepPlan(self.retried_operation))
             if not isinstance(reply, wire.PlanKept):
                 return
-            if planning is self._planning and self.app.screen is self:
+            if planning is self._planning_worker and self.app.screen is self:
                 self.dismiss(reply.pending)
             else:  # esc or another option has come meanwhile
                 await link.ask(wire.DropPlan(reply.pending.number))
         except (EngineError, EngineUnreachableError) as error:
-            self._leaving = False
-            self.say(str(error))
+            self._is_moving_to_background = False
+            self.show_message(str(error))
 
-    def dismiss(self, result: Outcome | None = None) -> AwaitComplete:
-        """Stop waiting for the plan at once. Textual ends the worker only after it has removed the dialog's widgets,
-        and a plan that arrived in between would find none."""
-        if self._planning is not None and self.app.screen is self:
-            self._planning.cancel()
+    def dismiss(self, result: OperationDialogResult | None = None) -> AwaitComplete:
+        """Stop waiting for the plan at once.
+
+        Textual ends the worker only after it has removed the dialog's widgets, and a plan that arrived in between would
+        find none.
+        """
+        if self._planning_worker is not None and self.app.screen is self:
+            self._planning_worker.cancel()
         return super().dismiss(result)
 
-    def _progress(self, text: str) -> None:
-        self._waits_for = without_store_paths(text)
-        self._say_how_long()
+    def _show_planning_progress(self, text: str) -> None:
+        self._planning_progress_text = without_store_paths(text)
+        self._show_planning_time()
 
-    def kinds(self) -> list[Option]:
-        """Return the choice between several orders, if there is one."""
+    def variant_options(self) -> list[DialogOption]:
+        """Return the choice between several operations, if there is one."""
         return []
 
-    def is_paced(self) -> bool:
-        """Return whether the user can choose the pace."""
+    def offers_batching(self) -> bool:
+        """Return whether the user can choose batch size and delay."""
         return False
 
-    def to_choose(self) -> Option | None:
-        return next((option for option in (*self.kinds(), *self.options()) if option.chosen < 0), None)
+    def unchosen_option(self) -> DialogOption | None:
+        return next(
+            (option for option in (*self.variant_options(), *self.operation_options()) if option.chosen_index < 0), None
+        )
 
-    def option_pressed(self, key: str) -> bool:
+    def handle_option_key(self, key: str) -> bool:
         """Let the options handle a key. The letter of the chosen kind is left to its options, and chooses nothing."""
-        kinds = [each for each in self.kinds() if each.chosen < 0 or each.letters[each.chosen] != key]
-        return any(option.press(key) for option in (*kinds, *self.options(), *self._paces()))
+        kinds = [
+            each for each in self.variant_options() if each.chosen_index < 0 or each.letters[each.chosen_index] != key
+        ]
+        return any(option.try_key(key) for option in (*kinds, *self.operation_options(), *self._batching_options()))
 
-    def options(self) -> list[Option]:
-        """Return the options of the order, without the pace."""
+    def operation_options(self) -> list[DialogOption]:
+        """Return the options of the operation, without those for batching."""
         return []
 
-    def more_options(self) -> list[Unit]:
+    def more_options_hint(self) -> list[UnbreakableParts]:
         """Return the text that follows the options."""
         return []
 
-    def _paces(self) -> list[Option]:
-        """Return the options for the pace. The limit per rack is offered if several nodes share a rack."""
-        if not self.is_paced() or len(self.targets) < 2:
+    def _batching_options(self) -> list[DialogOption]:
+        """Return the options for batching.
+
+        The limit per rack is offered if several nodes share a rack.
+        """
+        if not self.offers_batching() or len(self.targets) < 2:
             return []
         racks = [node.rack for name in self.targets if (node := self.context.store.nodes.get(name)) and node.rack]
-        return [self.parallel, self.stagger, *([self.per_rack] if len(set(racks)) < len(racks) else [])]
+        return [
+            self.parallel_option,
+            self.stagger_option,
+            *([self.per_rack_option] if len(set(racks)) < len(racks) else []),
+        ]
 
-    def order(self) -> Order | None:
-        """Return the selected order, None while it is incomplete."""
+    def selected_order(self) -> Order | None:
+        """Return the selected operation with its options, None while it is incomplete."""
         return None
 
-    def unfinished_input(self) -> str:
+    def unfinished_input_hint(self) -> str:
         """Return what the user must finish before a plan is made, or ""."""
         return ""
 
-    def request(self, plan: Plan, override: str) -> Request:
+    def build_start_request(self, plan: Plan, override: str) -> StartOrRetryRequest:
         """Return the request that starts the accepted plan."""
-        return start_request(plan, override, self._break_lock, guards=self._guards)
+        return start_request(plan, override, self._should_break_lock, guards=self._overridden_guards)
 
-    def now(self, name: str) -> TextPart:
-        """Describe the current value of what the order would change."""
-        power = self.context.store.state(name).power.value
+    def current_state_part(self, name: str) -> TextPart:
+        """Describe the current value of what the operation would change."""
+        power = self.context.store.state_of(name).power.value
         glyph, role = glyphs.POWER_SIGNS[power]
         return (f"{self.context.glyphs[glyph]} {power}", f"role-{role}")
 
-    def pace(self) -> PaceChoice:
-        """Return the parts of the pace that were chosen."""
-        parallel, stagger = PARALLEL[self.parallel.chosen], STAGGER[self.stagger.chosen]
-        return PaceChoice(parallel or None, stagger or None, PER_RACK[self.per_rack.chosen] or None)
+    def chosen_batching(self) -> PaceChoice:
+        """Return the batch size, delay and limit per rack, as far as they were chosen."""
+        parallel, stagger = (
+            PARALLEL_CHOICES[self.parallel_option.chosen_index],
+            STAGGER_SECONDS_CHOICES[self.stagger_option.chosen_index],
+        )
+        return PaceChoice(
+            parallel or None, stagger or None, PER_RACK_CHOICES[self.per_rack_option.chosen_index] or None
+        )
 
-    async def pressed(self, key: str) -> bool:
-        if key == BACKGROUND:
-            self._to_background()
+    async def handle_dialog_key(self, key: str) -> bool:
+        if key == BACKGROUND_KEY:
+            self._move_to_background()
             return True
-        if self._too_early(key) or (key == "y" and self._typed_at < self._shown_at):  # typed before the plan was there
+        if self._is_typed_before_plan(key) or (
+            key == "y" and self._last_key_at < self._shown_at
+        ):  # typed before the plan was there
             return True
-        if self.option_pressed(key):
-            self._changed()
+        if self.handle_option_key(key):
+            self._replan()
             return True
-        if key == OVERRIDE and self.plan is not None and self._may_override(self.plan):
-            self._overriding = True
+        if key == OVERRIDE_GUARD_KEY and self.plan is not None and self._may_override(self.plan):
+            self._wants_override = True
             self._show_plan(self.plan)
             return True
-        if key in (EVERY, STEPS) and self.plan is not None and not (key == STEPS and self._left_field):
-            self._every = key == EVERY and not self._every
-            self._page = STEP_LIST if key == EVERY else (self._page + 1) % len(self._pages(self.plan))
+        if (
+            key in (LIST_EVERY_NODE_KEY, NEXT_PAGE_KEY)
+            and self.plan is not None
+            and not (key == NEXT_PAGE_KEY and self._has_left_phrase_field)
+        ):
+            self._lists_every_node = key == LIST_EVERY_NODE_KEY and not self._lists_every_node
+            self._page = (
+                STEPS_PAGE if key == LIST_EVERY_NODE_KEY else (self._page + 1) % len(self._page_titles(self.plan))
+            )
             self._show_options()
-            self.body.begin(follow=False)
+            self.body.reset_content(follow=False)
             self.body.set_lines(self._plan_lines(self.plan))
-            self._offer_steps(self.plan)
-            self.ask_for_phrase()
+            self._show_next_page_hint(self.plan)
+            self.show_phrase_prompt()
             return True
-        if key == RECIPE and self.context.open_recipe is not None:
+        if key == OPEN_RECIPE_KEY and self.context.open_recipe is not None:
             self.context.open_recipe()
             return True
-        if key == SAME and self.plan is not None:
+        if key == COPY_COMMAND_KEY and self.plan is not None:
             self.copy_command(self.plan.cli)
             return True
-        if key == BREAK and self.plan is not None and self._may_break(self.plan):
-            self._break_lock = True
+        if key == BREAK_LOCK_KEY and self.plan is not None and self._may_break_lock(self.plan):
+            self._should_break_lock = True
             self._show_plan(self.plan)
             return True
-        handled = await super().pressed(key)
+        handled = await super().handle_dialog_key(key)
         if key in ("tab", "shift+tab"):
             self._show_options()
         return handled
 
-    def _too_early(self, key: str) -> bool:
-        """Ignore a phrase that is typed before the plan is there. Its letters would choose options, and an `n` would
-        close the dialog: the rest would be keys of the screen below."""
-        order = self.order()
+    def _is_typed_before_plan(self, key: str) -> bool:
+        """Ignore a phrase that is typed before the plan is there.
+
+        Its letters would choose options, and an `n` would close the dialog: the rest would be keys of the screen below.
+        """
+        order = self.selected_order()
         if not self._is_planning or key == "esc":
-            self._early = False
+            self._ignores_early_typing = False
         elif key == "n" and order is not None and ORDERS[type(order)].level == 3:
-            self._early = True
-            self.say("Read the plan first, then type. esc: cancel")
-        return self._early
+            self._ignores_early_typing = True
+            self.show_message("Read the plan first, then type. esc: cancel")
+        return self._ignores_early_typing
 
     def copy_command(self, command: str) -> None:
         """Copy the command line to the clipboard."""
         from plasmatui.ui.terminal import clipboard
 
-        self.say(clipboard.copy(self.app, self.context.same_as(command)))
+        self.show_message(clipboard.copy(self.app, self.context.adapt_cli_command(command)))
 
     def _may_override(self, plan: Plan) -> bool:
-        return bool(plan.refused) and not self._override and self.context.role is Role.ADMIN
+        return bool(plan.refused) and not self._override_phrase and self.context.role is Role.ADMIN
 
-    def _may_break(self, plan: Plan) -> bool:
-        return bool(plan.locked) and not self._break_lock and self.context.role is Role.ADMIN
+    def _may_break_lock(self, plan: Plan) -> bool:
+        return bool(plan.locked) and not self._should_break_lock and self.context.role is Role.ADMIN
 
     def _show_options(self) -> None:
-        """The summary has only the options that stand out. Their letters work on every page."""
-        every = self.plan is None or self._page == DETAILS or self._left_field or not report.affected_nodes(self.plan)
-        rows = {"What": self.kinds(), "Options": self.options(), "Batches": self._paces()}
+        """Show the options; on the summary page, only the prominent ones.
+
+        Their letters work on every page.
+        """
+        shows_all = (
+            self.plan is None
+            or self._page == DETAILS_PAGE
+            or self._has_left_phrase_field
+            or not report.affected_nodes(self.plan)
+        )
+        rows = {
+            "What": self.variant_options(),
+            "Options": self.operation_options(),
+            "Batches": self._batching_options(),
+        }
         for line, (label, row) in zip(self._option_lines, rows.items(), strict=True):
             shown = [
-                option for option in row if option.chosen >= 0 and (every or (option.stands_out and label != "What"))
+                option
+                for option in row
+                if option.chosen_index >= 0 and (shows_all or (option.is_prominent and label != "What"))
             ]
-            units_ = [unit for option in shown for unit in option.units(named=label != "What")]
-            units_ += self.more_options() if label == "Options" and every else []
+            units_ = [unit for option in shown for unit in option.text_units(with_name=label != "What")]
+            units_ += self.more_options_hint() if label == "Options" and shows_all else []
             line.display = bool(units_)
-            line.say_units([((f"{label:<{LABEL_WIDTH - 1}}", "role-muted"),), *units_])
-        self._fit()
+            line.set_unbreakable_parts([((f"{label:<{LABEL_WIDTH - 1}}", "role-muted"),), *units_])
+        self._fit_body_height()
 
-    def _changed(self) -> None:
-        """Discard the shown plan after an option changed."""
-        self.plan, self._overriding, self._override, self._break_lock = None, False, "", False
-        self._guards, self._leaving = (), False
+    def _replan(self) -> None:
+        """Discard the shown plan after an option changed, and request a new one."""
+        self.plan, self._wants_override, self._override_phrase, self._should_break_lock = None, False, "", False
+        self._overridden_guards, self._is_moving_to_background = (), False
         self._show_options()
-        self.more.say([])
-        order = self.order()
-        if self._planning is not None:
-            self._planning.cancel()
+        self.hint_line.set_parts([])
+        order = self.selected_order()
+        if self._planning_worker is not None:
+            self._planning_worker.cancel()
         if order is None:
-            self.offer(self._targets())
+            self.show_option_list(self._target_lines())
             return
-        if missing := self.unfinished_input():
-            self.question(self._targets(), 1, missing=missing)
+        if missing := self.unfinished_input_hint():
+            self.show_question(self._target_lines(), 1, pending_requirement=missing)
             return
         if problem := order.wrong():
-            self.question(self._targets(), 1, blocked=problem)
+            self.show_question(self._target_lines(), 1, blocked_reason=problem)
             return
-        self.question(self._targets(), 1, missing=PLANNING)
-        self._asked_at, self._waits_for = monotonic(), ""
-        self._planning = spawn(self, self._ask(order), "plan")
+        self.show_question(self._target_lines(), 1, pending_requirement=PLANNING_MESSAGE)
+        self._plan_requested_at, self._planning_progress_text = monotonic(), ""
+        self._planning_worker = spawn_worker(self, self._fetch_and_show_plan(order), "plan")
 
-    async def _ask(self, order: Order) -> None:
+    async def _fetch_and_show_plan(self, order: Order) -> None:
         try:
-            plan = await self.ask_plan(order)
+            plan = await self.fetch_plan(order)
         except (EngineError, EngineUnreachableError) as error:
             reason = error.problem.message if isinstance(error, EngineError) else str(error)
-            self.more.say([])
-            self.question(self._targets(), 1, blocked=reason)
+            self.hint_line.set_parts([])
+            self.show_question(self._target_lines(), 1, blocked_reason=reason)
         else:
-            self.plan = self.seen(plan)
+            self.plan = self.adapt_plan_for_display(plan)
             self._show_plan(self.plan)
-        if monotonic() - self._asked_at >= LONG:
+        if monotonic() - self._plan_requested_at >= LONG_PLANNING_SECONDS:
             text = f"The plan for {order_words(order)} {fold(self.targets)} is ready to review."
             self.app.screen_stack[0].post_message(BellRequested(text))
 
-    async def ask_plan(self, order: Order) -> Plan:
-        """Raises as `Link.ask`."""
-        request = wire.PlanOrder(order, self.targets, choice=self.pace(), retry=self.retries)
-        if self._pending is not None and self._pending.request == request:
-            reply = await self.context.link.ask(wire.AskPlan(self._pending.number))
+    async def fetch_plan(self, order: Order) -> Plan:
+        """Fetch the plan from the engine.
+
+        Raises as `EngineLink.ask`.
+        """
+        request = wire.PlanOrder(order, self.targets, choice=self.chosen_batching(), retry=self.is_retry)
+        if self._pending_plan is not None and self._pending_plan.request == request:
+            reply = await self.context.link.ask(wire.AskPlan(self._pending_plan.number))
             assert isinstance(reply, wire.PlanReply)
             return reply.plan
-        if self._pending is not None:
-            self._pending = None
-            self.escape_word = "cancel"
-            self.say("")
-        return await self.context.link.plan(request, self._progress)
+        if self._pending_plan is not None:
+            self._pending_plan = None
+            self.escape_label = "cancel"
+            self.show_message("")
+        return await self.context.link.request_plan(request, self._show_planning_progress)
 
-    def seen(self, plan: Plan) -> Plan:
+    def adapt_plan_for_display(self, plan: Plan) -> Plan:
         """Return the plan as it is shown."""
         return plan
 
     def _show_plan(self, plan: Plan) -> None:
-        """Ask for the confirmation that the plan needs: a key, its phrase, or first the cluster's name if the guard
-        refuses it."""
+        """Show the plan, and ask for the confirmation that it needs.
+
+        That is a key, its phrase, or first the cluster's name if the guard refuses it.
+        """
         lines = self._plan_lines(plan)
-        self._offer_steps(plan)
+        self._show_next_page_hint(plan)
         self._show_options()
         welcome = self.context.store.welcome
         cluster = welcome.cluster if welcome is not None else ""
         workloads = _refusing_workloads(plan)
         if all(node.skipped for node in plan.nodes):
             where = plan.nodes[0].node if len(plan.nodes) == 1 else "any of these nodes"
-            self.question(lines, plan.confirm, blocked=f"nothing can be done on {where}")
-        elif plan.locked and not self._break_lock:
-            way = f"{BREAK}: break the lock; " if self._may_break(plan) else ""
-            self.question(lines, plan.confirm, blocked=f"{way}{plan.locked}")
-        elif plan.refused and not self._override and not self._overriding:
-            way = f" ({OVERRIDE}: override)" if cluster and self.context.role is Role.ADMIN else ""
+            self.show_question(lines, plan.confirm, blocked_reason=f"nothing can be done on {where}")
+        elif plan.locked and not self._should_break_lock:
+            key_hint = f"{BREAK_LOCK_KEY}: break the lock; " if self._may_break_lock(plan) else ""
+            self.show_question(lines, plan.confirm, blocked_reason=f"{key_hint}{plan.locked}")
+        elif plan.refused and not self._override_phrase and not self._wants_override:
+            key_hint = f" ({OVERRIDE_GUARD_KEY}: override)" if cluster and self.context.role is Role.ADMIN else ""
             guard = f"{' and '.join(workloads)} check" if workloads else "quorum guard"
-            self.question(lines, plan.confirm, blocked=f"The {guard} refuses{way}: {refusal_sentence(plan)}")
-        elif plan.refused and not self._override and workloads:
-            self.question(lines, 3, phrase=" ".join(workloads))
-            self.verdict.say(
+            self.show_question(
+                lines, plan.confirm, blocked_reason=f"The {guard} refuses{key_hint}: {refusal_sentence(plan)}"
+            )
+        elif plan.refused and not self._override_phrase and workloads:
+            self.show_question(lines, 3, phrase=" ".join(workloads))
+            self.status_paragraph.set_parts(
                 [("this skips only the check that you name. The work it protects may stop", "bold role-error")]
             )
-        elif plan.refused and not self._override:
-            self.question(lines, 3, phrase=cluster)
-            self.verdict.say(
+        elif plan.refused and not self._override_phrase:
+            self.show_question(lines, 3, phrase=cluster)
+            self.status_paragraph.set_parts(
                 [("typing the cluster's name overrides the guard. The cluster may go down", "bold role-error")]
             )
         else:
             verb = "retry" if plan.order is None else order_words(plan.order)
-            self.question(
+            self.show_question(
                 lines,
                 plan.confirm,
-                phrase=plan.phrase or self._phrase(),
-                yes=f"{verb} {fold(report.affected_nodes(plan))}",
+                phrase=plan.phrase or self._default_phrase(),
+                yes_label=f"{verb} {fold(report.affected_nodes(plan))}",
             )
 
-    def _phrase(self) -> str:
+    def _default_phrase(self) -> str:
         """Return the phrase to type on level 3 if the plan has none."""
         if len(self.targets) == 1:
             return self.targets[0]
-        order = self.order()
+        order = self.selected_order()
         verb = order.brief().partition(" --")[0].rpartition(" ")[2] if order is not None else ""
         return f"{verb} {len(self.targets)}"
 
-    def _targets(self) -> list[TextLine]:
-        return [*self._step_warnings(), *target_node_lines(self.targets, self._now)]
+    def _target_lines(self) -> list[TextLine]:
+        return [*self._next_step_warning_lines(), *target_node_lines(self.targets, self._node_state_parts)]
 
-    def _step_warnings(self) -> list[TextLine]:
-        meant = self.context.meant
-        others = [name for name in self.targets if name not in meant]
-        unselected = f"This step acts on {fold(others)}, which you have not selected." if meant and others else ""
+    def _next_step_warning_lines(self) -> list[TextLine]:
+        selection = self.context.meant
+        others = [name for name in self.targets if name not in selection]
+        unselected = f"This step acts on {fold(others)}, which you have not selected." if selection and others else ""
         lines = [text_line((unselected, "bold role-warning"), hang=2)] if unselected else []
         lines += self.context.fault
         if self.context.open_recipe is not None:
-            lines.append(text_line((RECIPE, "bold role-busy"), (" opens the instructions.", "")))
+            lines.append(text_line((OPEN_RECIPE_KEY, "bold role-busy"), (" opens the instructions.", "")))
         return lines
 
-    def _now(self, name: str) -> list[TextPart]:
-        hidden: TextPart = ("  (hidden by the filter)" if name in self.hidden_marks else "", "role-warning")
-        return [self.now(name), hidden]
+    def _node_state_parts(self, name: str) -> list[TextPart]:
+        hidden: TextPart = ("  (hidden by the filter)" if name in self.hidden_marked_nodes else "", "role-warning")
+        return [self.current_state_part(name), hidden]
 
     def _has_options(self) -> bool:
-        return bool(self.kinds() or self.options() or self._paces())
+        return bool(self.variant_options() or self.operation_options() or self._batching_options())
 
     def shows_options(self) -> bool:
-        return self._page == DETAILS and self._has_options()
+        return self._page == DETAILS_PAGE and self._has_options()
 
-    def _pages(self, plan: Plan) -> list[str]:
+    def _page_titles(self, plan: Plan) -> list[str]:
         count = max((len(node.steps) for node in plan.nodes), default=0)
-        options = " and options" if self._has_options() and self.app.size.width >= ROOMY else ""
+        options = " and options" if self._has_options() and self.app.size.width >= MIN_WIDTH_FOR_OPTIONS_HINT else ""
         return ["summary", f"details{options}", *([f"{count} step{'s' * (count != 1)}"] if count else [])]
 
-    def _offer_steps(self, plan: Plan) -> None:
-        pages = self._pages(plan)
-        self.more.say([], [(f" {STEPS}", "bold role-busy"), (f" {pages[(self._page + 1) % len(pages)]} ", "")])
-        if self._pending is not None:
-            self.say(f"{BACKGROUND}: decide later")
+    def _show_next_page_hint(self, plan: Plan) -> None:
+        pages = self._page_titles(plan)
+        self.hint_line.set_parts(
+            [], [(f" {NEXT_PAGE_KEY}", "bold role-busy"), (f" {pages[(self._page + 1) % len(pages)]} ", "")]
+        )
+        if self._pending_plan is not None:
+            self.show_message(f"{BACKGROUND_KEY}: decide later")
 
     def _plan_lines(self, plan: Plan) -> list[TextLine]:
         glyph = self.context.glyphs
-        if self._page == STEP_LIST:
+        if self._page == STEPS_PAGE:
             return self._step_lines(plan)
-        if self._page == DETAILS:
+        if self._page == DETAILS_PAGE:
             refusal = labelled_lines(
                 {"Refused": [[(report.refusal_reason(plan), "role-error")]] if plan.refused else []}
             )
-            return [*refusal, *plan_overview_lines(glyph, plan, self._now), *detail_lines(plan)]
-        summary = summary_page(self.context, plan, STEPS)
-        return [*self.reason_lines(), *self._step_warnings(), *summary]
+            return [*refusal, *plan_overview_lines(glyph, plan, self._node_state_parts), *detail_lines(plan)]
+        summary = summary_page_lines(self.context, plan, NEXT_PAGE_KEY)
+        return [*self.reason_lines(), *self._next_step_warning_lines(), *summary]
 
     def reason_lines(self) -> list[TextLine]:
-        """Return why the question is asked, if the user has not just chosen the order."""
+        """Return why the question is asked, if the user has not just chosen the operation."""
         return []
 
     def _step_lines(self, plan: Plan) -> list[TextLine]:
         lines: list[TextLine] = []
-        alike = {} if self._every else report.node_groups_with_same_steps(plan)
+        alike = {} if self._lists_every_node else report.node_groups_with_same_steps(plan)
         for names, first in (alike or {(node.node,): node for node in plan.nodes if not node.skipped}).items():
             lines += [
                 text_line((f"On {'each of ' * (len(names) > 1)}{fold(names)}:", "bold")),
@@ -487,30 +558,40 @@ class OrderDialog(Confirm[Outcome]):
             ]
         if alike:
             lines.append(text_line((f"    Commands are shown for {next(iter(alike.values())).node}.", "role-muted"),
-                                   (f"  {EVERY}", "bold role-busy"), (" shows all", "")))  # fmt: skip
-        return [*lines, *report.inventory_diff_lines(plan), text_line(("", "")), text_line(*self._same_as(plan.cli))]
+                                   (f"  {LIST_EVERY_NODE_KEY}", "bold role-busy"), (" shows all", "")))  # fmt: skip
+        return [
+            *lines,
+            *report.inventory_diff_lines(plan),
+            text_line(("", "")),
+            text_line(*self._equivalent_command_parts(plan.cli)),
+        ]
 
-    def _same_as(self, command: str) -> tuple[TextPart, ...]:
-        shown = self.context.same_as(command)
-        return ("same as: ", "role-muted"), (shown, "role-muted"), (f"  {SAME}", "bold role-busy"), (" copy", "")
+    def _equivalent_command_parts(self, command: str) -> tuple[TextPart, ...]:
+        shown = self.context.adapt_cli_command(command)
+        return (
+            ("same as: ", "role-muted"),
+            (shown, "role-muted"),
+            (f"  {COPY_COMMAND_KEY}", "bold role-busy"),
+            (" copy", ""),
+        )
 
-    def accepted(self) -> None:
+    def handle_confirmation(self) -> None:
         plan = self.plan
         if plan is None:
             return
-        if self._pending is not None and all(
-            each.number != self._pending.number for each in self.context.store.pending
+        if self._pending_plan is not None and all(
+            each.number != self._pending_plan.number for each in self.context.store.pending
         ):
-            self.question(self._plan_lines(plan), plan.confirm, blocked=ANSWERED)
+            self.show_question(self._plan_lines(plan), plan.confirm, blocked_reason=ALREADY_ANSWERED_MESSAGE)
             return
-        if self._overriding and not self._override:
-            self._override, self._guards = self.phrase, _refusing_workloads(plan)
+        if self._wants_override and not self._override_phrase:
+            self._override_phrase, self._overridden_guards = self.confirm_phrase, _refusing_workloads(plan)
             if plan.confirm == 3:  # destructive orders need their own phrase
                 self.phrase_input.value = ""
                 self._show_plan(plan)
                 return
         self.context.left_out = tuple(each.node for each in plan.nodes if each.skipped)
-        self.dismiss(self.request(plan, "" if self._guards else self._override))
+        self.dismiss(self.build_start_request(plan, "" if self._overridden_guards else self._override_phrase))
 
 
 def _refusing_workloads(plan: Plan) -> tuple[str, ...]:

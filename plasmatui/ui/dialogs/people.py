@@ -12,21 +12,21 @@ from plasmatui.inventory.ranges import fold
 from plasmatui.report.lines import TextLine, TextPart, text_line
 from plasmatui.text import clean_line
 from plasmatui.ui.dialogs.base import Dialog
-from plasmatui.ui.dialogs.lists import KeyDialog
+from plasmatui.ui.dialogs.lists import LineKeyListDialog
 from plasmatui.ui.lines import Line, LinesPane
 
 
-class WhoDialog(KeyDialog):
+class WhoDialog(LineKeyListDialog):
     """All connected clients: role, program, origin, start time, current view."""
 
-    FITS = True
+    SHRINKS_TO_CONTENT = True
 
     def __init__(self) -> None:
         super().__init__("Connected users   esc: close")
 
     def lines(self) -> list[TextLine]:
         store, now = self.context.store, self.context.clock()
-        own = store.welcome.client if store.welcome is not None else 0
+        own_client = store.welcome.client if store.welcome is not None else 0
         rows: list[list[TextPart]] = [
             [(title, "role-muted") for title in ("USER", "ROLE", "CLIENT", "FROM", "SINCE", "VIEWING", "")]
         ]
@@ -38,7 +38,7 @@ class WhoDialog(KeyDialog):
                 (client.address or "-", "role-muted"),
                 (units.age(now - client.since), "role-muted"),
                 (clean_line(client.place or ("read-only" if client.read_only else "-"), 64), ""),
-                ("this screen" if client.client == own else "", "role-ok"),
+                ("this screen" if client.client == own_client else "", "role-ok"),
             ]
             for client in store.clients
         ]
@@ -63,12 +63,12 @@ class TextDialog(Dialog[str]):
         self.field.cursor_blink = False
         self.hint = Line(id="verdict")
 
-    def contents(self) -> Sequence[Widget]:
+    def content_widgets(self) -> Sequence[Widget]:
         return (self.body, self.field, self.hint)
 
     def on_mount(self) -> None:
         self.body.set_lines(self._lines)
-        self.hint.say([("enter accepts, esc cancels; no machine is changed", "role-busy")])
+        self.hint.set_parts([("enter accepts, esc cancels; no machine is changed", "role-busy")])
         self.set_focus(self.field)
 
     def on_input_submitted(self, event: Input.Submitted) -> None:
@@ -77,7 +77,7 @@ class TextDialog(Dialog[str]):
         if text:
             self.dismiss(text)
         else:
-            self.hint.say([("nothing was typed; esc cancels", "role-error")])
+            self.hint.set_parts([("nothing was typed; esc cancels", "role-error")])
 
 
 class NoteDialog(TextDialog):

@@ -1,5 +1,7 @@
-"""List all problems, the most severe first, with links to node, operation, log lines and remedy. The selected one is
-explained below the list."""
+"""List all problems, the most severe first, with links to node, operation, log lines and remedy.
+
+The selected one is explained below the list.
+"""
 
 from __future__ import annotations
 
@@ -25,115 +27,115 @@ from plasmatui.ui.commands.actions import BY_ID
 from plasmatui.ui.context import Context
 from plasmatui.ui.dialogs.lists import ListDialog
 from plasmatui.ui.lines import LinesPane
-from plasmatui.ui.nodes.failure_lines import failed_rows, failure_lines
-from plasmatui.ui.nodes.fault_lines import aftermath_lines, detail_lines
-from plasmatui.ui.nodes.problem_rows import list_rows
-from plasmatui.ui.nodes.remedies import step_lines, step_of_problem
-from plasmatui.ui.nodes.summary import unread_words
+from plasmatui.ui.nodes.failure_lines import failed_node_records, failure_lines
+from plasmatui.ui.nodes.fault_lines import affected_operation_lines, fault_detail_lines
+from plasmatui.ui.nodes.problem_rows import problem_list_rows
+from plasmatui.ui.nodes.remedies import next_step_for_problem, next_step_lines
+from plasmatui.ui.nodes.summary import describe_unread_nodes
 from plasmatui.ui.nodes.ticket import problem_text
-from plasmatui.ui.screens.toasts_and_workers import spawn
+from plasmatui.ui.screens.toasts_and_workers import spawn_worker
 from plasmatui.ui.terminal import clipboard
 
-MANY = 10
+MAX_FITTED_PROBLEMS = 10
 """Problems that fit into a dialog of their own height."""
-RETRY, DISMISS = "F", "D"
+NEXT_STEP_KEY, DISMISS_KEY = "F", "D"
 """Keys for the next step, and for a failed operation."""
 
 
 @dataclass(frozen=True)
-class Jump:
+class ProblemJumpTarget:
     """Where to go: to the problem's node or operation, to its log lines, or to its next step."""
 
     problem: ListedProblem
-    logs: bool = False
+    opens_logs: bool = False
     step: NextStep | None = None
 
 
-class ProblemsDialog(ListDialog[Jump]):
-    """See the module."""
+class ProblemsDialog(ListDialog[ProblemJumpTarget]):
+    """Lists all problems, explains the selected one, and returns where the user wants to go."""
 
     def __init__(self) -> None:
         super().__init__("Problems   enter: open  F: next step  l: log lines  y: copy  esc: close")
-        self.about = LinesPane(id="about", wrap=True)
-        self.about.can_focus = False
+        self.details_pane = LinesPane(id="about", wrap=True)
+        self.details_pane.can_focus = False
 
-    def contents(self) -> Sequence[Widget]:
-        return (self.pane, self.about)
+    def content_widgets(self) -> Sequence[Widget]:
+        return (self.pane, self.details_pane)
 
     def on_mount(self) -> None:
-        self._update()
+        self._update_from_store()
 
     def on_resize(self, event: events.Resize) -> None:
-        self.call_after_refresh(self._update)  # each step stands at the right end of the pane
+        self.call_after_refresh(self._update_from_store)  # each step stands at the right end of the pane
 
-    def _update(self) -> None:
-        super()._update()
+    def _update_from_store(self) -> None:
+        super()._update_from_store()
         self.pane.set_lines(self.lines())
-        self.set_class(len(self.context.problems) > MANY, "tall")
-        if not self.pane.cursor:
-            self.pane.ends(-1)
-        self._explain()
+        self.set_class(len(self.context.problems) > MAX_FITTED_PROBLEMS, "tall")
+        if not self.pane.cursor_key:
+            self.pane.jump_to_first_or_last(-1)
+        self._show_selected_details()
 
-    def _selected(self) -> ListedProblem | None:
-        return next((each for each in self.context.problems if each.key == self.pane.cursor), None)
+    def _selected_problem(self) -> ListedProblem | None:
+        return next((each for each in self.context.problems if each.key == self.pane.cursor_key), None)
 
-    def chosen(self) -> Jump | None:
-        problem = self._selected()
-        return Jump(problem) if problem is not None else None
+    def selected_value(self) -> ProblemJumpTarget | None:
+        problem = self._selected_problem()
+        return ProblemJumpTarget(problem) if problem is not None else None
 
-    async def pressed(self, key: str) -> bool:
-        problem = self._selected()
+    async def handle_dialog_key(self, key: str) -> bool:
+        problem = self._selected_problem()
         if key == "l" and problem is not None:
-            self.dismiss(Jump(problem, logs=True))
+            self.dismiss(ProblemJumpTarget(problem, opens_logs=True))
         elif key == "y" and problem is not None:
-            self.say(clipboard.copy(self.app, problem_text(self.context, problem)))
-        elif key == DISMISS and problem is not None and problem.source is ProblemSource.FAILED_OPERATION:
-            if refusal := self.context.disabled(BY_ID["nodes.retry"]):
-                self.say(refusal)
+            self.show_message(clipboard.copy(self.app, problem_text(self.context, problem)))
+        elif key == DISMISS_KEY and problem is not None and problem.source is ProblemSource.FAILED_OPERATION:
+            if refusal := self.context.why_disabled(BY_ID["nodes.retry"]):
+                self.show_message(refusal)
             else:
-                spawn(self, self._dismiss(problem.operation), "dismiss")
-        elif key == RETRY and problem is not None:
-            self.dismiss(Jump(problem, step=step_of_problem(self.context, problem)))
+                spawn_worker(self, self._dismiss_operation(problem.operation), "dismiss")
+        elif key == NEXT_STEP_KEY and problem is not None:
+            self.dismiss(ProblemJumpTarget(problem, step=next_step_for_problem(self.context, problem)))
         else:
-            handled = await super().pressed(key)
-            self._explain()
+            handled = await super().handle_dialog_key(key)
+            self._show_selected_details()
             return handled
         return True
 
-    async def _dismiss(self, number: int) -> None:
+    async def _dismiss_operation(self, number: int) -> None:
         await self.context.link.ask(wire.DismissOperation(number))
-        self.say(f"Operation {number} was dismissed. It is still listed in the Operations view.")
+        self.show_message(f"Operation {number} was dismissed. It is still listed in the Operations view.")
 
     def on_lines_pane_chosen(self, event: LinesPane.Chosen) -> None:
         event.stop()
-        self._explain()
+        self._show_selected_details()
 
     def lines(self) -> list[TextLine]:
         link, glyph = self.context.store.link, self.context.glyphs
-        lines = list_rows(self.context, RETRY, (self.pane.size.width or self.app.size.width) - 1)
+        lines = problem_list_rows(self.context, NEXT_STEP_KEY, (self.pane.size.width or self.app.size.width) - 1)
         if not link.online:
             lines.insert(0, text_line((f"{glyph['error']} engine not connected: ", "role-error"), (link.reason, "")))
-        if not lines and (unread := unread_words(self.context)):
+        if not lines and (unread := describe_unread_nodes(self.context)):
             return [text_line((unread, "role-muted"))]
         return lines or [text_line((f"{glyph['ok']} No problems", "role-ok"))]
 
-    def _explain(self) -> None:
+    def _show_selected_details(self) -> None:
         """Show the selected problem in full."""
-        problem = self._selected()
-        self.about.display = problem is not None
+        problem = self._selected_problem()
+        self.details_pane.display = problem is not None
         if problem is not None:
-            self.about.set_lines(problem_lines(self.context, problem))
+            self.details_pane.set_lines(problem_lines(self.context, problem))
 
 
 def problem_lines(context: Context, problem: ListedProblem) -> list[TextLine]:
     """Return a problem in full, with its next step."""
-    step = step_of_problem(context, problem)
-    lines = _fact_and_evidence(context, problem, step)
+    step = next_step_for_problem(context, problem)
+    lines = _fact_and_evidence_lines(context, problem, step)
     if step is not None:
-        state = context.store.state(problem.nodes[0]) if problem.nodes else NodeState("")
+        state = context.store.state_of(problem.nodes[0]) if problem.nodes else NodeState("")
         rest = without_told_facts(step, state, context.store.failed, (problem.finding.id,), problem.operation)
         is_for_other_entry = problem.operation and isinstance(rest, ByHand | Run) and rest.basis.finding
-        lines += step_lines(_only_fact_and_command(rest) if is_for_other_entry else rest, RETRY)
+        lines += next_step_lines(_only_fact_and_command(rest) if is_for_other_entry else rest, NEXT_STEP_KEY)
     if problem.source is ProblemSource.NOTICE:
         lines = [text_line((f" {problem.finding.cause}", ""), hang=1)]
     elif problem.source is ProblemSource.RAFT_GROUP:
@@ -144,7 +146,7 @@ def problem_lines(context: Context, problem: ListedProblem) -> list[TextLine]:
     elif problem.nodes[1:]:
         lines.append(text_line((f"   {len(problem.nodes)} nodes: {fold(problem.nodes)}", "role-muted")))
     if problem.source is ProblemSource.FAILED_OPERATION:
-        lines.append(text_line((f"   {DISMISS}", "bold role-write"), (" dismiss", "")))
+        lines.append(text_line((f"   {DISMISS_KEY}", "bold role-write"), (" dismiss", "")))
     return lines
 
 
@@ -154,17 +156,20 @@ def _only_fact_and_command(step: NextStep) -> NextStep:
     return replace(step, remedy="", basis=Basis()) if isinstance(step, Run) else step
 
 
-def _fact_and_evidence(context: Context, problem: ListedProblem, step: NextStep | None) -> list[TextLine]:
-    """The evidence of several nodes is that of the first one."""
+def _fact_and_evidence_lines(context: Context, problem: ListedProblem, step: NextStep | None) -> list[TextLine]:
+    """Return the headline of a problem and its evidence.
+
+    The evidence of several nodes is that of the first one.
+    """
     glyph, now = context.glyphs, context.clock()
     sign, style = problem.sign_and_style(glyph)
     if problem.source is ProblemSource.NODE and problem.key != QUORUM_LOST:
-        state = context.store.state(problem.nodes[0])
+        state = context.store.state_of(problem.nodes[0])
         if faults := [each for each in faults_to_show(state) if each.finding.id == problem.finding.id]:
             headline = text_line((f" {sign} {state.name} {problem.fact}", f"bold {style}"))
-            stopped = aftermath_lines(context, state.name, problem.finding.id)
-            return [headline, *detail_lines(state, faults, now, step), *stopped]
-    if rows := failed_rows(context, problem):
+            stopped = affected_operation_lines(context, state.name, problem.finding.id)
+            return [headline, *fault_detail_lines(state, faults, now, step), *stopped]
+    if rows := failed_node_records(context, problem):
         return failure_lines(context, problem, rows, step)
     with_remedy = not gives_advice(step) and bool(remedy_unless_replaced(problem.finding))
     return standalone_finding_lines(glyph, problem.finding, now, appearance=(sign, style), with_remedy=with_remedy)

@@ -6,17 +6,17 @@ from plasmatui.client import EngineError, EngineUnreachableError
 from plasmatui.inventory.ranges import fold
 from plasmatui.model import wire
 from plasmatui.report.lines import TextLine, text_line
-from plasmatui.ui.boot.lines import diff_lines, version_lines
+from plasmatui.ui.boot.lines import diff_lines, version_detail_lines
 from plasmatui.ui.dialogs.base import ConfirmDialog
-from plasmatui.ui.dialogs.lists import KeyDialog
-from plasmatui.ui.screens.toasts_and_workers import spawn
+from plasmatui.ui.dialogs.lists import LineKeyListDialog
+from plasmatui.ui.screens.toasts_and_workers import spawn_worker
 from plasmatui.ui.terminal import clipboard
 
 
-class VersionDialog(KeyDialog):
+class VersionDialog(LineKeyListDialog):
     """A version with its manifest, its nodes and the commands. `y` copies the command that the view names."""
 
-    FITS = True
+    SHRINKS_TO_CONTENT = True
 
     def __init__(self, version: wire.ImageVersion) -> None:
         super().__init__(f"{version.name}   y: copy the command, esc: close")
@@ -24,20 +24,20 @@ class VersionDialog(KeyDialog):
 
     def lines(self) -> list[TextLine]:
         """Return the current lines."""
-        self._version = self.context.store.pxe.version(self._version.name) or self._version
-        return version_lines(self.context, self._version)
+        self._version = self.context.store.pxe.find_version(self._version.name) or self._version
+        return version_detail_lines(self.context, self._version)
 
-    async def pressed(self, key: str) -> bool:
+    async def handle_dialog_key(self, key: str) -> bool:
         if key == "y":
-            self.say(clipboard.copy(self.app, self._version.fix))
+            self.show_message(clipboard.copy(self.app, self._version.fix))
             return True
-        return await super().pressed(key)
+        return await super().handle_dialog_key(key)
 
 
-class DiffDialog(KeyDialog):
+class DiffDialog(LineKeyListDialog):
     """Diff between the deployed and the rendered file. `y` copies the command that fixes it."""
 
-    FITS = True
+    SHRINKS_TO_CONTENT = True
 
     def __init__(self, file: wire.DriftFile) -> None:
         super().__init__(f"{file.path}   y: copy the command that repairs it, esc: close")
@@ -45,9 +45,9 @@ class DiffDialog(KeyDialog):
         self._lines = [text_line(("comparing ...", "role-busy"))]
 
     def on_mount(self) -> None:
-        spawn(self, self._ask(), f"diff {self._file.relative}")
+        spawn_worker(self, self._fetch_diff(), f"diff {self._file.relative}")
 
-    async def _ask(self) -> None:
+    async def _fetch_diff(self) -> None:
         try:
             reply = await self.context.link.ask(wire.AskDriftDiff(self._file.relative))
         except EngineError as error:
@@ -63,24 +63,26 @@ class DiffDialog(KeyDialog):
         """Return the lines of the diff."""
         return self._lines
 
-    async def pressed(self, key: str) -> bool:
+    async def handle_dialog_key(self, key: str) -> bool:
         if key == "y":
-            self.say(clipboard.copy(self.app, self._file.fix))
+            self.show_message(clipboard.copy(self.app, self._file.fix))
             return True
-        return await super().pressed(key)
+        return await super().handle_dialog_key(key)
 
 
-def switch_dialog(root: str, old: wire.ImageVersion | None, new: wire.ImageVersion, command: str) -> ConfirmDialog:
+def image_switch_dialog(
+    image_root: str, old_version: wire.ImageVersion | None, new_version: wire.ImageVersion, command: str
+) -> ConfirmDialog:
     """Ask whether machines of a profile should boot another version from now on."""
-    before = old.name if old is not None else "nothing"
+    before = old_version.name if old_version is not None else "nothing"
     lines = [
-        f"At their next network boot, machines with profile {new.profile} will get",
-        f"    {new.name}",
+        f"At their next network boot, machines with profile {new_version.profile} will get",
+        f"    {new_version.name}",
         f"instead of {before}.",
-        *([f"Last booted by: {fold(old.nodes)}."] if old is not None and old.nodes else []),
+        *([f"Last booted by: {fold(old_version.nodes)}."] if old_version is not None and old_version.nodes else []),
         "Machines that are running or already booting are not affected. You can switch back.",
         "",
-        f"{root}/nixos/{new.profile} -> ../versions/{new.name}",
+        f"{image_root}/nixos/{new_version.profile} -> ../versions/{new_version.name}",
         f"command: {command}",
     ]
-    return ConfirmDialog(f"Image of {new.profile}", lines, 2)
+    return ConfirmDialog(f"Image of {new_version.profile}", lines, 2)

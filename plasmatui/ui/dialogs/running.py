@@ -23,24 +23,24 @@ from plasmatui.report.operation_next_steps import MAX_QUOTED_OUTPUT_LINES
 from plasmatui.report.plan_details import Row, labelled_lines
 from plasmatui.ui.context import Context
 from plasmatui.ui.dialogs.base import Confirm, ConfirmDialog
-from plasmatui.ui.dialogs.option import Option
-from plasmatui.ui.dialogs.order import OrderDialog, Request
+from plasmatui.ui.dialogs.option import DialogOption
+from plasmatui.ui.dialogs.order import OrderDialog, StartOrRetryRequest
 from plasmatui.ui.nodes.remedies import evidence_lines
-from plasmatui.ui.operations.node_lookup import not_begun
+from plasmatui.ui.operations.node_lookup import unstarted_nodes_of
 
-REASONS = 3
+MAX_SHOWN_FAILURE_REASONS = 3
 """Most reasons of a failure that the dialog of its retry repeats."""
 
-_TAKEN = frozenset("nyqjk")
+_RESERVED_LETTERS = frozenset("nyqjk")
 """Letters with a meaning in every dialog."""
 
 
-def _letters(words: Sequence[str]) -> str:
+def _assign_answer_keys(words: Sequence[str]) -> str:
     """Return a key for each word: its first letter if free, else a digit."""
     letters: list[str] = []
     for place, word in enumerate(words, 1):
         first = word[:1].lower()
-        letters.append(first if first and first not in _TAKEN and first not in letters else str(place))
+        letters.append(first if first and first not in _RESERVED_LETTERS and first not in letters else str(place))
     return "".join(letters)
 
 
@@ -49,36 +49,40 @@ class AnswerDialog(Confirm[wire.ReleaseOperation]):
 
     def __init__(self, record: OperationRecord, node: NodeRecord) -> None:
         super().__init__(f"{node.node} needs an answer (operation {record.number}: {operation_title(record)})")
-        self._number, self._node = record.number, node
+        self._operation_number, self._node_record = record.number, node
         meanings = tuple(
             f"{meaning[:1].upper()}{meaning[1:]}." + " This destroys data." * (answer in node.destroying)
             for answer, meaning in zip(node.answers, node.meanings, strict=False)
         )
         safest = node.answers.index("stop") if "stop" in node.answers else 0
-        self.answer = Option("answer", node.answers, _letters(node.answers), -1, meanings, safest)
+        self.answer_option = DialogOption(
+            "answer", node.answers, _assign_answer_keys(node.answers), -1, meanings, safest
+        )
 
     def on_mount(self) -> None:
-        self._ask()
+        self._show_choices_or_confirmation()
 
-    def to_choose(self) -> Option | None:
-        return self.answer if self.answer.chosen < 0 else None
+    def unchosen_option(self) -> DialogOption | None:
+        return self.answer_option if self.answer_option.chosen_index < 0 else None
 
-    def _ask(self) -> None:
-        if self.answer.chosen < 0:
-            self.offer([*self._lines(), text_line()])
+    def _show_choices_or_confirmation(self) -> None:
+        if self.answer_option.chosen_index < 0:
+            self.show_option_list([*self._question_lines(), text_line()])
             return
-        answer = self._node.answers[self.answer.chosen]
-        dangerous = answer in self._node.destroying or not self._node.meanings  # nobody has said that it is harmless
+        answer = self._node_record.answers[self.answer_option.chosen_index]
+        dangerous = (
+            answer in self._node_record.destroying or not self._node_record.meanings
+        )  # nobody has said that it is harmless
         level = 1 if answer == "stop" else 3 if dangerous else 2
-        self.question(self._lines(), level, phrase=self._node.node, yes=f"answer {answer}")
+        self.show_question(self._question_lines(), level, phrase=self._node_record.node, yes_label=f"answer {answer}")
 
-    def _lines(self) -> list[TextLine]:
-        node, chosen = self._node, self.answer.chosen
+    def _question_lines(self) -> list[TextLine]:
+        node, chosen = self._node_record, self.answer_option.chosen_index
         style = "bold role-error" if node.answers[chosen] in node.destroying else "bold"
-        listed = enumerate(self.answer.lines() if chosen >= 0 else ())
+        listed = enumerate(self.answer_option.lines() if chosen >= 0 else ())
         answers: list[Row] = [[(line.plain.strip(), style if at == chosen else "role-muted")] for at, line in listed]
         steps = [f"{step.text}: {step.message or step.result}" for step in node.steps[-3:] if step.result]
-        command = self.context.cli("ops", "release", str(self._number), node.node, "ANSWER")
+        command = self.context.cli_command("ops", "release", str(self._operation_number), node.node, "ANSWER")
         return labelled_lines(
             {
                 "Asks": [[(question_text(node), "bold role-warning")]],
@@ -89,21 +93,21 @@ class AnswerDialog(Confirm[wire.ReleaseOperation]):
             }
         )
 
-    async def pressed(self, key: str) -> bool:
-        if self.answer.press(key):
+    async def handle_dialog_key(self, key: str) -> bool:
+        if self.answer_option.try_key(key):
             self.phrase_input.value = ""
-            self._ask()
+            self._show_choices_or_confirmation()
             return True
-        return await super().pressed(key)
+        return await super().handle_dialog_key(key)
 
-    def accepted(self) -> None:
-        if self.answer.chosen >= 0:
-            answer = self._node.answers[self.answer.chosen]
-            self.dismiss(wire.ReleaseOperation(self._number, self._node.node, answer))
+    def handle_confirmation(self) -> None:
+        if self.answer_option.chosen_index >= 0:
+            answer = self._node_record.answers[self.answer_option.chosen_index]
+            self.dismiss(wire.ReleaseOperation(self._operation_number, self._node_record.node, answer))
 
 
 class RetryDialog(OrderDialog):
-    """Retries the failed nodes: shows their plan, with the same confirmation as the original order.
+    """Retries the failed nodes: shows their plan, with the same confirmation as the original operation.
 
     Where the others of its nodes are still at work, or `only` some are wanted, these begin anew by themselves.
     """
@@ -114,19 +118,21 @@ class RetryDialog(OrderDialog):
         failed = tuple(node.node for node in failed_nodes(record))
         wanted = tuple(name for name in failed if name in only)
         targets = wanted if wanted and can_start_anew(record) else failed
-        self.retries, self.retry_of = record.state.ended and targets == failed, record.number
+        self.is_retry, self.retried_operation = record.state.ended and targets == failed, record.number
         super().__init__(f"Retry operation {record.number} ({operation_title(record)})", targets, frozenset())
 
-    def order(self) -> Order:
+    def selected_order(self) -> Order:
         return self._order
 
-    def request(self, plan: Plan, override: str) -> Request:
-        if not self.retries:
-            return super().request(plan, override)
-        return retry_request(self._record.number, plan, override, self._break_lock, guards=self._guards)
+    def build_start_request(self, plan: Plan, override: str) -> StartOrRetryRequest:
+        if not self.is_retry:
+            return super().build_start_request(plan, override)
+        return retry_request(
+            self._record.number, plan, override, self._should_break_lock, guards=self._overridden_guards
+        )
 
-    def seen(self, plan: Plan) -> Plan:
-        if not self.retries:
+    def adapt_plan_for_display(self, plan: Plan) -> Plan:
+        if not self.is_retry:
             return plan
         return plan_of_retry(plan, {node.node: node for node in self._record.nodes}, self._record.number)
 
@@ -135,94 +141,102 @@ class RetryDialog(OrderDialog):
         failed = [node for node in rows if node.state is OperationState.FAILED]
         lines = [
             text_line((f"{fold(names)} failed: ", "bold role-error"), (why, "role-error"), hang=2)
-            for why, names in group_by_failure_reason(failed)[:REASONS]
+            for why, names in group_by_failure_reason(failed)[:MAX_SHOWN_FAILURE_REASONS]
         ]
         if len(failed) == 1:
             lines += evidence_lines(further_evidence(failed[0])[-MAX_QUOTED_OUTPUT_LINES:], cut=True)
-        if not_begun(self._record):
-            names, key = fold(node.node for node in failed), self.context.keymap.first("operations.retry")
-            way = f"To skip {names}, press {key} in Operations on a node that has not started."
-            lines.append(text_line((way, "role-muted"), hang=2))
+        if unstarted_nodes_of(self._record):
+            names, key = fold(node.node for node in failed), self.context.keymap.first_key_of("operations.retry")
+            skip_hint = f"To skip {names}, press {key} in Operations on a node that has not started."
+            lines.append(text_line((skip_hint, "role-muted"), hang=2))
         return lines
 
 
-class ChangedDialog(OrderDialog):
-    """Asks again, because the engine found that the confirmed plan no longer holds. `before`: what was confirmed."""
+class PlanChangedDialog(OrderDialog):
+    """Asks again, because the engine found that the confirmed plan no longer holds."""
 
-    def __init__(self, changed: wire.PlanChanged, before: Request) -> None:
-        self._reply, self._before = changed, before
+    def __init__(self, changed: wire.PlanChanged, confirmed_request: StartOrRetryRequest) -> None:
+        self._reply, self._confirmed_request = changed, confirmed_request
         targets = tuple(node.node for node in changed.plan.nodes)
         super().__init__(f"The plan for {order_words(changed.plan.order)} has changed", targets, frozenset())
 
-    def order(self) -> Order:
+    def selected_order(self) -> Order:
         return self._reply.plan.order
 
-    async def ask_plan(self, order: Order) -> Plan:
+    async def fetch_plan(self, order: Order) -> Plan:
         return self._reply.plan
 
     def reason_lines(self) -> list[TextLine]:
         rows = [[(text, "bold role-warning")] for text in self._reply.differences]
         return labelled_lines({"Changed": [*rows, [("Nothing has been done yet.", "")]]})
 
-    def request(self, plan: Plan, override: str) -> Request:
-        if isinstance(self._before, wire.RetryOperation):
-            return retry_request(self._before.number, plan, override, self._break_lock, guards=self._guards)
-        return super().request(plan, override)
+    def build_start_request(self, plan: Plan, override: str) -> StartOrRetryRequest:
+        if isinstance(self._confirmed_request, wire.RetryOperation):
+            return retry_request(
+                self._confirmed_request.number, plan, override, self._should_break_lock, guards=self._overridden_guards
+            )
+        return super().build_start_request(plan, override)
 
 
-def cancel_dialog(context: Context, record: OperationRecord, only: tuple[str, ...] = ()) -> ConfirmDialog:
-    """Ask whether to cancel an operation or `only` some of its nodes, and say in which state it leaves them."""
-    open_ = [node for node in record.nodes if not node.state.ended]
-    meant = [node for node in open_ if not only or node.node in only]
-    waiting = [node.node for node in meant if not node.steps]
-    doing: dict[str, list[str]] = {}
-    for node in meant:
+def cancel_dialog(context: Context, record: OperationRecord, only_nodes: tuple[str, ...] = ()) -> ConfirmDialog:
+    """Ask whether to cancel an operation or `only_nodes` of it, and say in which state it leaves them."""
+    unfinished = [node for node in record.nodes if not node.state.ended]
+    cancelled = [node for node in unfinished if not only_nodes or node.node in only_nodes]
+    waiting = [node.node for node in cancelled if not node.steps]
+    nodes_by_step: dict[str, list[str]] = {}
+    for node in cancelled:
         if node.steps:
             step = running_step(node)
-            doing.setdefault(step.text if step is not None else "between steps", []).append(node.node)
-    others = [node.node for node in open_ if node not in meant]
-    stops = [[(f"{fold(names)}  ", "bold"), (text, "")] for text, names in doing.items()]
-    safely = "Waiting steps will stop immediately, and changes as soon as it is safe. Nothing will be undone."
-    lines = _about(
+            nodes_by_step.setdefault(step.text if step is not None else "between steps", []).append(node.node)
+    others = [node.node for node in unfinished if node not in cancelled]
+    stops = [[(f"{fold(names)}  ", "bold"), (text, "")] for text, names in nodes_by_step.items()]
+    safety_note = "Waiting steps will stop immediately, and changes as soon as it is safe. Nothing will be undone."
+    lines = _operation_summary_lines(
         context,
         record,
         {
             "Stops": stops,
             "Skips": [[(f"{fold(waiting)}  ", "bold"), ("not started", "")]] if waiting else [],
             "Keeps": [[(f"{fold(others)}  ", "bold"), ("will continue", "")]] if others else [],
-            "How": [[(safely, "")]] if doing else [],
+            "How": [[(safety_note, "")]] if nodes_by_step else [],
         },
         "cancel",
-        *([fold(only)] if only else []),
+        *([fold(only_nodes)] if only_nodes else []),
     )
-    title = f"Cancel {fold(only)} in operation {record.number}" if only else f"Cancel operation {record.number}"
-    return ConfirmDialog(title, lines, level=2 if doing else 1, yes="stop it", no="keep running")
+    title = (
+        f"Cancel {fold(only_nodes)} in operation {record.number}" if only_nodes else f"Cancel operation {record.number}"
+    )
+    return ConfirmDialog(title, lines, level=2 if nodes_by_step else 1, yes_label="stop it", no_label="keep running")
 
 
 def hold_dialog(context: Context, record: OperationRecord) -> ConfirmDialog:
     """Ask whether to hold an operation."""
     note = "Running steps will finish, and no new node or step will start. The same key releases it."
-    lines = _about(context, record, {"Effect": [[(note, "")]]}, "hold")
-    return ConfirmDialog(f"Hold operation {record.number}", lines, level=1, yes="hold it", no="keep running")
+    lines = _operation_summary_lines(context, record, {"Effect": [[(note, "")]]}, "hold")
+    return ConfirmDialog(
+        f"Hold operation {record.number}", lines, level=1, yes_label="hold it", no_label="keep running"
+    )
 
 
 def release_dialog(context: Context, record: OperationRecord) -> ConfirmDialog:
     """Ask whether to release a held operation."""
     waiting = fold(node.node for node in record.nodes if not node.state.ended)
-    lines = _about(context, record, {"Resumes": [[(waiting or "nothing", "bold")]]}, "release")
-    return ConfirmDialog(f"Release operation {record.number}", lines, level=2, yes="release it", no="keep holding")
+    lines = _operation_summary_lines(context, record, {"Resumes": [[(waiting or "nothing", "bold")]]}, "release")
+    return ConfirmDialog(
+        f"Release operation {record.number}", lines, level=2, yes_label="release it", no_label="keep holding"
+    )
 
 
-def _about(
-    context: Context, record: OperationRecord, rows: dict[str, list[Row]], verb: str, *more: str
+def _operation_summary_lines(
+    context: Context, record: OperationRecord, rows: dict[str, list[Row]], verb: str, *extra_arguments: str
 ) -> list[TextLine]:
     """Describe an operation, and end with the `ops` command that does the same as the dialog."""
-    order = f"{operation_title(record)} {fold(node.node for node in record.nodes)}"
+    description = f"{operation_title(record)} {fold(node.node for node in record.nodes)}"
     return labelled_lines(
         {
-            "Command": [[(order, ""), (f", started by {record.by}", "role-muted")]],
+            "Command": [[(description, ""), (f", started by {record.by}", "role-muted")]],
             "Held": [[(record.held, "role-warning")]] if record.held else [],
             **rows,
-            "Same as": [[(context.cli("ops", verb, str(record.number), *more), "role-muted")]],
+            "Same as": [[(context.cli_command("ops", verb, str(record.number), *extra_arguments), "role-muted")]],
         }
     )

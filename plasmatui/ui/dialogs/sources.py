@@ -9,24 +9,24 @@ from plasmatui.text import ELLIPSIS
 from plasmatui.ui.context import Context
 from plasmatui.ui.dialogs.checklist import ChecklistDialog
 
-LATE = 5.0
+LAG_WARNING_SECONDS = 5.0
 """Lag in seconds that is shown as a warning."""
 
-NAME = 30
+NAME_COLUMN_WIDTH = 30
 """Columns for the name of a source. Long names are cut at the start, because the end is more specific."""
 
-_STATUS = {"running": ("ok", "ok"), "waiting": ("wait", "warning"), "failed": ("error", "error")}
+_GLYPH_AND_ROLE_BY_STATUS = {"running": ("ok", "ok"), "waiting": ("wait", "warning"), "failed": ("error", "error")}
 
 
-def source_parts(context: Context, source: SourceState) -> list[TextPart]:
+def source_status_parts(context: Context, source: SourceState) -> list[TextPart]:
     """Describe the state of a source in one line."""
-    sign, role = _STATUS.get(source.status, ("unknown", "unknown"))
-    late = source.lag >= LATE
+    sign, role = _GLYPH_AND_ROLE_BY_STATUS.get(source.status, ("unknown", "unknown"))
+    late = source.lag >= LAG_WARNING_SECONDS
     last = f", last {units.age(context.clock() - source.last)} ago" if source.last else ""
     parts: list[TextPart] = [
         (f"{context.glyphs[sign]} {source.status:<8} ", f"role-{role}"),
         (f"{source.kind:<5} ", "role-muted"),
-        (f"{_end_of(source.name):<{NAME}} ", "bold"),
+        (f"{_truncate_name_start(source.name):<{NAME_COLUMN_WIDTH}} ", "bold"),
     ]
     if source.message:
         parts.append((f"{source.message}  ", f"role-{role}"))
@@ -40,26 +40,29 @@ def source_parts(context: Context, source: SourceState) -> list[TextPart]:
     return parts
 
 
-def _end_of(name: str) -> str:
+def _truncate_name_start(name: str) -> str:
     """Cut a long name at the start, before a `/` if possible, and put an ellipsis there."""
-    if len(name) <= NAME:
+    if len(name) <= NAME_COLUMN_WIDTH:
         return name
-    end = name[2 - NAME :]
+    end = name[2 - NAME_COLUMN_WIDTH :]
     return f"{ELLIPSIS}{end[end.find('/') :] if '/' in end else end}"
 
 
 class SourcesDialog(ChecklistDialog):
-    """See the module. Without an earlier choice, all are selected."""
+    """Lets the user choose the visible log sources.
 
-    def __init__(self, chosen: tuple[str, ...]) -> None:
-        super().__init__("Log sources", chosen)
+    Without an earlier choice, all are selected.
+    """
+
+    def __init__(self, checked_keys: tuple[str, ...]) -> None:
+        super().__init__("Log sources", checked_keys)
 
     def on_mount(self) -> None:
-        self._chosen = self._chosen or set(self.context.store.sources)
+        self._checked_keys = self._checked_keys or set(self.context.store.sources)
 
     def entries(self) -> dict[str, list[TextPart]]:
         sources = sorted(self.context.store.sources.items())
-        return {name: source_parts(self.context, source) for name, source in sources}
+        return {name: source_status_parts(self.context, source) for name, source in sources}
 
-    def nothing(self) -> str:
+    def empty_list_text(self) -> str:
         return "the inventory lists no logs: add `logs:`"

@@ -16,43 +16,46 @@ from plasmatui.report.plan_summary import plan_summary_lines
 from plasmatui.ui.context import Context
 
 
-def summary_page(context: Context, plan: Plan, details_key: str) -> list[TextLine]:
+def summary_page_lines(context: Context, plan: Plan, details_key: str) -> list[TextLine]:
     plan = replace(plan, nodes=tuple(_without_shown_warning(node, context.shown_off_reasons) for node in plan.nodes))
     has_many_notes = traits_of(plan.order).has_many_notes
     lines = plan_summary_lines(context.glyphs, plan, node_notes=not has_many_notes)
-    taking = [node for node in plan.nodes if not node.skipped]
-    if isinstance(plan.order, RecoverOrder) and taking:
+    included_nodes = [node for node in plan.nodes if not node.skipped]
+    if isinstance(plan.order, RecoverOrder) and included_nodes:
         method = "Nothing will be rebooted."
         if plan.order.reboots:
             method = "It will try the gentlest repair first, and may go as far as a rollback. Nothing will be erased."
-        why = [] if context.fault else _why_recover(context, plan)
+        why = [] if context.fault else _recovery_reason_lines(context, plan)
         lines[1:1] = [*why, text_line((method, ""), hang=2)]
     if has_many_notes:
-        hazards = [(node.node, text) for node in taking for text in node.hazards]
+        hazards = [(node.node, text) for node in included_nodes for text in node.hazards]
         lines += (
-            text_line(*row, hang=2) for row in plan_details.rows_by_similar_text(hazards, "role-warning", len(taking))
+            text_line(*row, hang=2)
+            for row in plan_details.rows_by_similar_text(hazards, "role-warning", len(included_nodes))
         )
-    notes = {without_node(note, node.node) for node in taking for note in node.notes if note not in node.hazards}
+    notes = {
+        without_node(note, node.node) for node in included_nodes for note in node.notes if note not in node.hazards
+    }
     if has_many_notes and notes:
         count = "1 note" if len(notes) == 1 else f"{len(notes)} notes"
         lines.append(text_line((details_key, "bold role-busy"), (f" shows {count}.", "role-warning")))
     return lines
 
 
-def _without_shown_warning(node: NodePlan, shown: frozenset[OffReason]) -> NodePlan:
-    """The warning stays if the plan has found a reason that the dialog does not show yet."""
+def _without_shown_warning(node: NodePlan, shown_reasons: frozenset[OffReason]) -> NodePlan:
+    """Remove a node's warning about an unsafe start if the dialog already shows all its reasons."""
     warning = node.unsafe_start
-    if warning is None or not shown.issuperset(warning.reasons):
+    if warning is None or not shown_reasons.issuperset(warning.reasons):
         return node
     return replace(node, notes=tuple(note for note in node.notes if note != warning.note))
 
 
-def _why_recover(context: Context, plan: Plan) -> list[TextLine]:
+def _recovery_reason_lines(context: Context, plan: Plan) -> list[TextLine]:
     faults = []
     for node in plan.nodes:
-        told = node_status(context.store.state(node.node), context.glyphs, context.clock())
-        if told.condition in URGENT_CONDITIONS and not node.skipped:
-            faults.append((node.node, f"{told.word} {told.time}".rstrip()))
+        status = node_status(context.store.state_of(node.node), context.glyphs, context.clock())
+        if status.condition in URGENT_CONDITIONS and not node.skipped:
+            faults.append((node.node, f"{status.word} {status.time}".rstrip()))
     return [
         text_line(("Why: ", ""), *row, hang=2)
         for row in plan_details.rows_by_similar_text(faults, "role-error", len(plan.nodes))

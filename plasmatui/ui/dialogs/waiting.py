@@ -9,33 +9,41 @@ from plasmatui.model.next_step import NextStep, Wait
 from plasmatui.report.lines import text_line
 from plasmatui.ui.dialogs.base import Confirm
 
-INTERVAL: Final = 0.25
+STEP_POLL_INTERVAL: Final = 0.25
 """Seconds between two checks of the step. They ask neither the engine nor a machine."""
 
 
 class WaitingDialog(Confirm[NextStep]):
-    """Answers with the step that follows the wait, and runs nothing. `current`: returns the step as it is now."""
+    """Waits until there is a next step, and returns it without running it.
 
-    def __init__(self, wait: Wait, current: Callable[[], NextStep | None]) -> None:
+    `get_current_step` returns the step as it is now.
+    """
+
+    def __init__(self, wait: Wait, get_current_step: Callable[[], NextStep | None]) -> None:
         super().__init__("Next step")
-        self._shown: Wait | None = wait
-        self._current = current
+        self._shown_wait: Wait | None = wait
+        self._get_current_step = get_current_step
 
     def on_mount(self) -> None:
-        self._show()
-        self.set_interval(INTERVAL, self._check, name="next step")
+        self._show_wait()
+        self.set_interval(STEP_POLL_INTERVAL, self._poll_next_step, name="next step")
 
-    def _check(self) -> None:
-        step = self._current()
+    def _poll_next_step(self) -> None:
+        step = self._get_current_step()
         if step is not None and not isinstance(step, Wait):
             self.dismiss(step)
-        elif step != self._shown:
-            self._shown = step
-            self._show()
+        elif step != self._shown_wait:
+            self._shown_wait = step
+            self._show_wait()
 
-    def _show(self) -> None:
-        if self._shown is None:
-            self.question((), 0, missing="There is nothing left to fix.", no="close")
+    def _show_wait(self) -> None:
+        if self._shown_wait is None:
+            self.show_question((), 0, pending_requirement="There is nothing left to fix.", no_label="close")
         else:
-            lines = (text_line((self._shown.why, "")),)
-            self.question(lines, 0, missing="Waiting. The next step will open here when it is ready.", no="close")
+            lines = (text_line((self._shown_wait.why, "")),)
+            self.show_question(
+                lines,
+                0,
+                pending_requirement="Waiting. The next step will open here when it is ready.",
+                no_label="close",
+            )

@@ -1,5 +1,8 @@
-"""The Health view: raft groups with their margins, a matrix of nodes and services with problems first, and details
-of one service. If the nodes do not fit, those that are alike share a row."""
+"""The Health view: raft groups, a matrix of nodes and services, and details of one service.
+
+The groups show their margins, and the matrix has problems first. If the nodes do not fit, those that are alike share a
+row.
+"""
 
 from __future__ import annotations
 
@@ -21,87 +24,87 @@ from plasmatui.report.health import SORT_KEY_BY_HEALTH, raft_group_lines
 from plasmatui.report.lines import TextPart, text_line
 from plasmatui.ui.commands.actions import BY_ID
 from plasmatui.ui.health import cells, folding
-from plasmatui.ui.health.lines import cell_lines, member_rows, replication_acts, service_rows
+from plasmatui.ui.health.lines import describe_replication_check, raft_member_rows, selected_service_lines, service_rows
 from plasmatui.ui.lines import LinesPane
-from plasmatui.ui.nodes.columns import natural
+from plasmatui.ui.nodes.columns import natural_sort_key
 from plasmatui.ui.nodes.summary import workload_lines
 from plasmatui.ui.nodes.unit_log import failed_units
 from plasmatui.ui.screens.filtering import FilteringView
 from plasmatui.ui.screens.messages import (
     NodeRequested,
 )
-from plasmatui.ui.state.filter import Filter
-from plasmatui.ui.state.store import Dirt, Topic
-from plasmatui.ui.widgets.boxes import BOX_EDGES, Box
+from plasmatui.ui.state.filter import NodeFilter
+from plasmatui.ui.state.store import ChangeTopic, StoreChanges
+from plasmatui.ui.widgets.boxes import BOX_BORDER_CELLS, Box
 from plasmatui.ui.widgets.grid import NodeGrid
-from plasmatui.ui.widgets.gridlayout import Cell, Column, Row
+from plasmatui.ui.widgets.gridlayout import Cell, GridColumn, GridRow
 
-AGES = 5.0
+AGE_REFRESH_INTERVAL = 5.0
 """Seconds between two updates of ages."""
 
-TALL = 20
+MIN_HEIGHT_FOR_GROUPS_BOX = 20
 """Screen height in lines from which on the raft groups have their box, and the selected service more lines."""
 
-AROUND = 2
+MATRIX_CHROME_LINES = 2
 """Lines of the matrix that are no node: the titles, and one that stays free."""
 
-REST = 0.2
+TREND_REQUEST_DELAY = 0.2
 """Seconds that the cursor must rest on a node before its trends are requested."""
 
 
 class HealthView(FilteringView):
-    """See the module."""
+    """The view of the raft groups, and of the services on each node."""
 
-    SCOPE = "health"
+    KEY_SCOPE = "health"
 
     def compose(self) -> ComposeResult:
-        self.only_problems = False
-        self.column = ""
-        self._services: tuple[str, ...] = ()
-        self._words = False
-        self._columns: tuple[str, ...] = ()
-        self._told: frozenset[str] = frozenset()
-        self._picked = False
-        self._row = ""
-        self._known: dict[str, dict[str, Cell]] = {}
-        self._nodes_of: dict[str, list[str]] = {}
-        self._unfolded: frozenset[str] = frozenset()
-        self._apart = ""
-        self._layout: list[Column] = []
-        self._trends: tuple[str, tuple[Trend, ...]] = ("", ())
-        self._trends_asked = ("", 0.0)
-        self._replications: dict[str, tuple[float, Replication]] = {}
-        self.groups = LinesPane(id="groups", wrap=True)
-        self.groups.can_focus = False
-        self.grid = NodeGrid((), mark=self.context.glyphs["mark"], id="matrix")
-        self.cell = LinesPane(id="cell", wrap=True)
-        self.cell.can_focus = False
-        self.groups_box = Box("Cluster", self.groups, classes="fitted")
+        self.shows_only_problems = False
+        self.selected_service = ""
+        self._service_names: tuple[str, ...] = ()
+        self._shows_words = False
+        self._service_columns: tuple[str, ...] = ()
+        self._informative_columns: frozenset[str] = frozenset()
+        self._user_selected_service = False
+        self._last_cursor_row = ""
+        self._cells_by_node: dict[str, dict[str, Cell]] = {}
+        self._nodes_by_row: dict[str, list[str]] = {}
+        self._expanded_nodes: frozenset[str] = frozenset()
+        self._node_with_own_row = ""
+        self._grid_columns: list[GridColumn] = []
+        self._node_and_trends: tuple[str, tuple[Trend, ...]] = ("", ())
+        self._last_trends_request = ("", 0.0)
+        self._replication_results: dict[str, tuple[float, Replication]] = {}
+        self.groups_pane = LinesPane(id="groups", wrap=True)
+        self.groups_pane.can_focus = False
+        self.grid = NodeGrid((), mark_glyph=self.context.glyphs["mark"], id="matrix")
+        self.service_pane = LinesPane(id="cell", wrap=True)
+        self.service_pane.can_focus = False
+        self.groups_box = Box("Cluster", self.groups_pane, classes="fitted")
         yield self.groups_box
         yield Box("Services", self.grid)
-        yield Box("Selected service", self.cell, classes="fitted")
+        yield Box("Selected service", self.service_pane, classes="fitted")
 
     def on_mount(self) -> None:
-        self.set_interval(AGES, self._tick, name="health-ages")
+        self.set_interval(AGE_REFRESH_INTERVAL, self._refresh_ages, name="health-ages")
 
     def on_resize(self) -> None:
-        self._lay_out()
-        self._fill()
+        self._lay_out_columns()
+        self._rebuild_matrix()
         self._show_groups()
-        self._show_cell()
+        self._show_selected_service()
 
-    def shown(self) -> None:
-        self._apart = self.context.current
-        super().shown()
-        self._arrange()
-        self._show_cell()
+    def activate(self) -> None:
+        self._node_with_own_row = self.context.current
+        super().activate()
+        self._arrange_rows()
+        self._show_selected_service()
 
     @property
     def shows_cursor(self) -> bool:
-        return self._selected() == [self.context.current]
+        return self._nodes_under_cursor() == [self.context.current]
 
-    def notice_room(self) -> Region | None:
-        """The box below the matrix explains a fault."""
+    def toast_region(self) -> Region | None:
+        """Return the area of the matrix, since toasts must not cover the box below it, which explains a fault."""
         matrix = self.grid.region.grow((1, 1, 1, 1)).translate(-self.region.offset)
         return matrix if self.grid.size.height >= 2 else None
 
@@ -110,108 +113,135 @@ class HealthView(FilteringView):
 
     # What is shown
 
-    def update_view(self, dirt: Dirt) -> None:
-        if Topic.HEALTH in dirt.topics or Topic.NODES in dirt.topics:
+    def update_view(self, changes: StoreChanges) -> None:
+        if ChangeTopic.HEALTH in changes.topics or ChangeTopic.NODES in changes.topics:
             self._show_groups()
-            self._fill()
+            self._rebuild_matrix()
             self.refresh_bars()
-        elif names := dirt.names & self._known.keys():
-            self._known |= {name: self._cells_of(name) for name in names}
-            self._arrange()
-        self._show_cell()
-        self._want_trends()
+        elif names := changes.names & self._cells_by_node.keys():
+            self._cells_by_node |= {name: self._cells_of_node(name) for name in names}
+            self._arrange_rows()
+        self._show_selected_service()
+        self._schedule_trends_request()
 
-    def _serving(self) -> dict[str, NodeServices]:
+    def _nodes_with_services(self) -> dict[str, NodeServices]:
         """Return the nodes that run services."""
         return {name: each for name, each in self.context.store.services.items() if each.services}
 
     @property
-    def _crowded(self) -> bool:
+    def _is_crowded(self) -> bool:
         """Whether a row for each node would take more than half of the screen."""
         return len(self.context.store.services) > self.app.size.height // 2
 
-    def _lay_out(self) -> None:
+    def _lay_out_columns(self) -> None:
         names = self.context.store.services
-        longest = max((cell_len(name) for name in names), default=0) + folding.WIDER * self._crowded
-        self._layout = cells.columns(self._columns, self.inner_width, longest, self._told)
-        self._words = cells.worded(self._layout)
-        self.grid.set_columns(self._layout)
+        longest = (
+            max((cell_len(name) for name in names), default=0) + folding.SHARED_LABEL_EXTRA_WIDTH * self._is_crowded
+        )
+        self._grid_columns = cells.matrix_columns(
+            self._service_columns, self.inner_width, longest, self._informative_columns
+        )
+        self._shows_words = cells.has_room_for_words(self._grid_columns)
+        self.grid.set_columns(self._grid_columns)
 
-    def _fill(self) -> None:
-        running = self._serving()
-        services = cells.services_of(running.values())
-        told = cells.telling(self.context, running.values())
-        asked = cells.asked_of(running.values())
-        shown = tuple(service for service in services if service in asked)
-        if (services, shown, told) != (self._services, self._columns, self._told) or len(running) != len(self._known):
-            self._services, self._columns, self._told = services, shown, told
-            if self.column not in services:
-                self.column = services[0] if services else ""
-            self._lay_out()
-        self._known = {name: self._cells_of(name) for name in running}
-        self._arrange()
-        self._row = self.grid.cursor_key or ""
-        self._pick(running.get(self._row))
+    def _rebuild_matrix(self) -> None:
+        running = self._nodes_with_services()
+        services = cells.service_names_of(running.values())
+        informative = cells.informative_node_columns(self.context, running.values())
+        checkable = cells.checkable_services_of(running.values())
+        shown = tuple(service for service in services if service in checkable)
+        if (services, shown, informative) != (
+            self._service_names,
+            self._service_columns,
+            self._informative_columns,
+        ) or len(running) != len(self._cells_by_node):
+            self._service_names, self._service_columns, self._informative_columns = services, shown, informative
+            if self.selected_service not in services:
+                self.selected_service = services[0] if services else ""
+            self._lay_out_columns()
+        self._cells_by_node = {name: self._cells_of_node(name) for name in running}
+        self._arrange_rows()
+        self._last_cursor_row = self.grid.cursor_key or ""
+        self._auto_select_service(running.get(self._last_cursor_row))
 
-    def _pick(self, node: NodeServices | None) -> None:
+    def _auto_select_service(self, node: NodeServices | None) -> None:
         """Select a service that the node runs, the worst one, unless the user selected another."""
-        if self._picked or node is None or node.service(self.column) is not None:
+        if self._user_selected_service or node is None or node.service(self.selected_service) is not None:
             return
         asked = [each for each in node.services if each.askable]
         if asked:
-            self.column = min(asked, key=lambda each: SORT_KEY_BY_HEALTH[each.status]).service
-            self.grid.update_cells(node.node, self._cells(node.node))
+            self.selected_service = min(asked, key=lambda each: SORT_KEY_BY_HEALTH[each.status]).service
+            self.grid.update_cells(node.node, self._cells_of_row(node.node))
 
-    def _arrange(self) -> None:
-        """The selected node keeps a row of its own, also when it becomes like others."""
-        order, here = self._order(self._known), self.grid.cursor_key or ""
-        apart = self._unfolded | {self._apart}
-        self._nodes_of = folding.folded(order, self._known, apart if self._crowded else self._known)
-        self.grid.set_rows(Row(name, self._cells(name)) for name in self._nodes_of)
-        self.grid.move_to(next((row for row, names in self._nodes_of.items() if self.context.current in names), ""))
-        for name in {here, self.grid.cursor_key or ""} & self._nodes_of.keys():  # the brackets go with the cursor
-            self.grid.update_cells(name, self._cells(name))
+    def _arrange_rows(self) -> None:
+        """Sort and merge the rows.
 
-    def _selected(self) -> list[str]:
+        The selected node keeps a row of its own, even if it becomes like others.
+        """
+        order, here = self._filter_and_sort(self._cells_by_node), self.grid.cursor_key or ""
+        apart = self._expanded_nodes | {self._node_with_own_row}
+        self._nodes_by_row = folding.group_similar_rows(
+            order, self._cells_by_node, apart if self._is_crowded else self._cells_by_node
+        )
+        self.grid.set_rows(GridRow(name, self._cells_of_row(name)) for name in self._nodes_by_row)
+        self.grid.move_cursor_to(
+            next((row for row, names in self._nodes_by_row.items() if self.context.current in names), "")
+        )
+        for name in {here, self.grid.cursor_key or ""} & self._nodes_by_row.keys():  # the brackets go with the cursor
+            self.grid.update_cells(name, self._cells_of_row(name))
+
+    def _nodes_under_cursor(self) -> list[str]:
         """Return the nodes of the row under the cursor."""
-        return self._nodes_of.get(self.grid.cursor_key or "", [])
+        return self._nodes_by_row.get(self.grid.cursor_key or "", [])
 
-    def _select_row(self) -> None:
-        """The user has moved the cursor. A shared row selects its first node, which the box below describes."""
-        if names := self._selected():
-            self.select(names[0])
-            self._apart = "" if names[1:] else names[0]
+    def _select_node_under_cursor(self) -> None:
+        """Select the node of the row to which the user has moved the cursor.
 
-    def _order(self, running: Iterable[str]) -> list[str]:
+        A shared row selects its first node, which the box below describes.
+        """
+        if names := self._nodes_under_cursor():
+            self.select_node(names[0])
+            self._node_with_own_row = "" if names[1:] else names[0]
+
+    def _filter_and_sort(self, names_with_services: Iterable[str]) -> list[str]:
         """Return the nodes that match the filter, problems first."""
         store = self.context.store
-        listed = {name for names in self._nodes_of.values() for name in names}
+        listed = {name for names in self._nodes_by_row.values() for name in names}
         selected = listed & {self.context.current, *self.context.marks}  # they stay when they leave the filter
-        shown = [name for name in running if name in selected or self._passes(name)]
-        shown.sort(key=natural)
-        shown.sort(key=lambda name: cells.urgency(store.state(name)))
+        shown = [name for name in names_with_services if name in selected or self._matches_filter(name)]
+        shown.sort(key=natural_sort_key)
+        shown.sort(key=lambda name: cells.urgency_rank(store.state_of(name)))
         return shown
 
-    def _passes(self, name: str) -> bool:
+    def _matches_filter(self, name: str) -> bool:
         store = self.context.store
-        node, state = store.nodes.get(name), store.state(name)
-        if node is None or (self.only_problems and cells.urgency(state) > cells.PROBLEM):
+        node, state = store.nodes.get(name), store.state_of(name)
+        if node is None or (self.shows_only_problems and cells.urgency_rank(state) > cells.MAX_PROBLEM_RANK):
             return False
         return not self.filter or self.filter.matches(node, state)
 
-    def _cells_of(self, name: str, chosen: str = "") -> dict[str, Cell]:
-        return cells.row_cells(self.context, name, self._columns, words=self._words, chosen=chosen)
+    def _cells_of_node(self, name: str, selected_service: str = "") -> dict[str, Cell]:
+        return cells.row_cells(
+            self.context, name, self._service_columns, shows_words=self._shows_words, selected_service=selected_service
+        )
 
-    def _cells(self, name: str) -> dict[str, Cell]:
+    def _cells_of_row(self, name: str) -> dict[str, Cell]:
         """Return the cells of a row. A shared one has the slowest answer and the first expiry of its nodes."""
-        row = self._cells_of(name, self.column) if name == self.grid.cursor_key else self._known[name]
-        names, services = self._nodes_of.get(name, ()), self.context.store.services
+        row = (
+            self._cells_of_node(name, self.selected_service)
+            if name == self.grid.cursor_key
+            else self._cells_by_node[name]
+        )
+        names, services = self._nodes_by_row.get(name, ()), self.context.store.services
         if len(names) <= 1:
             return row
         slowest = max(names, key=lambda each: max(one.latency_ms for one in services[each].services))
-        node = Cell(folding.label(names), f"bold {row['node'].style}")
+        node = Cell(folding.shared_row_label(names), f"bold {row['node'].style}")
         expiring = min(names, key=lambda each: services[each].ends or math.inf)
-        worst = {"slowest": self._known[slowest]["slowest"], "certificate": self._known[expiring]["certificate"]}
+        worst = {
+            "slowest": self._cells_by_node[slowest]["slowest"],
+            "certificate": self._cells_by_node[expiring]["certificate"],
+        }
         return row | worst | {"node": node, "changed": Cell()}
 
     def _show_groups(self) -> None:
@@ -219,15 +249,15 @@ class HealthView(FilteringView):
         lines = raft_group_lines(
             self.context.glyphs,
             self.context.store.groups,
-            self._replications,
-            members=self.app.size.width >= cells.ROOMY,
+            self._replication_results,
+            members=self.app.size.width >= cells.MIN_WIDTH_FOR_LATENCY_COLUMNS,
         )
         lines += workload_lines(self.context, width)
-        if not self._serving():
+        if not self._nodes_with_services():
             lines += [text_line((f" {text}", "role-muted")) for text in self._why_empty()]
-        self.groups.set_lines(lines)
-        self.groups_box.display = self.app.size.height >= TALL or not self._serving()
-        self.groups.styles.height = min(len(self.groups.lines), max(3, self.app.size.height // 4))
+        self.groups_pane.set_lines(lines)
+        self.groups_box.display = self.app.size.height >= MIN_HEIGHT_FOR_GROUPS_BOX or not self._nodes_with_services()
+        self.groups_pane.styles.height = min(len(self.groups_pane.lines), max(3, self.app.size.height // 4))
 
     def _why_empty(self) -> list[str]:
         if self.context.store.past is not None:
@@ -238,7 +268,7 @@ class HealthView(FilteringView):
             return ["checking the services"]
         if self.context.store.look.active:
             return ["no profile in the inventory has services: add `services` under `profiles`"]
-        key = self.context.keymap.first("global.refresh")
+        key = self.context.keymap.first_key_of("global.refresh")
         return [
             (
                 "The engine is not polling services, because the inventory has no CA (`cluster.ca`), and no service "
@@ -247,33 +277,49 @@ class HealthView(FilteringView):
             f"{key} checks them now.",
         ]
 
-    def _show_cell(self) -> None:
+    def _show_selected_service(self) -> None:
         services = self.context.store.services.get(self.grid.cursor_key or "")
-        known = services is not None and self._trends[0] == services.node and self.context.store.past is None
-        trends = {each.service: each for each in self._trends[1] if known}
-        lines = cell_lines(self.context, services if self.column else None, self.column, trends.get(self.column))
-        if len(names := self._selected()) > 1:
-            key: TextPart = (f" {self.context.keymap.first('health.open')}", "bold role-busy")
+        has_trends = (
+            services is not None and self._node_and_trends[0] == services.node and self.context.store.past is None
+        )
+        trends = {each.service: each for each in self._node_and_trends[1] if has_trends}
+        lines = selected_service_lines(
+            self.context,
+            services if self.selected_service else None,
+            self.selected_service,
+            trends.get(self.selected_service),
+        )
+        if len(names := self._nodes_under_cursor()) > 1:
+            key: TextPart = (f" {self.context.keymap.first_key_of('health.open')}", "bold role-busy")
             alike: TextPart = (f" lists {len(names)} similar nodes: ", "")
             lines.insert(0, text_line(key, alike, (fold(names), "bold"), cut=True))
-        least = 5 if self.app.size.height >= TALL else 3
-        spare = self.size.height - len(self.groups.lines) - len(self._nodes_of) - AROUND - 3 * BOX_EDGES
-        if services is not None and spare >= 2 * least:  # few nodes: the room is for the selected one
-            lines += [text_line()] * (least - 1 - len(lines))
-            lines += service_rows(self.context, services, trends) + member_rows(self.context)
-        self.cell.styles.height = spare if spare >= 2 * least else least
-        self.cell.set_lines(lines)
+        min_height = 5 if self.app.size.height >= MIN_HEIGHT_FOR_GROUPS_BOX else 3
+        spare = (
+            self.size.height
+            - len(self.groups_pane.lines)
+            - len(self._nodes_by_row)
+            - MATRIX_CHROME_LINES
+            - 3 * BOX_BORDER_CELLS
+        )
+        if services is not None and spare >= 2 * min_height:  # few nodes: the room is for the selected one
+            lines += [text_line()] * (min_height - 1 - len(lines))
+            lines += service_rows(self.context, services, trends) + raft_member_rows(self.context)
+        self.service_pane.styles.height = spare if spare >= 2 * min_height else min_height
+        self.service_pane.set_lines(lines)
 
-    def _want_trends(self) -> None:
+    def _schedule_trends_request(self) -> None:
         """Request the trends of the selected node once per check, when the cursor rests there."""
-        if (self.grid.cursor_key or "", self.context.store.look.at) != self._trends_asked and self._serving():
-            self.set_timer(REST, self._ask_trends, name="health-trends")
+        if (
+            self.grid.cursor_key or "",
+            self.context.store.look.at,
+        ) != self._last_trends_request and self._nodes_with_services():
+            self.set_timer(TREND_REQUEST_DELAY, self._request_trends, name="health-trends")
 
-    def _ask_trends(self) -> None:
+    def _request_trends(self) -> None:
         wanted = (self.grid.cursor_key or "", self.context.store.look.at)
-        if not self.is_in_sight or not wanted[0] or wanted == self._trends_asked:
+        if not self.is_current_view or not wanted[0] or wanted == self._last_trends_request:
             return
-        self._trends_asked = wanted
+        self._last_trends_request = wanted
         self.spawn(self._fetch_trends(wanted[0]), f"trends {wanted[0]}")
 
     async def _fetch_trends(self, node: str) -> None:
@@ -281,30 +327,30 @@ class HealthView(FilteringView):
             reply = await self.context.link.ask(wire.AskTrend(node))
         except (EngineError, EngineUnreachableError):
             return
-        if isinstance(reply, wire.Trends) and not self.context.frozen and node == self._trends_asked[0]:
-            self._trends = (reply.node, reply.trends)
-            self._show_cell()
+        if isinstance(reply, wire.Trends) and not self.context.frozen and node == self._last_trends_request[0]:
+            self._node_and_trends = (reply.node, reply.trends)
+            self._show_selected_service()
 
-    def _tick(self) -> None:
-        if self.is_in_sight and not self.context.frozen:
+    def _refresh_ages(self) -> None:
+        if self.is_current_view and not self.context.frozen:
             self._show_groups()
-            self._show_cell()
+            self._show_selected_service()
 
     def on_node_grid_cursor_moved(self, event: NodeGrid.CursorMoved) -> None:
         event.stop()
-        for name in {self._row, event.key or ""} & self._nodes_of.keys():
-            self.grid.update_cells(name, self._cells(name))
-        self._row = event.key or ""
-        self._pick(self._serving().get(self._row))
-        self._show_cell()
-        self._want_trends()
+        for name in {self._last_cursor_row, event.key or ""} & self._nodes_by_row.keys():
+            self.grid.update_cells(name, self._cells_of_row(name))
+        self._last_cursor_row = event.key or ""
+        self._auto_select_service(self._nodes_with_services().get(self._last_cursor_row))
+        self._show_selected_service()
+        self._schedule_trends_request()
 
     def on_node_grid_marks_changed(self, event: NodeGrid.MarksChanged) -> None:
         event.stop()
 
     def on_click(self, event: events.Click) -> None:
         if event.widget is self.grid:
-            self._select_row()
+            self._select_node_under_cursor()
 
     def on_node_grid_row_opened(self, event: NodeGrid.RowOpened) -> None:
         event.stop()
@@ -312,37 +358,37 @@ class HealthView(FilteringView):
 
     # What it says
 
-    def crumbs(self) -> list[TextPart]:
-        store, running = self.context.store, self._serving()
-        shown = sum(map(len, self._nodes_of.values()))
+    def status_line_parts(self) -> list[TextPart]:
+        store, running = self.context.store, self._nodes_with_services()
+        shown = sum(map(len, self._nodes_by_row.values()))
         parts: list[TextPart] = [(f" {shown} of {len(running)} nodes", "bold")] if shown != len(running) else []
         if self.filter:
             parts.append((f"  /{self.filter.text}", "role-busy"))
-        if self.only_problems:
+        if self.shows_only_problems:
             parts.append(("  problems only", "role-warning"))
         if shown != len(running):
             parts += [("  esc", "bold role-busy"), (" show more", "")]
-        if store.look.at and self.app.size.width >= cells.ROOMY:
-            parts.append((f"  checked {units.clock(store.look.at)}", "role-muted"))
+        if store.look.at and self.app.size.width >= cells.MIN_WIDTH_FOR_LATENCY_COLUMNS:
+            parts.append((f"  checked {units.time_of_day(store.look.at)}", "role-muted"))
         return parts
 
-    def row_text(self, name: str) -> str:
+    def row_text_of(self, name: str) -> str:
         services = self.context.store.services.get(name)
         found = services.services if services is not None else ()
         return "\n".join(f"{name}\t{each.service}\t{each.status}\t{each.message}" for each in found)
 
-    def ask_again(self) -> bool:
-        self.spawn(self._look(), "look at services")
+    def requery_shown_data(self) -> bool:
+        self.spawn(self._poll_services(), "look at services")
         return True
 
-    async def _look(self) -> None:
+    async def _poll_services(self) -> None:
         await self.context.link.ask(wire.LookHealth())
 
     def action_systems(self) -> None:
-        self.spawn(self._look_at_systems(), "look at systems")
+        self.spawn(self._check_systems(), "look at systems")
 
-    async def _look_at_systems(self) -> None:
-        self.tell("checking the nodes' systems over SSH")
+    async def _check_systems(self) -> None:
+        self.show_toast("checking the nodes' systems over SSH")
         await self.context.link.ask(wire.LookSystems())
 
     def action_journal(self) -> None:
@@ -350,24 +396,24 @@ class HealthView(FilteringView):
 
         store, name = self.context.store, self.grid.cursor_key or ""
         if name not in store.nodes:
-            self.tell("no node is under the cursor", "warning")
+            self.show_toast("no node is under the cursor", "warning")
             return
-        service = store.services[name].service(self.column) if name in store.services else None
-        failed = failed_units(store.state(name))
-        refusal = self.context.disabled(BY_ID["nodes.journal"])
+        service = store.services[name].service(self.selected_service) if name in store.services else None
+        failed = failed_units(store.state_of(name))
+        refusal = self.context.why_disabled(BY_ID["nodes.journal"])
         if service is not None and (service.status is not Health.OK or not failed or refusal):
-            self.app.push_screen(JournalDialog(name, self.column))
+            self.app.push_screen(JournalDialog(name, self.selected_service))
         elif refusal:
-            self.tell(f"The node's whole journal {refusal}", "warning")
+            self.show_toast(f"The node's whole journal {refusal}", "warning")
         else:
-            self.app.push_screen(JournalDialog(name, failed=failed))
+            self.app.push_screen(JournalDialog(name, failed_units=failed))
 
     def action_declared(self) -> None:
         if name := self.grid.cursor_key:
-            self.spawn(self._compare(name), f"compare {name} with the flake")
+            self.spawn(self._compare_with_flake(name), f"compare {name} with the flake")
 
-    async def _compare(self, node: str) -> None:
-        self.tell(f"evaluating what the flake declares for {node}: this may take minutes")
+    async def _compare_with_flake(self, node: str) -> None:
+        self.show_toast(f"evaluating what the flake declares for {node}: this may take minutes")
         await self.context.link.ask(wire.LookSystems((node,), declared=True))
 
     def action_replication(self) -> None:
@@ -379,32 +425,32 @@ class HealthView(FilteringView):
 
         names = [group.name for group in self.context.store.groups]
         if not names:
-            self.tell("no raft group is known, so nothing could be written", "warning")
+            self.show_toast("no raft group is known, so nothing could be written", "warning")
             return
-        self.app.push_screen(ConfirmDialog("Check replication", replication_acts(self.context)), accepted)
+        self.app.push_screen(ConfirmDialog("Check replication", describe_replication_check(self.context)), accepted)
 
     async def _check_replication(self) -> None:
         reply = await self.context.link.ask(wire.CheckReplication())
         if not isinstance(reply, wire.Replications):
             return
         now = self.context.clock()
-        self._replications |= {each.group: (now, each) for each in reply.groups}
+        self._replication_results |= {each.group: (now, each) for each in reply.groups}
         bad = [each.group for each in reply.groups if not each.ok]
         if not reply.groups:
-            self.tell("replication: no profile runs a raft group, so nothing was written", "warning")
+            self.show_toast("replication: no profile runs a raft group, so nothing was written", "warning")
             return
         word = f"{', '.join(bad)} is not replicating to all members" if bad else "the write reached every member"
-        self.tell(f"replication: {word}", "error" if bad else "information")
+        self.show_toast(f"replication: {word}", "error" if bad else "information")
         self._show_groups()
 
-    def back(self) -> bool:
+    def undo_last_narrowing(self) -> bool:
         if self.filter:
-            self._use(Filter())
-        elif self.only_problems:
+            self._apply_filter(NodeFilter())
+        elif self.shows_only_problems:
             self.action_problems_only()
-        elif self._unfolded:
-            self._unfolded, self._apart = frozenset(), ""
-            self._use(self.filter)
+        elif self._expanded_nodes:
+            self._expanded_nodes, self._node_with_own_row = frozenset(), ""
+            self._apply_filter(self.filter)
         else:
             return False
         return True
@@ -413,44 +459,44 @@ class HealthView(FilteringView):
 
     def action_move(self, rows: int) -> None:
         self.grid.action_move(rows)
-        self._select_row()
+        self._select_node_under_cursor()
 
     def action_ends(self, direction: int) -> None:
-        self.action_move(direction * len(self._nodes_of))
+        self.action_move(direction * len(self._nodes_by_row))
 
     def action_page(self, pages: float) -> None:
         self.action_move(int(pages * max(2, self.grid.size.height - 2)))
 
     def action_column(self, step: int) -> None:
-        if self.column not in self._services:
+        if self.selected_service not in self._service_names:
             return
-        self._picked = True
-        place = self._services.index(self.column) + step
-        self.column = self._services[max(0, min(place, len(self._services) - 1))]
+        self._user_selected_service = True
+        place = self._service_names.index(self.selected_service) + step
+        self.selected_service = self._service_names[max(0, min(place, len(self._service_names) - 1))]
         name = self.grid.cursor_key or ""
-        if name in self._nodes_of:
-            self.grid.update_cells(name, self._cells(name))
-        self._show_cell()
+        if name in self._nodes_by_row:
+            self.grid.update_cells(name, self._cells_of_row(name))
+        self._show_selected_service()
 
     def action_open(self) -> None:
-        if len(names := self._selected()) > 1:
-            self._unfolded = self._unfolded.union(names)
-            self._use(self.filter)
+        if len(names := self._nodes_under_cursor()) > 1:
+            self._expanded_nodes = self._expanded_nodes.union(names)
+            self._apply_filter(self.filter)
         elif names:
-            self.request(NodeRequested(names[0]))
+            self.post_to_screen(NodeRequested(names[0]))
 
     def action_boot_tab(self) -> None:
-        self.request(NodeRequested(self.context.first_target(), "boot"))
+        self.post_to_screen(NodeRequested(self.context.single_selected_node(), "boot"))
 
     def action_problems_only(self) -> None:
-        self.only_problems = not self.only_problems
-        self._use(self.filter)
+        self.shows_only_problems = not self.shows_only_problems
+        self._apply_filter(self.filter)
 
-    def _use(self, new: Filter) -> None:
-        super()._use(new)
-        self._nodes_of = {}
-        self._fill()
-        if self.context.current in self._known:  # the filter may have hidden it
-            self._select_row()
-        self._show_cell()
+    def _apply_filter(self, new_filter: NodeFilter) -> None:
+        super()._apply_filter(new_filter)
+        self._nodes_by_row = {}
+        self._rebuild_matrix()
+        if self.context.current in self._cells_by_node:  # the filter may have hidden it
+            self._select_node_under_cursor()
+        self._show_selected_service()
         self.refresh_bars()

@@ -1,5 +1,7 @@
-"""A column of the Logs view, with the lines of one source, one node, or all. It loads pages on demand and can follow
-new lines."""
+"""A column of the Logs view, with the lines of one source, one node, or all.
+
+It loads pages on demand and can follow new lines.
+"""
 
 from __future__ import annotations
 
@@ -16,31 +18,36 @@ from plasmatui.report.lines import TextPart
 from plasmatui.ui.context import context_of
 from plasmatui.ui.lines import Line
 from plasmatui.ui.logs.events import EventReader
-from plasmatui.ui.state.log_feed import LogFeed, Page
-from plasmatui.ui.state.log_search import Place
+from plasmatui.ui.state.log_feed import LogLinesPage, LogSubscription
+from plasmatui.ui.state.log_search import LogPosition
 from plasmatui.ui.widgets.logpane import LogPane
 
-ERRORS_KEPT = 5_000
+MAX_MARKED_ERRORS = 5_000
 """Most errors with a mark at the edge. `e` jumps between them."""
 
-HELD = 10_000
+MAX_LINES_WHILE_PAUSED = 10_000
 """Most new lines kept in memory while the user reads older ones. Later ones are fetched from the engine when needed."""
 
 
 @dataclass(frozen=True)
-class Lane:
-    """Content of a column: lines that match `wanted`. `holds` returns which of the view's lines belong to it. An
-    empty title is not shown."""
+class LogColumnSpec:
+    """The content of a column: the lines that match `log_filter`.
+
+    `accepts_line` returns which of the view's lines belong to it. An empty title is not shown.
+    """
 
     title: str
-    wanted: LogFilter
-    holds: Callable[[LogLine], bool] = lambda _: True
-    kind: bool = True
-    node: bool = True
+    log_filter: LogFilter
+    accepts_line: Callable[[LogLine], bool] = lambda _: True
+    shows_kind: bool = True
+    shows_node: bool = True
 
 
 class LogColumn(Vertical):
-    """See the module. Methods that query the engine raise as `Link.ask`."""
+    """One column of log lines, which loads pages on demand.
+
+    Methods that query the engine raise as `EngineLink.ask`.
+    """
 
     DEFAULT_CSS = """
     LogColumn { width: 1fr; }
@@ -49,154 +56,165 @@ class LogColumn(Vertical):
     LogColumn.titled { border-right: solid $panel; }
     """
 
-    def __init__(self, lane: Lane, feed: LogFeed, shown_as: Callable[[LogLine, LogColumn], list[TextPart]]) -> None:
+    def __init__(
+        self, spec: LogColumnSpec, feed: LogSubscription, format_line: Callable[[LogLine, LogColumn], list[TextPart]]
+    ) -> None:
         super().__init__()
-        self.lane = lane
-        self._fetching = False
-        self.errors: dict[int, float] = {}
-        self.pane = LogPane(lambda line: shown_as(line, self))
-        self.title = Line()
-        self.raw = False
+        self.spec = spec
+        self._is_fetching = False
+        self.error_time_by_seq: dict[int, float] = {}
+        self.pane = LogPane(lambda line: format_line(line, self))
+        self.title_line = Line()
+        self.shows_raw_lines = False
         """Whether all lines are listed, not one for each event."""
         self._feed = feed
-        self._reader = EventReader(lane.wanted)
-        self._known: frozenset[int] = frozenset()  # of the page that was asked for last: they may be pushed as well
-        self._older = False
-        self._tail = True
+        self._event_reader = EventReader(spec.log_filter)
+        self._last_page_seqs: frozenset[int] = (
+            frozenset()
+        )  # of the page that was asked for last: they may be pushed as well
+        self._has_older_lines = False
+        self._has_newest_lines = True
 
     def compose(self) -> ComposeResult:
-        self.set_class(bool(self.lane.title), "titled")
-        yield self.title
+        self.set_class(bool(self.spec.title), "titled")
+        yield self.title_line
         yield self.pane
 
-    def say_title(self, *, here: bool) -> None:
-        """Update the title. `here`: this column receives the keys."""
-        self.title.say([(f" {self.lane.title} ", "reverse" if here else "bold role-muted")])
+    def update_title(self, *, is_active: bool) -> None:
+        """Update the title. `is_active`: this column receives the keys."""
+        self.title_line.set_parts([(f" {self.spec.title} ", "reverse" if is_active else "bold role-muted")])
 
     @property
-    def place(self) -> Place | None:
+    def cursor_position(self) -> LogPosition | None:
         """Return the position of the cursor."""
-        here = self.pane.current
+        here = self.pane.cursor_line
         return (here.wall, here.seq) if here is not None else None
 
     # Lines
 
-    async def open(self, lane: Lane) -> None:
+    async def load_newest(self, spec: LogColumnSpec) -> None:
         """Show the newest matching lines and follow."""
-        self.lane = lane
-        lines, self._older = await self._ask(self._feed.newest(lane.wanted), newest=True)
-        self._tail, self.errors = True, {}
-        self._note(lines)
+        self.spec = spec
+        lines, self._has_older_lines = await self._fetch_page(self._feed.newest_page(spec.log_filter), is_newest=True)
+        self._has_newest_lines, self.error_time_by_seq = True, {}
+        self._record_errors(lines)
         self.pane.set_lines(lines, follow=True)
 
-    def take(self, lines: Sequence[LogLine]) -> int:
+    def add_new_lines(self, lines: Sequence[LogLine]) -> int:
         """Add new lines, up to a limit while the user reads older ones. Return the number of new lines."""
-        lines = self._events(self._reader, [line for line in lines if line.seq not in self._known])
-        self._note(lines)
-        if self._tail:
+        lines = self._to_event_lines(
+            self._event_reader, [line for line in lines if line.seq not in self._last_page_seqs]
+        )
+        self._record_errors(lines)
+        if self._has_newest_lines:
             self.pane.append(lines)
-        if not self.pane.following:
-            self._tail = self._tail and len(self.pane.lines) < HELD
+        if not self.pane.is_following:
+            self._has_newest_lines = self._has_newest_lines and len(self.pane.lines) < MAX_LINES_WHILE_PAUSED
         return len(lines)
 
-    async def read_back(self) -> bool:
+    async def load_older_lines(self) -> bool:
         """Fetch older lines when the first line in memory becomes visible. Return False if there are none."""
         lines = self.pane.lines
-        if not lines or not self._older or self._fetching:
+        if not lines or not self._has_older_lines or self._is_fetching:
             return False
         first = lines[0].seq
-        found, older = await self._ask(self._feed.before(self.lane.wanted, first))
+        found, older = await self._fetch_page(self._feed.page_before(self.spec.log_filter, first))
         if lines is self.pane.lines and lines[0].seq == first:
-            self._older = older
-            self._note(found)
+            self._has_older_lines = older
+            self._record_errors(found)
             self.pane.prepend(found)
         return True
 
-    async def read_on(self) -> bool:
+    async def load_newer_lines(self) -> bool:
         """Fetch the lines after a page from the past. Return False if there are none."""
         lines = self.pane.lines
-        if not lines or self._tail or self._fetching or self.pane.current is not lines[-1]:
+        if not lines or self._has_newest_lines or self._is_fetching or self.pane.cursor_line is not lines[-1]:
             return False
         await self._append_newer(lines[-1].seq)
         return True
 
-    async def first(self) -> None:
+    async def go_to_oldest(self) -> None:
         """Go to the oldest stored line."""
-        found, more = await self._ask(self._feed.after(self.lane.wanted, 0), newest=True)
-        self._stand(found, older=False, tail=not more)
-        self.pane.first()
+        found, more = await self._fetch_page(self._feed.page_after(self.spec.log_filter, 0), is_newest=True)
+        self._show_without_following(found, has_older=False, has_newest=not more)
+        self.pane.go_to_first()
 
-    async def visit(self, seq: int) -> None:
+    async def go_to_line(self, seq: int) -> None:
         """Move the cursor to a line. Fetch the lines around it if they are not in memory."""
-        if self.pane.go_to(seq):
+        if self.pane.go_to_line(seq):
             return
-        before, older = await self._ask(self._feed.before(self.lane.wanted, seq))
-        after, more = await self._ask(self._feed.after(self.lane.wanted, before[-1].seq if before else 0), newest=True)
-        self._stand([*before, *after], older=older, tail=not more)
-        self.pane.go_to(seq)
+        before, older = await self._fetch_page(self._feed.page_before(self.spec.log_filter, seq))
+        after, more = await self._fetch_page(
+            self._feed.page_after(self.spec.log_filter, before[-1].seq if before else 0), is_newest=True
+        )
+        self._show_without_following([*before, *after], has_older=older, has_newest=not more)
+        self.pane.go_to_line(seq)
 
-    async def go_near(self, wall: float) -> None:
+    async def go_to_time(self, wall: float) -> None:
         """Move to the position of another column: the last line that is not after a time."""
-        held = self.pane.lines
-        if held and (self._tail or wall < held[-1].wall) and self.pane.go_near(wall):
+        loaded = self.pane.lines
+        if loaded and (self._has_newest_lines or wall < loaded[-1].wall) and self.pane.go_to_time(wall):
             return
-        if held and not self._older and wall < held[0].wall:
-            self.pane.first()
+        if loaded and not self._has_older_lines and wall < loaded[0].wall:
+            self.pane.go_to_first()
             return
-        if self._fetching:
+        if self._is_fetching:
             return
-        found, older = await self._ask(self._feed.up_to(self.lane.wanted, wall))
+        found, older = await self._fetch_page(self._feed.page_up_to_time(self.spec.log_filter, wall))
         if found:
-            self._stand(found, older=older, tail=False)
+            self._show_without_following(found, has_older=older, has_newest=False)
             await self._append_newer(found[-1].seq)
-            self.pane.go_near(wall)
+            self.pane.go_to_time(wall)
         else:
-            await self.first()
+            await self.go_to_oldest()
 
     async def follow(self) -> None:
         """Show the newest lines and follow."""
-        if self._tail:
+        if self._has_newest_lines:
             self.pane.follow()
         else:
-            await self.open(self.lane)
+            await self.load_newest(self.spec)
 
     async def _append_newer(self, seq: int) -> None:
         lines = self.pane.lines
-        found, more = await self._ask(self._feed.after(self.lane.wanted, seq), newest=True)
+        found, more = await self._fetch_page(self._feed.page_after(self.spec.log_filter, seq), is_newest=True)
         if lines is self.pane.lines:
             held = {line.seq for line in lines}
             self.pane.append([line for line in found if line.seq not in held])
-            self._note(found)
-            self._tail = not more
+            self._record_errors(found)
+            self._has_newest_lines = not more
 
-    def _stand(self, lines: list[LogLine], *, older: bool, tail: bool) -> None:
-        self._older, self._tail = older, tail
-        self._note(lines)
+    def _show_without_following(self, lines: list[LogLine], *, has_older: bool, has_newest: bool) -> None:
+        self._has_older_lines, self._has_newest_lines = has_older, has_newest
+        self._record_errors(lines)
         self.pane.set_lines(lines, follow=False)
 
-    async def _ask(self, page: Awaitable[Page], *, newest: bool = False) -> Page:
-        """`newest`: the lines that the engine pushes follow this page."""
-        self._fetching = True
+    async def _fetch_page(self, page: Awaitable[LogLinesPage], *, is_newest: bool = False) -> LogLinesPage:
+        """Wait for a page, and turn its lines into events.
+
+        `is_newest`: the lines that the engine pushes follow this page.
+        """
+        self._is_fetching = True
         try:
             lines, more = await page
         finally:
-            self._fetching = False
-        if newest:
-            self._known = frozenset(line.seq for line in lines)
-            self._reader = EventReader(self.lane.wanted)
-        return self._events(self._reader if newest else EventReader(self.lane.wanted), lines), more
+            self._is_fetching = False
+        if is_newest:
+            self._last_page_seqs = frozenset(line.seq for line in lines)
+            self._event_reader = EventReader(self.spec.log_filter)
+        return self._to_event_lines(self._event_reader if is_newest else EventReader(self.spec.log_filter), lines), more
 
-    def _events(self, reader: EventReader, lines: list[LogLine]) -> list[LogLine]:
-        return reader.read(lines, context_of(self).store.sources, self.pane.pattern, raw=self.raw)
+    def _to_event_lines(self, reader: EventReader, lines: list[LogLine]) -> list[LogLine]:
+        return reader.read(lines, context_of(self).store.sources, self.pane.highlight_pattern, raw=self.shows_raw_lines)
 
-    def _note(self, lines: Iterable[LogLine]) -> None:
-        self.errors.update((line.seq, line.wall) for line in lines if line.severity == "error")
-        if len(self.errors) > 2 * ERRORS_KEPT:
-            self.errors = dict(sorted(self.errors.items())[-ERRORS_KEPT:])
+    def _record_errors(self, lines: Iterable[LogLine]) -> None:
+        self.error_time_by_seq.update((line.seq, line.wall) for line in lines if line.severity == "error")
+        if len(self.error_time_by_seq) > 2 * MAX_MARKED_ERRORS:
+            self.error_time_by_seq = dict(sorted(self.error_time_by_seq.items())[-MAX_MARKED_ERRORS:])
 
     # The right edge
 
-    def show_edge(self, ruler: tuple[float, ...], hits: Sequence[Place], glyph: Glyphs) -> None:
+    def draw_scroll_marks(self, ruler: tuple[float, ...], hits: Sequence[LogPosition], glyph: Glyphs) -> None:
         """Mark the visible part, errors and search hits at the edge, in proportion to the whole stored log."""
         height = self.pane.size.height
         if height < 2 or not ruler:
@@ -206,8 +224,12 @@ class LogColumn(Vertical):
             return min(height - 1, bisect_right(ruler, wall) * height // (len(ruler) + 1))
 
         edge: dict[int, TextPart] = {}
-        if (sight := self.pane.sight) is not None:
+        if (sight := self.pane.visible_time_range) is not None:
             edge |= dict.fromkeys(range(row(sight[0]), row(sight[1]) + 1), (glyph["thumb"], "role-muted"))
-        edge |= {row(wall): (glyph["tick"], "bold role-error") for wall in self.errors.values() if wall >= ruler[0]}
+        edge |= {
+            row(wall): (glyph["tick"], "bold role-error")
+            for wall in self.error_time_by_seq.values()
+            if wall >= ruler[0]
+        }
         edge |= {row(wall): (glyph["tick"], "bold role-busy") for wall, _ in hits if wall >= ruler[0]}
-        self.pane.set_edge(edge)
+        self.pane.set_edge_marks(edge)

@@ -5,61 +5,68 @@ from __future__ import annotations
 from msgspec.structs import replace
 
 from plasmatui.model.boot import LogFilter, LogLine
-from plasmatui.ui.logs.column import Lane
-from plasmatui.ui.state.store import Store
+from plasmatui.ui.logs.column import LogColumnSpec
+from plasmatui.ui.state.store import EngineStateStore
 
-MERGED, BY_SOURCE, BY_NODE = "merged", "by source", "by node"
-ORDERS = (MERGED, BY_SOURCE, BY_NODE)
+MERGED_LAYOUT, BY_SOURCE_LAYOUT, BY_NODE_LAYOUT = "merged", "by source", "by node"
+COLUMN_LAYOUTS = (MERGED_LAYOUT, BY_SOURCE_LAYOUT, BY_NODE_LAYOUT)
 
-KINDS = ("dhcp", "tftp", "http", "console")
+LOG_KINDS = ("dhcp", "tftp", "http", "console")
 
-MOST = 8
+MAX_COLUMNS = 8
 """Most columns. The lines of further ones are only in the merged view."""
 
-NARROWEST = 38
+MIN_COLUMN_WIDTH = 38
 """Narrowest column in cells."""
 
 
-def lanes(order: str, wanted: LogFilter, store: Store, marks: tuple[str, ...]) -> list[Lane]:
+def column_specs_for(
+    layout: str, log_filter: LogFilter, store: EngineStateStore, marked_nodes: tuple[str, ...]
+) -> list[LogColumnSpec]:
     """Return the columns of a layout. If there is nothing to separate, return one for all lines."""
-    found: list[Lane] = []
-    if order == BY_SOURCE:
-        found = _of_sources(wanted) if wanted.sources else _of_kinds(wanted, store)
-    elif order == BY_NODE:
-        found = [_of_node(name, wanted) for name in (wanted.nodes or marks or _booting(store))]
-    return found[:MOST] if len(found) > 1 else [Lane("", wanted)]
+    specs: list[LogColumnSpec] = []
+    if layout == BY_SOURCE_LAYOUT:
+        specs = _specs_by_source(log_filter) if log_filter.sources else _specs_by_kind(log_filter, store)
+    elif layout == BY_NODE_LAYOUT:
+        specs = [
+            _spec_for_node(name, log_filter)
+            for name in (log_filter.nodes or marked_nodes or _booting_or_last_booted_nodes(store))
+        ]
+    return specs[:MAX_COLUMNS] if len(specs) > 1 else [LogColumnSpec("", log_filter)]
 
 
-def _of_sources(wanted: LogFilter) -> list[Lane]:
-    def lane(name: str) -> Lane:
-        def holds(line: LogLine) -> bool:
+def _specs_by_source(log_filter: LogFilter) -> list[LogColumnSpec]:
+    def make_spec(name: str) -> LogColumnSpec:
+        def accepts_line(line: LogLine) -> bool:
             return line.source == name
 
-        return Lane(name.rsplit("/", 1)[-1], replace(wanted, sources=(name,)), holds, kind=False)
+        return LogColumnSpec(
+            name.rsplit("/", 1)[-1], replace(log_filter, sources=(name,)), accepts_line, shows_kind=False
+        )
 
-    return [lane(name) for name in wanted.sources]
+    return [make_spec(name) for name in log_filter.sources]
 
 
-def _of_kinds(wanted: LogFilter, store: Store) -> list[Lane]:
+def _specs_by_kind(log_filter: LogFilter, store: EngineStateStore) -> list[LogColumnSpec]:
     known = {source.kind for source in store.sources.values()} | {"console"}
 
-    def lane(kind: str) -> Lane:
-        def holds(line: LogLine) -> bool:
+    def make_spec(kind: str) -> LogColumnSpec:
+        def accepts_line(line: LogLine) -> bool:
             return line.kind == kind
 
-        return Lane(kind, replace(wanted, kinds=(kind,)), holds, kind=False)
+        return LogColumnSpec(kind, replace(log_filter, kinds=(kind,)), accepts_line, shows_kind=False)
 
-    return [lane(kind) for kind in wanted.kinds or (each for each in KINDS if each in known)]
+    return [make_spec(kind) for kind in log_filter.kinds or (each for each in LOG_KINDS if each in known)]
 
 
-def _of_node(name: str, wanted: LogFilter) -> Lane:
-    def holds(line: LogLine) -> bool:
+def _spec_for_node(name: str, log_filter: LogFilter) -> LogColumnSpec:
+    def accepts_line(line: LogLine) -> bool:
         return line.node == name
 
-    return Lane(name, replace(wanted, nodes=(name,)), holds, node=False)
+    return LogColumnSpec(name, replace(log_filter, nodes=(name,)), accepts_line, shows_node=False)
 
 
-def _booting(store: Store) -> tuple[str, ...]:
+def _booting_or_last_booted_nodes(store: EngineStateStore) -> tuple[str, ...]:
     """Return the booting nodes, else those that booted last."""
     stages = {name: state.stage for name, state in store.states.items() if state.stage is not None}
     running = [name for name, stage in stages.items() if stage.outcome == "running"]

@@ -12,11 +12,11 @@ from plasmatui import units
 from plasmatui.model.boot import LogFilter, LogLine, Signal, SignalKind, SourceState
 from plasmatui.report.lines import TextPart, sanitise_parts
 from plasmatui.watch.parser import LogParser
-from plasmatui.watch.parsers import FORMATS, make_parser
+from plasmatui.watch.parsers import PARSEABLE_LOG_FORMATS, make_parser
 
-SERVERS: Final = ("dhcp", "tftp", "http")
+SERVER_LOG_KINDS: Final = ("dhcp", "tftp", "http")
 """Kinds of sources."""
-_WORDS: Final = {
+_LABEL_AND_STYLE_BY_SIGNAL: Final = {
     SignalKind.SERVER_UP: ("started", "role-ok"),
     SignalKind.SERVER_DOWN: ("stopped", "bold role-error"),
     SignalKind.SERVER_TROUBLE: ("trouble", "bold role-warning"),
@@ -35,16 +35,16 @@ _WORDS: Final = {
     SignalKind.HTTP_PROGRESS: ("sending", "role-busy"),
     SignalKind.HTTP_ERROR: ("failed", "bold role-error"),
 }
-_CAUSES: Final = {"not-found": "no file", "denied": "denied", "timeout": "timeout", "aborted": "aborted"}
-_TRANSACTION: Final = re.compile(r"\btid=0x([0-9a-f]{1,8})\b|\]?: (\d{3,10}) ")
+_LABEL_BY_ERROR_CODE: Final = {"not-found": "no file", "denied": "denied", "timeout": "timeout", "aborted": "aborted"}
+_DHCP_TRANSACTION_RE: Final = re.compile(r"\btid=0x([0-9a-f]{1,8})\b|\]?: (\d{3,10}) ")
 """How Kea and dnsmasq name the DHCP transaction that a line belongs to."""
-_NAMELESS: Final = " EVAL_RESULT Expression "
+_KEA_EVAL_RESULT_MARKER: Final = " EVAL_RESULT Expression "
 """Kea before 2.6 writes this for each packet, without its transaction."""
-_TRANSACTIONS_KEPT: Final = 4096
-_ALL: Final = LogFilter()
+_MAX_TRACKED_TRANSACTIONS: Final = 4096
+_MATCH_ALL_FILTER: Final = LogFilter()
 
 
-class EventLine(LogLine, frozen=True):
+class ParsedLogLine(LogLine, frozen=True):
     """A line that a parser understands. `brief` is for narrow columns."""
 
     full: tuple[TextPart, ...] = ()
@@ -57,97 +57,109 @@ class EventLine(LogLine, frozen=True):
 
 
 class EventReader:
-    """Reads lines in their order, each once: parsers remember what the lines of a transaction share.
+    """Turns the lines of the boot servers into events.
+
+    It reads lines in their order, each once: parsers remember what the lines of a transaction share.
 
     One log can be the source of several tails, as that of dnsmasq is, and each of them has all its lines. An event is
-    shown by the tail of its kind, any other line by the first one that passes `wanted`.
+    shown by the tail of its kind, any other line by the first one that passes `log_filter`.
     """
 
-    def __init__(self, wanted: LogFilter = _ALL) -> None:
-        self._wanted = wanted
+    def __init__(self, log_filter: LogFilter = _MATCH_ALL_FILTER) -> None:
+        self._log_filter = log_filter
         self._parsers: dict[tuple[str, str], LogParser] = {}
-        self._transactions: dict[str, bool] = {}
+        self._is_refused_by_transaction: dict[str, bool] = {}
         """Whether an event says that the server refused it."""
 
     def read(
         self,
         lines: Iterable[LogLine],
         sources: Mapping[str, SourceState],
-        keep: re.Pattern[str] | None = None,
+        keep_pattern: re.Pattern[str] | None = None,
         *,
         raw: bool = False,
     ) -> list[LogLine]:
-        """Return one line for each event, and the lines that are not understood. The other lines of an understood DHCP
-        transaction are left out, unless they match `keep`, or warn of what no event says, or with `raw`."""
-        tails = {name: [each for each in sources.values() if _log(each) == _log(one)] for name, one in sources.items()}
-        read = [self._own(line, tails.get(line.source, [])) for line in lines]
+        """Return one line for each event, and the lines that are not understood.
+
+        The other lines of an understood DHCP transaction are skipped, unless they match `keep_pattern`, or warn of what
+        no event says, or with `raw`.
+        """
+        tails = {
+            name: [each for each in sources.values() if _file_or_unit_of(each) == _file_or_unit_of(one)]
+            for name, one in sources.items()
+        }
+        read = [self._convert_unless_duplicate(line, tails.get(line.source, [])) for line in lines]
         return [
             line
             for line in read
-            if line is not None and (raw or not self._belongs_to_event(line) or (keep and keep.search(line.text)))
+            if line is not None
+            and (raw or not self._belongs_to_event(line) or (keep_pattern and keep_pattern.search(line.text)))
         ]
 
-    def _own(self, line: LogLine, tails: list[SourceState]) -> LogLine | None:
+    def _convert_unless_duplicate(self, line: LogLine, tails: list[SourceState]) -> LogLine | None:
         """Return the line or its event, None if another of the `tails` of its log shows it."""
-        if line.kind not in SERVERS:
+        if line.kind not in SERVER_LOG_KINDS:
             return line
         formats = dict.fromkeys(each.format for each in tails) or [""]
-        signal = next(filter(None, [self._signal(line, each) for each in formats]), None)
-        event = line if signal is None else self._event(line, signal)
-        kinds, names = self._wanted.kinds or SERVERS, self._wanted.sources
+        signal = next(filter(None, [self._parse_signal(line, each) for each in formats]), None)
+        event = line if signal is None else self._make_event_line(line, signal)
+        kinds, names = self._log_filter.kinds or SERVER_LOG_KINDS, self._log_filter.sources
         showing = [each for each in tails if signal is not None and signal.kind.startswith(each.kind)]
         if not showing or names:  # a source that was chosen by name loses no line
             showing += [each for each in tails if each.kind in kinds]
         first = next((each.name for each in showing if not names or each.name in names), line.source)
         return event if first == line.source else None
 
-    def _signal(self, line: LogLine, format_: str) -> Signal | None:
+    def _parse_signal(self, line: LogLine, format_: str) -> Signal | None:
         parser = self._parsers.get((line.source, format_))
         if parser is None:
-            known = format_ if format_ in FORMATS else "journal"  # it tries all
-            parser = self._parsers[line.source, format_] = make_parser(known, line.source, reference=line.wall)
-        return next((each for each in reversed(parser.feed(line.text, line.seq)) if each.kind in _WORDS), None)
+            known = format_ if format_ in PARSEABLE_LOG_FORMATS else "journal"  # it tries all
+            parser = self._parsers[line.source, format_] = make_parser(known, line.source, reference_time=line.wall)
+        return next(
+            (each for each in reversed(parser.feed(line.text, line.seq)) if each.kind in _LABEL_AND_STYLE_BY_SIGNAL),
+            None,
+        )
 
-    def _event(self, line: LogLine, signal: Signal) -> EventLine:
+    def _make_event_line(self, line: LogLine, signal: Signal) -> ParsedLogLine:
         if signal.xid:
             xid, refused = signal.xid.lstrip("0"), signal.kind in (SignalKind.DHCP_IGNORED, SignalKind.DHCP_NAK)
-            self._transactions[xid] = refused or self._transactions.get(xid, False)
-            if len(self._transactions) > _TRANSACTIONS_KEPT:
-                del self._transactions[next(iter(self._transactions))]
-        full, brief = (sanitise_parts(_parts(signal, bool(line.node), short)) for short in (False, True))
-        return EventLine(**msgspec.structs.asdict(line), full=full, brief=brief, signal=signal.kind)
+            self._is_refused_by_transaction[xid] = refused or self._is_refused_by_transaction.get(xid, False)
+            if len(self._is_refused_by_transaction) > _MAX_TRACKED_TRANSACTIONS:
+                del self._is_refused_by_transaction[next(iter(self._is_refused_by_transaction))]
+        full, brief = (sanitise_parts(_event_parts(signal, bool(line.node), short)) for short in (False, True))
+        return ParsedLogLine(**msgspec.structs.asdict(line), full=full, brief=brief, signal=signal.kind)
 
     def _belongs_to_event(self, line: LogLine) -> bool:
-        if isinstance(line, EventLine) or line.kind not in ("dhcp", "tftp"):  # dnsmasq is both
+        if isinstance(line, ParsedLogLine) or line.kind not in ("dhcp", "tftp"):  # dnsmasq is both
             return False
-        found = _TRANSACTION.search(line.text)
+        found = _DHCP_TRANSACTION_RE.search(line.text)
         if found is None:
-            return _NAMELESS in line.text and not line.severity
-        refused = self._transactions.get((found[1] or found[2]).lstrip("0"))
+            return _KEA_EVAL_RESULT_MARKER in line.text and not line.severity
+        refused = self._is_refused_by_transaction.get((found[1] or found[2]).lstrip("0"))
         return refused is not None and (refused or not line.severity)
 
 
-def _log(source: SourceState) -> str:
+def _file_or_unit_of(source: SourceState) -> str:
     """Return the file or unit that a source reads. The engine adds the format to a name that is taken."""
     return source.name.removesuffix(f" ({source.format})")
 
 
-def _parts(signal: Signal, of_node: bool, brief: bool) -> list[TextPart]:
-    """Describe an event. `of_node`: the line is shown with its node, so the client needs no other name."""
-    word, style = _WORDS[signal.kind]
+def _event_parts(signal: Signal, has_node: bool, is_brief: bool) -> list[TextPart]:
+    """Describe an event. `has_node`: the line is shown with its node, so the client needs no other name."""
+    word, style = _LABEL_AND_STYLE_BY_SIGNAL[signal.kind]
     reason = signal.code
     if signal.status is not None and signal.kind is SignalKind.HTTP_REQUEST:
         word, style = str(signal.status), "bold role-error" if signal.status >= 400 else "role-ok"
-    elif signal.code in _CAUSES:
-        word, reason = _CAUSES[signal.code], ""
+    elif signal.code in _LABEL_BY_ERROR_CODE:
+        word, reason = _LABEL_BY_ERROR_CODE[signal.code], ""
     dhcp, server = signal.kind.startswith("dhcp"), signal.kind.startswith("server")
     if server or (word == "failed" and not reason):
         reason = signal.text
-    address = f".{signal.ip.rpartition('.')[2]}" if brief and "." in signal.ip and of_node else signal.ip
+    address = f".{signal.ip.rpartition('.')[2]}" if is_brief and "." in signal.ip and has_node else signal.ip
     size = signal.bytes if signal.bytes is not None and (signal.status or 0) < 300 else None
     fields: list[TextPart] = [
         (address if dhcp else "", "role-address"),
-        (_file(signal.file, 1 if brief else 2), "role-error" if "error" in style else "role-path"),
+        (_path_tail(signal.file, 1 if is_brief else 2), "role-error" if "error" in style else "role-path"),
         ("iPXE" if signal.ipxe and dhcp and not signal.file else "", "role-muted"),
         ("" if size is None else units.size(size), "role-number"),
         (
@@ -157,11 +169,11 @@ def _parts(signal: Signal, of_node: bool, brief: bool) -> list[TextPart]:
             "role-muted",
         ),
         (reason, "role-warning"),
-        ("" if of_node else signal.mac if dhcp else signal.ip, "role-address"),
+        ("" if has_node else signal.mac if dhcp else signal.ip, "role-address"),
     ]
     return [(word, style), *((f" {text}", role) for text, role in fields if text)]
 
 
-def _file(path: str, pieces: int) -> str:
+def _path_tail(path: str, component_count: int) -> str:
     """Return the last pieces of a path or URL: `worker/bzImage`."""
-    return "/".join(path.partition("?")[0].rstrip("/").split("/")[-pieces:]).lstrip("/") or path
+    return "/".join(path.partition("?")[0].rstrip("/").split("/")[-component_count:]).lstrip("/") or path

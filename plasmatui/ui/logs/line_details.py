@@ -9,18 +9,18 @@ from plasmatui.report.lines import TextLine, TextPart, text_line
 from plasmatui.report.log_fields import colour_log_fields
 from plasmatui.ui.context import Context
 
-LONGEST = 600
+MAX_SHOWN_CHARS = 600
 """Most characters of a line that are shown. The key to copy it takes all."""
 
 
-def about_line(context: Context, line: LogLine) -> list[TextLine]:
-    """See the module."""
+def log_line_details(context: Context, line: LogLine) -> list[TextLine]:
+    """Describe a log line in full: where it is from, its original text, and the findings that it proves."""
     title: list[TextPart] = [
         (f" {line.node or line.kind}", "bold"),
-        (f"  {units.dated(line.wall, millis=True)}  {line.source}", "role-muted"),
+        (f"  {units.date_and_time(line.wall, millis=True)}  {line.source}", "role-muted"),
     ]
-    lines = [text_line(*title), text_line((" ", ""), *colour_log_fields(line.text[:LONGEST]))]
-    for finding in context.store.state(line.node).findings if line.node else ():
+    lines = [text_line(*title), text_line((" ", ""), *colour_log_fields(line.text[:MAX_SHOWN_CHARS]))]
+    for finding in context.store.state_of(line.node).findings if line.node else ():
         if any(proof.endswith(line.text) for proof in finding.evidence):
             sign, role = glyphs.SEVERITY_SIGNS[finding.severity]
             lines.append(

@@ -12,24 +12,24 @@ from plasmatui.model.words import Power
 from plasmatui.report.glyphs import Glyphs
 from plasmatui.report.lines import TextPart
 from plasmatui.ui.context import Context
-from plasmatui.ui.health.sparkline import percent_spark
+from plasmatui.ui.health.sparkline import percent_sparkline
 
-CURRENT_FOR_SYSTEM: Final = 60.0
-CURRENT_FOR_SENSORS: Final = 180.0
+SYSTEM_READING_FRESH_SECONDS: Final = 60.0
+SENSOR_READING_FRESH_SECONDS: Final = 180.0
 """Seconds for which a reading is shown without its age: three rounds of the slowest change probe, and a little more
 than one of the sensor polls."""
 
-MAX_AGE: Final = 1800.0
+MAX_READING_AGE_SECONDS: Final = 1800.0
 """Seconds after which a reading is left out. The periodic reading has then failed three times."""
 
-PANE_SPARK: Final = 16
+PANE_SPARKLINE_WIDTH: Final = 16
 _WATTS_WIDTH: Final = len("1200 W")
 
-Line = tuple[TextPart, ...]
+LineParts = tuple[TextPart, ...]
 
 
 @dataclass(frozen=True)
-class Shown:
+class ShownReading:
     """A reading in words. `age_seconds` is 0 while it is current."""
 
     value: int
@@ -37,72 +37,80 @@ class Shown:
     age_seconds: float = 0.0
 
     @property
-    def age(self) -> str:
-        """Such as "4m ago", and "" while it is current."""
+    def age_text(self) -> str:
+        """Return the age, such as "4m ago", or "" while the reading is current."""
         return units.ago(self.age_seconds) if self.age_seconds else ""
 
     def __str__(self) -> str:
-        return f"{self.text} {self.age}" if self.age else self.text
+        return f"{self.text} {self.age_text}" if self.age_text else self.text
 
 
 @dataclass(frozen=True)
 class ShownActivity:
     """The readings of a node that may be shown now."""
 
-    cpu: Shown | None = None
-    memory: Shown | None = None
-    temperature: Shown | None = None
-    watts: Shown | None = None
+    cpu: ShownReading | None = None
+    memory: ShownReading | None = None
+    temperature: ShownReading | None = None
+    watts: ShownReading | None = None
     cpu_history: tuple[int, ...] = ()
 
 
 def shown_activity(context: Context, name: str) -> ShownActivity:
-    """Return nothing for the past, for a machine that is off, and from before it was started."""
+    """Return the readings of a node that may be shown now.
+
+    There are none for the past, for a machine that is off, and from before it was started.
+    """
     activity = context.store.activity.get(name)
-    state, now = context.store.state(name), context.clock()
+    state, now = context.store.state_of(name), context.clock()
     if activity is None or context.store.past is not None or state.power.value is Power.OFF:
         return ShownActivity()
     powered_on = unless_future(state.power.since, now)
     booted = max(powered_on, 0.0 if state.stage is None else unless_future(state.stage.begin, now))
 
-    def shown(gauge: Gauge | None, unit: str, since: float, current_for: float) -> Shown | None:
-        if gauge is None or gauge.at < since or not 0 <= now - gauge.at < MAX_AGE:
+    def to_shown_reading(gauge: Gauge | None, unit: str, since: float, fresh_seconds: float) -> ShownReading | None:
+        if gauge is None or gauge.at < since or not 0 <= now - gauge.at < MAX_READING_AGE_SECONDS:
             return None
         age = now - gauge.at
-        return Shown(gauge.value, f"{gauge.value}{unit}", 0.0 if age < current_for else age)
+        return ShownReading(gauge.value, f"{gauge.value}{unit}", 0.0 if age < fresh_seconds else age)
 
-    cpu = shown(activity.cpu, "%", booted, CURRENT_FOR_SYSTEM)
+    cpu = to_shown_reading(activity.cpu, "%", booted, SYSTEM_READING_FRESH_SECONDS)
     return ShownActivity(
         cpu,
-        shown(activity.memory, "%", booted, CURRENT_FOR_SYSTEM),
-        shown(activity.temperature, " C" if context.glyphs.is_ascii_only else "°C", powered_on, CURRENT_FOR_SENSORS),
-        shown(activity.watts, " W", powered_on, CURRENT_FOR_SENSORS),
-        activity.cpu_history if cpu is not None and not cpu.age else (),
+        to_shown_reading(activity.memory, "%", booted, SYSTEM_READING_FRESH_SECONDS),
+        to_shown_reading(
+            activity.temperature,
+            " C" if context.glyphs.is_ascii_only else "°C",
+            powered_on,
+            SENSOR_READING_FRESH_SECONDS,
+        ),
+        to_shown_reading(activity.watts, " W", powered_on, SENSOR_READING_FRESH_SECONDS),
+        activity.cpu_history if cpu is not None and not cpu.age_text else (),
     )
 
 
-def pane_parts(shown: ShownActivity, glyph: Glyphs) -> list[TextPart]:
+def activity_line_parts(readings: ShownActivity, glyph: Glyphs) -> list[TextPart]:
     """Return all readings in one line, or nothing if there is none."""
-    cpu = labelled("cpu", shown.cpu)
-    if len(shown.cpu_history) > 1:
-        cpu += ((f" {percent_spark(shown.cpu_history[-PANE_SPARK:], glyph)}", "dim role-ok"),)
-    pieces = (cpu, labelled("mem", shown.memory), sensor_parts(shown))
+    cpu = labelled_reading_parts("cpu", readings.cpu)
+    if len(readings.cpu_history) > 1:
+        cpu += ((f" {percent_sparkline(readings.cpu_history[-PANE_SPARKLINE_WIDTH:], glyph)}", "dim role-ok"),)
+    pieces = (cpu, labelled_reading_parts("mem", readings.memory), sensor_parts(readings))
     return [part for piece in pieces if piece for part in (("  ", ""), *piece)][1:]
 
 
-def labelled(label: str, reading: Shown | None, width: int = 0) -> Line:
+def labelled_reading_parts(label: str, reading: ShownReading | None, width: int = 0) -> LineParts:
     """Return a reading after its label, right-aligned in `width` cells, and then its age."""
     if reading is None:
         return ()
-    age = f" {reading.age}" if reading.age else ""
+    age = f" {reading.age_text}" if reading.age_text else ""
     return ((f"{label} ", "role-muted"), (reading.text.rjust(width), ""), (age, "role-muted"))
 
 
-def sensor_parts(shown: ShownActivity) -> Line:
+def sensor_parts(readings: ShownActivity) -> LineParts:
     """Return temperature and watts. Both come from one poll, so they have one age."""
-    first = shown.temperature or shown.watts
+    first = readings.temperature or readings.watts
     if first is None:
         return ()
-    temperature = () if shown.temperature is None else (shown.temperature.text,)
-    watts = () if shown.watts is None else (shown.watts.text.rjust(_WATTS_WIDTH if temperature else 0),)
-    return ((" ".join((*temperature, *watts)), ""), (f" {first.age}" if first.age else "", "role-muted"))
+    temperature = () if readings.temperature is None else (readings.temperature.text,)
+    watts = () if readings.watts is None else (readings.watts.text.rjust(_WATTS_WIDTH if temperature else 0),)
+    return ((" ".join((*temperature, *watts)), ""), (f" {first.age_text}" if first.age_text else "", "role-muted"))

@@ -1,4 +1,4 @@
-"""Where the boxes of view 1 stand.
+"""Lay out the boxes of the Nodes view.
 
 That follows from the terminal, the number of nodes, and what the user has asked for. It never depends on the cursor or
 on the state of a machine, so nothing moves while somebody reads.
@@ -17,39 +17,39 @@ from typing import Final
 import msgspec
 from textual.geometry import Region, Size
 
-WIDE: Final = 110
-HIGH: Final = 30
+MIN_WIDE_LAYOUT_WIDTH: Final = 110
+MIN_WIDE_LAYOUT_HEIGHT: Final = 30
 """Columns and lines of the terminal from which on the boxes stand in two columns."""
-TALL: Final = 48
+TALL_TERMINAL_HEIGHT: Final = 48
 """Lines of the terminal from which on nodes and problems get more than half."""
-NARROWEST: Final = 76
+MIN_WIDTH_FOR_ALL_BOXES: Final = 76
 """Columns below which only the nodes and the selected node have room."""
-PANES_LEAST: Final = 20
+MIN_HEIGHT_FOR_PANES: Final = 20
 """Lines of the terminal below which there are only the nodes."""
-BARS: Final = 3
+BAR_LINES: Final = 3
 """Lines of the terminal that never belong to a view."""
 
-_CONSOLE: Final = Size(82, 26)
+_FULL_CONSOLE_BOX_SIZE: Final = Size(82, 26)
 """A box that holds a serial console's 80 columns and 24 rows."""
-_THREE_CARDS: Final = 67
+_THREE_CARDS_WIDTH: Final = 67
 """Width of a box with three cards in a row."""
-_HEALTH_WIDTH: Final = 30
-_SUMMARY_WIDTH: Final = 56
+_MIN_SUMMARY_WIDTH: Final = 30
+_MAX_SUMMARY_WIDTH: Final = 56
 """Least and most width of the compact layout's box of health and problems."""
-_LOGS_WIDTH: Final = 36
-_NODES_LEAST, _NODE_LEAST, _CONSOLE_LEAST, _LOGS_LEAST = 5, 3, 5, 3
+_MIN_LOGS_WIDTH: Final = 36
+_MIN_GRID_LINES, _MIN_NODE_PANE_LINES, _MIN_CONSOLE_LINES, _MIN_LOG_LINES = 5, 3, 5, 3
 """Fewest lines inside the boxes of the compact layout."""
-_BOX_LEAST: Final = 3
+_MIN_BOX_HEIGHT: Final = 3
 """Lines of a box with its borders. If other lines of the screen leave less, its end is out of sight."""
-_NODE_USUAL: Final = 9
+_USUAL_NODE_PANE_LINES: Final = 9
 """Lines in which a stopped boot is explained. The compact layout gives its logs a box only beyond them."""
-_NODE_MOST: Final = 22
+_MAX_NODE_PANE_LINES: Final = 22
 """Lines of the node's box beyond which the wide layout's logs get the rest. Each step has its own line by then."""
-_UPPER_LEAST: Final = 15
+_MIN_UPPER_LINES: Final = 15
 """Fewest lines beside the health and the problems of the wide layout. Four rows of tall cards fit into them."""
 
 
-class Wishes(msgspec.Struct, frozen=True):
+class LayoutPreferences(msgspec.Struct, frozen=True):
     """What the user has chosen: the table, the lower panes, more room for these, and the evidence of a node."""
 
     table: bool = False
@@ -58,9 +58,11 @@ class Wishes(msgspec.Struct, frozen=True):
     evidence: bool = False
 
 
-class Room(msgspec.Struct, frozen=True):
-    """The outer regions of the boxes, None for those that are left out. Without `problems`, `health` lists them.
-    A region of one line lies on the bottom border of the box above it."""
+class NodesViewRegions(msgspec.Struct, frozen=True):
+    """The outer regions of the boxes, None for those that are not shown.
+
+    Without `problems`, `health` lists them.
+    """
 
     nodes: Region
     health: Region | None = None
@@ -70,112 +72,128 @@ class Room(msgspec.Struct, frozen=True):
     logs: Region | None = None
 
 
-def is_wide(width: int, height: int) -> bool:
-    return width >= WIDE and height >= HIGH
+def uses_wide_layout(width: int, height: int) -> bool:
+    return width >= MIN_WIDE_LAYOUT_WIDTH and height >= MIN_WIDE_LAYOUT_HEIGHT
 
 
-def room_for_nodes(width: int, height: int, wishes: Wishes) -> tuple[int, int]:
+def max_nodes_box_size(width: int, height: int, preferences: LayoutPreferences) -> tuple[int, int]:
     """Return the columns and the most lines inside the box of the nodes."""
-    lines = height - BARS
-    if not _has_panes(height, wishes):
-        share = 100
-    elif wishes.zoomed:
-        share = 25
-    elif wishes.table or not is_wide(width, height):
-        share = 58
+    lines = height - BAR_LINES
+    if not _has_panes(height, preferences):
+        percent = 100
+    elif preferences.zoomed:
+        percent = 25
+    elif preferences.table or not uses_wide_layout(width, height):
+        percent = 58
     else:
-        share = 54 if height >= TALL else 47
-    return _left_width(width, height, wishes) - 2, max(1, lines * share // 100 - 2)
+        percent = 54 if height >= TALL_TERMINAL_HEIGHT else 47
+    return _left_column_width(width, height, preferences) - 2, max(1, lines * percent // 100 - 2)
 
 
 def lines_beside_console(width: int, height: int) -> int:
     """Return the lines for the nodes that cost the wide layout's console nothing."""
-    spare = height - BARS - _CONSOLE.height - 2 if _right_width(width) >= _CONSOLE.width else 0
-    return max(_UPPER_LEAST, spare)
+    spare = (
+        height - BAR_LINES - _FULL_CONSOLE_BOX_SIZE.height - 2
+        if _right_column_width(width) >= _FULL_CONSOLE_BOX_SIZE.width
+        else 0
+    )
+    return max(_MIN_UPPER_LINES, spare)
 
 
-def divide(width: int, height: int, wishes: Wishes, needed: Size, taken: int = 0) -> Room:
-    """Return the boxes for a terminal of this size. `needed`: what all nodes take. `taken`: the lines of running
+def lay_out_boxes(
+    width: int, height: int, preferences: LayoutPreferences, nodes_size: Size, operation_bar_lines: int = 0
+) -> NodesViewRegions:
+    """Return the boxes for a terminal of this size.
+
+    `nodes_size`: what all nodes take. `operation_bar_lines`: the lines of running
     operations, which cost the nodes nothing."""
-    columns, most = room_for_nodes(width, height, wishes)
-    lines = height - BARS - taken
-    has_panes, wide = _has_panes(height, wishes), is_wide(width, height)
+    columns, max_lines = max_nodes_box_size(width, height, preferences)
+    lines = height - BAR_LINES - operation_bar_lines
+    has_panes, wide = _has_panes(height, preferences), uses_wide_layout(width, height)
     if not has_panes:
-        inside = max(1, lines - 2)
-    elif wide and not wishes.table:
-        inside = min(most, max(needed.height, _UPPER_LEAST))
+        inner_lines = max(1, lines - 2)
+    elif wide and not preferences.table:
+        inner_lines = min(max_lines, max(nodes_size.height, _MIN_UPPER_LINES))
     else:
-        inside = min(most, max(needed.height, _NODES_LEAST, (height - BARS) // 4))
+        inner_lines = min(max_lines, max(nodes_size.height, _MIN_GRID_LINES, (height - BAR_LINES) // 4))
     if not wide and columns + 2 < width:  # the problems get what the nodes leave
-        columns = min(columns, max(needed.width, width - 1 - _SUMMARY_WIDTH))
-    nodes = Region(0, 0, columns + 2, inside + 2)
+        columns = min(columns, max(nodes_size.width, width - 1 - _MAX_SUMMARY_WIDTH))
+    nodes = Region(0, 0, columns + 2, inner_lines + 2)
     if wide:
-        return _wide(nodes, width, max(lines, nodes.bottom + 2 * _BOX_LEAST), wishes)
-    return _compact(nodes, width, max(lines, nodes.bottom + _BOX_LEAST - 1), wishes, has_panes=has_panes)
+        return _wide_layout(nodes, width, max(lines, nodes.bottom + 2 * _MIN_BOX_HEIGHT), preferences)
+    return _compact_layout(
+        nodes, width, max(lines, nodes.bottom + _MIN_BOX_HEIGHT - 1), preferences, has_panes=has_panes
+    )
 
 
-def _has_panes(height: int, wishes: Wishes) -> bool:
-    return wishes.panes and height >= PANES_LEAST
+def _has_panes(height: int, preferences: LayoutPreferences) -> bool:
+    return preferences.panes and height >= MIN_HEIGHT_FOR_PANES
 
 
-def _left_width(width: int, height: int, wishes: Wishes) -> int:
-    if wishes.table or width < NARROWEST:
+def _left_column_width(width: int, height: int, preferences: LayoutPreferences) -> int:
+    if preferences.table or width < MIN_WIDTH_FOR_ALL_BOXES:
         return width
-    if is_wide(width, height):
-        return width - _right_width(width)
-    return width + 1 - (_HEALTH_WIDTH if width < WIDE else width * 2 // 5)
+    if uses_wide_layout(width, height):
+        return width - _right_column_width(width)
+    return width + 1 - (_MIN_SUMMARY_WIDTH if width < MIN_WIDE_LAYOUT_WIDTH else width * 2 // 5)
 
 
-def _right_width(width: int) -> int:
-    return min(width - _THREE_CARDS, max(_CONSOLE.width, width * 2 // 5))
+def _right_column_width(width: int) -> int:
+    return min(width - _THREE_CARDS_WIDTH, max(_FULL_CONSOLE_BOX_SIZE.width, width * 2 // 5))
 
 
-def _wide(nodes: Region, width: int, lines: int, wishes: Wishes) -> Room:
-    left = width - _right_width(width)
+def _wide_layout(nodes: Region, width: int, lines: int, preferences: LayoutPreferences) -> NodesViewRegions:
+    left = width - _right_column_width(width)
     upper = Region.from_corners(left, 0, width, nodes.bottom)
     lower = Region.from_corners(0, nodes.bottom, width, lines)
-    if not wishes.panes:
-        return Room(nodes, *_summaries(upper, wishes))
-    if wishes.evidence:
-        return Room(nodes, *_summaries(upper, wishes), lower)
+    if not preferences.panes:
+        return NodesViewRegions(nodes, *_health_and_problems_regions(upper, preferences))
+    if preferences.evidence:
+        return NodesViewRegions(nodes, *_health_and_problems_regions(upper, preferences), lower)
     node, console = lower.split_vertical(left)
-    if console.width >= _CONSOLE.width:
+    if console.width >= _FULL_CONSOLE_BOX_SIZE.width:
         node, logs = node.split_horizontal(
-            node.height - max(_BOX_LEAST, node.height * 3 // 10, node.height - _NODE_MOST)
+            node.height - max(_MIN_BOX_HEIGHT, node.height * 3 // 10, node.height - _MAX_NODE_PANE_LINES)
         )
     else:
-        console, logs = console.split_horizontal(console.height - max(_BOX_LEAST, console.height // 3))
-    return Room(nodes, *_summaries(upper, wishes), node, console, logs)
+        console, logs = console.split_horizontal(console.height - max(_MIN_BOX_HEIGHT, console.height // 3))
+    return NodesViewRegions(nodes, *_health_and_problems_regions(upper, preferences), node, console, logs)
 
 
-def _summaries(upper: Region, wishes: Wishes) -> tuple[Region | None, Region | None]:
+def _health_and_problems_regions(upper: Region, preferences: LayoutPreferences) -> tuple[Region | None, Region | None]:
     """Return the boxes of the health and of the problems."""
-    if wishes.table:
+    if preferences.table:
         return None, None
     if upper.height < 11:
         return upper, None
     return upper.split_horizontal(min(7, upper.height * 4 // 9))
 
 
-def _compact(nodes: Region, width: int, lines: int, wishes: Wishes, *, has_panes: bool) -> Room:
-    """Each box begins on the last line or column of its neighbour."""
+def _compact_layout(
+    nodes: Region, width: int, lines: int, preferences: LayoutPreferences, *, has_panes: bool
+) -> NodesViewRegions:
+    """Return the compact layout, in which each box begins on the last line or column of its neighbour."""
     health = None
     if nodes.width < width:
         health = Region.from_corners(nodes.right - 1, 0, width, nodes.bottom)
     if not has_panes:
-        return Room(nodes, health)
+        return NodesViewRegions(nodes, health)
     lower = Region.from_corners(0, nodes.bottom - 1, width, lines)
-    inside = lower.height - 3
-    if wishes.evidence or width < NARROWEST or inside < _NODE_LEAST + _CONSOLE_LEAST:
-        return Room(nodes, health, node=lower)
-    strip = max(_CONSOLE_LEAST, inside * 2 // 5)
-    if width >= _CONSOLE.width + _LOGS_WIDTH:
-        console = Region(0, lines - strip - 2, _CONSOLE.width, strip + 2)
+    inner_lines = lower.height - 3
+    if (
+        preferences.evidence
+        or width < MIN_WIDTH_FOR_ALL_BOXES
+        or inner_lines < _MIN_NODE_PANE_LINES + _MIN_CONSOLE_LINES
+    ):
+        return NodesViewRegions(nodes, health, node=lower)
+    console_lines = max(_MIN_CONSOLE_LINES, inner_lines * 2 // 5)
+    if width >= _FULL_CONSOLE_BOX_SIZE.width + _MIN_LOGS_WIDTH:
+        console = Region(0, lines - console_lines - 2, _FULL_CONSOLE_BOX_SIZE.width, console_lines + 2)
         logs = Region.from_corners(console.right - 1, console.y, width, lines)
-    elif inside - strip - _LOGS_LEAST > _NODE_USUAL:
-        logs = Region(0, lines - _LOGS_LEAST - 2, width, _LOGS_LEAST + 2)
-        console = Region(0, logs.y - strip - 1, width, strip + 2)
+    elif inner_lines - console_lines - _MIN_LOG_LINES > _USUAL_NODE_PANE_LINES:
+        logs = Region(0, lines - _MIN_LOG_LINES - 2, width, _MIN_LOG_LINES + 2)
+        console = Region(0, logs.y - console_lines - 1, width, console_lines + 2)
     else:
         logs = Region(0, lines - 1, width, 1)
-        console = Region(0, lines - strip - 2, width, strip + 2)
-    return Room(nodes, health, None, Region.from_corners(0, lower.y, width, console.y + 1), console, logs)
+        console = Region(0, lines - console_lines - 2, width, console_lines + 2)
+    return NodesViewRegions(nodes, health, None, Region.from_corners(0, lower.y, width, console.y + 1), console, logs)

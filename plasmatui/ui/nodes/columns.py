@@ -17,7 +17,7 @@ from plasmatui.model.health import GroupState
 from plasmatui.model.node import Node, NodeState
 from plasmatui.model.words import Health, Power
 from plasmatui.report import glyphs
-from plasmatui.report.conditions import BUSY_CONDITIONS, NodeActivity, sign_of
+from plasmatui.report.conditions import BUSY_CONDITIONS, NodeProgress, sign_of
 from plasmatui.report.glyphs import Glyphs
 from plasmatui.report.node import describe_boot_override, joined_finding_ids, system_label
 from plasmatui.report.node_summary import NodeStatus as NodeStatus
@@ -33,20 +33,20 @@ from plasmatui.report.node_summary import (
 from plasmatui.report.node_summary import role_style as role_style
 from plasmatui.report.system_labels import describe_workloads, raft_role_of, revision_of
 from plasmatui.text import clean_line
-from plasmatui.ui.nodes.activity import Shown, ShownActivity
+from plasmatui.ui.nodes.activity import ShownActivity, ShownReading
 from plasmatui.ui.widgets.drawing import Align
-from plasmatui.ui.widgets.gridlayout import GAP, GUTTER, Cell, Column
+from plasmatui.ui.widgets.gridlayout import COLUMN_GAP, MARK_GUTTER_WIDTH, Cell, GridColumn
 
 
-class Field(msgspec.Struct, frozen=True):
-    """A column.
+class NodeColumn(msgspec.Struct, frozen=True):
+    """The definition of a column of the node table.
 
     Attributes:
         id: saved in the user's choice of columns, so it never changes.
         width: most cells; 0 takes the remaining width.
         least: narrowest screen (in columns) that shows it without `w`.
         cell: returns the cell; None for those that need more than the node (`row_cells`).
-        order: returns the sort key. The view sorts STATE and DETAIL by condition, and readings by `activity_order`.
+        order: returns the sort key. The view sorts STATE and DETAIL by condition, and readings by `activity_sort_key`.
     """
 
     id: str
@@ -59,16 +59,16 @@ class Field(msgspec.Struct, frozen=True):
 
 
 @lru_cache(maxsize=16384)
-def natural(text: str) -> tuple[tuple[int, str], ...]:
+def natural_sort_key(text: str) -> tuple[tuple[int, str], ...]:
     """Return a sort key that puts node2 before node10."""
     return tuple((int(part), "") if part.isdecimal() else (-1, part) for part in re.split(r"([0-9]+)", text))
 
 
-def _node(node: Node, state: NodeState, glyph: Glyphs) -> Cell:
+def _node_name_cell(node: Node, state: NodeState, glyph: Glyphs) -> Cell:
     return name_cell(state)
 
 
-def _power(node: Node, state: NodeState, glyph: Glyphs) -> Cell:
+def _power_cell(node: Node, state: NodeState, glyph: Glyphs) -> Cell:
     """Return on or off. The next column says why it is unknown."""
     name, role = glyphs.POWER_SIGNS[state.power.value]
     return coloured_cell(
@@ -76,7 +76,7 @@ def _power(node: Node, state: NodeState, glyph: Glyphs) -> Cell:
     )
 
 
-def _stage(node: Node, state: NodeState, glyph: Glyphs) -> Cell:
+def _stage_cell(node: Node, state: NodeState, glyph: Glyphs) -> Cell:
     """Return the stage of the last boot, whatever else is known about the node."""
     stage = state.stage
     if stage is None:
@@ -88,14 +88,14 @@ def _stage(node: Node, state: NodeState, glyph: Glyphs) -> Cell:
     return coloured_cell(f"{glyph['ok']} {stage.stage.words}", "ok")
 
 
-def _boot(node: Node, state: NodeState, glyph: Glyphs) -> Cell:
+def _boot_override_cell(node: Node, state: NodeState, glyph: Glyphs) -> Cell:
     if state.boot_verified is False:
         return coloured_cell(f"{glyph['error']} {describe_boot_override(state)}", "error")
     text = describe_boot_override(state)
     return coloured_cell(text or glyph["none"], "" if text and text != "none" else "muted")
 
 
-def _console(node: Node, state: NodeState, glyph: Glyphs) -> Cell:
+def _console_cell(node: Node, state: NodeState, glyph: Glyphs) -> Cell:
     if state.console.pen is not None:
         activity = "open" if state.console.typist is None else "typing"
         return coloured_cell(f"{glyph['write']} {activity}: {clean_line(state.console.pen.user, 20)}", "write")
@@ -103,7 +103,7 @@ def _console(node: Node, state: NodeState, glyph: Glyphs) -> Cell:
     return coloured_cell(f"{glyph[name]} {state.console.status}", role)
 
 
-def _findings(node: Node, state: NodeState, glyph: Glyphs) -> Cell:
+def _findings_cell(node: Node, state: NodeState, glyph: Glyphs) -> Cell:
     worst = glyphs.worst_severity(state)
     if worst is None:
         return coloured_cell(glyph["none"], "muted")
@@ -111,110 +111,193 @@ def _findings(node: Node, state: NodeState, glyph: Glyphs) -> Cell:
     return coloured_cell(f"{glyph[name]} " + clean_line(joined_finding_ids(state), 240), role)
 
 
-def _place(node: Node, state: NodeState, glyph: Glyphs) -> Cell:
+def _rack_position_cell(node: Node, state: NodeState, glyph: Glyphs) -> Cell:
     unit = "" if node.unit is None else f"/{node.unit}"
     return coloured_cell(clean_line(node.rack, 16) + unit or glyph["none"], "" if node.rack else "muted")
 
 
-def _event(node: Node, state: NodeState, glyph: Glyphs) -> Cell:
+def _last_event_cell(node: Node, state: NodeState, glyph: Glyphs) -> Cell:
     return coloured_cell(glyph.to_displayable(last_event_text(state)) or glyph["none"], "muted")
 
 
-def _number(state: NodeState) -> int:
+def _generation_number(state: NodeState) -> int:
     return state.facts.system.generation if state.facts.system is not None else 0
 
 
-def _generation(node: Node, state: NodeState, glyph: Glyphs) -> Cell:
-    return coloured_cell(str(_number(state) or ""), "muted")
+def _generation_cell(node: Node, state: NodeState, glyph: Glyphs) -> Cell:
+    return coloured_cell(str(_generation_number(state) or ""), "muted")
 
 
-def _work(node: Node, state: NodeState, glyph: Glyphs) -> Cell:
-    """A blank after `1 VM` keeps its number above that of `2 VMs`."""
+def _workloads_cell(node: Node, state: NodeState, glyph: Glyphs) -> Cell:
+    """Return the number of a node's workloads.
+
+    A blank after `1 VM` keeps its number above that of `2 VMs`.
+    """
     counts = [each.count for each in state.facts.workloads if each.count]
     return Cell(describe_workloads(state) + (" " if counts[-1:] == [1] else ""))
 
 
-def _plain(text: str, limit: int = 40) -> Cell:
-    return coloured_cell(clean_line(text, limit) or "-", "" if text else "muted")
+def _plain_cell(text: str, max_chars: int = 40) -> Cell:
+    return coloured_cell(clean_line(text, max_chars) or "-", "" if text else "muted")
 
 
-LEAST_REST = 12
+MIN_FLEX_COLUMN_WIDTH = 12
 """Fewest cells of the column that takes the remaining width."""
 
-ASKED = 10_000
+ONLY_IN_WIDE_MODE = 10_000
 """Value of `least` for columns shown only with `w`: most rows have the same value, or the state column has it too."""
 
 
 HEALTH_RANK = {Health.OK: 0, Health.UNKNOWN: 1, Health.DEGRADED: 2, Health.FAILED: 3}
 
-COLUMNS: tuple[Field, ...] = (
-    Field("node", "NODE", 14, 0, _node, lambda node, state: natural(node.name)),
-    Field("power", "POWER", 6, 0, _power, lambda node, state: str(state.power.value)),
-    Field("state", "STATE", 24, 0, None, lambda node, state: 0),
-    Field("cpu", "CPU", 12, 0, None, lambda node, state: 0, "right"),
-    Field("memory", "MEM", 12, 0, None, lambda node, state: 0, "right"),
-    Field("temperature", "TEMP", 13, 140, None, lambda node, state: 0, "right"),
-    Field("watts", "WATTS", 14, 140, None, lambda node, state: 0, "right"),
-    Field("load", "WORK", 18, 70, _work, lambda node, state: natural(describe_workloads(state)), "right"),
-    Field("detail", "DETAIL", 0, 0, None, lambda node, state: 0),
-    Field("time", "TIME", 18, 0, None, lambda node, state: -state.last_event_at, "right"),
-    Field("system", "SYSTEM", 16, 100, None, lambda node, state: revision_of(state)),
-    Field("generation", "GEN", 4, 110, _generation, lambda node, state: _number(state), "right"),
-    Field("role", "ROLE", 7, 110, None, lambda node, state: not node.voter),
-    Field("serial", "SERIAL", 16, 150, lambda node, state, glyph: _plain(state.facts.serial),
-           lambda node, state: state.facts.serial),
-    Field("bmc", "BMC", 19, ASKED, lambda node, state, glyph: bmc_cell(state, glyph),
-           lambda node, state: str(state.bmc.status)),
-    Field("stage", "STAGE", 20, ASKED, _stage, lambda node, state: str(state.stage.stage) if state.stage else ""),
-    Field("console", "CONSOLE", 14, ASKED, _console, lambda node, state: str(state.console.status)),
-    Field("boot", "BOOT", 16, ASKED, _boot, lambda node, state: describe_boot_override(state)),
-    Field("lifecycle", "LIFECYCLE", 14, ASKED, lambda node, state, glyph: lifecycle_cell(state, glyph),
-           lambda node, state: str(state.lifecycle)),
-    Field("health", "HEALTH", 10, ASKED, lambda node, state, glyph: health_cell(state, glyph),
-           lambda node, state: -HEALTH_RANK[state.health]),
-    Field("findings", "FINDINGS", 24, ASKED, _findings,
-           lambda node, state: -glyphs.severity_rank(glyphs.worst_severity(state))),
-    Field("place", "RACK", 8, 100, _place, lambda node, state: (natural(node.rack), node.unit or 0)),
-    Field("profile", "PROFILE", 14, 150, lambda node, state, glyph: _plain(node.profile),
-           lambda node, state: node.profile),
-    Field("address", "BMC ADDRESS", 24, 180, lambda node, state, glyph: _plain(node.bmc_address),
-           lambda node, state: natural(node.bmc_address)),
-    Field("event", "LAST EVENT", 40, ASKED, _event, lambda node, state: -state.last_event_at),
-)  # fmt: skip
+COLUMNS: tuple[NodeColumn, ...] = (
+    NodeColumn("node", "NODE", 14, 0, _node_name_cell, lambda node, state: natural_sort_key(node.name)),
+    NodeColumn("power", "POWER", 6, 0, _power_cell, lambda node, state: str(state.power.value)),
+    NodeColumn("state", "STATE", 24, 0, None, lambda node, state: 0),
+    NodeColumn("cpu", "CPU", 12, 0, None, lambda node, state: 0, "right"),
+    NodeColumn("memory", "MEM", 12, 0, None, lambda node, state: 0, "right"),
+    NodeColumn("temperature", "TEMP", 13, 140, None, lambda node, state: 0, "right"),
+    NodeColumn("watts", "WATTS", 14, 140, None, lambda node, state: 0, "right"),
+    NodeColumn(
+        "load",
+        "WORK",
+        18,
+        70,
+        _workloads_cell,
+        lambda node, state: natural_sort_key(describe_workloads(state)),
+        "right",
+    ),
+    NodeColumn("detail", "DETAIL", 0, 0, None, lambda node, state: 0),
+    NodeColumn("time", "TIME", 18, 0, None, lambda node, state: -state.last_event_at, "right"),
+    NodeColumn("system", "SYSTEM", 16, 100, None, lambda node, state: revision_of(state)),
+    NodeColumn("generation", "GEN", 4, 110, _generation_cell, lambda node, state: _generation_number(state), "right"),
+    NodeColumn("role", "ROLE", 7, 110, None, lambda node, state: not node.voter),
+    NodeColumn(
+        "serial",
+        "SERIAL",
+        16,
+        150,
+        lambda node, state, glyph: _plain_cell(state.facts.serial),
+        lambda node, state: state.facts.serial,
+    ),
+    NodeColumn(
+        "bmc",
+        "BMC",
+        19,
+        ONLY_IN_WIDE_MODE,
+        lambda node, state, glyph: bmc_cell(state, glyph),
+        lambda node, state: str(state.bmc.status),
+    ),
+    NodeColumn(
+        "stage",
+        "STAGE",
+        20,
+        ONLY_IN_WIDE_MODE,
+        _stage_cell,
+        lambda node, state: str(state.stage.stage) if state.stage else "",
+    ),
+    NodeColumn(
+        "console", "CONSOLE", 14, ONLY_IN_WIDE_MODE, _console_cell, lambda node, state: str(state.console.status)
+    ),
+    NodeColumn(
+        "boot", "BOOT", 16, ONLY_IN_WIDE_MODE, _boot_override_cell, lambda node, state: describe_boot_override(state)
+    ),
+    NodeColumn(
+        "lifecycle",
+        "LIFECYCLE",
+        14,
+        ONLY_IN_WIDE_MODE,
+        lambda node, state, glyph: lifecycle_cell(state, glyph),
+        lambda node, state: str(state.lifecycle),
+    ),
+    NodeColumn(
+        "health",
+        "HEALTH",
+        10,
+        ONLY_IN_WIDE_MODE,
+        lambda node, state, glyph: health_cell(state, glyph),
+        lambda node, state: -HEALTH_RANK[state.health],
+    ),
+    NodeColumn(
+        "findings",
+        "FINDINGS",
+        24,
+        ONLY_IN_WIDE_MODE,
+        _findings_cell,
+        lambda node, state: -glyphs.severity_rank(glyphs.worst_severity(state)),
+    ),
+    NodeColumn(
+        "place", "RACK", 8, 100, _rack_position_cell, lambda node, state: (natural_sort_key(node.rack), node.unit or 0)
+    ),
+    NodeColumn(
+        "profile",
+        "PROFILE",
+        14,
+        150,
+        lambda node, state, glyph: _plain_cell(node.profile),
+        lambda node, state: node.profile,
+    ),
+    NodeColumn(
+        "address",
+        "BMC ADDRESS",
+        24,
+        180,
+        lambda node, state, glyph: _plain_cell(node.bmc_address),
+        lambda node, state: natural_sort_key(node.bmc_address),
+    ),
+    NodeColumn(
+        "event", ("LAST EVENT"), 40, ONLY_IN_WIDE_MODE, _last_event_cell, lambda node, state: -state.last_event_at
+    ),
+)
 
-BY_ID = {field.id: field for field in COLUMNS}
+COLUMN_BY_ID = {field.id: field for field in COLUMNS}
 
-OF_ACTIVITY: dict[str, Callable[[ShownActivity], Shown | None]] = {
+READING_GETTER_BY_COLUMN: dict[str, Callable[[ShownActivity], ShownReading | None]] = {
     name: attrgetter(name) for name in ("cpu", "memory", "temperature", "watts")
 }
 
 
-def activity_order(column: str, activity: ShownActivity) -> int:
+def activity_sort_key(column: str, activity: ShownActivity) -> int:
     """Return a sort key that puts the highest reading first, and nodes without one last."""
-    reading = OF_ACTIVITY[column](activity)
+    reading = READING_GETTER_BY_COLUMN[column](activity)
     return 1 if reading is None else -reading.value
 
 
-def _activity_cell(reading: Shown | None) -> Cell:
-    return Cell("") if reading is None else coloured_cell(str(reading), "muted" if reading.age else "")
+def _activity_cell(reading: ShownReading | None) -> Cell:
+    return Cell("") if reading is None else coloured_cell(str(reading), "muted" if reading.age_text else "")
 
 
-ALIKE: dict[str, Callable[[Node], object]] = {"place": lambda node: node.rack, "profile": lambda node: node.profile}
+COLUMNS_HIDDEN_IF_UNIFORM: dict[str, Callable[[Node], object]] = {
+    "place": lambda node: node.rack,
+    "profile": lambda node: node.profile,
+}
 """Columns that are left out if all nodes have the same value."""
 
 
-def columns_for(
-    width: int, wide: bool, chosen: Collection[str] = (), nodes: Collection[Node] = (), empty: Collection[str] = ()
-) -> tuple[Field, ...]:
-    """Return the columns for this screen width: the user's choice if there is one, all if `wide`.
-    `empty`: columns for which nothing is known."""
-    if chosen and not wide:
-        return tuple(field for field in COLUMNS if field.id == "node" or field.id in chosen)
-    alike = {id_ for id_, value in ALIKE.items() if len(nodes) > 1 and len({value(node) for node in nodes}) == 1}
-    return tuple(field for field in COLUMNS if wide or (field.least <= width and field.id not in {*alike, *empty}))
+def columns_for_width(
+    width: int,
+    shows_all: bool,
+    chosen_ids: Collection[str] = (),
+    nodes: Collection[Node] = (),
+    empty_ids: Collection[str] = (),
+) -> tuple[NodeColumn, ...]:
+    """Return the columns for this screen width: the user's choice if there is one, all if `shows_all`.
+
+    `empty_ids`: columns for which nothing is known.
+    """
+    if chosen_ids and not shows_all:
+        return tuple(field for field in COLUMNS if field.id == "node" or field.id in chosen_ids)
+    uniform_ids = {
+        id_
+        for id_, value in COLUMNS_HIDDEN_IF_UNIFORM.items()
+        if len(nodes) > 1 and len({value(node) for node in nodes}) == 1
+    }
+    return tuple(
+        field for field in COLUMNS if shows_all or (field.least <= width and field.id not in {*uniform_ids, *empty_ids})
+    )
 
 
-_DISPENSABLE = (
+_COLUMN_DROP_ORDER = (
     "address",
     "profile",
     "serial",
@@ -230,82 +313,93 @@ _DISPENSABLE = (
 """The columns that give way to long texts in the others, in this order."""
 
 
-def without_overflow(fields: tuple[Field, ...], widths: Mapping[str, int], width: int) -> tuple[Field, ...]:
-    """Return the columns that fit into `width` with the texts that they have, whose widths are in `widths`."""
-    kept = {field.id: _width(field, widths.get(field.id, 0)) + GAP for field in fields}
-    for id_ in _DISPENSABLE:
-        if GUTTER + sum(kept.values()) - GAP > width:
+def drop_overflowing_columns(
+    node_columns: tuple[NodeColumn, ...], text_widths: Mapping[str, int], width: int
+) -> tuple[NodeColumn, ...]:
+    """Return the columns that fit into `width` with the texts that they have, whose widths are in `text_widths`."""
+    kept = {field.id: _column_width(field, text_widths.get(field.id, 0)) + COLUMN_GAP for field in node_columns}
+    for id_ in _COLUMN_DROP_ORDER:
+        if MARK_GUTTER_WIDTH + sum(kept.values()) - COLUMN_GAP > width:
             kept.pop(id_, None)
-    return tuple(field for field in fields if field.id in kept)
+    return tuple(field for field in node_columns if field.id in kept)
 
 
 NARROWEST_NAME, WIDEST_NAME = 8, 28
 
 
 def grid_columns(
-    fields: tuple[Field, ...], order: str, reverse: bool, glyph: Glyphs, widths: Mapping[str, int]
-) -> list[Column]:
-    """Return the grid's columns, as wide as their texts, whose widths are in `widths`. An arrow marks the sort
-    column."""
+    node_columns: tuple[NodeColumn, ...], sort_column: str, reverse: bool, glyph: Glyphs, text_widths: Mapping[str, int]
+) -> list[GridColumn]:
+    """Return the grid's columns, as wide as their texts, whose widths are in `text_widths`.
+
+    An arrow marks the sort column.
+    """
     arrow = glyph["down" if reverse else "up"]
     return [
-        Column(
+        GridColumn(
             field.id,
-            f"{field.title}{arrow}" if field.id == order else field.title,
-            _width(field, widths.get(field.id, 0)),
+            f"{field.title}{arrow}" if field.id == sort_column else field.title,
+            _column_width(field, text_widths.get(field.id, 0)),
             flex=0 if field.width else 1,
             align=field.align,
         )
-        for field in fields
+        for field in node_columns
     ]
 
 
-def _width(field: Field, longest: int) -> int:
+def _column_width(field: NodeColumn, longest_text_width: int) -> int:
     """Return the width of a column: room for its longest text up to `field.width`, and for its title with an arrow."""
     if field.id == "node":
-        return max(NARROWEST_NAME, min(longest, WIDEST_NAME))
-    return max(len(field.title) + 1, min(longest, field.width)) + 1 if field.width else LEAST_REST
+        return max(NARROWEST_NAME, min(longest_text_width, WIDEST_NAME))
+    return max(len(field.title) + 1, min(longest_text_width, field.width)) + 1 if field.width else MIN_FLEX_COLUMN_WIDTH
 
 
-class Cluster(msgspec.Struct, frozen=True):
+class ClusterBaseline(msgspec.Struct, frozen=True):
     """What a row is compared with: the raft groups, and the system that most nodes run."""
 
     groups: tuple[GroupState, ...] = ()
     revision: str = ""
 
 
-BAR = 8
+PROGRESS_BAR_WIDTH = 8
 """Width of a progress bar in cells."""
 
 
-def bar_text(glyph: Glyphs, part: float) -> str:
+def progress_bar_text(glyph: Glyphs, fraction: float) -> str:
     """Return a progress bar. It is full only at the end."""
-    full = int(BAR * part)
-    return f"{glyph['bar'] * full}{glyph['rest'] * (BAR - full)}  "
+    full = int(PROGRESS_BAR_WIDTH * fraction)
+    return f"{glyph['bar'] * full}{glyph['rest'] * (PROGRESS_BAR_WIDTH - full)}  "
 
 
 def row_cells(
-    fields: tuple[Field, ...],
+    node_columns: tuple[NodeColumn, ...],
     node: Node,
     state: NodeState,
     glyph: Glyphs,
     now: float = 0.0,
-    work: NodeActivity | None = None,
-    cluster: Cluster = Cluster(),  # noqa: B008 - frozen
+    progress: NodeProgress | None = None,
+    baseline: ClusterBaseline = ClusterBaseline(),  # noqa: B008 - frozen
     activity: ShownActivity = ShownActivity(),  # noqa: B008 - frozen
 ) -> dict[str, Cell]:
-    """Return the cells of one row, by column. `now`: Unix seconds, for durations. `work`: the operation on the node."""
-    told, revision = node_status(state, glyph, now, work), revision_of(state)
-    calm = told.word in ("healthy", "on", "off")
-    word = "" if told.word == "off" else told.word if calm else f"{sign_of(told.condition, glyph)} {told.word}"
-    bar = "" if told.progress is None else bar_text(glyph, told.progress)
+    """Return the cells of one row, by column.
+
+    `now`: Unix seconds, for durations. `progress`: the operation on the node.
+    """
+    status, revision = node_status(state, glyph, now, progress), revision_of(state)
+    is_calm = status.word in ("healthy", "on", "off")
+    word = (
+        "" if status.word == "off" else status.word if is_calm else f"{sign_of(status.condition, glyph)} {status.word}"
+    )
+    bar = "" if status.progress is None else progress_bar_text(glyph, status.progress)
     system = system_label(state)
     cells = {
-        "state": Cell(word, told.style),
-        "detail": Cell(f"{bar}{told.detail.text}", told.detail.style),
-        "time": Cell(told.time, told.style if told.condition in BUSY_CONDITIONS else "role-muted"),
-        "system": coloured_cell(system, "muted" if system == revision == cluster.revision else "warning"),
-        "role": coloured_cell(raft_role_of(node, cluster.groups), "" if node.voter else "muted"),
-        **{column: _activity_cell(reading_of(activity)) for column, reading_of in OF_ACTIVITY.items()},
+        "state": Cell(word, status.style),
+        "detail": Cell(f"{bar}{status.detail.text}", status.detail.style),
+        "time": Cell(status.time, status.style if status.condition in BUSY_CONDITIONS else "role-muted"),
+        "system": coloured_cell(system, "muted" if system == revision == baseline.revision else "warning"),
+        "role": coloured_cell(raft_role_of(node, baseline.groups), "" if node.voter else "muted"),
+        **{column: _activity_cell(reading_of(activity)) for column, reading_of in READING_GETTER_BY_COLUMN.items()},
     }
-    return {field.id: cells[field.id] if field.cell is None else field.cell(node, state, glyph) for field in fields}
+    return {
+        field.id: cells[field.id] if field.cell is None else field.cell(node, state, glyph) for field in node_columns
+    }

@@ -1,5 +1,7 @@
-"""The console of the selected node in view 1. While an operation works on a machine that does not boot, the box shows
-the steps' output instead."""
+"""The console of the selected node in view 1.
+
+While an operation works on a machine that does not boot, the box shows the steps' output instead.
+"""
 
 from __future__ import annotations
 
@@ -8,85 +10,91 @@ from typing import TYPE_CHECKING
 from textual.containers import Container
 
 from plasmatui.model.node import NodeState
-from plasmatui.report.conditions import BROKEN_CONDITIONS, BUSY_CONDITIONS, NodeActivity, condition_of
+from plasmatui.report.conditions import BROKEN_CONDITIONS, BUSY_CONDITIONS, NodeProgress, condition_of
 from plasmatui.report.lines import TextPart
 from plasmatui.report.operation import is_visible_on_console
 from plasmatui.ui.context import context_of
 from plasmatui.ui.state.tally import shows_stopped_boot as shows_stopped_boot  # released under this module
-from plasmatui.ui.widgets.boxes import entitle
+from plasmatui.ui.widgets.boxes import set_frame_title
 
 if TYPE_CHECKING:
-    from plasmatui.ui.console.tile import Tile
+    from plasmatui.ui.console.tile import ConsoleTile
     from plasmatui.ui.operations.output import StepOutput
 
 
 class ConsoleBox(Container):
-    """It reads a console or a log only between `follow` and `close`."""
+    """Shows the console of the selected node, or the output of its operation.
+
+    It reads a console or a log only between `show_node` and `close`.
+    """
 
     def __init__(self, *, id: str | None = None) -> None:  # noqa: A002 - Textual's word
         super().__init__(id=id)
-        self.tile: Tile | None = None
-        self._output: StepOutput | None = None
+        self.tile: ConsoleTile | None = None
+        self._step_output: StepOutput | None = None
 
     def on_mount(self) -> None:
-        entitle(self, [(" Console ", "bold")])
+        set_frame_title(self, [(" Console ", "bold")])
 
     def on_unmount(self) -> None:
         if self.tile is not None:
-            self.tile.release()
+            self.tile.unsubscribe()
 
     def close(self) -> None:
-        if self.tile is not None and self._output is not None:
-            self.tile.use(None)
-            self._output.close()
+        if self.tile is not None and self._step_output is not None:
+            self.tile.show_node(None)
+            self._step_output.close()
 
     def thaw(self) -> None:
         if self.tile is not None:
             self.tile.thaw()
 
-    def follow(self, name: str) -> None:
+    def show_node(self, name: str) -> None:
         if self.tile is None:
-            from plasmatui.ui.console.tile import Tile  # the first frame needs no emulator
+            from plasmatui.ui.console.tile import ConsoleTile  # the first frame needs no emulator
             from plasmatui.ui.operations.output import StepOutput
 
-            self.tile = Tile(small=True)
-            self._output = StepOutput()
-            self.mount(self.tile.console, self._output)
-        self.tile.use(name)
+            self.tile = ConsoleTile(is_preview=True)
+            self._step_output = StepOutput()
+            self.mount(self.tile.console, self._step_output)
+        self.tile.show_node(name)
         self.redraw()
 
     def redraw(self) -> None:
         """Show the console or the output, whichever moves, and count the other consoles that are worth a look."""
-        if self.tile is None or self._output is None or self.tile.node is None:
+        if self.tile is None or self._step_output is None or self.tile.node is None:
             return
         context, name = context_of(self), self.tile.node
-        self.tile.retitle()
-        work = context.work.get(name)
-        prints = work is not None and _prints(work, context.store.state(name))
-        self.tile.console.set_class(prints, "gone")
-        self.tile.console.set_class(context.condition(name) not in BUSY_CONDITIONS | BROKEN_CONDITIONS, "idle")
-        self._output.set_class(not prints, "gone")
-        if work is not None and prints:
-            self._output.show(work.number, name)
-            title = f" Output of {work.order} "
+        self.tile.update_title()
+        progress = context.node_progress.get(name)
+        shows_output = progress is not None and _prefers_step_output(progress, context.store.state_of(name))
+        self.tile.console.set_class(shows_output, "gone")
+        self.tile.console.set_class(context.condition_of(name) not in BUSY_CONDITIONS | BROKEN_CONDITIONS, "idle")
+        self._step_output.set_class(not shows_output, "gone")
+        if progress is not None and shows_output:
+            self._step_output.show_steps(progress.number, name)
+            title = f" Output of {progress.order} "
         else:
-            self._output.close()
+            self._step_output.close()
             title = " Console "
-        more: list[TextPart] = []
-        lively = context.tally.lively
+        hint_parts: list[TextPart] = []
+        active_consoles = context.tally.active_console_nodes
         console = self.tile.console
-        if not prints and console.vt.full_screen and self.size.width < console.vt.cols:
-            more = [(f" {context.keymap.first('nodes.console')}", "bold role-busy"), (" whole screen ", "role-muted")]
-        elif others := len(lively) - (name in lively):
-            more = [
-                (f" {context.keymap.first('global.consoles')}", "bold role-busy"),
+        if not shows_output and console.emulator.is_full_screen and self.size.width < console.emulator.cols:
+            hint_parts = [
+                (f" {context.keymap.first_key_of('nodes.console')}", "bold role-busy"),
+                (" whole screen ", "role-muted"),
+            ]
+        elif others := len(active_consoles) - (name in active_consoles):
+            hint_parts = [
+                (f" {context.keymap.first_key_of('global.consoles')}", "bold role-busy"),
                 (f" +{others} more ", "role-muted"),
             ]
-        entitle(self, [(title, "bold"), (self.tile.other_typist(), "role-warning")], more)
+        set_frame_title(self, [(title, "bold"), (self.tile.describe_other_writer(), "role-warning")], hint_parts)
 
 
-def _prints(work: NodeActivity, state: NodeState) -> bool:
-    """Return whether an operation's output tells more of a node than its console: now, or when it failed."""
-    if not work.node.steps or is_visible_on_console(work.node.steps[-1]):
+def _prefers_step_output(progress: NodeProgress, state: NodeState) -> bool:
+    """Return whether an operation's output says more about a node than its console: now, or when it failed."""
+    if not progress.node.steps or is_visible_on_console(progress.node.steps[-1]):
         return False
-    return not work.node.state.ended or condition_of(state, work) in BROKEN_CONDITIONS
+    return not progress.node.state.ended or condition_of(state, progress) in BROKEN_CONDITIONS

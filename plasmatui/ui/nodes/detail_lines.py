@@ -18,14 +18,14 @@ from plasmatui.report.switch_ports import describe_port
 from plasmatui.report.system_labels import revision_of
 from plasmatui.ui.context import Context
 from plasmatui.ui.health import lines as healthlines
-from plasmatui.ui.nodes.activity import pane_parts, shown_activity
+from plasmatui.ui.nodes.activity import activity_line_parts, shown_activity
 
 _SSH_PORT = 22
-WAITED = 3
+MAX_NAMED_AWAITED_WORKLOADS = 3
 """Pods or jobs that are named while a node is being emptied."""
 
 
-def console_text(state: NodeState) -> str:
+def describe_console_state(state: NodeState) -> str:
     """Describe the state of the console."""
     console = state.console
     words = ["connected" if console.status is ConsoleStatus.OPEN else str(console.status)]
@@ -34,11 +34,11 @@ def console_text(state: NodeState) -> str:
     if console.recording and console.status is ConsoleStatus.OPEN:
         words.append("recording")
     if console.pen is not None:
-        words.append(writer_text(console))
+        words.append(describe_console_writer(console))
     return ", ".join(words)
 
 
-def writer_text(console: ConsoleState) -> str:
+def describe_console_writer(console: ConsoleState) -> str:
     """Name the user who may type on a console, and say whether they have done so recently."""
     if console.pen is None:
         return ""
@@ -46,30 +46,33 @@ def writer_text(console: ConsoleState) -> str:
     return f"{console.pen.user} ({console.pen.terminal}) {activity}"
 
 
-def console_trouble(state: NodeState) -> str:
+def describe_unusual_console_state(state: NodeState) -> str:
     """Describe the state of the console if it is not the usual one: connected and recording."""
     console = state.console
     usual = console.status is ConsoleStatus.OPEN and console.recording and not console.finding and console.pen is None
-    return "" if usual else console_text(state)
+    return "" if usual else describe_console_state(state)
 
 
-def console_notice(context: Context, name: str) -> tuple[list[str], bool]:
+def empty_console_message(context: Context, name: str) -> tuple[list[str], bool]:
     """Return the message for a console that shows nothing: the reason, and what to do.
 
     The second value is whether the message also appears below earlier console output.
     """
-    state = context.store.state(name)
+    state = context.store.state_of(name)
     console = state.console
     why = [console.message or state.bmc.message] if console.message or state.bmc.message else []
     if console.status is ConsoleStatus.OPEN:
         if state.power.value is not Power.OFF:
             return ["Connected. No output yet."], False
-        since = f" since {units.clock(state.power.since)}" if state.power.since else ""
+        since = f" since {units.time_of_day(state.power.since)}" if state.power.since else ""
         by = f", by {state.power.by}" if state.power.by else ""
-        keys, work = context.keymap, context.work.get(name)
-        if work is not None and not work.node.state.ended:
-            return [f"Off{since}{by}", f"Operation {work.number}: {work.order}"], False
-        return [f"Off{since}{by}", f"{keys.first('nodes.power')}: power, {keys.first('nodes.boot')}: boot"], False
+        keys, progress = context.keymap, context.node_progress.get(name)
+        if progress is not None and not progress.node.state.ended:
+            return [f"Off{since}{by}", f"Operation {progress.number}: {progress.order}"], False
+        return [
+            f"Off{since}{by}",
+            f"{keys.first_key_of('nodes.power')}: power, {keys.first_key_of('nodes.boot')}: boot",
+        ], False
     if console.status is ConsoleStatus.CONNECTING:
         return ["Opening the console ..."], False
     if console.status is ConsoleStatus.HELD:
@@ -77,10 +80,14 @@ def console_notice(context: Context, name: str) -> tuple[list[str], bool]:
     if console.status is ConsoleStatus.UNAVAILABLE:
         return ["This machine has no console that can be opened.", *why], True
     retry = console.retry_at or state.bmc.retry_at
-    then = f"Retrying in {units.age(retry - context.clock())}." if retry > context.clock() else "Retrying now."
+    retry_hint = f"Retrying in {units.age(retry - context.clock())}." if retry > context.clock() else "Retrying now."
     if state.bmc.status is BmcStatus.REFUSED:
-        then = "No automatic retry: press ctrl+r"
-    return [f"The console is not open ({console.finding or state.bmc.finding or console.status}).", *why, then], True
+        retry_hint = "No automatic retry: press ctrl+r"
+    return [
+        f"The console is not open ({console.finding or state.bmc.finding or console.status}).",
+        *why,
+        retry_hint,
+    ], True
 
 
 def address_of(context: Context, name: str) -> str:
@@ -96,41 +103,41 @@ def _unusual_ssh_port(context: Context, name: str) -> str:
     return f"SSH port {system.ssh_port}" if system is not None and system.ssh_port not in (0, _SSH_PORT) else ""
 
 
-def overview(context: Context, name: str) -> list[TextLine]:
+def node_overview_lines(context: Context, name: str) -> list[TextLine]:
     """Return a node's state in the first line, then what it is and runs."""
-    node, state = context.store.nodes[name], context.store.state(name)
-    told = node_status(state, context.glyphs, context.clock(), context.work.get(name))
+    node, state = context.store.nodes[name], context.store.state_of(name)
+    status = node_status(state, context.glyphs, context.clock(), context.node_progress.get(name))
     place = f"{node.rack}/{node.unit}" if node.rack and node.unit is not None else node.rack
     model = next((each.model for each in state.facts.identities if each.model), "")
-    sign: TextPart = (f"{sign_of(told.condition, context.glyphs)} ", style_of(told.condition))
+    sign: TextPart = (f"{sign_of(status.condition, context.glyphs)} ", style_of(status.condition))
     booting = state.stage is not None and state.stage.outcome != "healthy" and state.health is not Health.OK
-    left_out = ("system", "services") if booting else ("system",)
+    skipped_titles = ("system", "services") if booting else ("system",)
     rows: list[tuple[str, list[TextPart]]] = [
-        ("state", [sign, (told.word, told.style), (f"  {told.detail.text}", "role-muted")]),
+        ("state", [sign, (status.word, status.style), (f"  {status.detail.text}", "role-muted")]),
         *_activity_rows(context, name),
         *_system_rows(context, name),
-        *(row for row in healthlines.fact_rows(context, name) if row[0] not in left_out),
-        *_known_row("machine", node.profile, place, model, state.facts.serial),
-        *_known_row("address", address_of(context, name), _unusual_ssh_port(context, name), *node.macs[:1]),
-        *_bmc(context, name, below_faults=True),
+        *(row for row in healthlines.node_detail_rows(context, name) if row[0] not in skipped_titles),
+        *_row_of_known_values("machine", node.profile, place, model, state.facts.serial),
+        *_row_of_known_values("address", address_of(context, name), _unusual_ssh_port(context, name), *node.macs[:1]),
+        *_bmc_rows(context, name, is_below_faults=True),
         *(("note", [(f"{note.by}: ", "role-muted"), (note.text, "")]) for note in state.notes),
     ]
     return [text_line((f" {title:<11} ", "role-muted"), *parts, hang=13) for title, parts in rows]
 
 
-def _known_row(title: str, *values: str, separator: str = "  ") -> list[tuple[str, list[TextPart]]]:
+def _row_of_known_values(title: str, *values: str, separator: str = "  ") -> list[tuple[str, list[TextPart]]]:
     """Return a row with those of the values that are known, or no row if none is."""
     text = separator.join(filter(None, values))
     return [(title, [(text, "")])] if text else []
 
 
 def _activity_rows(context: Context, name: str) -> list[tuple[str, list[TextPart]]]:
-    parts = pane_parts(shown_activity(context, name), context.glyphs)
+    parts = activity_line_parts(shown_activity(context, name), context.glyphs)
     return [("activity", parts)] if parts else []
 
 
 def _system_rows(context: Context, name: str) -> list[tuple[str, list[TextPart]]]:
-    state = context.store.state(name)
+    state = context.store.state_of(name)
     system, rows = state.facts.system, list[tuple[str, list[TextPart]]]()
     if system is not None:
         generation = f"  generation {system.generation}" if system.generation else ""
@@ -140,17 +147,22 @@ def _system_rows(context: Context, name: str) -> list[tuple[str, list[TextPart]]
         title = "runs" if is_up or system.kind is SystemKind.INSTALLER else "has"
         rows.append((title, [(revision_of(state), "bold"), (generation, ""), (version, "role-muted"), pending]))
     for each in state.facts.workloads:
-        odd = each.cordoned or each.ready is False or each.problem
-        if not (odd or each.summary or each.count == 0):
+        needs_attention = each.cordoned or each.ready is False or each.problem
+        if not (needs_attention or each.summary or each.count == 0):
             continue
         rows.append(
             (
                 each.service,
-                [(each.summary or (f"no {each.noun}s" if each.count == 0 else "-"), "role-warning" if odd else "")],
+                [
+                    (
+                        each.summary or (f"no {each.noun}s" if each.count == 0 else "-"),
+                        "role-warning" if needs_attention else "",
+                    )
+                ],
             )
         )
-        held = each.work[:WAITED] if each.cordoned else ()
-        rows += [("" if index else "waiting for", [(text, "")]) for index, text in enumerate(held)]
+        awaited = each.work[:MAX_NAMED_AWAITED_WORKLOADS] if each.cordoned else ()
+        rows += [("" if index else "waiting for", [(text, "")]) for index, text in enumerate(awaited)]
     return rows
 
 
@@ -160,58 +172,65 @@ def _disk_rows(context: Context, name: str) -> list[tuple[str, list[TextPart]]]:
     return [("" if index else "disk health", disk_line_parts(disk)) for index, disk in enumerate(disks)]
 
 
-def _switch_rows(context: Context, name: str) -> list[tuple[str, list[TextPart]]]:
+def _switch_port_rows(context: Context, name: str) -> list[tuple[str, list[TextPart]]]:
     rows: list[tuple[str, list[TextPart]]] = []
-    for port in context.store.state(name).facts.switch_ports:
+    for port in context.store.state_of(name).facts.switch_ports:
         parts: list[TextPart] = [(f"{port.interface}: {describe_port(port)}", "")]
         if port.unheard_since:
-            parts.append((f"  not seen since {units.moment(port.unheard_since, context.clock())}", "role-muted"))
+            parts.append((f"  not seen since {units.time_or_date(port.unheard_since, context.clock())}", "role-muted"))
         rows.append(("" if rows else "switch", parts))
     return rows
 
 
-def details(context: Context, name: str) -> list[TextLine]:
-    """Return all details of a node: inventory, power, BMC with its circuit breaker, console, findings with cause and
-    remedy."""
-    node, state, now = context.store.nodes[name], context.store.state(name), context.clock()
+def node_detail_lines(context: Context, name: str) -> list[TextLine]:
+    """Return all details of a node.
+
+    These are inventory, power, BMC with its circuit breaker, console, and findings with cause and remedy.
+    """
+    node, state, now = context.store.nodes[name], context.store.state_of(name), context.clock()
     glyph = context.glyphs
     addresses = {"provisioning": node.provisioning_ip, "production": node.production_ip}
     if address_of(context, name) not in addresses.values():
         addresses["SSH"] = address_of(context, name)
     rows: list[tuple[str, list[TextPart]]] = [
-        *_known_row("profile", node.profile, "voter" if node.voter else "", separator=" "),
-        *_known_row("MAC", *node.macs, separator=", "),
-        *_known_row("addresses", *(f"{kind} {address}" for kind, address in addresses.items() if address)),
-        *_switch_rows(context, name),
-        *_known_row("disks", *node.disks, separator=", "),
+        *_row_of_known_values("profile", node.profile, "voter" if node.voter else "", separator=" "),
+        *_row_of_known_values("MAC", *node.macs, separator=", "),
+        *_row_of_known_values("addresses", *(f"{kind} {address}" for kind, address in addresses.items() if address)),
+        *_switch_port_rows(context, name),
+        *_row_of_known_values("disks", *node.disks, separator=", "),
         *_disk_rows(context, name),
-        *_known_row("rack", node.rack, "" if node.unit is None else f"unit {node.unit}", separator=" "),
-        *_known_row("tags", *node.tags, separator=", "),
+        *_row_of_known_values("rack", node.rack, "" if node.unit is None else f"unit {node.unit}", separator=" "),
+        *_row_of_known_values("tags", *node.tags, separator=", "),
     ]
     power_glyph, power_role = glyphs.POWER_SIGNS[state.power.value]
     by = f", by {state.power.by}" if state.power.by else ""
-    said = f"  since {units.age(now - state.power.since)}, {state.power.source}{by}" if state.power.since else ""
-    rows.append(("power", [(f"{glyph[power_glyph]} {state.power.value}", f"role-{power_role}"), (said, "role-muted")]))
-    rows += _bmc(context, name) or _known_row("BMC", "none")
+    power_note = f"  since {units.age(now - state.power.since)}, {state.power.source}{by}" if state.power.since else ""
+    rows.append(
+        ("power", [(f"{glyph[power_glyph]} {state.power.value}", f"role-{power_role}"), (power_note, "role-muted")])
+    )
+    rows += _bmc_rows(context, name) or _row_of_known_values("BMC", "none")
     verified = {True: "read back", False: "reverted", None: "unverified"}[state.boot_verified]
     boot = f"{describe_boot_override(state)} ({verified})" if state.boot else "not read yet"
     rows.append(("boot device", [(boot, "role-error" if state.boot_verified is False else "")]))
-    rows.append(("console", [(console_text(state), ""), (f"  {state.console.message}", "role-muted")]))
+    rows.append(("console", [(describe_console_state(state), ""), (f"  {state.console.message}", "role-muted")]))
     rows.append(("identify", [("light on" if state.identify else "light off", "")]))
     rows.append(("lifecycle", [(f"{lifecycle_with_flags(state)}  health {state.health}", "")]))
     if state.lock is not None:
-        until = f" until {units.dated(state.lock.until)}" if state.lock.until else ""
+        until = f" until {units.date_and_time(state.lock.until)}" if state.lock.until else ""
         rows.append(("locked", [(f"by {state.lock.by}: {state.lock.reason}", "bold role-warning"),
                                 (f"  since {units.age(now - state.lock.since)}{until}", "role-muted")]))  # fmt: skip
     for note in state.notes:
-        rows.append(("note", [(f"{units.dated(note.wall)} {note.by}: ", "role-muted"), (note.text, "")]))
+        rows.append(("note", [(f"{units.date_and_time(note.wall)} {note.by}: ", "role-muted"), (note.text, "")]))
     for each in state.facts.identities:
         known = "  ".join(filter(None, (each.hostname, each.model, each.serial, each.uuid, *each.macs)))
         rows.append(
-            (f"{finding_title(each.source)} says", [(known, ""), (f"  {units.moment(each.at, now)}", "role-muted")])
+            (
+                f"{finding_title(each.source)} says",
+                [(known, ""), (f"  {units.time_or_date(each.at, now)}", "role-muted")],
+            )
         )
     rows += _system_rows(context, name)
-    rows += healthlines.fact_rows(context, name)
+    rows += healthlines.node_detail_rows(context, name)
     if state.operation:
         rows.append(("operation", [(f"{glyph['busy']} {state.operation} holds this node", "role-busy")]))
     lines = [text_line((f" {title:<12} ", "role-muted"), *parts, hang=14) for title, parts in rows]
@@ -224,8 +243,8 @@ def details(context: Context, name: str) -> list[TextLine]:
     return lines
 
 
-def _bmc(context: Context, name: str, *, below_faults: bool = False) -> list[tuple[str, list[TextPart]]]:
-    node, bmc, now = context.store.nodes[name], context.store.state(name).bmc, context.clock()
+def _bmc_rows(context: Context, name: str, *, is_below_faults: bool = False) -> list[tuple[str, list[TextPart]]]:
+    node, bmc, now = context.store.nodes[name], context.store.state_of(name).bmc, context.clock()
     if not node.bmc_driver and not node.bmc_address:
         return []
     glyph, role = glyphs.BMC_SIGNS[bmc.status]
@@ -235,7 +254,7 @@ def _bmc(context: Context, name: str, *, below_faults: bool = False) -> list[tup
     if bmc.latency_ms:
         parts.append((f"  {bmc.latency_ms:.0f} ms", "role-muted"))
     rows = [("BMC", [(" ".join(filter(None, (node.bmc_driver, node.bmc_address))) + "  ", ""), *parts])]
-    shown = faults_to_show(context.store.state(name)) if below_faults else ()
+    shown = faults_to_show(context.store.state_of(name)) if is_below_faults else ()
     if bmc.message and all(each.finding.id != bmc.finding for each in shown):
         rows.append(("", [(bmc.message, "")]))
     if bmc.failures:

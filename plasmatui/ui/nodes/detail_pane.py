@@ -14,53 +14,53 @@ from plasmatui.report.audit import audit_lines
 from plasmatui.report.hardware import hardware_lines, sort_faulty_sensors_first
 from plasmatui.report.lines import TextLine, TextPart, text_line
 from plasmatui.ui.context import Context, context_of
-from plasmatui.ui.lines import Clicked, LinesPane, wrapped
+from plasmatui.ui.lines import Clicked, LinesPane, wrap_line
 from plasmatui.ui.nodes import detail_lines
-from plasmatui.ui.nodes.status_lines import status_lines
-from plasmatui.ui.nodes.unit_log import UnitLog
-from plasmatui.ui.screens.toasts_and_workers import spawn
-from plasmatui.ui.state.store import Dirt, Topic
-from plasmatui.ui.terminal.pacing import repeat_in_background
-from plasmatui.ui.widgets.boxes import entitle
+from plasmatui.ui.nodes.status_lines import status_tab_lines
+from plasmatui.ui.nodes.unit_log import FailedUnitLog
+from plasmatui.ui.screens.toasts_and_workers import spawn_worker
+from plasmatui.ui.state.store import ChangeTopic, StoreChanges
+from plasmatui.ui.terminal.pacing import set_low_priority_interval
+from plasmatui.ui.widgets.boxes import set_frame_title
 
 if TYPE_CHECKING:
-    from plasmatui.ui.console.tile import Tile
+    from plasmatui.ui.console.tile import ConsoleTile
 
 TABS = ("status", "console", "history", "details", "hardware")
-QUERIES = {"sensors": "Sensors", "sel": "BMC event log", "inventory": "Parts"}
+TITLE_BY_HARDWARE_QUERY = {"sensors": "Sensors", "sel": "BMC event log", "inventory": "Parts"}
 """Sections of the tab `hardware`. The BMC is asked only when the tab is opened or refreshed."""
-_SECTIONS = {"boot": "status", "operation": "status", "events": "history", "audit": "history"} | dict.fromkeys(
-    QUERIES, "hardware"
+_TAB_BY_SUBJECT = {"boot": "status", "operation": "status", "events": "history", "audit": "history"} | dict.fromkeys(
+    TITLE_BY_HARDWARE_QUERY, "hardware"
 )
 """The tab that has a subject."""
-_TOPICS = {
-    "status": {Topic.BOOTS, Topic.OPERATIONS, Topic.HEALTH, Topic.FAILED},
-    "history": {Topic.EVENTS, Topic.AUDIT},
+_TOPICS_BY_TAB = {
+    "status": {ChangeTopic.BOOTS, ChangeTopic.OPERATIONS, ChangeTopic.HEALTH, ChangeTopic.FAILED},
+    "history": {ChangeTopic.EVENTS, ChangeTopic.AUDIT},
 }
-AGES = 2.0
+AGE_REFRESH_INTERVAL = 2.0
 """Seconds between two updates of ages."""
-Asked = tuple[wire.RequestBody, float, float]
+SentRequestKey = tuple[wire.RequestBody, float, float]
 """A request, the connection and the moment that it was sent for."""
 
 
 class NodeDetail(Vertical):
-    """Detail pane of the node passed to `show`. "" shows none and closes the console."""
+    """Detail pane of the node passed to `show_node`. "" shows none and closes the console."""
 
     def __init__(self, *, id: str | None = None) -> None:  # noqa: A002 - Textual's word
         super().__init__(id=id)
-        self.name_shown = ""
+        self.shown_node = ""
         self.tab = TABS[0]
-        self.offered: tuple[str, ...] = TABS
+        self.offered_tabs: tuple[str, ...] = TABS
         self.pane = LinesPane(wrap=True)
         self.pane.can_focus = False
-        self.tile: Tile | None = None
-        self._drawn = ("", "")
-        self._history_drawn: object = None
-        self._asked: set[Asked] = set()
-        self._unit_log = UnitLog(self, self._redraw)
-        self.evidence = False
-        self._queries = tuple(QUERIES)
-        self._answers: dict[tuple[str, str], list[TextLine]] = {}
+        self.console_tile: ConsoleTile | None = None
+        self._drawn_node_and_tab = ("", "")
+        self._drawn_boots_and_operations: object = None
+        self._sent_requests: set[SentRequestKey] = set()
+        self._unit_log = FailedUnitLog(self, self._redraw)
+        self.shows_evidence = False
+        self._hardware_queries = tuple(TITLE_BY_HARDWARE_QUERY)
+        self._hardware_lines_cache: dict[tuple[str, str], list[TextLine]] = {}
 
     @property
     def context(self) -> Context:
@@ -70,128 +70,140 @@ class NodeDetail(Vertical):
         yield self.pane
 
     def on_mount(self) -> None:
-        repeat_in_background(self, AGES, self._tick, "detail-ages")
+        set_low_priority_interval(self, AGE_REFRESH_INTERVAL, self._refresh_ages, "detail-ages")
 
     def on_resize(self) -> None:
         self._redraw()
 
     def on_unmount(self) -> None:
-        if self.tile is not None:
-            self.tile.release()
+        if self.console_tile is not None:
+            self.console_tile.unsubscribe()
 
-    def show(self, name: str, subject: str = "") -> None:
+    def show_node(self, name: str, subject: str = "") -> None:
         """Show this node. `subject`: a tab, or a part of one. Without it the tab stays."""
-        self.name_shown = name
+        self.shown_node = name
         if subject:
-            self._queries = (subject,) if subject in QUERIES else tuple(QUERIES)
-            tab = _SECTIONS.get(subject, subject)
-            self.tab = tab if tab in self.offered else TABS[0]
+            self._hardware_queries = (
+                (subject,) if subject in TITLE_BY_HARDWARE_QUERY else tuple(TITLE_BY_HARDWARE_QUERY)
+            )
+            tab = _TAB_BY_SUBJECT.get(subject, subject)
+            self.tab = tab if tab in self.offered_tabs else TABS[0]
         self._redraw()
 
-    def offer_console(self, on: bool) -> None:
-        """Leave out the tab of the console while it is shown beside the pane."""
-        self.offered = tuple(tab for tab in TABS if on or tab != "console")
-        self.tab = self.tab if self.tab in self.offered else TABS[0]
+    def set_console_tab_offered(self, is_offered: bool) -> None:
+        """Offer or hide the tab of the console.
+
+        It is hidden while the console is shown beside the pane.
+        """
+        self.offered_tabs = tuple(tab for tab in TABS if is_offered or tab != "console")
+        self.tab = self.tab if self.tab in self.offered_tabs else TABS[0]
 
     def on_clicked(self, event: Clicked) -> None:
         """Switch to the clicked tab."""
-        if event.text in self.offered:
+        if event.text in self.offered_tabs:
             event.stop()
-            self.show(self.name_shown, event.text)
+            self.show_node(self.shown_node, event.text)
 
     def next_tab(self, step: int) -> None:
         """Go to the next tab, or the previous one with -1."""
-        self.show(self.name_shown, self.offered[(self.offered.index(self.tab) + step) % len(self.offered)])
+        self.show_node(
+            self.shown_node, self.offered_tabs[(self.offered_tabs.index(self.tab) + step) % len(self.offered_tabs)]
+        )
 
     def toggle_evidence(self) -> None:
         """Show or hide the log lines that prove findings and the stages of a boot."""
-        self.evidence = not self.evidence
-        self.pane.ends(-1)
-        self.show(self.name_shown, "status")
+        self.shows_evidence = not self.shows_evidence
+        self.pane.jump_to_first_or_last(-1)
+        self.show_node(self.shown_node, "status")
 
-    def refresh_detail(self, dirt: Dirt) -> None:
+    def refresh_detail(self, dirt: StoreChanges) -> None:
         """Redraw if a change concerns this node."""
-        topics = dirt.topics.intersection(_TOPICS.get(self.tab, ()))
-        if topics <= {Topic.BOOTS, Topic.OPERATIONS} and not self._follows_operations():
+        topics = dirt.topics.intersection(_TOPICS_BY_TAB.get(self.tab, ()))
+        if topics <= {ChangeTopic.BOOTS, ChangeTopic.OPERATIONS} and not self._is_affected_by_operations():
             topics = frozenset()
-        if self.name_shown in dirt.names or topics:
+        if self.shown_node in dirt.names or topics:
             self._redraw()
 
-    def _follows_operations(self) -> bool:
+    def _is_affected_by_operations(self) -> bool:
         """Whether a change of some boot or operation may show here. While many others boot, that is seldom so."""
         store = self.context.store
-        return bool(store.state(self.name_shown).findings) or self._own_history() != self._history_drawn
+        return (
+            bool(store.state_of(self.shown_node).findings)
+            or self._boots_and_operations() != self._drawn_boots_and_operations
+        )
 
-    def _own_history(self) -> object:
+    def _boots_and_operations(self) -> object:
         store = self.context.store
-        return store.boots.get(self.name_shown), store.work_index.parts_of(self.name_shown)
+        return store.boots.get(self.shown_node), store.work_index.operations_of_node(self.shown_node)
 
-    def ask_again(self) -> bool:
+    def requery_bmc(self) -> bool:
         """Query the BMC again if the tab shows its answers. Return False on other tabs."""
         if self.tab != "hardware":
             return False
-        for what in self._queries:
-            self._answers.pop((self.name_shown, what), None)
+        for query_name in self._hardware_queries:
+            self._hardware_lines_cache.pop((self.shown_node, query_name), None)
         self._redraw()
         return True
 
-    def _tick(self) -> None:
+    def _refresh_ages(self) -> None:
         """Update ages and the time until the next try."""
-        if self.tab in ("status", "console", "details") and self.name_shown and not self.context.frozen:
+        if self.tab in ("status", "console", "details") and self.shown_node and not self.context.frozen:
             self._redraw()
 
     def _redraw(self) -> None:
-        name = self.name_shown if self.name_shown in self.context.store.nodes else ""
+        name = self.shown_node if self.shown_node in self.context.store.nodes else ""
         self._show_console(name if self.tab == "console" else "")
-        if self._drawn != (name, self.tab):
-            self._drawn = (name, self.tab)
-            self.pane.begin(follow=self.tab == "history")
-        self._history_drawn = self._own_history()
+        if self._drawn_node_and_tab != (name, self.tab):
+            self._drawn_node_and_tab = (name, self.tab)
+            self.pane.reset_content(follow=self.tab == "history")
+        self._drawn_boots_and_operations = self._boots_and_operations()
         is_cut = False
         if not name or self.tab == "console":
             self.pane.set_lines(())
         elif self.tab == "status":
-            self._ask_once(wire.AskTimeline(name))
+            self._fetch_once(wire.AskTimeline(name))
             boots, size = self.context.store.boots.get(name, ()), (self.size.width, self.size.height)
-            lines = status_lines(self.context, name, boots, size, self.evidence, self._unit_log.lines(name))
+            lines = status_tab_lines(
+                self.context, name, boots, size, self.shows_evidence, self._unit_log.lines_for_node(name)
+            )
             self.pane.set_lines(lines)
-            if self.evidence or self.context.store.state(name).findings:
-                is_cut = sum(len(wrapped(line, self.size.width - 1)) for line in lines) > self.size.height
+            if self.shows_evidence or self.context.store.state_of(name).findings:
+                is_cut = sum(len(wrap_line(line, self.size.width - 1)) for line in lines) > self.size.height
         elif self.tab == "history":
-            self._ask_once(wire.ListEvents(node=name))
-            self._ask_once(wire.ListAudit(nodes=(name,)))
-            self.pane.set_lines(self._history(name))
+            self._fetch_once(wire.ListEvents(node=name))
+            self._fetch_once(wire.ListAudit(nodes=(name,)))
+            self.pane.set_lines(self._history_lines(name))
         elif self.tab == "details":
-            self.pane.set_lines(detail_lines.details(self.context, name))
+            self.pane.set_lines(detail_lines.node_detail_lines(self.context, name))
         else:
-            self.pane.set_lines(self._hardware(name))
-        tabs = [(f" {tab} ", "reverse" if tab == self.tab else "role-muted") for tab in self.offered]
-        entitle(self, [(f" {self.name_shown} ", "bold"), *tabs], self._more_parts() if is_cut else [])
+            self.pane.set_lines(self._hardware_tab_lines(name))
+        tabs = [(f" {tab} ", "reverse" if tab == self.tab else "role-muted") for tab in self.offered_tabs]
+        set_frame_title(self, [(f" {self.shown_node} ", "bold"), *tabs], self._more_hint_parts() if is_cut else [])
 
-    def _more_parts(self) -> list[TextPart]:
-        """In view 1 the pane has no scrollbar. Name the key that shows the lines that do not fit."""
+    def _more_hint_parts(self) -> list[TextPart]:
+        """Name the key that shows the lines that do not fit, since the pane has no scrollbar in view 1."""
         if self.has_class("full"):
             return []
-        key = self.context.keymap.first("nodes.page_down" if self.evidence else "nodes.open")
+        key = self.context.keymap.first_key_of("nodes.page_down" if self.shows_evidence else "nodes.open")
         return [(f" {key}", "bold role-busy"), (" more ", "role-muted")]
 
     def _show_console(self, name: str) -> None:
-        if name and self.tile is None:
-            from plasmatui.ui.console.tile import Tile  # the screen starts faster without the emulator
+        if name and self.console_tile is None:
+            from plasmatui.ui.console.tile import ConsoleTile  # the screen starts faster without the emulator
 
-            self.tile = Tile(small=True)
-            self.mount(self.tile.console)
+            self.console_tile = ConsoleTile(is_preview=True)
+            self.mount(self.console_tile.console)
         self.pane.display = not name
-        if self.tile is not None:
-            self.tile.console.display = bool(name)
-            self.tile.use(name or None)
-            self.tile.retitle()
+        if self.console_tile is not None:
+            self.console_tile.console.display = bool(name)
+            self.console_tile.show_node(name or None)
+            self.console_tile.update_title()
 
-    def _history(self, name: str) -> list[TextLine]:
+    def _history_lines(self, name: str) -> list[TextLine]:
         """Return the node's events, and between them the commands that were run on it."""
         store, glyph, now = self.context.store, self.context.glyphs, self.context.clock()
         dated = [
-            (line.wall, text_line((f" {units.clock(line.wall)} ", "role-muted"), (line.text, ""), hang=11))
+            (line.wall, text_line((f" {units.time_of_day(line.wall)} ", "role-muted"), (line.text, ""), hang=11))
             for line in store.events
             if line.node == name
         ]
@@ -201,18 +213,18 @@ class NodeDetail(Vertical):
         dated.sort(key=lambda pair: pair[0])
         return [line for _, line in dated] or [text_line((" Nothing has happened yet", "role-muted"))]
 
-    def _ask_once(self, body: wire.RequestBody) -> None:
+    def _fetch_once(self, request: wire.RequestBody) -> None:
         """Fetch what the store does not have by itself, once for each connection and moment."""
         store = self.context.store
-        asked = (body, store.link.since, store.at)
-        if asked not in self._asked and store.link.online:
-            self._asked.add(asked)
-            spawn(self, self._fetch(body), f"ask {type(body).__name__}")
+        asked = (request, store.link.since, store.shown_past_time)
+        if asked not in self._sent_requests and store.link.online:
+            self._sent_requests.add(asked)
+            spawn_worker(self, self._fetch_into_store(request), f"ask {type(request).__name__}")
 
-    async def _fetch(self, body: wire.RequestBody) -> None:
+    async def _fetch_into_store(self, request: wire.RequestBody) -> None:
         store = self.context.store
         try:
-            reply = await self.context.link.ask(body)
+            reply = await self.context.link.ask(request)
         except (EngineError, EngineUnreachableError):
             return
         if isinstance(reply, wire.Timelines):
@@ -222,26 +234,32 @@ class NodeDetail(Vertical):
         elif isinstance(reply, wire.Audit):
             store.remember_audit(reply.lines)
 
-    def _hardware(self, name: str) -> list[TextLine]:
+    def _hardware_tab_lines(self, name: str) -> list[TextLine]:
         if self.context.store.past is not None:
             return [text_line((" BMC data has no history", "role-muted"))]
         lines: list[TextLine] = []
-        for what in self._queries:
-            if (name, what) not in self._answers:
-                self._answers[(name, what)] = [text_line((f" Querying the BMC of {name} ...", "role-busy"))]
-                spawn(self, self._query(name, what), f"{what} {name}")
-            lines += [text_line((f" {QUERIES[what]}", "bold")), *self._answers[(name, what)], text_line()]
+        for query_name in self._hardware_queries:
+            if (name, query_name) not in self._hardware_lines_cache:
+                self._hardware_lines_cache[(name, query_name)] = [
+                    text_line((f" Querying the BMC of {name} ...", "role-busy"))
+                ]
+                spawn_worker(self, self._query_bmc(name, query_name), f"{query_name} {name}")
+            lines += [
+                text_line((f" {TITLE_BY_HARDWARE_QUERY[query_name]}", "bold")),
+                *self._hardware_lines_cache[(name, query_name)],
+                text_line(),
+            ]
         return lines
 
-    async def _query(self, name: str, what: str) -> None:
+    async def _query_bmc(self, name: str, query_name: str) -> None:
         lines: list[TextLine] = []
         try:
-            async for answer in self.context.link.stream(wire.Query(what, (name,))):
+            async for answer in self.context.link.stream(wire.Query(query_name, (name,))):
                 lines += hardware_lines(self.context.glyphs, sort_faulty_sensors_first(answer))
         except EngineError as error:
             lines = [text_line((error.problem.message, "role-error"))]
         except EngineUnreachableError as error:
             lines = [text_line((str(error), "role-error"))]
-        lines.append(text_line((f" Updated {units.clock(self.context.clock())}, ctrl+r: refresh", "role-muted")))
-        self._answers[(name, what)] = lines
+        lines.append(text_line((f" Updated {units.time_of_day(self.context.clock())}, ctrl+r: refresh", "role-muted")))
+        self._hardware_lines_cache[(name, query_name)] = lines
         self._redraw()

@@ -15,11 +15,11 @@ from plasmatui.report.lines import TextLine, text_line
 from plasmatui.report.problems import ListedProblem, failure_as_finding
 from plasmatui.ui.context import Context
 
-MAX_POSITIONS = 3
+MAX_SHOWN_NODE_POSITIONS = 3
 """Different positions that are shown for the nodes of one problem. The pane of each node has its own."""
 
 
-def failed_rows(context: Context, problem: ListedProblem) -> list[NodeRecord]:
+def failed_node_records(context: Context, problem: ListedProblem) -> list[NodeRecord]:
     """Return the rows of a problem's nodes that have failed in its operation, which may still be running."""
     store = context.store
     ended = next((each for each in store.failed if each.number == problem.operation), None)
@@ -36,11 +36,11 @@ def failure_lines(
     number, end = problem.operation, problem.finding.since
     finding = failure_as_finding(rows, number, end)
     lines = standalone_finding_lines(context.glyphs, finding, context.clock(), with_remedy=False)
-    positions = ((row.node, describe_present_position(row, context.store.state(row.node))) for row in rows)
+    positions = ((row.node, describe_present_position(row, context.store.state_of(row.node))) for row in rows)
     groups = group_messages((node, text) for node, text in positions if text)
-    for group in groups[:MAX_POSITIONS]:
+    for group in groups[:MAX_SHOWN_NODE_POSITIONS]:
         subject = f"{fold(group.nodes)}: " if rows[1:] else ""
         lines.append(text_line((f"   {subject}{group.text}", ""), hang=3))
-    if remedy := remedy_beside_step(context.store.state(rows[0].node), rows[0], number, end, step):
+    if remedy := remedy_beside_step(context.store.state_of(rows[0].node), rows[0], number, end, step):
         lines.append(to_fix_line(remedy))
     return lines

@@ -28,9 +28,15 @@ from plasmatui.report.finding import with_nodes_in_remedy
 from plasmatui.report.lines import TextLine, text_line
 from plasmatui.report.lost_majority import QUORUM_LOSS_SYMPTOMS, QUORUM_LOST, voter_lines
 from plasmatui.ui.context import Context
-from plasmatui.ui.nodes.remedies import advice_lines, evidence_lines, fix_key, step_for, step_lines
+from plasmatui.ui.nodes.remedies import (
+    evidence_lines,
+    next_step_for_selection,
+    next_step_key_for,
+    next_step_lines,
+    step_advice_lines,
+)
 
-_SENTENCES = {
+_SENTENCE_BY_SERVICE_STATE = {
     "off": "The machine is off.",
     "drained": "The node is drained.",
     "in service": "The node is still serving.",
@@ -38,10 +44,9 @@ _SENTENCES = {
 }
 
 
-def duty_of(context: Context, name: str) -> str:
-    """Return what a node does that needs a part or is partly monitored: "in service", "running", "drained" or "off".
-    Return "" if that is not known, and for all other nodes."""
-    state = context.store.state(name)
+def service_state_of_impaired(context: Context, name: str) -> str:
+    """Return "in service", "running", "drained" or "off" for a node that needs a part or is partly monitored."""
+    state = context.store.state_of(name)
     verdict = judge(state).verdict
     if verdict not in (Verdict.NEEDS_PART, Verdict.UNWATCHED) or state.operation or state.runs_installer:
         return ""
@@ -59,76 +64,88 @@ def fault_lines(
     context: Context,
     name: str,
     *,
-    without: Collection[str] = (),
-    whole: bool = False,
-    is_low: bool = False,
-    journal: Sequence[TextLine] = (),
+    skipped_finding_ids: Collection[str] = (),
+    is_expanded: bool = False,
+    headlines_first: bool = False,
+    journal_lines: Sequence[TextLine] = (),
 ) -> list[TextLine]:
     """Return each fault with its evidence and its step.
 
     Args:
-        without: the ids of the boot's findings, which are shown elsewhere along with the node's step.
-        whole: add the catalogue's definition and remedy, and all evidence.
-        is_low: put all headlines first, so that the pane cuts off no part and no serial number.
-        journal: the last log lines of the failed units.
+        skipped_finding_ids: the ids of the boot's findings, which are shown elsewhere along with the node's step.
+        is_expanded: add the catalogue's definition and remedy, and all evidence.
+        headlines_first: put all headlines first, so that the pane cuts off no part and no serial number.
+        journal_lines: the last log lines of the failed units.
     """
-    state, glyph, now = context.store.state(name), context.glyphs, context.clock()
-    own_step = step_for(context, (name,))
-    shown_steps = [own_step] if without else []
+    state, glyph, now = context.store.state_of(name), context.glyphs, context.clock()
+    own_step = next_step_for_selection(context, (name,))
+    shown_steps = [own_step] if skipped_finding_ids else []
 
     def step_once(step: NextStep | None) -> list[TextLine]:
         if step is None or step in shown_steps:
             return []
         shown_steps.append(step)
-        rest = in_pane(context, name, step)
-        return step_lines(rest, fix_key(context, name)) if step == own_step else advice_lines(rest)
+        rest = step_without_pane_facts(context, name, step)
+        return next_step_lines(rest, next_step_key_for(context, name)) if step == own_step else step_advice_lines(rest)
 
-    majority = next((each for each in context.problems[:1] if each.key == QUORUM_LOST and name in each.nodes), None)
-    if majority is not None and not whole:
-        without = {*without, *QUORUM_LOSS_SYMPTOMS}
-    groups = group_by_finding([fault for fault in faults_to_show(state) if fault.finding.id not in without])
-    of_journal = next((faults for faults in reversed(groups) if _is_of_units(faults[0])), None)
+    quorum_problem = next(
+        (each for each in context.problems[:1] if each.key == QUORUM_LOST and name in each.nodes), None
+    )
+    if quorum_problem is not None and not is_expanded:
+        skipped_finding_ids = {*skipped_finding_ids, *QUORUM_LOSS_SYMPTOMS}
+    groups = group_by_finding([fault for fault in faults_to_show(state) if fault.finding.id not in skipped_finding_ids])
+    unit_faults = next((faults for faults in reversed(groups) if _is_unit_fault(faults[0])), None)
     blocks: list[tuple[list[TextLine], list[TextLine]]] = []
     for faults in groups:
         finding = with_nodes_in_remedy(faults[0].finding, name)
-        step = context.situation.next_step(name, finding.id) if own_step is not None else None
-        body = explanation_lines(glyph, finding, now, whole=True) if whole else detail_lines(state, faults, now, step)
-        if faults is of_journal:
-            body += journal
-        body += aftermath_lines(context, name, finding.id)
-        if not blocks and (duty := duty_of(context, name)):
-            body.append(text_line((f"   {_SENTENCES[duty]}", "")))
-        is_step_of_voters_fault = finding.id in OF_QUORUM and _is_only_for(name, step)
-        if majority is None and not is_step_of_voters_fault:
+        step = context.next_step_advisor.next_step(name, finding.id) if own_step is not None else None
+        body = (
+            explanation_lines(glyph, finding, now, whole=True)
+            if is_expanded
+            else fault_detail_lines(state, faults, now, step)
+        )
+        if faults is unit_faults:
+            body += journal_lines
+        body += affected_operation_lines(context, name, finding.id)
+        if not blocks and (duty := service_state_of_impaired(context, name)):
+            body.append(text_line((f"   {_SENTENCE_BY_SERVICE_STATE[duty]}", "")))
+        is_step_of_voters_fault = finding.id in OF_QUORUM and _is_step_only_for(name, step)
+        if quorum_problem is None and not is_step_of_voters_fault:
             body += step_once(step)
         blocks.append((fault_headlines(glyph, state, faults, now), body))
-    if majority is not None and not whole:
-        head = text_line((f" {glyph['error']} {majority.state}  ", "bold role-error"), (majority.subject, ""))
-        blocks.append(([head, *voter_lines(majority, context.store.states), *step_once(own_step)], []))
+    if quorum_problem is not None and not is_expanded:
+        head = text_line(
+            (f" {glyph['error']} {quorum_problem.state}  ", "bold role-error"), (quorum_problem.subject, "")
+        )
+        blocks.append(([head, *voter_lines(quorum_problem, context.store.states), *step_once(own_step)], []))
     elif groups:
         blocks.append(([], step_once(own_step)))
     for faults in group_by_finding(judge(state).silenced):
-        body = explanation_lines(glyph, with_nodes_in_remedy(faults[0].finding, name), now, whole=True) if whole else []
+        body = (
+            explanation_lines(glyph, with_nodes_in_remedy(faults[0].finding, name), now, whole=True)
+            if is_expanded
+            else []
+        )
         blocks.append((fault_headlines(glyph, state, faults, now), body))
-    if is_low:
+    if headlines_first:
         lines = [line for head, _ in blocks for line in head] + [line for _, body in blocks for line in body]
     else:
         lines = [line for head, body in blocks for line in (*head, *body)]
     for finding in non_fault_findings(state):
-        if finding.id not in without:
-            lines += standalone_finding_lines(glyph, with_nodes_in_remedy(finding, name), now, whole=whole)
+        if finding.id not in skipped_finding_ids:
+            lines += standalone_finding_lines(glyph, with_nodes_in_remedy(finding, name), now, whole=is_expanded)
     return lines
 
 
-def _is_only_for(name: str, step: NextStep | None) -> bool:
+def _is_step_only_for(name: str, step: NextStep | None) -> bool:
     return isinstance(step, ByHand | Run) and step.nodes == (name,)
 
 
-def _is_of_units(fault: Fault) -> bool:
+def _is_unit_fault(fault: Fault) -> bool:
     return fault.part is not None and fault.part.kind in (PartKind.UNIT, PartKind.SERVICE)
 
 
-def in_pane(context: Context, name: str, step: NextStep) -> NextStep:
+def step_without_pane_facts(context: Context, name: str, step: NextStep) -> NextStep:
     """Return a step without what the node's pane shows anyway."""
     if isinstance(step, Run) and name not in step.nodes:  # that of a missing voter, which has its own line
         return without_shown_facts(step, (step.basis.finding,))
@@ -136,13 +153,13 @@ def in_pane(context: Context, name: str, step: NextStep) -> NextStep:
         return step
     rows = {each.number: row for each in context.store.failed if (row := each.row_of(name)) is not None}
     findings = (
-        *(each.id for each in context.store.state(name).findings),
+        *(each.id for each in context.store.state_of(name).findings),
         *(row.machine_fault for row in rows.values()),
     )
     return without_shown_facts(step, findings, rows)
 
 
-def detail_lines(state: NodeState, faults: Sequence[Fault], now: float, step: NextStep | None) -> list[TextLine]:
+def fault_detail_lines(state: NodeState, faults: Sequence[Fault], now: float, step: NextStep | None) -> list[TextLine]:
     """Return what stands between the headline of a finding and its `step`."""
     text = build_fault_text(state, faults, now)
     lines = [text_line((f"   {text.cause}", ""), hang=3)] if text.cause else []
@@ -152,22 +169,24 @@ def detail_lines(state: NodeState, faults: Sequence[Fault], now: float, step: Ne
     return lines
 
 
-def aftermath_lines(context: Context, name: str, finding: str) -> list[TextLine]:
+def affected_operation_lines(context: Context, name: str, finding_id: str) -> list[TextLine]:
     """Return what became of the operations that a node's finding has made fail."""
-    texts = describe_failures_from_finding(context.store.state(name), context.store.failed, finding)
+    texts = describe_failures_from_finding(context.store.state_of(name), context.store.failed, finding_id)
     return [text_line((f"   {text}", ""), hang=3) for text in texts]
 
 
-def dialog_lines(context: Context, step: ByHand | Run) -> tuple[TextLine, ...]:
-    """Return the fault for the dialog of a step's command. The plan adds its own warnings, and the dialog of a retry
-    says why the operation has failed."""
+def fault_lines_for_dialog(context: Context, step: ByHand | Run) -> tuple[TextLine, ...]:
+    """Return the fault for the dialog of a step's command.
+
+    The plan adds its own warnings, and the dialog of a retry says why the operation has failed.
+    """
     command = step.then if isinstance(step, ByHand) else step
     fact = step.fact if isinstance(step, ByHand) else step.why
     evidence = step.basis.evidence
     if command is not None and command.retry_of and command.retry_of == step.basis.operation:
         fact, evidence = "", ()
     elif step.basis.finding:
-        state = context.store.state(step.nodes[0])
+        state = context.store.state_of(step.nodes[0])
         if faults := [each for each in judge(state).faults if each.finding.id == step.basis.finding]:
             text = build_fault_text(state, faults, context.clock())
             fact = f"{fold(step.nodes)}: {text.fact}" if step.basis.is_same_fact else fact
@@ -177,20 +196,20 @@ def dialog_lines(context: Context, step: ByHand | Run) -> tuple[TextLine, ...]:
     if step.basis.position:
         lines.append(text_line((f"   {step.basis.position}", ""), hang=3))
     if len(step.nodes) == 1 and not (command is not None and command.retry_of):
-        lines += aftermath_lines(context, step.nodes[0], step.basis.finding)
+        lines += affected_operation_lines(context, step.nodes[0], step.basis.finding)
     if advice := " ".join((*step.notes, step.what)).strip() if isinstance(step, ByHand) else step.remedy:
         lines.append(text_line((advice, "bold role-warning"), hang=2))
     return tuple(lines)
 
 
 def off_reasons_shown_by(context: Context, step: ByHand) -> frozenset[OffReason]:
-    """Return the reasons for a machine being off that `dialog_lines` shows as its fault."""
+    """Return the reasons for a machine being off that `fault_lines_for_dialog` shows as its fault."""
     if step.basis.finding != POWER_LOST or not step.basis.is_same_fact:
         return frozenset()
-    why_off = context.store.state(step.nodes[0]).why_off
+    why_off = context.store.state_of(step.nodes[0]).why_off
     return frozenset() if why_off is None else frozenset(why_off.reasons)
 
 
-def shows_step(context: Context, name: str, without: Collection[str]) -> bool:
+def fault_lines_include_step(context: Context, name: str, skipped_finding_ids: Collection[str]) -> bool:
     """Whether `fault_lines` has the node's next step."""
-    return any(fault.finding.id not in without for fault in faults_to_show(context.store.state(name)))
+    return any(fault.finding.id not in skipped_finding_ids for fault in faults_to_show(context.store.state_of(name)))

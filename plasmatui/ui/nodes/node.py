@@ -10,21 +10,21 @@ from plasmatui.report import glyphs
 from plasmatui.report.lines import TextPart
 from plasmatui.ui.nodes.detail_pane import NodeDetail
 from plasmatui.ui.screens.base import View
-from plasmatui.ui.state.store import Dirt
+from plasmatui.ui.state.store import StoreChanges
 from plasmatui.ui.widgets.boxes import Frames
 
 
 class NodeView(View):
     """The detail pane, as large as the view."""
 
-    SCOPE = "node"
+    KEY_SCOPE = "node"
     SHOWS_CURSOR = True
     can_focus = True
 
     def compose(self) -> ComposeResult:
-        self.detail = NodeDetail()
-        self.detail.add_class("full")
-        self.frames = Frames(self.detail)
+        self.detail_pane = NodeDetail()
+        self.detail_pane.add_class("full")
+        self.frames = Frames(self.detail_pane)
         yield self.frames
 
     @property
@@ -32,29 +32,29 @@ class NodeView(View):
         return self.context.current
 
     def on_resize(self) -> None:
-        self.frames.place({self.detail: self.size.region})
+        self.frames.place_children({self.detail_pane: self.size.region})
 
     def focus_view(self) -> None:
         self.focus()
 
-    def show(self, name: str, tab: str = "") -> None:
+    def show_node(self, name: str, tab: str = "") -> None:
         """Show this node."""
-        self.select(name)
-        self.detail.show(name, tab)
+        self.select_node(name)
+        self.detail_pane.show_node(name, tab)
 
-    def shown(self) -> None:
-        super().shown()
-        self.detail.show(self.node_name)
+    def activate(self) -> None:
+        super().activate()
+        self.detail_pane.show_node(self.node_name)
 
-    def hidden(self) -> None:
-        super().hidden()
-        self.detail.show("")
+    def deactivate(self) -> None:
+        super().deactivate()
+        self.detail_pane.show_node("")
 
-    def update_view(self, dirt: Dirt) -> None:
-        self.detail.refresh_detail(dirt)
+    def update_view(self, changes: StoreChanges) -> None:
+        self.detail_pane.refresh_detail(changes)
 
-    def crumbs(self) -> list[TextPart]:
-        state = self.context.store.state(self.node_name)
+    def status_line_parts(self) -> list[TextPart]:
+        state = self.context.store.state_of(self.node_name)
         power, role = glyphs.POWER_SIGNS[state.power.value]
         parts: list[TextPart] = [
             (" nodes ", "role-muted"),
@@ -66,28 +66,28 @@ class NodeView(View):
             parts.append((f"  {self.context.glyphs[glyph]} {finding.id}", f"role-{role}"))
         return parts
 
-    def place(self) -> str:
+    def describe_view(self) -> str:
         return f"node {self.node_name}"
 
-    def explained(self) -> str:
-        return self.node_name if self.detail.tab == "status" else ""
+    def node_with_visible_findings(self) -> str:
+        return self.node_name if self.detail_pane.tab == "status" else ""
 
     def action_move(self, steps: int) -> None:
-        self.detail.pane.move(steps)
+        self.detail_pane.pane.move_cursor(steps)
 
     def action_page(self, pages: float) -> None:
-        self.detail.pane.page(pages)
+        self.detail_pane.pane.scroll_by_pages(pages)
 
     def action_tab(self, step: int) -> None:
-        self.detail.next_tab(step)
+        self.detail_pane.next_tab(step)
 
     def action_evidence(self) -> None:
-        self.detail.toggle_evidence()
+        self.detail_pane.toggle_evidence()
 
-    def file_shown(self) -> tuple[Path, int] | None:
-        from plasmatui.ui.commands.pager_and_editor import inventory_place
+    def file_and_line_for_editor(self) -> tuple[Path, int] | None:
+        from plasmatui.ui.commands.pager_and_editor import inventory_path_and_line
 
-        return inventory_place(self.context, self.node_name)
+        return inventory_path_and_line(self.context, self.node_name)
 
-    def ask_again(self) -> bool:
-        return self.detail.ask_again()
+    def requery_shown_data(self) -> bool:
+        return self.detail_pane.requery_bmc()

@@ -1,5 +1,7 @@
-"""The next step on the screen: `F` does it, and the key line, the node's pane and the list of problems name it.
-`report/next_steps.py` chooses it."""
+"""The next step on the screen, which `F` runs.
+
+The footer, the node's pane and the list of problems name it. `report/next_steps.py` chooses it.
+"""
 
 from __future__ import annotations
 
@@ -21,97 +23,111 @@ from plasmatui.report.operation_next_steps import command_step
 from plasmatui.report.problems import ListedProblem, ProblemSource
 from plasmatui.ui.context import Context
 
-RETRY = "ops retry"
-RELEASE = "ops release"
+RETRY_COMMAND = "ops retry"
+RELEASE_COMMAND = "ops release"
 
 
-def step_for(context: Context, nodes: Sequence[str]) -> NextStep | None:
-    """Return what `F` does for a selection: the step of the node under the cursor, else the one that helps most. A
-    command takes all nodes that need the same."""
+def next_step_for_selection(context: Context, nodes: Sequence[str]) -> NextStep | None:
+    """Return what `F` does for a selection.
+
+    That is the step of the node under the cursor, else the one that helps most. A command takes all nodes that need the
+    same.
+    """
     if context.store.past is not None:
         return None
     cursor_first = sorted(nodes, key=lambda name: name != context.current)
-    steps = list(map(context.situation.next_step, cursor_first))
+    steps = list(map(context.next_step_advisor.next_step, cursor_first))
     has_own_step = context.current in nodes and steps[0] is not None
-    return _narrowed(context, _most_helpful(merge_steps(steps), prefers_first=has_own_step), nodes)
+    return _narrow_to_selection(context, _most_helpful_step(merge_steps(steps), prefers_first=has_own_step), nodes)
 
 
-def _most_helpful(steps: Sequence[NextStep], *, prefers_first: bool = False) -> NextStep | None:
-    """A node that is only waited for does not hold up the others."""
+def _most_helpful_step(steps: Sequence[NextStep], *, prefers_first: bool = False) -> NextStep | None:
+    """Return the step that helps most.
+
+    A node that is only waited for does not hold up the others.
+    """
     if prefers_first and steps and not isinstance(steps[0], Wait):
         return steps[0]
-    return max(steps, key=_benefit, default=None)
+    return max(steps, key=_helpfulness_sort_key, default=None)
 
 
-def _narrowed(context: Context, step: NextStep | None, selection: Collection[str]) -> NextStep | None:
-    """Return a command without its nodes that are not selected. It keeps them if it has no others, or if it is a retry
-    that goes on where its operation has stopped."""
-    if isinstance(step, ByHand) and step.then is not None and step.then.name == RETRY:
-        return replace(step, then=_narrowed_command(context, step.then, selection))
-    return _narrowed_command(context, step, selection) if isinstance(step, Run) else step
+def _narrow_to_selection(context: Context, step: NextStep | None, selection: Collection[str]) -> NextStep | None:
+    """Return a command without its nodes that are not selected.
+
+    It keeps them if it has no others, or if it is a retry that continues where its operation has stopped.
+    """
+    if isinstance(step, ByHand) and step.then is not None and step.then.name == RETRY_COMMAND:
+        return replace(step, then=_narrow_command_to_selection(context, step.then, selection))
+    return _narrow_command_to_selection(context, step, selection) if isinstance(step, Run) else step
 
 
-def _narrowed_command(context: Context, step: Run, selection: Collection[str]) -> Run:
+def _narrow_command_to_selection(context: Context, step: Run, selection: Collection[str]) -> Run:
     selected = tuple(filter(set(selection).__contains__, step.nodes))
     if not selected or selected == step.nodes:
         return step
-    if step.name == RETRY:
+    if step.name == RETRY_COMMAND:
         record = context.store.operations.get(int(step.options[0]))
         if record is None or not can_start_anew(record):
             return step
     return replace(step, nodes=selected, node_set=fold(selected))
 
 
-def step_of_problem(context: Context, problem: ListedProblem) -> NextStep | None:
-    """Return what `F` does for an entry of the list. A retry leaves out the nodes that have entries of their own."""
-    situation = context.situation
+def next_step_for_problem(context: Context, problem: ListedProblem) -> NextStep | None:
+    """Return what `F` does for an entry of the list. A retry skips the nodes that have entries of their own."""
+    advisor = context.next_step_advisor
     if context.store.past is not None:
         return None
     if problem.source is ProblemSource.FAILED_OPERATION:
-        return _narrowed(
-            context, next(iter(situation.next_steps(problem.nodes)), None), _with_unstarted(context, problem)
+        return _narrow_to_selection(
+            context, next(iter(advisor.next_steps(problem.nodes)), None), _problem_and_unstarted_nodes(context, problem)
         )
     if problem.operation:
-        return situation.step_after_operation(problem.operation)
+        return advisor.step_after_operation(problem.operation)
     if problem.source is not ProblemSource.NODE:
         return None
     if problem.key == QUORUM_LOST:
-        return _most_helpful(situation.next_steps(problem.nodes), prefers_first=True)
-    step = _most_helpful(merge_steps(situation.next_step(name, problem.finding.id) for name in problem.nodes))
-    return _narrowed(context, step, problem.nodes)
+        return _most_helpful_step(advisor.next_steps(problem.nodes), prefers_first=True)
+    step = _most_helpful_step(merge_steps(advisor.next_step(name, problem.finding.id) for name in problem.nodes))
+    return _narrow_to_selection(context, step, problem.nodes)
 
 
-def _with_unstarted(context: Context, problem: ListedProblem) -> tuple[str, ...]:
+def _problem_and_unstarted_nodes(context: Context, problem: ListedProblem) -> tuple[str, ...]:
     failures = (each for each in context.store.failed if each.number == problem.operation)
     return (*problem.nodes, *(node for each in failures for node in each.not_begun))
 
 
-def _benefit(step: NextStep) -> tuple[bool, int]:
-    """A command comes before work by hand, and then the step for more nodes. So one machine that has overheated does
-    not stand in the way of a rack that has lost its mains."""
+def _helpfulness_sort_key(step: NextStep) -> tuple[bool, int]:
+    """Return a sort key that prefers a command to manual work, and then the step for more nodes.
+
+    So one machine that has overheated does not stand in the way of a rack that has lost its mains.
+    """
     return isinstance(step, Run), 0 if isinstance(step, Wait) else len(step.nodes)
 
 
-def offered(step: ByHand) -> Run | None:
-    """Return the command for afterwards. Its dialog shows what to check first. It has no override of a guard, since
-    the dialog asks for that by itself."""
-    then = step.then
-    if then is None or then.order is None:
-        return then
-    return replace(then, options=command_step(then.order, "").options)
+def command_after_manual_step(step: ByHand) -> Run | None:
+    """Return the command for afterwards.
+
+    Its dialog shows what to check first. It has no override of a guard, since the dialog asks for that by itself.
+    """
+    command = step.then
+    if command is None or command.order is None:
+        return command
+    return replace(command, options=command_step(command.order, "").options)
 
 
-def label_of(step: NextStep | None, obvious: Collection[str] = ()) -> str:
-    """Return what `F` would do in a few words, "" if nothing. `obvious`: nodes that need not be named."""
+def step_label(step: NextStep | None, implied_nodes: Collection[str] = ()) -> str:
+    """Return what `F` would do in a few words, "" if nothing. `implied_nodes`: nodes that need not be named."""
     if isinstance(step, ByHand):
-        return "how to fix it" if (offer := offered(step)) is None else label_of(offer, obvious)
+        return (
+            "how to fix it" if (offer := command_after_manual_step(step)) is None else step_label(offer, implied_nodes)
+        )
     if not isinstance(step, Run):
         return ""
-    if step.name == RETRY:
-        return "retry" if set(step.nodes) <= set(obvious) else f"retry {fold(step.nodes)}"
+    if step.name == RETRY_COMMAND:
+        return "retry" if set(step.nodes) <= set(implied_nodes) else f"retry {fold(step.nodes)}"
     if step.order == START_UNITS:
-        return "start units" if set(step.nodes) <= set(obvious) else f"start units on {fold(step.nodes)}"
-    if step.nodes and set(step.nodes) <= set(obvious):
+        return "start units" if set(step.nodes) <= set(implied_nodes) else f"start units on {fold(step.nodes)}"
+    if step.nodes and set(step.nodes) <= set(implied_nodes):
         return " ".join((step.name, *step.options))
     return step.line
 
@@ -120,39 +136,43 @@ def evidence_lines(evidence: Sequence[str], *, cut: bool = False) -> list[TextLi
     return [text_line((f"   {line}", ""), hang=5, cut=cut) for line in shorten_evidence(evidence)]
 
 
-def step_lines(step: NextStep | None, key: str) -> list[TextLine]:
+def next_step_lines(step: NextStep | None, key: str) -> list[TextLine]:
     """Return a step below its fault. `key`: what does it, "" if no key does now."""
     if step is None:
         return []
-    lines = advice_lines(step)
+    lines = step_advice_lines(step)
     command = step.then if isinstance(step, ByHand) else step
     if key and not isinstance(step, Wait):
-        lines.append(text_line((f"   {key}", "bold role-busy"), (f" {label_of(step)}", "bold"), hang=5))
+        lines.append(text_line((f"   {key}", "bold role-busy"), (f" {step_label(step)}", "bold"), hang=5))
     elif isinstance(command, Run):
         lines.append(text_line((f"   `:{command.line}`", "bold"), hang=5))
     return lines
 
 
-def advice_lines(step: NextStep) -> list[TextLine]:
+def step_advice_lines(step: NextStep) -> list[TextLine]:
     """Return what a step says, apart from its command."""
     if isinstance(step, Run):
-        return [*_paragraph((step.why,), ""), *evidence_lines(step.basis.evidence), *_paragraph((step.remedy,), "bold")]
+        return [
+            *_paragraph_lines((step.why,), ""),
+            *evidence_lines(step.basis.evidence),
+            *_paragraph_lines((step.remedy,), "bold"),
+        ]
     if isinstance(step, Wait):
-        until = f" Wait until {units.clock(step.until, zone=False)} at the latest." if step.until else ""
-        return _paragraph((step.why + until,), "bold")
+        until = f" Wait until {units.time_of_day(step.until, zone=False)} at the latest." if step.until else ""
+        return _paragraph_lines((step.why + until,), "bold")
     return [
-        *_paragraph((step.fact,), ""),
+        *_paragraph_lines((step.fact,), ""),
         *evidence_lines(step.basis.evidence),
-        *_paragraph((step.basis.position, *step.notes), ""),
-        *_paragraph((step.what, *step.hazards), "bold"),
+        *_paragraph_lines((step.basis.position, *step.notes), ""),
+        *_paragraph_lines((step.what, *step.hazards), "bold"),
     ]
 
 
-def _paragraph(sentences: Sequence[str], style: str) -> list[TextLine]:
+def _paragraph_lines(sentences: Sequence[str], style: str) -> list[TextLine]:
     text = " ".join(filter(None, sentences))
     return [text_line((f"   {text}", style), hang=3)] if text else []
 
 
-def fix_key(context: Context, node: str) -> str:
+def next_step_key_for(context: Context, node: str) -> str:
     """Return the key that does a node's step, "" while only other nodes are marked."""
-    return context.keymap.first("nodes.retry") if node in context.targets() else ""
+    return context.keymap.first_key_of("nodes.retry") if node in context.selected_nodes() else ""

@@ -1,4 +1,4 @@
-"""What can be done with a node now. The key line offers it, in every view."""
+"""Suggest the actions that fit a node now. The footer offers them, in every view."""
 
 from __future__ import annotations
 
@@ -25,116 +25,133 @@ from plasmatui.report.conditions import (
     IMPAIRED_CONDITIONS,
     URGENT_CONDITIONS,
     Condition,
-    NodeActivity,
+    NodeProgress,
     condition_of,
 )
 from plasmatui.report.operation import awaits_answer
 from plasmatui.ui.context import Context
-from plasmatui.ui.nodes.remedies import label_of, step_for
+from plasmatui.ui.nodes.remedies import next_step_for_selection, step_label
 from plasmatui.ui.nodes.unit_log import failed_units
 
-Step = tuple[str, str]
+ActionSuggestion = tuple[str, str]
 """The end of an action's id, and a word for it."""
-_CANCEL: Final = ("cancel", "cancel")
-_POWER, _BOOT, _INSTALL = ("power", "power"), ("boot", "boot"), ("install", "install")
-_REBOOT, _ROLLBACK = ("power", "reboot/power"), ("rollback", "roll back")
-_DRAIN: Final = ("drain", "drain")
-_UNDRAIN: Final = ("undrain", "undrain")
-_SHELL: Final = ("shell", "shell")
-_UPDATE: Final = ("update", "update")
-_REPLACE: Final = ("reprovision", "replace")
-_STEP_BY_ORDER: Final[dict[type[BaseOrder], Step]] = {
-    DrainOrder: _DRAIN,
-    UndrainOrder: _UNDRAIN,
-    UpdateOrder: _UPDATE,
-    RollbackOrder: _ROLLBACK,
-    ReplaceOrder: _REPLACE,
-    ReprovisionOrder: _REPLACE,
+_SUGGEST_CANCEL: Final = ("cancel", "cancel")
+_SUGGEST_POWER, _SUGGEST_BOOT, _SUGGEST_INSTALL = ("power", "power"), ("boot", "boot"), ("install", "install")
+_SUGGEST_REBOOT, _SUGGEST_ROLLBACK = ("power", "reboot/power"), ("rollback", "roll back")
+_SUGGEST_DRAIN: Final = ("drain", "drain")
+_SUGGEST_UNDRAIN: Final = ("undrain", "undrain")
+_SUGGEST_SHELL: Final = ("shell", "shell")
+_SUGGEST_UPDATE: Final = ("update", "update")
+_SUGGEST_REPLACE: Final = ("reprovision", "replace")
+_SUGGESTION_BY_ORDER_TYPE: Final[dict[type[BaseOrder], ActionSuggestion]] = {
+    DrainOrder: _SUGGEST_DRAIN,
+    UndrainOrder: _SUGGEST_UNDRAIN,
+    UpdateOrder: _SUGGEST_UPDATE,
+    RollbackOrder: _SUGGEST_ROLLBACK,
+    ReplaceOrder: _SUGGEST_REPLACE,
+    ReprovisionOrder: _SUGGEST_REPLACE,
 }
 """The keys that run one operation. Those for power and boot open a choice."""
-_IN_SERVICE: Final = (_DRAIN, _UPDATE, _REBOOT, _ROLLBACK, _BOOT)
-_STEPS: Final[dict[Condition, tuple[Step, ...]]] = {
-    Condition.HELD: (("answer", "answer"), _CANCEL),
-    Condition.DRAINED: (_UNDRAIN, _REBOOT, _UPDATE, _ROLLBACK),
+_IN_SERVICE_SUGGESTIONS: Final = (_SUGGEST_DRAIN, _SUGGEST_UPDATE, _SUGGEST_REBOOT, _SUGGEST_ROLLBACK, _SUGGEST_BOOT)
+_SUGGESTIONS_BY_CONDITION: Final[dict[Condition, tuple[ActionSuggestion, ...]]] = {
+    Condition.HELD: (("answer", "answer"), _SUGGEST_CANCEL),
+    Condition.DRAINED: (_SUGGEST_UNDRAIN, _SUGGEST_REBOOT, _SUGGEST_UPDATE, _SUGGEST_ROLLBACK),
     Condition.LOCKED: (("lock", "unlock"),),
-    Condition.READY: (_INSTALL, _SHELL, _BOOT, _POWER),
-    Condition.HEALTHY: _IN_SERVICE,
-    Condition.WARNING: _IN_SERVICE,
+    Condition.READY: (_SUGGEST_INSTALL, _SUGGEST_SHELL, _SUGGEST_BOOT, _SUGGEST_POWER),
+    Condition.HEALTHY: _IN_SERVICE_SUGGESTIONS,
+    Condition.WARNING: _IN_SERVICE_SUGGESTIONS,
 }
-_SAMPLE: Final = 50
+_MAX_SAMPLED_NODES: Final = 50
 """Marked nodes that are looked at."""
 
 
-def next_steps(context: Context, nodes: Sequence[str]) -> list[Step]:
+def suggested_actions(context: Context, nodes: Sequence[str]) -> list[ActionSuggestion]:
     """Return what fits these nodes, the most likely first."""
-    sample = sorted(nodes, key=lambda name: name != context.current)[:_SAMPLE]
-    steps = [step for name in nodes[:_SAMPLE] for step in _steps(context, name, context.work.get(name))]
-    fix = step_for(context, sample)
-    if (label := label_of(fix, nodes)) and not (steps and steps[0][0] == "answer"):
-        covered = _same_as(context, fix, sample)
-        steps = [("retry", label), *(step for step in steps if step not in covered)]
-    return list(dict(steps).items())
+    sample = sorted(nodes, key=lambda name: name != context.current)[:_MAX_SAMPLED_NODES]
+    suggestions = [
+        step
+        for name in nodes[:_MAX_SAMPLED_NODES]
+        for step in _suggestions_for_node(context, name, context.node_progress.get(name))
+    ]
+    next_step = next_step_for_selection(context, sample)
+    if (label := step_label(next_step, nodes)) and not (suggestions and suggestions[0][0] == "answer"):
+        covered = _suggestions_covered_by_step(context, next_step, sample)
+        suggestions = [("retry", label), *(step for step in suggestions if step not in covered)]
+    return list(dict(suggestions).items())
 
 
-def _same_as(context: Context, fix: NextStep | None, nodes: Sequence[str]) -> tuple[Step, ...]:
+def _suggestions_covered_by_step(
+    context: Context, next_step: NextStep | None, nodes: Sequence[str]
+) -> tuple[ActionSuggestion, ...]:
     """Return the keys that would run the same operation on these nodes as their next step does."""
-    command = fix.then if isinstance(fix, ByHand) else fix
+    command = next_step.then if isinstance(next_step, ByHand) else next_step
     if not isinstance(command, Run) or command.order is None or set(command.nodes) != set(nodes):
         return ()
-    keys = (*_STEP_BY_ORDER.items(), (type(fitting_installation(context, nodes)), _INSTALL))
+    keys = (*_SUGGESTION_BY_ORDER_TYPE.items(), (type(install_order_for(context, nodes)), _SUGGEST_INSTALL))
     return tuple(step for kind, step in keys if type(command.order) is kind)
 
 
-def _steps(context: Context, name: str, work: NodeActivity | None) -> list[Step]:
-    """A wipe is offered only for a machine that holds no system, or that raft has removed."""
-    state = context.store.state(name)
-    condition = condition_of(state, work)
-    is_at_work = work is not None and not work.node.state.ended
-    if condition is Condition.HELD and work is not None and not awaits_answer(work.node):
-        return [("answer", "release"), _CANCEL]
+def _suggestions_for_node(context: Context, name: str, progress: NodeProgress | None) -> list[ActionSuggestion]:
+    """Return the actions that fit one node.
+
+    A wipe is offered only for a machine that holds no system, or that raft has removed.
+    """
+    state = context.store.state_of(name)
+    condition = condition_of(state, progress)
+    is_at_work = progress is not None and not progress.node.state.ended
+    if condition is Condition.HELD and progress is not None and not awaits_answer(progress.node):
+        return [("answer", "release"), _SUGGEST_CANCEL]
     if is_at_work or condition in (Condition.WORKING, Condition.LOCKED):
-        return [*_STEPS.get(condition, (_CANCEL,))]
-    steps = [*_at_rest(state, condition, has_system=_has_system(context, state))]
+        return [*_SUGGESTIONS_BY_CONDITION.get(condition, (_SUGGEST_CANCEL,))]
+    suggestions = [*_suggestions_for_idle_node(state, condition, has_system=_has_system(context, state))]
     if failed_units(state) and condition is not Condition.DOWN:
-        steps.insert(0, ("journal", "log"))
+        suggestions.insert(0, ("journal", "log"))
     if state.removed_from_raft:
-        steps.insert(0, _REPLACE)
-    elif _REBOOT in steps and state.needs_reboot and condition not in IMPAIRED_CONDITIONS:
-        steps.insert(0, _REBOOT)
-    return steps
+        suggestions.insert(0, _SUGGEST_REPLACE)
+    elif _SUGGEST_REBOOT in suggestions and state.needs_reboot and condition not in IMPAIRED_CONDITIONS:
+        suggestions.insert(0, _SUGGEST_REBOOT)
+    return suggestions
 
 
-def _at_rest(state: NodeState, condition: Condition, *, has_system: bool) -> tuple[Step, ...]:
+def _suggestions_for_idle_node(
+    state: NodeState, condition: Condition, *, has_system: bool
+) -> tuple[ActionSuggestion, ...]:
     if state.in_rescue:
-        return (_SHELL, _BOOT, _POWER)
+        return (_SUGGEST_SHELL, _SUGGEST_BOOT, _SUGGEST_POWER)
     if state.runs_installer and condition not in BROKEN_CONDITIONS:
-        return _STEPS[Condition.READY]
+        return _SUGGESTIONS_BY_CONDITION[Condition.READY]
     if not has_system:
-        return _STEPS[condition] if condition is Condition.DRAINED else (_POWER, _BOOT, _INSTALL)
-    drain = _UNDRAIN if state.is_drained else _DRAIN
+        return (
+            _SUGGESTIONS_BY_CONDITION[condition]
+            if condition is Condition.DRAINED
+            else (_SUGGEST_POWER, _SUGGEST_BOOT, _SUGGEST_INSTALL)
+        )
+    drain = _SUGGEST_UNDRAIN if state.is_drained else _SUGGEST_DRAIN
     if condition is Condition.DOWN or (condition in URGENT_CONDITIONS and state.power.value is Power.OFF):
-        return (_POWER, _BOOT, drain)
+        return (_SUGGEST_POWER, _SUGGEST_BOOT, drain)
     if condition is Condition.FAILED:
-        return (_SHELL, _ROLLBACK, _POWER, drain, _BOOT)
+        return (_SUGGEST_SHELL, _SUGGEST_ROLLBACK, _SUGGEST_POWER, drain, _SUGGEST_BOOT)
     if condition is Condition.NEEDS_PART:
-        return (drain, _SHELL, ("silence", "known fault"), _REBOOT)
+        return (drain, _SUGGEST_SHELL, ("silence", "known fault"), _SUGGEST_REBOOT)
     if condition is Condition.UNWATCHED:
-        return (drain, _SHELL, _REBOOT)
+        return (drain, _SUGGEST_SHELL, _SUGGEST_REBOOT)
     runs_nixos = state.facts.system is not None and state.facts.system.kind is SystemKind.NIXOS
     if condition is Condition.ON and (runs_nixos or state.health is Health.OK):
-        return _IN_SERVICE  # only its system or only its services are known
-    return _STEPS.get(condition, (_POWER, _BOOT))
+        return _IN_SERVICE_SUGGESTIONS  # only its system or only its services are known
+    return _SUGGESTIONS_BY_CONDITION.get(condition, (_SUGGEST_POWER, _SUGGEST_BOOT))
 
 
-def fitting_installation(context: Context, nodes: Sequence[str]) -> BaseOrder:
-    """Return the order that installs these nodes, given their state. For nodes in different states it is `provision`,
-    whose plan leaves out those that are in use."""
-    orders = {_installation(context, name) for name in nodes}
+def install_order_for(context: Context, nodes: Sequence[str]) -> BaseOrder:
+    """Return the operation that installs these nodes, given their state.
+
+    For nodes in different states it is `provision`, whose plan skips those that are in use.
+    """
+    orders = {_install_order_for_node(context, name) for name in nodes}
     return orders.pop() if len(orders) == 1 else ProvisionOrder()
 
 
-def _installation(context: Context, name: str) -> BaseOrder:
-    state = context.store.state(name)
+def _install_order_for_node(context: Context, name: str) -> BaseOrder:
+    state = context.store.state_of(name)
     node = context.store.nodes.get(name)
     if node is not None and node.outside_address:  # it cannot boot from our network
         return InstallOrder(kexec=True)
@@ -146,6 +163,9 @@ def _installation(context: Context, name: str) -> BaseOrder:
 
 
 def _has_system(context: Context, state: NodeState) -> bool:
-    """Until the first login to a node that was found running, only its services and its cluster show its system."""
+    """Return whether a node seems to have an installed system.
+
+    Until the first login to a node that was found running, only its services and its cluster show its system.
+    """
     is_member = any(member.node == state.name for group in context.store.groups for member in group.members)
     return state.holds_system or is_member or state.health is not Health.UNKNOWN

@@ -11,41 +11,41 @@ from plasmatui.ui.context import Context
 from plasmatui.ui.nodes import columns
 from plasmatui.ui.nodes.activity import shown_activity
 from plasmatui.ui.widgets.grid import NodeGrid
-from plasmatui.ui.widgets.gridlayout import Cell, Column, Row
+from plasmatui.ui.widgets.gridlayout import Cell, GridColumn, GridRow
 
-_SCROLLBAR = 1
+_SCROLLBAR_WIDTH = 1
 
 
-class Table:
-    """Fills a `NodeGrid`. Rows get their cells only when they come into sight."""
+class NodeTable:
+    """Fills a `NodeGrid` with the nodes. Rows get their cells only when they become visible."""
 
     def __init__(self, context: Context) -> None:
-        self.grid = NodeGrid((), mark=context.glyphs["mark"], id="grid")
-        self.grid.cells_of = self._cells_at_last
-        self.order_by = "node"
-        self.reverse = False
-        self.all_columns = False
+        self.grid = NodeGrid((), mark_glyph=context.glyphs["mark"], id="grid")
+        self.grid.cells_of = self._cells_on_demand
+        self.sort_column = "node"
+        self.is_reversed = False
+        self.shows_all_columns = False
         self.chosen_columns: tuple[str, ...] = ()
-        self.fields: tuple[columns.Field, ...] = ()
+        self.node_columns: tuple[columns.NodeColumn, ...] = ()
         self._context = context
-        self._cluster = columns.Cluster()
-        self._columns: list[Column] = []
-        self._widths: dict[str, int] = {}
-        self._width = 0
-        self._wider = False
+        self._baseline = columns.ClusterBaseline()
+        self._grid_columns: list[GridColumn] = []
+        self._text_width_by_column: dict[str, int] = {}
+        self._available_width = 0
+        self._has_column_grown = False
 
     def set_nodes(self, *, keeps_selection: bool) -> None:
         """Make a row for each node."""
-        self.grid.set_rows((Row(name) for name in self._context.store.nodes), keeps_selection=keeps_selection)
-        self.grid.outdate(self._context.store.nodes)
+        self.grid.set_rows((GridRow(name) for name in self._context.store.nodes), keeps_selection=keeps_selection)
+        self.grid.mark_rows_outdated(self._context.store.nodes)
 
-    def lay_out(self, width: int) -> None:
+    def lay_out_columns(self, width: int) -> None:
         """Choose the columns that fit, without those of which nothing is known."""
-        store, self._width = self._context.store, width
+        store, self._available_width = self._context.store, width
         states = store.states.values()
         common = count_revisions(states)
-        cluster = columns.Cluster(store.groups, common[0][0] if common else "")
-        known = {
+        baseline = columns.ClusterBaseline(store.groups, common[0][0] if common else "")
+        has_data_by_column = {
             "system": any(state.facts.system for state in states),
             "generation": bool(common),
             "role": bool(store.groups),
@@ -53,55 +53,65 @@ class Table:
             "serial": any(state.facts.serial for state in states),
         }
         activities = store.activity.values() if store.past is None else ()
-        known |= {column: any(getattr(each, column) for each in activities) for column in columns.OF_ACTIVITY}
-        empty = [id_ for id_, some in known.items() if not some]
-        fields = columns.columns_for(width, self.all_columns, self.chosen_columns, store.nodes.values(), empty)
-        if (fields, cluster) != (self.fields, self._cluster):
-            self.fields, self._cluster = fields, cluster
-            self.update(store.nodes)
+        has_data_by_column |= {
+            column: any(getattr(each, column) for each in activities) for column in columns.READING_GETTER_BY_COLUMN
+        }
+        empty = [id_ for id_, some in has_data_by_column.items() if not some]
+        node_columns = columns.columns_for_width(
+            width, self.shows_all_columns, self.chosen_columns, store.nodes.values(), empty
+        )
+        if (node_columns, baseline) != (self.node_columns, self._baseline):
+            self.node_columns, self._baseline = node_columns, baseline
+            self.update_rows(store.nodes)
         self._set_columns()
 
     def _set_columns(self) -> None:
-        fields = self.fields
-        if not (self.all_columns or self.chosen_columns):
-            fields = columns.without_overflow(fields, self._widths, self._width - _SCROLLBAR)
-        new = columns.grid_columns(fields, self.order_by, self.reverse, self._context.glyphs, self._widths)
-        if new != self._columns:
-            self._columns = new
+        node_columns = self.node_columns
+        if not (self.shows_all_columns or self.chosen_columns):
+            node_columns = columns.drop_overflowing_columns(
+                node_columns, self._text_width_by_column, self._available_width - _SCROLLBAR_WIDTH
+            )
+        new = columns.grid_columns(
+            node_columns, self.sort_column, self.is_reversed, self._context.glyphs, self._text_width_by_column
+        )
+        if new != self._grid_columns:
+            self._grid_columns = new
             self.grid.set_columns(new)
 
-    def cells(self, name: str, fields: Collection[columns.Field]) -> dict[str, Cell]:
+    def cells_of_node(self, name: str, node_columns: Collection[columns.NodeColumn]) -> dict[str, Cell]:
         context, store = self._context, self._context.store
-        node, state, work = store.nodes[name], store.state(name), context.work.get(name)
+        node, state, progress = store.nodes[name], store.state_of(name), context.node_progress.get(name)
         now, activity = context.clock(), shown_activity(context, name)
-        return columns.row_cells(tuple(fields), node, state, context.glyphs, now, work, self._cluster, activity)
+        return columns.row_cells(
+            tuple(node_columns), node, state, context.glyphs, now, progress, self._baseline, activity
+        )
 
-    def _measured(self, name: str) -> dict[str, Cell]:
+    def _build_and_measure_cells(self, name: str) -> dict[str, Cell]:
         """Return the cells of a row, and note how wide they are."""
-        cells = self.cells(name, self.fields)
-        for field in self.fields:
-            if field.width and (width := cell_len(cells[field.id].text)) > self._widths.get(field.id, 0):
-                self._widths[field.id] = width
-                self._wider = True
+        cells = self.cells_of_node(name, self.node_columns)
+        for field in self.node_columns:
+            if field.width and (width := cell_len(cells[field.id].text)) > self._text_width_by_column.get(field.id, 0):
+                self._text_width_by_column[field.id] = width
+                self._has_column_grown = True
         return cells
 
-    def update(self, names: Iterable[str]) -> None:
+    def update_rows(self, names: Iterable[str]) -> None:
         """Show what changed in these rows. Columns grow with their text and do not shrink, so that nothing jumps."""
         known = self._context.store.nodes.keys() & names
-        self._wider = False
-        cells = {name: self._measured(name) for name in known & self.grid.in_sight()}
-        if self._wider:
+        self._has_column_grown = False
+        cells = {name: self._build_and_measure_cells(name) for name in known & self.grid.visible_row_keys()}
+        if self._has_column_grown:
             self._set_columns()
         for name, row in cells.items():
             self.grid.update_cells(name, row)
-        self.grid.outdate(known - cells.keys())
+        self.grid.mark_rows_outdated(known - cells.keys())
 
-    def _cells_at_last(self, name: str) -> dict[str, Cell]:
-        """Return the cells of a row that comes into sight."""
+    def _cells_on_demand(self, name: str) -> dict[str, Cell]:
+        """Return the cells of a row that becomes visible."""
         if name not in self._context.store.nodes:
             return {}
-        self._wider = False
-        cells = self._measured(name)
-        if self._wider:
+        self._has_column_grown = False
+        cells = self._build_and_measure_cells(name)
+        if self._has_column_grown:
             self.grid.call_later(self._set_columns)
         return cells

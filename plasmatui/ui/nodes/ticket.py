@@ -1,4 +1,7 @@
-"""Problems as plain text, for a ticket or a chat. It stands by itself: absolute times, places and serial numbers."""
+"""Problems as plain text, for a ticket or a chat.
+
+The text needs no context: it has absolute times, places and serial numbers.
+"""
 
 from __future__ import annotations
 
@@ -11,17 +14,17 @@ from plasmatui.ui.context import Context
 
 def ticket_text(context: Context, nodes: Collection[str]) -> str:
     """Return all problems of these nodes, "" if they have none."""
-    own = (problem for problem in context.problems if not set(nodes).isdisjoint(problem.nodes))
-    return "\n\n".join(problem_text(context, problem) for problem in own)
+    problems = (problem for problem in context.problems if not set(nodes).isdisjoint(problem.nodes))
+    return "\n\n".join(problem_text(context, problem) for problem in problems)
 
 
 def problem_text(context: Context, problem: ListedProblem) -> str:
     finding, welcome = problem.finding, context.store.welcome
     rows = [
         ("Cluster", welcome.cluster if welcome is not None else ""),
-        *(("Machine", _machine(context, name)) for name in problem.nodes if name in context.store.nodes),
+        *(("Machine", _describe_machine(context, name)) for name in problem.nodes if name in context.store.nodes),
         ("Part serial", problem.serials),
-        ("Since", units.dated(finding.since) if finding.since else ""),
+        ("Since", units.date_and_time(finding.since) if finding.since else ""),
         ("Cause", finding.cause),
         *(("Evidence", line) for line in finding.evidence),
         ("To fix", finding.remedy),
@@ -31,8 +34,8 @@ def problem_text(context: Context, problem: ListedProblem) -> str:
     return "\n".join((headline, *(f"{label}: {text}" for label, text in rows if text)))
 
 
-def _machine(context: Context, name: str) -> str:
-    node, facts = context.store.nodes[name], context.store.state(name).facts
+def _describe_machine(context: Context, name: str) -> str:
+    node, facts = context.store.nodes[name], context.store.state_of(name).facts
     details = {
         "rack": node.rack,
         "unit": "" if node.unit is None else str(node.unit),

@@ -19,13 +19,13 @@ from plasmatui.model.parts import PartKind
 from plasmatui.report.lines import TextLine, text_line
 from plasmatui.ui.context import Context, context_of
 
-SHOWN: Final = 3
+SHOWN_JOURNAL_LINES: Final = 3
 
-INTERVAL: Final = 30.0
-AFTER_ERROR: Final = 600.0
+JOURNAL_POLL_INTERVAL: Final = 30.0
+RETRY_DELAY_AFTER_ERROR: Final = 600.0
 """Seconds between two readings. By default, fail2ban bans a host after five refused logins in ten minutes."""
 
-DELAY: Final = 0.3
+SELECTION_SETTLE_DELAY: Final = 0.3
 """Seconds for which a node must stay selected, so that moving across a rack does not log in to every node."""
 
 
@@ -36,7 +36,10 @@ def failed_units(state: NodeState) -> tuple[str, ...]:
 
 
 async def fetch_journal(context: Context, request: wire.AskJournal) -> wire.Journal:
-    """An error becomes the `problem` of an empty journal."""
+    """Fetch a node's journal from the engine.
+
+    An error becomes the `problem` of an empty journal.
+    """
     try:
         reply = await context.link.ask(request)
     except EngineError as error:
@@ -47,7 +50,7 @@ async def fetch_journal(context: Context, request: wire.AskJournal) -> wire.Jour
     return reply
 
 
-class UnitLog:
+class FailedUnitLog:
     """Keeps the lines of the node that a pane shows. `on_change` redraws that pane."""
 
     def __init__(self, pane: Widget, on_change: Callable[[], None]) -> None:
@@ -55,21 +58,21 @@ class UnitLog:
         self._on_change = on_change
         self._request: wire.AskJournal | None = None
         self._journal = wire.Journal((), ())
-        self._due = 0.0
+        self._next_fetch_at = 0.0
 
-    def lines(self, name: str) -> list[TextLine]:
+    def lines_for_node(self, name: str) -> list[TextLine]:
         """Return the lines that are known, and fetch new ones if they are due."""
         context = context_of(self._pane)
-        state = context.store.state(name)
-        request = wire.AskJournal(name, units=failed_units(state), lines=SHOWN, failed_runs=True)
+        state = context.store.state_of(name)
+        request = wire.AskJournal(name, units=failed_units(state), lines=SHOWN_JOURNAL_LINES, failed_runs=True)
         is_readable = accepts_login(state) and context.store.past is None and context.store.link.online
         if not (request.units and is_readable and context.role.covers(role_of_request(request))):
             self._request = None
             return []
         if request != self._request:
-            self._request, self._journal, self._due = request, wire.Journal((), ()), 0.0
-        if monotonic() >= self._due:
-            self._due = float("inf")
+            self._request, self._journal, self._next_fetch_at = request, wire.Journal((), ()), 0.0
+        if monotonic() >= self._next_fetch_at:
+            self._next_fetch_at = float("inf")
             self._pane.run_worker(self._fetch(request), name=f"journal {name}", group="unit-log", exclusive=True)
         lines = [text_line((f"   {message}", ""), hang=5, cut=True) for message in self._journal.lines]
         if self._journal.problem:
@@ -77,9 +80,11 @@ class UnitLog:
         return lines
 
     async def _fetch(self, request: wire.AskJournal) -> None:
-        await asyncio.sleep(DELAY)
+        await asyncio.sleep(SELECTION_SETTLE_DELAY)
         if request != self._request:
             return
         self._journal = await fetch_journal(context_of(self._pane), request)
-        self._due = monotonic() + (AFTER_ERROR if self._journal.problem else INTERVAL)
+        self._next_fetch_at = monotonic() + (
+            RETRY_DELAY_AFTER_ERROR if self._journal.problem else JOURNAL_POLL_INTERVAL
+        )
         self._on_change()

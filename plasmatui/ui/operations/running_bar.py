@@ -1,5 +1,7 @@
-"""The bar of running operations: one line for each of the most urgent ones, in every view. A pending plan has a
-line there, too."""
+"""The bar of running operations: one line for each of the most urgent ones, in every view.
+
+A pending plan has a line there, too.
+"""
 
 from __future__ import annotations
 
@@ -28,84 +30,98 @@ from plasmatui.report.phase_table import describe_time_left
 from plasmatui.report.slow_steps import describe_if_slow
 from plasmatui.ui.context import Context
 
-JOBS_SHOWN = 2
-CELLS = 10
+MAX_SHOWN_OPERATIONS = 2
+PROGRESS_BAR_WIDTH = 10
 """Width of a progress bar in cells."""
-FEW = 32
+MAX_NODES_FOR_LIVE_ESTIMATE = 32
 """Nodes of an operation up to which its estimate follows each change."""
-WIDE = 100
-STEP_LEAST = 14
+WIDE_SCREEN_COLUMNS = 100
+MIN_STEP_WIDTH = 14
 """Fewest cells for a step."""
 
 
-def bar_parts(context: Context, part: float | None) -> list[TextPart]:
+def progress_bar_parts(context: Context, fraction: float | None) -> list[TextPart]:
     """Return a progress bar, empty if the progress is unknown."""
-    if part is None:
+    if fraction is None:
         return []
-    full, glyph = int(CELLS * part + 0.001), context.glyphs
-    return [(glyph["bar"] * full, "role-ok"), (f"{glyph['rest'] * (CELLS - full)}  ", "role-muted")]
+    full, glyph = int(PROGRESS_BAR_WIDTH * fraction + 0.001), context.glyphs
+    return [(glyph["bar"] * full, "role-ok"), (f"{glyph['rest'] * (PROGRESS_BAR_WIDTH - full)}  ", "role-muted")]
 
 
-class Estimates:
-    """An estimate walks all phases of all nodes. Those of large operations are made by `renew`, in a thread."""
+class ProgressEstimateCache:
+    """Keeps the progress estimates of large operations, which `recompute` makes in a thread.
+
+    An estimate walks all phases of all nodes.
+    """
 
     def __init__(self) -> None:
-        self._made: dict[int, Estimate] = {}
-        self._is_renewing = False
+        self._estimate_by_operation: dict[int, Estimate] = {}
+        self._is_recomputing = False
 
-    def is_due(self, running: Sequence[OperationRecord]) -> bool:
-        return not self._is_renewing and (bool(self._made) or any(map(_is_large, running)))
+    def should_recompute(self, running: Sequence[OperationRecord]) -> bool:
+        return not self._is_recomputing and (bool(self._estimate_by_operation) or any(map(_is_large, running)))
 
-    async def renew(self, running: Sequence[OperationRecord], now: float) -> None:
+    async def recompute(self, running: Sequence[OperationRecord], now: float) -> None:
         def estimate_all() -> dict[int, Estimate]:
             return {each.number: estimate(each.nodes, now, each.pace) for each in filter(_is_large, running)}
 
-        self._is_renewing = True
+        self._is_recomputing = True
         try:
-            self._made = await asyncio.to_thread(estimate_all)
+            self._estimate_by_operation = await asyncio.to_thread(estimate_all)
         finally:
-            self._is_renewing = False
+            self._is_recomputing = False
 
-    def of(self, record: OperationRecord, now: float) -> Estimate:
+    def estimate_of(self, record: OperationRecord, now: float) -> Estimate:
         if not _is_large(record):
             return estimate(record.nodes, now, record.pace)
-        if record.number not in self._made:
-            self._made[record.number] = estimate(record.nodes, now, record.pace)
-        return self._made[record.number]
+        if record.number not in self._estimate_by_operation:
+            self._estimate_by_operation[record.number] = estimate(record.nodes, now, record.pace)
+        return self._estimate_by_operation[record.number]
 
 
 def _is_large(record: OperationRecord) -> bool:
-    return len(record.nodes) > FEW
+    return len(record.nodes) > MAX_NODES_FOR_LIVE_ESTIMATE
 
 
-def job_lines(context: Context, width: int, estimates: Estimates) -> list[tuple[list[TextPart], list[TextPart]]]:
+def running_operation_lines(
+    context: Context, width: int, estimates: ProgressEstimateCache
+) -> list[tuple[list[TextPart], list[TextPart]]]:
     """Return left and right parts of each line, the most urgent operations first."""
-    running = sort_by_urgency(context.store.running)
+    running = sort_by_urgency(context.store.running_operations)
     lines = []
-    for place, record in enumerate(running[:JOBS_SHOWN]):
-        more = len(running) - JOBS_SHOWN if place == JOBS_SHOWN - 1 else 0
-        found = estimates.of(record, context.clock())
-        left, time = (
-            [*job_parts(context, record), *bar_parts(context, found.fraction)],
-            describe_time_left(record, found),
+    for index, record in enumerate(running[:MAX_SHOWN_OPERATIONS]):
+        hidden_count = len(running) - MAX_SHOWN_OPERATIONS if index == MAX_SHOWN_OPERATIONS - 1 else 0
+        progress = estimates.estimate_of(record, context.clock())
+        left, time_left = (
+            [*operation_status_parts(context, record), *progress_bar_parts(context, progress.fraction)],
+            describe_time_left(record, progress),
         )
         if _has_only_stopped_boots(context, record):
-            time = ""
-        if time and found.overdue is not None:
-            step = next((running_step(node) for node in record.nodes if node.node == found.overdue.node), None)
-            end = timeout_warning(step, context.clock()) if step is not None else ""
-            left.append((f"{time}  {end}".rstrip() if width >= WIDE else time, "role-warning"))
-            lines.append((left, _right(context, record, "", more) if more > 0 or width >= WIDE else []))
+            time_left = ""
+        if time_left and progress.overdue is not None:
+            step = next((running_step(node) for node in record.nodes if node.node == progress.overdue.node), None)
+            warning = timeout_warning(step, context.clock()) if step is not None else ""
+            left.append(
+                (f"{time_left}  {warning}".rstrip() if width >= WIDE_SCREEN_COLUMNS else time_left, "role-warning")
+            )
+            lines.append(
+                (
+                    left,
+                    _right_side_parts(context, record, "", hidden_count)
+                    if hidden_count > 0 or width >= WIDE_SCREEN_COLUMNS
+                    else [],
+                )
+            )
             continue
-        right = _right(context, record, time, more)
+        right = _right_side_parts(context, record, time_left, hidden_count)
         room = width - sum(len(text) for text, _ in (*left, *right))
-        lines.append((left + _foremost_parts(context, record, room), right))
+        lines.append((left + _representative_step_parts(context, record, room), right))
     return lines
 
 
 def _has_stopped_boot(context: Context, node: NodeRecord) -> bool:
-    """Whether a node's step waits for a boot that has stopped. The operation gives it a moment to go on."""
-    step, stage = running_step(node), context.store.state(node.node).stage
+    """Whether a node's step waits for a boot that has stopped. The operation gives it a moment to continue."""
+    step, stage = running_step(node), context.store.state_of(node.node).stage
     if step is None or stage is None or not is_visible_on_console(step):
         return False
     return stage.outcome == "stopped" and stage.since >= step.begin
@@ -115,9 +131,9 @@ def _has_only_stopped_boots(context: Context, record: OperationRecord) -> bool:
     return all(_has_stopped_boot(context, node) for node in record.nodes if not node.state.ended)
 
 
-def pending_lines(context: Context) -> list[tuple[list[TextPart], list[TextPart]]]:
+def pending_plan_lines(context: Context) -> list[tuple[list[TextPart], list[TextPart]]]:
     """Return the line of the oldest plan that is ready, else of the oldest one."""
-    plans, glyph, first = context.store.pending, context.glyphs, context.keymap.first
+    plans, glyph, first_key_of = context.store.pending, context.glyphs, context.keymap.first_key_of
     if not plans:
         return []
     plan = min(plans, key=lambda each: not each.end)
@@ -125,65 +141,67 @@ def pending_lines(context: Context) -> list[tuple[list[TextPart], list[TextPart]
     if plan.end:
         sign, style = ("error", "bold role-error") if plan.problem else ("warning", "bold role-warning")
         left: list[TextPart] = [(f" {glyph[sign]} {title} ", style), (state, "")]
-        keys = _keys((first("global.answer"), "look" if plan.problem else "review and confirm"))
+        keys = _key_hint_parts((first_key_of("global.answer"), "look" if plan.problem else "review and confirm"))
     else:
         left = [(f" {title} ", "bold role-busy"), (state, "")]
-        keys = _keys((first("global.operations"), "output"), (first("nodes.cancel"), "cancel"))
+        keys = _key_hint_parts((first_key_of("global.operations"), "output"), (first_key_of("nodes.cancel"), "cancel"))
     return [(left, [(f"  and {len(plans) - 1} more" if plans[1:] else "", "role-muted"), *keys])]
 
 
-def _keys(*named: tuple[str, str]) -> list[TextPart]:
-    return [part for key, word in named if key for part in ((f"  {key}", "bold role-busy"), (f" {word} ", ""))]
+def _key_hint_parts(*keys_and_labels: tuple[str, str]) -> list[TextPart]:
+    return [
+        part for key, word in keys_and_labels if key for part in ((f"  {key}", "bold role-busy"), (f" {word} ", ""))
+    ]
 
 
-def job_parts(context: Context, record: OperationRecord) -> list[TextPart]:
-    """Describe a running operation: number, order, nodes that wait for the user, failures."""
-    glyph, found = context.glyphs, count_nodes_by_state(record)
+def operation_status_parts(context: Context, record: OperationRecord) -> list[TextPart]:
+    """Describe a running operation: number, title, nodes that wait for the user, failures."""
+    glyph, counts = context.glyphs, count_nodes_by_state(record)
     parts: list[TextPart] = [(f" operation {record.number} ", "bold role-busy"), (f"{operation_title(record)} ", "")]
     if is_held(record):
-        parts += [(f" {glyph['warning']} {_held(record)} ", "reverse role-warning"), (" ", "")]
-    if found.failed:
-        parts.append((f"{glyph['error']} {found.failed} failed ", "bold role-error"))
-    return [*parts, (f"{found.done}/{found.total} done ", "")]
+        parts += [(f" {glyph['warning']} {_describe_hold(record)} ", "reverse role-warning"), (" ", "")]
+    if counts.failed:
+        parts.append((f"{glyph['error']} {counts.failed} failed ", "bold role-error"))
+    return [*parts, (f"{counts.done}/{counts.total} done ", "")]
 
 
-def _foremost_parts(context: Context, record: OperationRecord, room: int) -> list[TextPart]:
+def _representative_step_parts(context: Context, record: OperationRecord, max_width: int) -> list[TextPart]:
     """Return the step of the first node, or what its drain waits for. Nothing if only a stump would fit."""
     first = representative_node(record)
-    if first is None or room < len(first.node) + STEP_LEAST:
+    if first is None or max_width < len(first.node) + MIN_STEP_WIDTH:
         return []
     step = running_step(first)
     waits = step.progress if step is not None and step.effect is Effect.MOVES_WORK else ""
-    return [(f"{first.node}: ", "role-muted"), *([(waits, "")] if waits else step_parts(context, first))]
+    return [(f"{first.node}: ", "role-muted"), *([(waits, "")] if waits else current_step_parts(context, first))]
 
 
-def _held(record: OperationRecord) -> str:
+def _describe_hold(record: OperationRecord) -> str:
     asking = [node.node for node in record.nodes if awaits_answer(node)]
     if asking:
         return f"{asking[0]} asks" if len(asking) == 1 else f"{len(asking)} nodes ask"
     return "held"
 
 
-def _waiting(context: Context, node: NodeRecord) -> str:
+def _describe_waiting(context: Context, node: NodeRecord) -> str:
     """Return what a node waits for: another operation, or its turn."""
-    for record in context.store.running:
+    for record in context.store.running_operations:
         if any(each.node == node.node and each.state is OperationState.RUNNING for each in record.nodes):
             return f"waiting for operation {record.number}"
     return "waiting"
 
 
-def step_parts(context: Context, node: NodeRecord) -> list[TextPart]:
+def current_step_parts(context: Context, node: NodeRecord) -> list[TextPart]:
     """Return a node's current step, with its duration and the usual one."""
     step = running_step(node)
     if step is None:
         if node.state is OperationState.WAITING:
-            return [(_waiting(context, node), "role-muted")]
+            return [(_describe_waiting(context, node), "role-muted")]
         # The guard waits between two steps, and says why in the message.
         return [(node.message or ("between steps" if node.steps else "starting"), "role-muted")]
     if _has_stopped_boot(context, node):
         return [("its boot has stopped", "role-error")]
     doing, begin, usual = step.text, step.begin, step.usual
-    stage = context.store.state(node.node).stage
+    stage = context.store.state_of(node.node).stage
     if stage is not None and stage.outcome == "running" and is_visible_on_console(step):
         doing, begin, usual = stage.stage.words, stage.since, stage.usual or 0.0  # the step is the whole boot
     spent = max(0.0, context.clock() - begin)
@@ -197,15 +215,15 @@ def step_parts(context: Context, node: NodeRecord) -> list[TextPart]:
     return parts
 
 
-def _right(context: Context, record: OperationRecord, time: str, more: int) -> list[TextPart]:
-    key = context.keymap.first("global.operations")
-    also = f"  and {more} more: {key}" if more > 0 else ""
-    return [(f"  {time or units.duration(context.clock() - record.begin)}{also} ", "role-muted")]
+def _right_side_parts(context: Context, record: OperationRecord, time_left: str, hidden_count: int) -> list[TextPart]:
+    key = context.keymap.first_key_of("global.operations")
+    also = f"  and {hidden_count} more: {key}" if hidden_count > 0 else ""
+    return [(f"  {time_left or units.duration(context.clock() - record.begin)}{also} ", "role-muted")]
 
 
-def held_chip(context: Context, *, wide: bool = True) -> list[TextPart]:
+def held_badge_parts(context: Context, *, wide: bool = True) -> list[TextPart]:
     """Return who waits for the user and the key that answers, for the top line."""
-    held = [record for record in context.store.running if is_held(record)]
+    held = [record for record in context.store.running_operations if is_held(record)]
     asking = [node.node for record in held for node in record.nodes if awaits_answer(node)]
     if not held:
         return []
@@ -217,4 +235,9 @@ def held_chip(context: Context, *, wide: bool = True) -> list[TextPart]:
             if asking
             else f"operation {held[0].number} is held"
         )
-    return [(f" {context.glyphs['warning']} {text}: {context.keymap.first('global.answer')} ", "reverse role-warning")]
+    return [
+        (
+            f" {context.glyphs['warning']} {text}: {context.keymap.first_key_of('global.answer')} ",
+            "reverse role-warning",
+        )
+    ]

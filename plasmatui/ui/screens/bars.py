@@ -1,4 +1,4 @@
-"""The one-line bars around every view: cluster state, running operations, keys."""
+"""The text of the one-line bars around every view: cluster state, running operations, keys."""
 
 from __future__ import annotations
 
@@ -15,82 +15,91 @@ from plasmatui.report.lines import TextPart
 from plasmatui.report.problems import ProblemSource
 from plasmatui.text import clean_line
 from plasmatui.ui.commands.action import Action
-from plasmatui.ui.commands.actions import ACTIONS, BY_ID, PREFIX, TYPING
+from plasmatui.ui.commands.actions import ACTIONS, BY_ID, CONSOLE_PREFIX_KEY, TYPING_LABEL
 from plasmatui.ui.context import Context
-from plasmatui.ui.nodes.suggested_actions import next_steps
-from plasmatui.ui.nodes.summary import count_label, count_parts
-from plasmatui.ui.operations.running_bar import held_chip
+from plasmatui.ui.nodes.suggested_actions import suggested_actions
+from plasmatui.ui.nodes.summary import condition_count_label, condition_count_parts
+from plasmatui.ui.operations.running_bar import held_badge_parts
 
-WIDE = 100
+WIDE_SCREEN_COLUMNS = 100
 """Columns from which on optional words are shown."""
-ROOM_FOR_ALL = 55
+MIN_WIDTH_FOR_FAILED_OPERATION = 55
 """Cells from which on a failed operation is named beside the counts of an outage."""
-NAME: TextPart = (" plasmatui ", "bold role-busy")
-CONNECTED: TextPart = (" connected ", "role-muted")
+PRODUCT_NAME_PART: TextPart = (" plasmatui ", "bold role-busy")
+CONNECTED_PART: TextPart = (" connected ", "role-muted")
 
 
-def status_parts(context: Context, fresh: int, width: int) -> tuple[list[TextPart], list[TextPart]]:
-    """Return the top line: cluster, environment, quorum, counts; connection and clock at the right. Only what is
-    unusual has a colour."""
+def top_line_parts(context: Context, changes_since_freeze: int, width: int) -> tuple[list[TextPart], list[TextPart]]:
+    """Return the top line: cluster, environment, quorum, counts; connection and clock at the right.
+
+    Only what is unusual has a colour.
+    """
     store = context.store
     welcome = store.welcome
-    left: list[TextPart] = [NAME] if width >= WIDE else [(" ", "")]
+    left: list[TextPart] = [PRODUCT_NAME_PART] if width >= WIDE_SCREEN_COLUMNS else [(" ", "")]
     if welcome is not None:
         left.append((f"{clean_line(welcome.cluster, 32)} ", "bold"))
         if welcome.environment:
-            careful = welcome.environment.lower().startswith("prod")
-            left.append((f"({clean_line(welcome.environment, 16)}) ", "bold role-warning" if careful else "role-muted"))
+            is_production = welcome.environment.lower().startswith("prod")
+            left.append(
+                (f"({clean_line(welcome.environment, 16)}) ", "bold role-warning" if is_production else "role-muted")
+            )
     if context.read_only:
         left.append((" READ-ONLY ", "reverse role-warning"))
     if context.role is not Role.ADMIN:
         left.append((f" {context.role} ", "reverse role-busy"))
-    if width >= WIDE:
+    if width >= WIDE_SCREEN_COLUMNS:
         left.append((f" {len(store.nodes)} node{'s' * (len(store.nodes) != 1)} ", ""))
     left += quorum_parts(context.glyphs, store.groups)
-    right: list[TextPart] = held_chip(context, wide=width >= WIDE)
-    if others := len(store.others):
+    right: list[TextPart] = held_badge_parts(context, wide=width >= WIDE_SCREEN_COLUMNS)
+    if others := len(store.other_clients):
         right.append((f" {others + 1} users ", "role-busy"))
     if context.frozen:
-        right.append((f" FROZEN +{fresh} ", "reverse role-warning"))
+        right.append((f" FROZEN +{changes_since_freeze} ", "reverse role-warning"))
     if store.link.online and not store.link.silent:
-        right.append(CONNECTED)
+        right.append(CONNECTED_PART)
     elif store.link.seen:  # else nothing is shown that could be outdated
         right.append((f" STALE {units.age(store.clock() - store.link.seen)} ", "reverse role-error"))
-    right.append((f" {units.clock(context.clock(), seconds=False)} ", ""))
+    right.append((f" {units.time_of_day(context.clock(), seconds=False)} ", ""))
     # The counts take the room of these two before they lose a word.
-    spare = [part for part in (CONNECTED, NAME) if part in (*left, *right)]
-    counts = problem_parts(context, width - _length(*left, *right) + _length(*spare) - (NAME in spare))
-    if _length(*left, *counts, *right) > width:
-        right = [part for part in right if part is not CONNECTED]
-    if _length(*left, *counts, *right) > width:
+    droppable = [part for part in (CONNECTED_PART, PRODUCT_NAME_PART) if part in (*left, *right)]
+    counts = problem_count_parts(
+        context, width - _width_of(*left, *right) + _width_of(*droppable) - (PRODUCT_NAME_PART in droppable)
+    )
+    if _width_of(*left, *counts, *right) > width:
+        right = [part for part in right if part is not CONNECTED_PART]
+    if _width_of(*left, *counts, *right) > width:
         left[0] = (" ", "")
     return [*left, *counts], right
 
 
-def _length(*parts: TextPart) -> int:
+def _width_of(*parts: TextPart) -> int:
     return sum(cell_len(text) for text, _ in parts)
 
 
-def problem_parts(context: Context, room: int) -> list[TextPart]:
-    """Count the nodes by their condition, the worst first. No other place of the screen does. Before that, name the
-    newest failed operation, and count the engine's notices. Quorum and holds have their own places."""
+def problem_count_parts(context: Context, max_width: int) -> list[TextPart]:
+    """Count the nodes by their condition, the worst first.
+
+    No other place of the screen does. Before that, name the newest failed operation, and count the engine's notices.
+    Quorum and holds have their own places.
+    """
     glyph = context.glyphs
-    conditions = +context.tally.counts
+    conditions = +context.tally.count_by_condition
     others: list[TextPart] = []
     failed = next((each for each in context.problems if each.source is ProblemSource.FAILED_OPERATION), None)
     has_outage = not BROKEN_CONDITIONS.isdisjoint(conditions)
-    if failed is not None and (room >= ROOM_FOR_ALL or not has_outage):
+    if failed is not None and (max_width >= MIN_WIDTH_FOR_FAILED_OPERATION or not has_outage):
         others.append((f"  {glyph['error']} {failed.state}", "bold role-error"))
     if notices := len(context.store.notices):
         others.append((f"  {glyph['warning']} {notices} notice{'s' * (notices > 1)}", "bold role-warning"))
-    counts = count_parts(glyph, context.tally, room - _length(*others))
+    counts = condition_count_parts(glyph, context.tally, max_width - _width_of(*others))
     return [*others, *counts]
 
 
-def counted_condition(context: Context, text: str) -> Condition | None:
+def condition_of_clicked_count(context: Context, text: str) -> Condition | None:
     """Return the condition whose sign or count in the top line is this text."""
-    for each in +context.tally.counts:
-        if text in (sign_of(each, context.glyphs), count_label(context.tally, each)):
+    for each in +context.tally.count_by_condition:
+        if text in (sign_of(each, context.glyphs), condition_count_label(context.tally, each)):
             return each
     return None
 
@@ -106,7 +115,7 @@ def selection_parts(context: Context, *, shows_cursor: bool) -> list[TextPart]:
 
 
 def quorum_parts(glyph: Glyphs, groups: Sequence[GroupState]) -> list[TextPart]:
-    """Return the margin of the raft group that has the least, whatever the reason is that voters are missing."""
+    """Return the margin of the raft group that has the least, for whatever reason voters are missing."""
     if not groups:
         return []
     known = [group for group in groups if group.readable and group.voters]
@@ -123,133 +132,166 @@ def quorum_parts(glyph: Glyphs, groups: Sequence[GroupState]) -> list[TextPart]:
 
 
 def banner_parts(context: Context, width: int) -> tuple[list[TextPart], list[TextPart]]:
-    """Return why the engine is unreachable and the keys that help. If it is reachable, return the past moment that
-    is shown, if any. A long reason is cut; one of the keys shows all of it."""
+    """Return why the engine is unreachable and the keys that help.
+
+    If it is reachable, return the past moment that is shown, if any. A long reason is cut; one of the keys shows all of
+    it.
+    """
     link = context.store.link
     if link.silent:
         return [
             (f" {context.glyphs['error']} The engine is not responding. This data may be stale.", "bold role-error")
         ], []
     if link.online:
-        return past_parts(context, width)
-    if link.starting:
+        return time_travel_banner_parts(context, width)
+    if link.is_starting:
         return [(" Starting the engine ...", "role-busy")], []
     wait = max(0, int(link.retry_at - context.store.clock() + 0.999)) if link.retry_at else 0
-    wide = width >= WIDE
-    then = f"{'next ' if wide else ''}try in {wait}s" if wait else "trying now"
+    wide = width >= WIDE_SCREEN_COLUMNS
+    retry_text = f"{'next ' if wide else ''}try in {wait}s" if wait else "trying now"
     return (
-        [(f" {context.glyphs['error']} engine not connected, {then} ", "bold role-error"), (link.reason, "role-error")],
-        _keys(context, ("global.refresh", "retry"), ("global.problems", "all problems" if wide else "problems")),
+        [
+            (f" {context.glyphs['error']} engine not connected, {retry_text} ", "bold role-error"),
+            (link.reason, "role-error"),
+        ],
+        _key_hint_parts(
+            context, ("global.refresh", "retry"), ("global.problems", "all problems" if wide else "problems")
+        ),
     )
 
 
-def _keys(context: Context, *named: tuple[str, str]) -> list[TextPart]:
+def _key_hint_parts(context: Context, *actions_and_labels: tuple[str, str]) -> list[TextPart]:
     """Return the keys of actions, each with a word. They are buttons for the mouse."""
     return [
         part
-        for action, word in named
-        for part in ((f" {context.keymap.first(action)}", "bold role-busy"), (f" {word} " if word else "", ""))
+        for action, word in actions_and_labels
+        for part in ((f" {context.keymap.first_key_of(action)}", "bold role-busy"), (f" {word} " if word else "", ""))
     ]
 
 
-def past_parts(context: Context, width: int) -> tuple[list[TextPart], list[TextPart]]:
+def time_travel_banner_parts(context: Context, width: int) -> tuple[list[TextPart], list[TextPart]]:
     """Return the past moment shown, its age, and the keys to leave it. Empty in the present."""
     past = context.store.past
     if past is None:
         return [], []
     ago = context.store.clock() - past.at
     left: list[TextPart] = [
-        (f" AT {units.moment(past.at, context.store.clock())} ", "reverse role-warning"),
+        (f" AT {units.time_or_date(past.at, context.store.clock())} ", "reverse role-warning"),
         (f" {units.age(ago)} ago ", "bold role-warning"),
     ]
     if past.silent:
-        left.append((f" engine was off; data until {units.moment(past.silent, past.at)} ", "role-error"))
-    keys = _keys(context, ("global.earlier", ""), ("global.later", "a minute"))
-    if width >= WIDE:
-        keys += _keys(context, ("global.event_before", ""), ("global.event_after", "an event"))
+        left.append((f" engine was off; data until {units.time_or_date(past.silent, past.at)} ", "role-error"))
+    keys = _key_hint_parts(context, ("global.earlier", ""), ("global.later", "a minute"))
+    if width >= WIDE_SCREEN_COLUMNS:
+        keys += _key_hint_parts(context, ("global.event_before", ""), ("global.event_after", "an event"))
     return left, [*keys, (" :now", "bold role-busy"), (" ", "")]
 
 
-VIEWS = {"nodes": "Nodes", "consoles": "Consoles", "logs": "Logs", "operations": "Operations", "health": "Health",
-         "boot": "PXE"}  # fmt: skip
+TITLE_BY_VIEW = {
+    "nodes": "Nodes",
+    "consoles": "Consoles",
+    "logs": "Logs",
+    "operations": "Operations",
+    "health": "Health",
+    "boot": "PXE",
+}
 """Views with a digit key, and their names in the second line."""
 
 
-def view_parts(context: Context, shown: str, room: int) -> list[TextPart]:
+def view_tab_parts(context: Context, current_view: str, max_width: int) -> list[TextPart]:
     """Return the views with their keys, and mark the current one. If space is limited, name only that one."""
-    parts = _views(context, shown, VIEWS)
-    if sum(len(text) for text, _ in parts) > room:
-        parts = _views(context, shown, {name: word if name == shown else "" for name, word in VIEWS.items()})
+    parts = _tab_parts(context, current_view, TITLE_BY_VIEW)
+    if sum(len(text) for text, _ in parts) > max_width:
+        parts = _tab_parts(
+            context, current_view, {name: word if name == current_view else "" for name, word in TITLE_BY_VIEW.items()}
+        )
     return parts
 
 
-def _views(context: Context, shown: str, words: dict[str, str]) -> list[TextPart]:
+def _tab_parts(context: Context, current_view: str, title_by_view: dict[str, str]) -> list[TextPart]:
     parts: list[TextPart] = []
-    for name, word in words.items():
-        key = context.keymap.first(f"global.{name}")
-        if name == shown:
+    for name, word in title_by_view.items():
+        key = context.keymap.first_key_of(f"global.{name}")
+        if name == current_view:
             parts.append((f" {key} {word} ", "bold reverse"))
         else:
             parts += [(f" {key}", "bold role-busy"), (f" {word} " if word else " ", "role-muted")]
     return parts
 
 
-LATER = ("shell", "open")
+LOW_PRIORITY_FOOTER_LABELS = ("shell", "open")
 """Words of the footer that are left out first."""
-STEPS = 4
+MAX_LEADING_SUGGESTIONS = 4
 """Most keys for the selected nodes that come before those of the view."""
 
 
-def key_parts(
+def footer_parts(
     context: Context,
     scope: str,
     width: int,
-    idle: frozenset[str] = frozenset(),
+    inapplicable_ids: frozenset[str] = frozenset(),
     nodes: Sequence[str] = (),
 ) -> list[TextPart]:
-    """Return the footer: what fits these `nodes` now, the keys of the scope as far as there is room, then the global
-    ones. Unavailable ones are dim, `idle` actions are left out. While the user types on a console: the keys after the
-    prefix, and the key that lists them all."""
+    """Return the footer: what fits these `nodes` now, the scope's keys as far as they fit, then global ones.
+
+    Unavailable ones are dim, and those in `inapplicable_ids` are omitted. While the user types on a console, it has the
+    keys after the prefix, and the key that lists them all.
+    """
     parts: list[TextPart] = []
-    last = _keys_of(context, "global")
-    steps = _steps(context, scope, nodes)
-    entries = [*steps, *(entry for entry in _keys_of(context, scope, idle) if entry not in steps)]
+    trailing_entries = _footer_entries_of_scope(context, "global")
+    suggestions = _suggestion_entries(context, scope, nodes)
+    entries = [
+        *suggestions,
+        *(entry for entry in _footer_entries_of_scope(context, scope, inapplicable_ids) if entry not in suggestions),
+    ]
     if scope == "writing":
-        parts = [(f" {TYPING} ", "reverse role-write"), (f" {PREFIX}, then ", "bold role-write")]
-        *entries, help_entry = _keys_of(context, scope)
-        last = [help_entry]
-    room = width - sum(len(text) for entry in [parts, *last] for text, _ in entry)
-    first = STEPS if scope in ("nodes", "node") else 1
+        parts = [(f" {TYPING_LABEL} ", "reverse role-write"), (f" {CONSOLE_PREFIX_KEY}, then ", "bold role-write")]
+        *entries, help_entry = _footer_entries_of_scope(context, scope)
+        trailing_entries = [help_entry]
+    max_width = width - sum(len(text) for entry in [parts, *trailing_entries] for text, _ in entry)
+    leading_count = MAX_LEADING_SUGGESTIONS if scope in ("nodes", "node") else 1
     fits = set()
-    for place in sorted(
-        range(len(entries)), key=lambda at: first <= at if at < len(steps) else entries[at][1][0].strip() in LATER
+    for index in sorted(
+        range(len(entries)),
+        key=lambda at: (
+            leading_count <= at if at < len(suggestions) else entries[at][1][0].strip() in LOW_PRIORITY_FOOTER_LABELS
+        ),
     ):
-        size = sum(len(text) for text, _ in entries[place])
-        if size <= room:
-            room -= size
-            fits.add(place)
-    parts += [part for place, entry in enumerate(entries) if place in fits for part in entry]
-    return [*parts, *(part for entry in last for part in entry)]
+        size = sum(len(text) for text, _ in entries[index])
+        if size <= max_width:
+            max_width -= size
+            fits.add(index)
+    parts += [part for index, entry in enumerate(entries) if index in fits for part in entry]
+    return [*parts, *(part for entry in trailing_entries for part in entry)]
 
 
-def _steps(context: Context, scope: str, nodes: Sequence[str]) -> list[list[TextPart]]:
+def _suggestion_entries(context: Context, scope: str, nodes: Sequence[str]) -> list[list[TextPart]]:
     """Return the keys for what can be done with these nodes. The view of operations has its own."""
     if not nodes or scope == "operations" or f"{scope}.all" not in BY_ID:
         return []
     steps = [
-        (BY_ID.get(f"{scope}.{name}") or BY_ID.get(f"global.{name}"), word) for name, word in next_steps(context, nodes)
+        (BY_ID.get(f"{scope}.{name}") or BY_ID.get(f"global.{name}"), word)
+        for name, word in suggested_actions(context, nodes)
     ]
-    return [_entry(context, action, word) for action, word in steps if action and context.keymap.first(action.id)]
+    return [
+        _footer_entry(context, action, word)
+        for action, word in steps
+        if action and context.keymap.first_key_of(action.id)
+    ]
 
 
-def _keys_of(context: Context, scope: str, idle: frozenset[str] = frozenset()) -> list[list[TextPart]]:
+def _footer_entries_of_scope(
+    context: Context, scope: str, inapplicable_ids: frozenset[str] = frozenset()
+) -> list[list[TextPart]]:
     shown = (each for each in ACTIONS if each.footer and each.scope == scope and not each.call.startswith("act("))
     return [
-        _entry(context, each, each.footer) for each in shown if context.keymap.first(each.id) and each.id not in idle
+        _footer_entry(context, each, each.footer)
+        for each in shown
+        if context.keymap.first_key_of(each.id) and each.id not in inapplicable_ids
     ]
 
 
-def _entry(context: Context, action: Action, word: str) -> list[TextPart]:
-    off = "dim role-muted" if context.disabled(action) else ""
-    style = off or ("bold role-write" if action.acts else "bold role-busy")
-    return [(f" {context.keymap.first(action.id)}", style), (f" {word} ", off)]
+def _footer_entry(context: Context, action: Action, label: str) -> list[TextPart]:
+    disabled_style = "dim role-muted" if context.why_disabled(action) else ""
+    style = disabled_style or ("bold role-write" if action.changes_machine else "bold role-busy")
+    return [(f" {context.keymap.first_key_of(action.id)}", style), (f" {label} ", disabled_style)]

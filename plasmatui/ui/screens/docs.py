@@ -10,107 +10,123 @@ from typing import Final
 from textual import events
 from textual.app import ComposeResult
 
-from plasmatui.base.manual_pages import INDEX, docs_dir, find_page, search
+from plasmatui.base.manual_pages import INDEX_FILE, docs_dir, find_page, search_manual
 from plasmatui.report.lines import TextLine, text_line
-from plasmatui.ui.commands.keymap import typed
+from plasmatui.ui.commands.keymap import normalise_key_press
 from plasmatui.ui.lines import Line, LinesPane
-from plasmatui.ui.prompt import Prompt, PromptUse
-from plasmatui.ui.terminal.external_viewers import open_text, pager, write_text
+from plasmatui.ui.prompt import Prompt, PromptSpec
+from plasmatui.ui.terminal.external_viewers import make_text_writer, open_text_in_program, pager_argv
 from plasmatui.ui.terminal.pacing import PacedScreen
 
-MOST_HITS: Final = 100
+MAX_SEARCH_HITS: Final = 100
 
-_KEYS: Final = {"down up": "move", "enter": "link", "space b": "page", "/": "search", "|": "pager", "esc": "back"}
-_PAGES: Final = {"pgdn": 1.0, "space": 1.0, "pgup": -1.0, "b": -1.0, "ctrl+d": 0.5, "ctrl+u": -0.5}
-_MOVES: Final = {"down": 1, "j": 1, "up": -1, "k": -1}
+_FOOTER_LABEL_BY_KEY: Final = {
+    "down up": "move",
+    "enter": "link",
+    "space b": "page",
+    "/": "search",
+    "|": "pager",
+    "esc": "back",
+}
+_SCROLL_PAGES_BY_KEY: Final = {"pgdn": 1.0, "space": 1.0, "pgup": -1.0, "b": -1.0, "ctrl+d": 0.5, "ctrl+u": -0.5}
+_LINE_STEP_BY_KEY: Final = {"down": 1, "j": 1, "up": -1, "k": -1}
 
 
 @dataclass(frozen=True)
-class Place:
+class ManualLocation:
     """A page, one section of it, or the results of a `query`.
 
     Attributes:
-        facts: lines about a node, which stand above the text.
-        names: the real names that replace the examples of the text.
+        fact_lines: lines about a node, which stand above the text.
+        name_replacements: the real names that replace the examples of the text.
     """
 
-    page: str = INDEX
+    page: str = INDEX_FILE
     heading: str = ""
     query: str = ""
-    facts: tuple[TextLine, ...] = ()
-    names: Mapping[str, str] = field(default_factory=dict)
+    fact_lines: tuple[TextLine, ...] = ()
+    name_replacements: Mapping[str, str] = field(default_factory=dict)
 
 
-def place_named(words: Sequence[str]) -> Place:
-    """Return the place of `PAGE [HEADING]`. Any other words are searched for."""
+def parse_manual_location(words: Sequence[str]) -> ManualLocation:
+    """Return the location of `PAGE [HEADING]`. Any other words are searched for."""
     if not words:
-        return Place()
+        return ManualLocation()
     name, _, anchor = words[0].partition("#")
     heading = anchor or " ".join(words[1:])
     page = find_page(name)
-    if page is not None and (not heading or page.section(heading) is not None):
-        return Place(page.name, heading)
-    return Place(query=" ".join(words))
+    if page is not None and (not heading or page.find_section(heading) is not None):
+        return ManualLocation(page.name, heading)
+    return ManualLocation(query=" ".join(words))
 
 
 class DocsScreen(PacedScreen[None]):
-    """Enter follows the selected link. Escape goes back, and closes the screen on its first place."""
+    """Shows the manual.
+
+    Enter follows the selected link. Escape goes back, and closes the screen on its first location.
+    """
 
     AUTO_FOCUS = ""
 
-    def __init__(self, place: Place | None = None) -> None:
+    def __init__(self, location: ManualLocation | None = None) -> None:
         super().__init__()
-        self._place = place or Place()
-        self._trail: list[tuple[Place, int, str]] = []  # with the first line in sight, and the selected link
-        self._title = Line(id="crumbs")
-        self._keys = Line(id="keys")
+        self._location = location or ManualLocation()
+        self._back_history: list[
+            tuple[ManualLocation, int, str]
+        ] = []  # with the first line in sight, and the selected link
+        self._title_line = Line(id="crumbs")
+        self._footer_line = Line(id="keys")
         self._hints = Line(id="hints")
         self._prompt = Prompt(self._hints, lambda: None)
         self.pane = LinesPane(wrap=True)
         self.pane.can_focus = False
 
     def compose(self) -> ComposeResult:
-        yield from (self._title, self.pane, self._hints, self._prompt, self._keys)
+        yield from (self._title_line, self.pane, self._hints, self._prompt, self._footer_line)
 
     def on_mount(self) -> None:
-        named = (((f" {key}", "bold role-busy"), (f" {word} ", "")) for key, word in _KEYS.items())
-        self._keys.say([part for parts in named for part in parts])
-        self._show(self._place)
+        named = (((f" {key}", "bold role-busy"), (f" {word} ", "")) for key, word in _FOOTER_LABEL_BY_KEY.items())
+        self._footer_line.set_parts([part for parts in named for part in parts])
+        self._show_location(self._location)
 
-    def _show(self, place: Place) -> None:
-        self._place = place
+    def _show_location(self, location: ManualLocation) -> None:
+        self._location = location
         try:
-            self._place = place = _redirected(place)
-            title, lines = _found(place.query) if place.query else _read(place, self.app.size.width - 1)
+            self._location = location = _resolve_moved_section(location)
+            title, lines = (
+                _search_title_and_lines(location.query)
+                if location.query
+                else _page_title_and_lines(location, self.app.size.width - 1)
+            )
         except (OSError, UnicodeDecodeError) as error:
             title = "Manual"
             lines = [text_line((f"The manual cannot be read: {error}", "role-error"))]
-        self._title.say([(f" {title}", "bold")])
-        self.pane.begin(follow=False)
-        self.pane.set_lines([*place.facts, *lines])
-        if place.query:
-            self.pane.move(0)
+        self._title_line.set_parts([(f" {title}", "bold")])
+        self.pane.reset_content(follow=False)
+        self.pane.set_lines([*location.fact_lines, *lines])
+        if location.query:
+            self.pane.move_cursor(0)
 
     async def on_key(self, event: events.Key) -> None:
         if self._prompt.is_open or self.app.screen is not self:
             return
-        key = typed(event.key, event.character)
-        if key in _PAGES:
-            self.pane.page(_PAGES[key])
-        elif key in _MOVES:
-            self._move(_MOVES[key])
+        key = normalise_key_press(event.key, event.character)
+        if key in _SCROLL_PAGES_BY_KEY:
+            self.pane.scroll_by_pages(_SCROLL_PAGES_BY_KEY[key])
+        elif key in _LINE_STEP_BY_KEY:
+            self._next_link_or_scroll(_LINE_STEP_BY_KEY[key])
         elif key in ("tab", "shift+tab"):
-            self.pane.move(1 if key == "tab" else -1)
+            self.pane.move_cursor(1 if key == "tab" else -1)
         elif key in ("home", "g", "end", "G"):
             self.pane.scroll_to(y=0 if key in ("home", "g") else self.pane.max_scroll_y, animate=False, force=True)
         elif key == "enter":
-            self._follow(self.pane.cursor)
+            self._follow_link(self.pane.cursor_key)
         elif key == "/":
-            self._prompt.open(PromptUse("search the manual: ", self._search))
+            self._prompt.open(PromptSpec("search the manual: ", self._search_manual))
         elif key == "|":
             self.run_worker(self._open_pager(), name="pager")
         elif key in ("esc", "backspace", "left"):
-            self._back()
+            self._go_back()
         elif key in ("q", "ctrl+c"):
             self.dismiss(None)
         else:
@@ -118,89 +134,91 @@ class DocsScreen(PacedScreen[None]):
         event.stop()
         event.prevent_default()
 
-    def _move(self, step: int) -> None:
-        """Go to the next link in sight, or else scroll. A jump to a distant link would skip steps of a recipe."""
+    def _next_link_or_scroll(self, step: int) -> None:
+        """Go to the next visible link, or else scroll. A jump to a distant link would skip steps of a recipe."""
         top = self.pane.scroll_offset.y
         links = [line.key for line in self.pane.lines[top : top + self.pane.size.height] if line.key][::step]
-        if self.pane.cursor in links:
-            links = links[links.index(self.pane.cursor) + 1 :]
+        if self.pane.cursor_key in links:
+            links = links[links.index(self.pane.cursor_key) + 1 :]
         if links:
-            self.pane.choose(links[0])
+            self.pane.select_line(links[0])
         else:
             self.pane.scroll_relative(y=step, animate=False, force=True, immediate=True)
 
     async def _open_pager(self) -> None:
-        if problem := await open_text(self.app, pager(), "manual", write_text(self.pane.text)):
-            self._title.say([(f" {problem}", "role-error")])
+        if problem := await open_text_in_program(
+            self.app, pager_argv(), "manual", make_text_writer(self.pane.unwrapped_text)
+        ):
+            self._title_line.set_parts([(f" {problem}", "role-error")])
 
-    def _search(self, query: str) -> str:
+    def _search_manual(self, query: str) -> str:
         if query.strip():
-            self._go(Place(query=query))
+            self._navigate_to(ManualLocation(query=query))
         return ""
 
     def on_lines_pane_chosen(self, event: LinesPane.Chosen) -> None:
-        self._follow(event.pane.cursor)
+        self._follow_link(event.pane.cursor_key)
 
-    def _follow(self, key: str) -> None:
+    def _follow_link(self, key: str) -> None:
         target = key.partition(" ")[2]
         if not target:
             return
         file, _, anchor = target.partition("#")
-        here = find_page(self._place.page)
+        here = find_page(self._location.page)
         page = (here.linked_page(target) if here is not None else None) or find_page(file)
-        if page is not None and page == here and not self._place.query:
-            self._go(replace(self._place, heading=anchor))
+        if page is not None and page == here and not self._location.query:
+            self._navigate_to(replace(self._location, heading=anchor))
         elif page is not None and page.folder == "repair":  # the next recipe is for the same node
-            self._go(Place(page.name, anchor, names=self._place.names))
+            self._navigate_to(ManualLocation(page.name, anchor, name_replacements=self._location.name_replacements))
         else:
-            self._go(Place(file if page is None else page.name, anchor))
+            self._navigate_to(ManualLocation(file if page is None else page.name, anchor))
 
-    def _go(self, place: Place) -> None:
-        self._trail.append((self._place, self.pane.scroll_offset.y, self.pane.cursor))
-        self._show(place)
+    def _navigate_to(self, location: ManualLocation) -> None:
+        self._back_history.append((self._location, self.pane.scroll_offset.y, self.pane.cursor_key))
+        self._show_location(location)
 
-    def _back(self) -> None:
-        if not self._trail:
+    def _go_back(self) -> None:
+        if not self._back_history:
             self.dismiss(None)
             return
-        place, top, link = self._trail.pop()
-        self._show(place)
-        self.pane.choose(link)
+        location, top, link = self._back_history.pop()
+        self._show_location(location)
+        self.pane.select_line(link)
         self.call_after_refresh(self.pane.scroll_to, y=top, animate=False, force=True)
 
 
-def _redirected(place: Place) -> Place:
-    """Return the place on the page that has its section now, because links are relative to that page."""
-    page = find_page(place.page)
-    if page is not None and place.heading and (section := page.section(place.heading)):
-        return replace(place, page=section.page.name, heading=section.heading)
-    return place
+def _resolve_moved_section(location: ManualLocation) -> ManualLocation:
+    """Return the location on the page that has its section now, because links are relative to that page."""
+    page = find_page(location.page)
+    if page is not None and location.heading and (section := page.find_section(location.heading)):
+        return replace(location, page=section.page.name, heading=section.heading)
+    return location
 
 
-def _read(place: Place, width: int) -> tuple[str, list[TextLine]]:
+def _page_title_and_lines(location: ManualLocation, width: int) -> tuple[str, list[TextLine]]:
     """Return the title and the lines of a page or a section."""
     from plasmatui.ui.screens.markdown import page_lines  # its parser would delay the start of the TUI
 
-    page = find_page(place.page)
+    page = find_page(location.page)
     if page is None:
-        raise FileNotFoundError(f"{docs_dir()} has no page {place.page}")
-    section = page.section(place.heading) if place.heading else None
+        raise FileNotFoundError(f"{docs_dir()} has no page {location.page}")
+    section = page.find_section(location.heading) if location.heading else None
     text = page.text() if section is None else f"{section.text.rstrip()}\n\nThe whole page: [{page.title()}](#)\n"
-    filled = re.sub(r"\w+", lambda word: place.names.get(word[0], word[0]), text)
+    filled = re.sub(r"\w+", lambda word: location.name_replacements.get(word[0], word[0]), text)
     return f"{page.title()} ({page.path.name})", page_lines(filled, width)
 
 
-def _found(query: str) -> tuple[str, list[TextLine]]:
+def _search_title_and_lines(query: str) -> tuple[str, list[TextLine]]:
     """Return the title and the lines of a search."""
-    hits = search(query)
+    hits = search_manual(query)
     lines: list[TextLine] = []
-    for number, hit in enumerate(hits[:MOST_HITS]):
+    for number, hit in enumerate(hits[:MAX_SEARCH_HITS]):
         section = hit.section
         parts = ((" ", ""), (section.heading, "underline role-busy"), (f"  {section.page.name}", "role-muted"))
         lines.append(text_line(*parts, key=f"{number} {section.page.name}#{section.anchor}", cut=True))
         lines.append(text_line((f"   {hit.excerpt}", "role-muted"), cut=True))
     if not hits:
         lines.append(text_line((" No section contains these words. Press / to try others.", "")))
-    elif len(hits) > MOST_HITS:
-        lines.append(text_line((f" These are the first {MOST_HITS}. Press / and add a word.", "")))
+    elif len(hits) > MAX_SEARCH_HITS:
+        lines.append(text_line((f" These are the first {MAX_SEARCH_HITS}. Press / and add a word.", "")))
     return f'Search for "{query}": {len(hits)} found', lines

@@ -2,43 +2,46 @@
 
 from __future__ import annotations
 
-from plasmatui.ui.nodes.cell_content import shown_words
-from plasmatui.ui.prompt import PromptUse
+from plasmatui.ui.nodes.cell_content import filterable_text_of
+from plasmatui.ui.prompt import PromptSpec
 from plasmatui.ui.screens.base import View
 from plasmatui.ui.screens.messages import (
     CommandRequested,
     PromptRequested,
 )
-from plasmatui.ui.state.filter import Filter, FilterError, parse_filter
+from plasmatui.ui.state.filter import FilterError, NodeFilter, parse_filter
 
 
 class FilteringView(View):
-    """`/` opens the filter, which applies while typing. Subclasses apply it in `_use`."""
+    """A view whose rows are filtered while the user types after `/`.
+
+    Subclasses apply the filter in `_apply_filter`.
+    """
 
     def __init__(self, *, id: str | None = None) -> None:  # noqa: A002 - Textual's word
         super().__init__(id=id)
-        self.filter = Filter()
+        self.filter = NodeFilter()
 
-    def _use(self, new: Filter) -> None:
+    def _apply_filter(self, new_filter: NodeFilter) -> None:
         """Apply the filter."""
-        self.filter = new
+        self.filter = new_filter
 
-    def condition(self, name: str) -> str:
+    def condition_of(self, name: str) -> str:
         """Return a node's condition in a word."""
-        return self.context.condition(name)
+        return self.context.condition_of(name)
 
-    def _shown_words(self, name: str) -> str:
-        return shown_words(self.context, name)
+    def _filterable_text_of(self, name: str) -> str:
+        return filterable_text_of(self.context, name)
 
     def action_filter(self) -> None:
         before = self.filter
-        self.request(
+        self.post_to_screen(
             PromptRequested(
-                PromptUse(
+                PromptSpec(
                     "/",
                     self.set_filter,
                     change=self.set_filter,
-                    cancel=lambda: self._use(before),
+                    cancel=lambda: self._apply_filter(before),
                     history=list(self.context.filters.values()),
                     value=before.text,
                 )
@@ -56,12 +59,12 @@ class FilteringView(View):
         if saved:
             items.append(MenuItem("forget", "forget one ..."))
         if not items:
-            self.tell("no filter is saved yet. Press / to filter, then f to save it", "warning")
+            self.show_toast("no filter is saved yet. Press / to filter, then f to save it", "warning")
             return
 
         def chosen(what: str | None) -> None:
             if what in ("save", "forget"):
-                self.request(CommandRequested(f"filter {what} "))
+                self.post_to_screen(CommandRequested(f"filter {what} "))
             elif what:
                 self.set_filter(saved[what.removeprefix("use ")])
 
@@ -73,8 +76,10 @@ class FilteringView(View):
 
         nodes = tuple(self.context.store.nodes.values())
         try:
-            self._use(
-                parse_filter(text, lambda words: frozenset(resolve(words, nodes)), self.condition, self._shown_words)
+            self._apply_filter(
+                parse_filter(
+                    text, lambda words: frozenset(resolve(words, nodes)), self.condition_of, self._filterable_text_of
+                )
             )
         except FilterError as error:
             return str(error)

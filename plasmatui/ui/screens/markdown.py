@@ -12,9 +12,9 @@ from msgspec.structs import replace
 from plasmatui.base.page_syntax import parse_page
 from plasmatui.report.lines import TextLine, TextPart, text_line
 
-_OWN_PAGE = re.compile(r"([\w./-]*\.md)?(#|$)")
-_STYLES = {"strong": "bold", "em": "italic", "link": "underline role-busy"}
-_COLUMN = 60
+_MANUAL_LINK_RE = re.compile(r"([\w./-]*\.md)?(#|$)")
+_STYLE_BY_INLINE_TYPE = {"strong": "bold", "em": "italic", "link": "underline role-busy"}
+_MAX_PADDED_CELL_WIDTH = 60
 """Widest cell that the others of its column are padded to."""
 
 
@@ -24,47 +24,54 @@ def page_lines(text: str, width: int = 120) -> list[TextLine]:
     Paragraphs become single lines, which the pane wraps. A line with a link to another page is selectable, and its key
     ends in the link's target.
     """
-    lines = _Page(text, width).blocks(parse_page(text), 0)
+    lines = _MarkdownConverter(text, width).convert_children(parse_page(text), 0)
     return [replace(line, key=f"{number} {line.key}") if line.key else line for number, line in enumerate(lines)]
 
 
-class _Page:
-    """Converts blocks. Until the lines are numbered, a line's key is the target of its link."""
+class _MarkdownConverter:
+    """Converts the blocks of a Markdown page to lines.
+
+    Until the lines are numbered, a line's key is the target of its link.
+    """
 
     def __init__(self, text: str, width: int) -> None:
-        self._source = text.split("\n")
+        self._source_lines = text.split("\n")
         self._width = width
 
-    def blocks(self, parent: SyntaxTreeNode, indent: int) -> list[TextLine]:
+    def convert_children(self, parent: SyntaxTreeNode, indent: int) -> list[TextLine]:
         """Return the children of a node, with a blank line between those that have one in the source."""
         lines: list[TextLine] = []
         for node in parent.children:
-            if lines and node.map and not self._source[node.map[0] - 1].strip():
+            if lines and node.map and not self._source_lines[node.map[0] - 1].strip():
                 lines.append(text_line())
-            lines += self._block(node, indent)
+            lines += self._convert_block(node, indent)
         return lines
 
-    def _block(self, node: SyntaxTreeNode, indent: int) -> list[TextLine]:
+    def _convert_block(self, node: SyntaxTreeNode, indent: int) -> list[TextLine]:
         match node.type:
             case "heading":
-                return [text_line((f"{node.markup} {_prose(node).plain}", "bold role-busy"))]
+                return [text_line((f"{node.markup} {_convert_inline_text(node).plain}", "bold role-busy"))]
             case "paragraph":
-                return [_indented(_prose(node), indent)]
+                return [_indented(_convert_inline_text(node), indent)]
             case "code_block" | "fence":
                 margin = " " * (indent + 4 * (node.type == "code_block"))
                 return [text_line((margin + line, "role-ok")) for line in node.content.splitlines()]
             case "table":
-                rows = [[_prose(cell) for cell in row.children] for part in node.children for row in part.children]
-                return [_indented(line, indent) for line in _table(rows, self._width - indent)]
+                rows = [
+                    [_convert_inline_text(cell) for cell in row.children]
+                    for part in node.children
+                    for row in part.children
+                ]
+                return [_indented(line, indent) for line in _table_lines(rows, self._width - indent)]
             case "list_item":
-                return self._item(node, indent)
+                return self._convert_list_item(node, indent)
             case _:
-                return self.blocks(node, indent)
+                return self.convert_children(node, indent)
 
-    def _item(self, item: SyntaxTreeNode, indent: int) -> list[TextLine]:
+    def _convert_list_item(self, item: SyntaxTreeNode, indent: int) -> list[TextLine]:
         """Return a list item, with its marker in the place of its first line's indent."""
         marker = f"{' ' * indent}{item.info}{item.markup} "
-        first, *others = self.blocks(item, len(marker)) or [text_line((marker, ""))]
+        first, *others = self.convert_children(item, len(marker)) or [text_line((marker, ""))]
         (margin, style), *parts = first.parts
         return [replace(first, parts=((marker + margin[len(marker) :], style), *parts)), *others]
 
@@ -74,13 +81,13 @@ def _indented(line: TextLine, indent: int) -> TextLine:
     return replace(line, parts=((" " * indent, ""), *line.parts), hang=line.hang + indent) if indent else line
 
 
-def _prose(node: SyntaxTreeNode) -> TextLine:
+def _convert_inline_text(node: SyntaxTreeNode) -> TextLine:
     """Return text with styles in the place of its marks. The first link to one of our pages can be followed."""
     targets = (str(each.attrs["href"]) for each in node.walk() if each.type == "link")
-    return text_line(*_parts(node, ""), key=next(filter(_OWN_PAGE.match, targets), ""))
+    return text_line(*_inline_parts(node, ""), key=next(filter(_MANUAL_LINK_RE.match, targets), ""))
 
 
-def _parts(node: SyntaxTreeNode, style: str) -> Iterator[TextPart]:
+def _inline_parts(node: SyntaxTreeNode, style: str) -> Iterator[TextPart]:
     match node.type:
         case "text" if node.content:
             yield node.content, style
@@ -92,19 +99,19 @@ def _parts(node: SyntaxTreeNode, style: str) -> Iterator[TextPart]:
             yield f"(picture: {node.content})", style
         case _:
             for child in node.children:
-                yield from _parts(child, f"{style} {_STYLES.get(node.type, '')}".strip())
+                yield from _inline_parts(child, f"{style} {_STYLE_BY_INLINE_TYPE.get(node.type, '')}".strip())
 
 
-def _table(cells: list[list[TextLine]], room: int) -> list[TextLine]:
+def _table_lines(cells: list[list[TextLine]], max_width: int) -> list[TextLine]:
     """Return the rows of a table in aligned columns.
 
-    They get no padding if the columns before the last would leave it little `room`.
+    They get no padding if the columns before the last would leave it little `max_width`.
     """
     widths = [
-        max(len(cell.plain) for cell in column if len(cell.plain) <= _COLUMN or cell is column[0])
+        max(len(cell.plain) for cell in column if len(cell.plain) <= _MAX_PADDED_CELL_WIDTH or cell is column[0])
         for column in zip_longest(*cells, fillvalue=text_line())
     ]
-    if sum(widths[:-1]) + 2 * len(widths) + min([*widths[-1:], _COLUMN // 2]) > room:
+    if sum(widths[:-1]) + 2 * len(widths) + min([*widths[-1:], _MAX_PADDED_CELL_WIDTH // 2]) > max_width:
         widths = [2] * len(widths)
     lines: list[TextLine] = []
     for row in cells:

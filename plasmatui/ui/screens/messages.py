@@ -1,4 +1,7 @@
-"""What views ask of the main screen. A view says what the user wants; the screen knows how it is done."""
+"""The messages that views send to the main screen.
+
+A view says what the user wants; the screen knows how it is done.
+"""
 
 from __future__ import annotations
 
@@ -9,7 +12,7 @@ from textual.message import Message
 
 from plasmatui.model.operation import OperationRecord
 from plasmatui.model.order import BaseOrder
-from plasmatui.ui.prompt import PromptUse
+from plasmatui.ui.prompt import PromptSpec
 
 
 class BarsChanged(Message):
@@ -21,10 +24,10 @@ class BarsChanged(Message):
 
 @dataclass
 class ViewRequested(Message):
-    """With `step`, escape returns to the current view."""
+    """Show another view. With `returns_on_escape`, escape returns to the current one."""
 
     name: str
-    step: bool = False
+    returns_on_escape: bool = False
 
 
 @dataclass
@@ -45,7 +48,7 @@ class LogsRequested(Message):
 
 @dataclass
 class PromptRequested(Message):
-    use: PromptUse
+    spec: PromptSpec
 
 
 @dataclass
@@ -57,7 +60,7 @@ class CommandRequested(Message):
 
 @dataclass
 class OrderRequested(Message):
-    """Open the dialog of an order. `order` has preset values."""
+    """Open the dialog of an operation. `order` has preset values."""
 
     act: str
     nodes: tuple[str, ...]
@@ -71,14 +74,14 @@ class ReopenRequested(Message):
     node: str
 
 
-Verb = Literal["cancel", "hold", "release", "retry", "undo", "answer"]
+OperationVerb = Literal["cancel", "hold", "release", "retry", "undo", "answer"]
 
 
 @dataclass
 class OperationRequested(Message):
     """Open the dialog that changes an operation, or only its `node`."""
 
-    verb: Verb
+    verb: OperationVerb
     record: OperationRecord
     node: str = ""
 

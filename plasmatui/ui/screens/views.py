@@ -36,9 +36,9 @@ def make_view(name: str) -> View:
 
         return ChecksView(id="checks")
     if name == "fault":
-        from plasmatui.ui.screens.crashed_view import FaultView
+        from plasmatui.ui.screens.crashed_view import CrashedViewNotice
 
-        return FaultView(id="fault")
+        return CrashedViewNotice(id="fault")
     from plasmatui.ui.nodes.node import NodeView
 
     return NodeView(id="node")

@@ -10,14 +10,14 @@ from plasmatui.model.checks import CHECKS, Check, CheckAnswer
 from plasmatui.report.checks import STATES_WORST_FIRST
 
 
-class Seen(msgspec.Struct, frozen=True):
+class TimedCheckAnswer(msgspec.Struct, frozen=True):
     """An answer and its time (Unix seconds)."""
 
     answer: CheckAnswer
     at: float
 
 
-class Checklist(msgspec.Struct):
+class ChecklistState(msgspec.Struct):
     """Answers of the checklist. A new run replaces them one by one.
 
     Attributes:
@@ -26,14 +26,14 @@ class Checklist(msgspec.Struct):
         problem: why the last run was incomplete, "" if it was complete.
     """
 
-    seen: dict[str, Seen] = msgspec.field(default_factory=dict)
+    seen: dict[str, TimedCheckAnswer] = msgspec.field(default_factory=dict)
     waiting: set[str] = msgspec.field(default_factory=set)
     begin: float = 0.0
     end: float = 0.0
     problem: str = ""
 
     @property
-    def running(self) -> bool:
+    def is_running(self) -> bool:
         return self.begin > 0 and not self.end
 
     def start(self, now: float) -> None:
@@ -41,9 +41,9 @@ class Checklist(msgspec.Struct):
         self.waiting = {check.id for check in CHECKS}
         self.begin, self.end, self.problem = now, 0.0, ""
 
-    def take(self, answer: CheckAnswer, now: float) -> None:
+    def record_answer(self, answer: CheckAnswer, now: float) -> None:
         """Store the answer of a check."""
-        self.seen[answer.id] = Seen(answer, now)
+        self.seen[answer.id] = TimedCheckAnswer(answer, now)
         self.waiting.discard(answer.id)
 
     def stop(self, now: float, problem: str = "") -> None:
@@ -51,13 +51,13 @@ class Checklist(msgspec.Struct):
         self.waiting.clear()
         self.end, self.problem = now, problem
 
-    def worst(self, ids: Iterable[str]) -> Seen | None:
+    def worst_answer(self, ids: Iterable[str]) -> TimedCheckAnswer | None:
         """Return the worst of these answers, None if there is none."""
         found = [self.seen[each] for each in ids if each in self.seen]
         return min(found, key=lambda each: STATES_WORST_FIRST.index(each.answer.state), default=None)
 
 
-def rank(checklist: Checklist, check: Check) -> int:
+def check_sort_rank(checklist: ChecklistState, check: Check) -> int:
     """Return the position of a check in its group: problems, running ones, ones never run, successful ones."""
     if check.id in checklist.waiting:
         return 3

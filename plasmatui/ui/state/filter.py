@@ -16,7 +16,7 @@ from plasmatui.model.node import Node, NodeState
 from plasmatui.model.words import Power
 from plasmatui.report.system_labels import revision_of
 
-FIELDS: Mapping[str, Callable[[Node, NodeState], str]] = {
+FIELD_GETTER_BY_NAME: Mapping[str, Callable[[Node, NodeState], str]] = {
     "node": lambda node, state: node.name,
     "name": lambda node, state: node.name,
     "power": lambda node, state: state.power.value,
@@ -38,12 +38,12 @@ FIELDS: Mapping[str, Callable[[Node, NodeState], str]] = {
     "serial": lambda node, state: state.facts.serial,
 }
 
-_PRESENT_STATES = ("down", "healthy")
+_STATE_ONLY_WORDS = ("down", "healthy")
 """Words that mean a node's state alone. They also occur in "shutdown", "unhealthy", and a stage that is long past."""
 
-_NODE_SET = r"(?=@|[\w.-]+\[\d[\d,-]*\])[\w.:@,!&^*\[\]-]+"
+_NODE_SET_PATTERN = r"(?=@|[\w.-]+\[\d[\d,-]*\])[\w.:@,!&^*\[\]-]+"
 
-Resolve = Callable[[str], frozenset[str]]
+NodeSetResolver = Callable[[str], frozenset[str]]
 """Returns the names in a node set. Raises ValueError if it is invalid."""
 
 
@@ -51,7 +51,7 @@ class FilterError(ValueError):
     """A word of the filter is invalid. The message says which and why."""
 
 
-class Filter(msgspec.Struct, frozen=True):
+class NodeFilter(msgspec.Struct, frozen=True):
     """A parsed filter. `text` is the original text. An empty filter matches everything."""
 
     text: str = ""
@@ -66,76 +66,85 @@ class Filter(msgspec.Struct, frozen=True):
 
 def parse_filter(
     text: str,
-    resolve: Resolve,
-    condition: Callable[[str], str] | None = None,
-    shown: Callable[[str], str] | None = None,
-) -> Filter:
-    """Parse a filter text. Several names of nodes mean any of them. `condition` returns the field `state` of a node,
-    and `shown` the words that the screen shows for it.
+    resolve_node_set: NodeSetResolver,
+    condition_of: Callable[[str], str] | None = None,
+    shown_text_of: Callable[[str], str] | None = None,
+) -> NodeFilter:
+    """Parse a filter text.
+
+    Several names of nodes mean any of them. `condition_of` returns the field `state` of a node, and `shown_text_of` the
+    words that the screen shows for it.
 
     Raises:
         FilterError: the field is unknown or the node set is invalid.
     """
-    fields = {**FIELDS, **({"state": lambda node, state: condition(node.name)} if condition else {})}
+    fields = {
+        **FIELD_GETTER_BY_NAME,
+        **({"state": lambda node, state: condition_of(node.name)} if condition_of else {}),
+    }
     words = text.split()
-    names = [word for word in words if _is_name(word, resolve)] if words[1:] else []
+    names = [word for word in words if _is_node_name(word, resolve_node_set)] if words[1:] else []
     if len(names) < 2:
-        return Filter(text.strip(), tuple(_word(word, resolve, fields, shown) for word in words))
-    others = (_word(word, resolve, fields, shown) for word in words if word not in names)
-    return Filter(text.strip(), ((False, lambda node, state: node.name in names), *others))
+        return NodeFilter(
+            text.strip(), tuple(_parse_word(word, resolve_node_set, fields, shown_text_of) for word in words)
+        )
+    others = (_parse_word(word, resolve_node_set, fields, shown_text_of) for word in words if word not in names)
+    return NodeFilter(text.strip(), ((False, lambda node, state: node.name in names), *others))
 
 
-def _is_name(word: str, resolve: Resolve) -> bool:
+def _is_node_name(word: str, resolve_node_set: NodeSetResolver) -> bool:
     try:
-        return re.fullmatch(r"[\w.-]+", word) is not None and resolve(word) == {word}
+        return re.fullmatch(r"[\w.-]+", word) is not None and resolve_node_set(word) == {word}
     except ValueError:
         return False
 
 
-def _word(
+def _parse_word(
     word: str,
-    resolve: Resolve,
+    resolve_node_set: NodeSetResolver,
     fields: Mapping[str, Callable[[Node, NodeState], str]],
-    shown: Callable[[str], str] | None,
+    shown_text_of: Callable[[str], str] | None,
 ) -> tuple[bool, Callable[[Node, NodeState], bool]]:
     inverse = word.startswith("!") and len(word) > 1
     body = word[1:] if inverse else word
     name, equals, value = body.partition("=")
     if equals and name in fields:
-        return inverse, _field(fields[name], value)
+        return inverse, _field_predicate(fields[name], value)
     if equals and name.isalpha():
         raise FilterError(f"no field {name!r}; fields: {', '.join(sorted(fields))}")
-    if re.fullmatch(_NODE_SET, body):
+    if re.fullmatch(_NODE_SET_PATTERN, body):
         try:
-            names = resolve(body)
+            names = resolve_node_set(body)
         except ValueError as error:
             raise FilterError(str(error)) from error
         return inverse, lambda node, state: node.name in names
     if body.lower() in (Power.ON, Power.OFF):  # they occur in many other fields
-        return inverse, _field(FIELDS["power"], f"^{body}$")
-    if body.lower() in _PRESENT_STATES and "state" in fields:
-        return inverse, _field(fields["state"], f"^{body}$")
-    return inverse, _row(_pattern(body), shown)
+        return inverse, _field_predicate(FIELD_GETTER_BY_NAME["power"], f"^{body}$")
+    if body.lower() in _STATE_ONLY_WORDS and "state" in fields:
+        return inverse, _field_predicate(fields["state"], f"^{body}$")
+    return inverse, _any_field_predicate(_compile_or_escape(body), shown_text_of)
 
 
-def _field(
+def _field_predicate(
     field: Callable[[Node, NodeState], str],
     value: str,
 ) -> Callable[[Node, NodeState], bool]:
-    pattern = _pattern(value)
+    pattern = _compile_or_escape(value)
     return lambda node, state: pattern.search(field(node, state)) is not None
 
 
-def _row(pattern: re.Pattern[str], shown: Callable[[str], str] | None) -> Callable[[Node, NodeState], bool]:
+def _any_field_predicate(
+    pattern: re.Pattern[str], shown_text_of: Callable[[str], str] | None
+) -> Callable[[Node, NodeState], bool]:
     def test(node: Node, state: NodeState) -> bool:
-        if any(pattern.search(field(node, state)) for field in FIELDS.values()):
+        if any(pattern.search(field(node, state)) for field in FIELD_GETTER_BY_NAME.values()):
             return True
-        return shown is not None and any(map(pattern.search, shown(node.name).splitlines()))
+        return shown_text_of is not None and any(map(pattern.search, shown_text_of(node.name).splitlines()))
 
     return test
 
 
-def _pattern(text: str) -> re.Pattern[str]:
+def _compile_or_escape(text: str) -> re.Pattern[str]:
     try:
         return re.compile(text, re.IGNORECASE)
     except re.error:

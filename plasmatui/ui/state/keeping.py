@@ -14,13 +14,16 @@ import msgspec
 
 from plasmatui.base.files import write_atomic
 from plasmatui.paths import UnsafeDirectoryError, make_private
-from plasmatui.ui.nodes.columns import BY_ID
+from plasmatui.ui.nodes.columns import COLUMN_BY_ID
 
 
 class Kept(msgspec.Struct, frozen=True, omit_defaults=True):
-    """The stored state. `theme`: set by `:theme`; `pane`: False hides the panes; `filters`: saved filters
-    by name; `notify`: the setting of `:notify`; `seen`: Unix seconds of the last thing that the screen learnt;
-    `tiles`: the consoles side by side that the user has chosen."""
+    """The stored state.
+
+    `theme`: set by `:theme`; `pane`: False hides the panes; `filters`: saved filters by name; `notify`: the setting of
+    `:notify`; `seen`: Unix seconds of the last thing that the screen learnt; `tiles`: the consoles side by side that
+    the user has chosen.
+    """
 
     view: str = "nodes"
     node: str = ""
@@ -55,20 +58,20 @@ def read(path: Path | None) -> Kept:
     return Kept(**known)
 
 
-def write(path: Path, kept: Kept) -> None:
+def write(path: Path, state: Kept) -> None:
     """Write the state atomically. Errors are ignored, because they only cost the restore."""
     with contextlib.suppress(OSError, UnsafeDirectoryError):
         make_private(path.parent)
-        write_atomic(path, msgspec.json.encode(kept), durable=False)
+        write_atomic(path, msgspec.json.encode(state), durable=False)
 
 
-def usable_order(order: str) -> str:
+def valid_sort_column(column_id: str) -> str:
     """Return the sort column, or the default if it no longer exists."""
-    return order if order in BY_ID else "node"
+    return column_id if column_id in COLUMN_BY_ID else "node"
 
 
 def __getattr__(name: str) -> object:
     """Keep the old path of `Keeper`, whose module imports this one."""
     if name != "Keeper":
         raise AttributeError(f"module {__name__!r} has no attribute {name!r}")
-    return importlib.import_module("plasmatui.ui.screens.keeper").Keeper
+    return importlib.import_module("plasmatui.ui.screens.keeper").ScreenStateKeeper

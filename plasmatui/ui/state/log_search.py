@@ -8,43 +8,43 @@ from collections.abc import Sequence
 
 from plasmatui.model import wire
 
-Place = tuple[float, int]
+LogPosition = tuple[float, int]
 """Position of a line: time and `seq`."""
 
 
 class LogSearch:
-    """The search text, "" for no search.
+    """A search in the logs. `pattern` is its text, "" for no search.
 
     Attributes:
-        hits: positions, oldest first. total: number of all hits, including those beyond the engine's limit.
+        hits: positions, oldest first. total_hits: number of all hits, including those beyond the engine's limit.
         regex: marks hits in a line.
     """
 
     def __init__(self) -> None:
         self.pattern = ""
-        self.hits: list[Place] = []
-        self.total = 0
+        self.hits: list[LogPosition] = []
+        self.total_hits = 0
         self.regex: re.Pattern[str] | None = None
 
-    def found(self, pattern: str, found: wire.LogHits) -> None:
+    def set_hits(self, pattern: str, engine_hits: wire.LogHits) -> None:
         """Store the hits returned by the engine."""
-        self.pattern, self.total = pattern, found.total
-        self.hits = sorted(zip(found.walls, found.seqs, strict=True))
+        self.pattern, self.total_hits = pattern, engine_hits.total
+        self.hits = sorted(zip(engine_hits.walls, engine_hits.seqs, strict=True))
         self.regex = re.compile(pattern, re.IGNORECASE if pattern.islower() else 0)
 
-    def number(self, here: Place | None) -> int:
+    def hit_number_at(self, position: LogPosition | None) -> int:
         """Return the number of the hit at a position, or of the last one before it."""
-        return bisect_right(self.hits, here) if here is not None else 0
+        return bisect_right(self.hits, position) if position is not None else 0
 
 
-def next_place(places: Sequence[Place], here: Place | None, step: int) -> int:
-    """Return `seq` of the hit after `here`, or before it with -1. Wraps around. There must be a hit."""
-    here = here or (0.0, 0)
-    place = bisect_right(places, here) if step > 0 else bisect_left(places, here) - 1
-    return places[place % len(places)][1]
+def next_hit_seq(hits: Sequence[LogPosition], position: LogPosition | None, step: int) -> int:
+    """Return `seq` of the hit after `position`, or before it with -1. Wraps around. There must be a hit."""
+    position = position or (0.0, 0)
+    index = bisect_right(hits, position) if step > 0 else bisect_left(hits, position) - 1
+    return hits[index % len(hits)][1]
 
 
-def wrong(pattern: str) -> str:
+def why_pattern_invalid(pattern: str) -> str:
     """Return why a pattern is invalid, "" if it is valid."""
     try:
         re.compile(pattern)

@@ -1,4 +1,4 @@
-"""What ended or failed while the screen was not connected."""
+"""Summarise what ended or failed while the screen was not connected."""
 
 from __future__ import annotations
 
@@ -13,21 +13,23 @@ from plasmatui.model.past import FaultHistory, PastFault
 from plasmatui.model.words import OperationState, Severity
 from plasmatui.report.operation import node_set_of, operation_title
 
-SHOWN = 6
+MAX_SHOWN_LINES = 6
 """Lines that are shown. Further ones are counted."""
 
-TOGETHER = 180.0
+SAME_INCIDENT_SECONDS = 180.0
 """Seconds within which the same fault of several nodes shares a line."""
 
-SHORTEST_GAP = 30.0
+MIN_REPORTED_GAP_SECONDS = 30.0
 """Seconds without monitoring that are worth a line. A restart of the engine takes less."""
 
 
-def missed(
+def describe_missed_events(
     since: float, now: float, operations: Iterable[OperationRecord], states: Iterable[NodeState], history: FaultHistory
 ) -> tuple[str, str]:
-    """Return the text of a toast about the time after `since` (Unix seconds), "" if nothing happened, and its
-    severity. What went wrong comes first."""
+    """Return the text and severity of a toast about the time after `since` (Unix seconds).
+
+    The text is "" if nothing happened. What went wrong comes first.
+    """
     bad, good = list[str](), list[str]()
     for record in sorted((each for each in operations if each.end > since), key=lambda each: each.number):
         failed = [node.node for node in record.nodes if node.state is OperationState.FAILED]
@@ -38,21 +40,24 @@ def missed(
         )
     faults = _with_open_faults(history.faults, states, since)
     lines = [*bad, *_fault_lines(faults, now), *good]
-    more = [f"and {len(lines) - SHOWN} more"] if lines[SHOWN:] else []
-    shown = [*lines[:SHOWN], *more]
-    if history.unmonitored >= SHORTEST_GAP:
+    more = [f"and {len(lines) - MAX_SHOWN_LINES} more"] if lines[MAX_SHOWN_LINES:] else []
+    shown = [*lines[:MAX_SHOWN_LINES], *more]
+    if history.unmonitored >= MIN_REPORTED_GAP_SECONDS:
         shown.append(f"The nodes were not monitored for {units.age(history.unmonitored)}.")
         shown.append("To keep monitoring them, set up alerts: `plasmatui help hooks`.")
     if not shown:
         return "", "information"
-    text = "\n".join([f"While you were away, since {units.moment(since, now)}:", *shown])
+    text = "\n".join([f"While you were away, since {units.time_or_date(since, now)}:", *shown])
     if bad or faults:
         return text, "error"
     return text, "warning" if good else "information"
 
 
 def _with_open_faults(recorded: Iterable[PastFault], states: Iterable[NodeState], since: float) -> list[PastFault]:
-    """Some findings, such as those of a BMC, have no event of their own."""
+    """Add the nodes' open faults to the recorded ones.
+
+    Some findings, such as those of a BMC, have no event of their own.
+    """
     faults = {(each.node, each.id): each for each in recorded}
     for state in states:
         for finding in state.findings:
@@ -69,11 +74,15 @@ def _fault_lines(faults: Iterable[PastFault], now: float) -> list[str]:
         else:
             groups.append([fault])
     groups.sort(key=lambda group: (not _is_outage(group[0]), group[0].begin))
-    return [f"{fold(each.node for each in group)}: {group[0].id} {_times(group, now)}" for group in groups]
+    return [
+        f"{fold(each.node for each in group)}: {group[0].id} {_describe_fault_times(group, now)}" for group in groups
+    ]
 
 
 def _is_same_incident(first: PastFault, other: PastFault) -> bool:
-    is_simultaneous = other.begin - first.begin <= TOGETHER and abs(other.end - first.end) <= TOGETHER
+    is_simultaneous = (
+        other.begin - first.begin <= SAME_INCIDENT_SECONDS and abs(other.end - first.end) <= SAME_INCIDENT_SECONDS
+    )
     return (first.id, first.count) == (other.id, other.count) and is_simultaneous
 
 
@@ -81,9 +90,9 @@ def _is_outage(fault: PastFault) -> bool:
     return fault.id in (NODE_DOWN, POWER_LOST, RESTARTED, KEEPS_RESTARTING)
 
 
-def _times(group: list[PastFault], now: float) -> str:
+def _describe_fault_times(group: list[PastFault], now: float) -> str:
     first = group[0]
-    begin = units.moment(first.begin, now)
+    begin = units.time_or_date(first.begin, now)
     if first.count > 1:
         return f"{first.count} times since {begin}"
     if not first.end or first.id == RESTARTED:

@@ -13,16 +13,16 @@ from plasmatui.model.words import Health, Severity
 from plasmatui.report.health import service_label
 from plasmatui.ui.context import Context
 
-SHOWN = 3
+MAX_LINES_PER_TOAST = 3
 """Most news that one toast names."""
 
-APART = 5.0
+MIN_TOAST_INTERVAL = 5.0
 """Shortest time in seconds between toasts while many nodes have news. Each toast lays out the whole screen."""
 
-_REACHED = {"installer-up": "ready to install", "healthy": "healthy"}
+_LABEL_BY_BOOT_OUTCOME = {"installer-up": "ready to install", "healthy": "healthy"}
 
 
-class _Seen(msgspec.Struct, frozen=True):
+class _NodeSnapshot(msgspec.Struct, frozen=True):
     errors: frozenset[str]
     outcome: str
     health: Health
@@ -30,81 +30,91 @@ class _Seen(msgspec.Struct, frozen=True):
     """Whether a boot is in progress that was ordered, or began after the screen connected to the engine."""
 
 
-class Notifier:
-    """Compares node states with the previous ones. The first comparison reports nothing, nor does the first one
-    after a connection loss or a change of the displayed moment."""
+class NodeNewsNotifier:
+    """Compares node states with the previous ones.
+
+    The first comparison reports nothing, nor does the first one after a connection loss or a change of the displayed
+    moment.
+    """
 
     def __init__(self, context: Context) -> None:
         self._context = context
-        self._seen: dict[str, _Seen] = {}
-        self._since = (-1.0, 0.0)
-        self._waiting: dict[str, list[str]] = {"error": [], "warning": [], "information": []}
-        self._told = self._next = -APART
-        self._failing: set[str] = set()
+        self._snapshot_by_node: dict[str, _NodeSnapshot] = {}
+        self._compared_link_and_time = (-1.0, 0.0)
+        self._lines_by_severity: dict[str, list[str]] = {"error": [], "warning": [], "information": []}
+        self._last_toast_at = self._next_toast_at = -MIN_TOAST_INTERVAL
+        self._failing_nodes: set[str] = set()
         """The nodes of the waiting errors."""
-        self._toasts: dict[str, str] = {}
+        self._last_toast_by_node: dict[str, str] = {}
         """By node, the last toast that had its findings and no other news."""
 
-    def news(self, names: Iterable[str], explained: str = "") -> list[tuple[str, str]]:
-        """Return texts of toasts with their severity. `explained`: the node whose findings are already visible."""
-        self._compare(names, explained)
-        count, now = sum(map(len, self._waiting.values())), monotonic()
-        if not count or now < self._next:
+    def pop_due_toasts(self, names: Iterable[str], explained_node: str = "") -> list[tuple[str, str]]:
+        """Return texts of toasts with their severity. `explained_node`: the node whose findings are already visible."""
+        self._collect_changes(names, explained_node)
+        count, now = sum(map(len, self._lines_by_severity.values())), monotonic()
+        if not count or now < self._next_toast_at:
             return []
-        if count > SHOWN or now < self._told + APART:
-            self._next = now + APART
-        self._told = now
-        told = [(severity, _text(lines)) for severity, lines in self._waiting.items() if lines]
-        for lines in self._waiting.values():
+        if count > MAX_LINES_PER_TOAST or now < self._last_toast_at + MIN_TOAST_INTERVAL:
+            self._next_toast_at = now + MIN_TOAST_INTERVAL
+        self._last_toast_at = now
+        toasts = [(severity, _toast_text(lines)) for severity, lines in self._lines_by_severity.items() if lines]
+        for lines in self._lines_by_severity.values():
             lines.clear()
-        help_ = f"\n{self._context.keymap.first('global.problems')}: what to do"
-        told = [(severity, text + (help_ if severity == "error" else "")) for severity, text in told]
-        if len(self._failing) == 1:
-            self._toasts[self._failing.pop()] = self._context.glyphs.to_displayable(dict(told)["error"])
-        self._failing.clear()
-        return [(text, severity) for severity, text in told]
+        help_ = f"\n{self._context.keymap.first_key_of('global.problems')}: what to do"
+        toasts = [(severity, text + (help_ if severity == "error" else "")) for severity, text in toasts]
+        if len(self._failing_nodes) == 1:
+            self._last_toast_by_node[self._failing_nodes.pop()] = self._context.glyphs.to_displayable(
+                dict(toasts)["error"]
+            )
+        self._failing_nodes.clear()
+        return [(text, severity) for severity, text in toasts]
 
     def is_only_about(self, toast: str, node: str) -> bool:
         """Return whether a toast has findings of this node, and no other news."""
-        whole = self._toasts.get(node, "")
+        whole = self._last_toast_by_node.get(node, "")
         return bool(whole) and whole.startswith(toast.partition("\n")[0])
 
-    def _compare(self, names: Iterable[str], explained: str) -> None:
+    def _collect_changes(self, names: Iterable[str], explained_node: str) -> None:
         """Add what is new of these nodes to the waiting lines."""
         store = self._context.store
-        quiet = (store.link.since, store.at) != self._since
-        if quiet:
-            self._seen.clear()
-            self._failing.clear()
-            for lines in self._waiting.values():
+        is_first_comparison = (store.link.since, store.shown_past_time) != self._compared_link_and_time
+        if is_first_comparison:
+            self._snapshot_by_node.clear()
+            self._failing_nodes.clear()
+            for lines in self._lines_by_severity.values():
                 lines.clear()
-            self._since = (store.link.since, store.at)
+            self._compared_link_and_time = (store.link.since, store.shown_past_time)
             names = tuple(store.nodes)
-        bad, odd, good = self._waiting.values()
+        errors, warnings, recoveries = self._lines_by_severity.values()
         for name in sorted(names):
-            state = store.state(name)
-            before, now = self._seen.get(name), _seen(state, store.link.since)
+            state = store.state_of(name)
+            before, current = self._snapshot_by_node.get(name), _snapshot_of(state, store.link.since)
             if before is not None and before.boots and before.outcome not in ("", "healthy"):
-                now = msgspec.structs.replace(now, boots=True)
-            self._seen[name] = now
-            if before is None or quiet:
+                current = msgspec.structs.replace(current, boots=True)
+            self._snapshot_by_node[name] = current
+            if before is None or is_first_comparison:
                 continue
-            if name != explained and now.errors - before.errors:
-                self._failing.add(name)
-                bad += [f"{name}: {self._why(state, finding)}" for finding in sorted(now.errors - before.errors)]
-            up_before = now.outcome == "healthy" and not (before.boots or now.boots)
-            if now.outcome != before.outcome and now.outcome in _REACHED and not up_before:
-                good.append(f"{name}: {'in rescue' if state.in_rescue else _REACHED[now.outcome]}")
-            if now.health is Health.DEGRADED and before.health is not Health.DEGRADED:
-                odd.append(f"{name}: {self._odd(name)}")
-            elif now.health is Health.OK and before.health in (Health.DEGRADED, Health.FAILED):
-                good.append(f"{name}: services healthy again")
+            if name != explained_node and current.errors - before.errors:
+                self._failing_nodes.add(name)
+                errors += [
+                    f"{name}: {self._describe_finding(state, finding)}"
+                    for finding in sorted(current.errors - before.errors)
+                ]
+            up_before = current.outcome == "healthy" and not (before.boots or current.boots)
+            if current.outcome != before.outcome and current.outcome in _LABEL_BY_BOOT_OUTCOME and not up_before:
+                recoveries.append(
+                    f"{name}: {'in rescue' if state.in_rescue else _LABEL_BY_BOOT_OUTCOME[current.outcome]}"
+                )
+            if current.health is Health.DEGRADED and before.health is not Health.DEGRADED:
+                warnings.append(f"{name}: {self._describe_degraded_services(name)}")
+            elif current.health is Health.OK and before.health in (Health.DEGRADED, Health.FAILED):
+                recoveries.append(f"{name}: services healthy again")
 
-    def _odd(self, name: str) -> str:
+    def _describe_degraded_services(self, name: str) -> str:
         """Return the services that are not healthy."""
         store = self._context.store
         services = store.services.get(name)
-        power = store.state(name).power.value
+        power = store.state_of(name).power.value
         named = [
             f"{each.service} {service_label(service_word(each, power))}"
             for each in (services.services if services is not None else ())
@@ -112,7 +122,7 @@ class Notifier:
         ]
         return f"services degraded: {', '.join(named)}" if named else "services degraded"
 
-    def _why(self, state: NodeState, finding_id: str) -> str:
+    def _describe_finding(self, state: NodeState, finding_id: str) -> str:
         finding = next(finding for finding in state.findings if finding.id == finding_id)
         where = (
             f"boot stopped ({state.stage.stage.words}): " if state.stage and state.stage.outcome == "stopped" else ""
@@ -120,15 +130,17 @@ class Notifier:
         return f"{where}{finding.cause}"
 
 
-def _seen(state: NodeState, since: float) -> _Seen:
-    """Return the state to compare. `since`: Unix seconds when the screen connected to the engine. Logs also contain
+def _snapshot_of(state: NodeState, connected_at: float) -> _NodeSnapshot:
+    """Return the state to compare.
+
+    `connected_at`: Unix seconds when the screen connected to the engine. Logs also contain
     earlier boots, whose end is not reported."""
     errors = frozenset(finding.id for finding in state.findings if finding.severity is Severity.ERROR)
     stage = state.stage
-    boots = bool(state.operation) or (stage is not None and stage.outcome == "running" and stage.since >= since)
-    return _Seen(errors, stage.outcome if stage is not None else "", state.health, boots)
+    boots = bool(state.operation) or (stage is not None and stage.outcome == "running" and stage.since >= connected_at)
+    return _NodeSnapshot(errors, stage.outcome if stage is not None else "", state.health, boots)
 
 
-def _text(lines: list[str]) -> str:
-    """A toast has two lines, so of many only the first is named."""
-    return "\n".join(lines if len(lines) <= SHOWN else (lines[0], f"and {len(lines) - 1} more"))
+def _toast_text(lines: list[str]) -> str:
+    """Join the lines of a toast. A toast has two lines, so of many only the first is named."""
+    return "\n".join(lines if len(lines) <= MAX_LINES_PER_TOAST else (lines[0], f"and {len(lines) - 1} more"))

@@ -11,7 +11,7 @@ from plasmatui import units
 from plasmatui.client import EngineError
 from plasmatui.model import wire
 
-_ANYWAY = (
+_TIME_INDEPENDENT_REQUESTS = (
     wire.AskPast,
     wire.AskTimelineAt,
     wire.AskOperationLog,
@@ -24,34 +24,34 @@ _ANYWAY = (
 )
 """Requests that do not depend on the moment, or whose answer is filtered later."""
 
-FLEETING = (wire.AskTimeline, wire.ListEvents, wire.ListOperations, wire.ListAudit)
+TIME_BOUND_REQUESTS = (wire.AskTimeline, wire.ListEvents, wire.ListOperations, wire.ListAudit)
 """Requests whose answers only apply to the moment of the request."""
 
 
-def dated(body: wire.RequestBody, past: wire.Past | None) -> wire.RequestBody:
+def request_for_shown_time(request: wire.RequestBody, past: wire.Past | None) -> wire.RequestBody:
     """Return a request for the moment that is shown.
 
     Raises:
         EngineError: the request changes something, or its data is not stored for the past.
     """
-    if past is None or isinstance(body, _ANYWAY):
-        return body
-    match body:
+    if past is None or isinstance(request, _TIME_INDEPENDENT_REQUESTS):
+        return request
+    match request:
         case wire.AskTimeline():
-            return wire.AskTimelineAt(body.node, past.at, body.limit)
-        case wire.ListOperations() if body.number:  # one that had ended by then is still the same
-            return body
+            return wire.AskTimelineAt(request.node, past.at, request.limit)
+        case wire.ListOperations() if request.number:  # one that had ended by then is still the same
+            return request
         case wire.ListEvents():
-            return msgspec.structs.replace(body, before=min(body.before or past.last + 1, past.last + 1))
+            return msgspec.structs.replace(request, before=min(request.before or past.last + 1, past.last + 1))
         case wire.ListLogs() | wire.SearchLogs():
-            until = min(past.at, body.filter.until or past.at)
-            return msgspec.structs.replace(body, filter=msgspec.structs.replace(body.filter, until=until))
+            until = min(past.at, request.filter.until or past.at)
+            return msgspec.structs.replace(request, filter=msgspec.structs.replace(request.filter, until=until))
         case wire.FollowLogs():
             return wire.FollowLogs(None)
         case _:
-            raise EngineError(wire.Problem("past", not_of_the_past(past)))
+            raise EngineError(wire.Problem("past", why_unavailable_in_past(past)))
 
 
-def not_of_the_past(past: wire.Past) -> str:
+def why_unavailable_in_past(past: wire.Past) -> str:
     """Return the reason why something is unavailable for the past."""
-    return f"you are viewing the past ({units.moment(past.at)}); :now returns to the present"
+    return f"you are viewing the past ({units.time_or_date(past.at)}); :now returns to the present"

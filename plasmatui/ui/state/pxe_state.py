@@ -7,14 +7,18 @@ import msgspec
 from plasmatui.model import wire
 from plasmatui.model.pxe import PxeReply, PxeRequest
 
-Look = wire.AskPxeServices | wire.AskImages | wire.AskDrift
+PxePollRequest = wire.AskPxeServices | wire.AskImages | wire.AskDrift
 
-EVERY: dict[type[Look], float] = {wire.AskPxeServices: 30.0, wire.AskImages: 15.0, wire.AskDrift: 15.0}
+POLL_INTERVAL_BY_REQUEST: dict[type[PxePollRequest], float] = {
+    wire.AskPxeServices: 30.0,
+    wire.AskImages: 15.0,
+    wire.AskDrift: 15.0,
+}
 """Seconds between two requests while the view is visible."""
 
 
-class PxeSide(msgspec.Struct):
-    """See the module.
+class PxeViewState(msgspec.Struct):
+    """What the screen knows of the PXE services: last answers, errors, and running requests.
 
     Attributes:
         asked: time of the last request of each kind, Unix seconds.
@@ -30,7 +34,7 @@ class PxeSide(msgspec.Struct):
     verified: dict[str, wire.ImageVerified] = msgspec.field(default_factory=dict)
     reading: dict[str, int] = msgspec.field(default_factory=dict)
 
-    def take(self, answer: PxeReply) -> None:
+    def record_answer(self, answer: PxeReply) -> None:
         """Store an answer."""
         if isinstance(answer, wire.PxeServices):
             self.services = answer
@@ -44,16 +48,16 @@ class PxeSide(msgspec.Struct):
         elif isinstance(answer, wire.ImageVerified):
             self.verified[answer.version] = answer
 
-    def due(self, now: float) -> list[type[Look]]:
+    def due_requests(self, now: float) -> list[type[PxePollRequest]]:
         """Return the requests to repeat."""
-        return [kind for kind, every in EVERY.items() if now - self.asked.get(kind, 0.0) >= every]
+        return [kind for kind, every in POLL_INTERVAL_BY_REQUEST.items() if now - self.asked.get(kind, 0.0) >= every]
 
-    def version(self, name: str) -> wire.ImageVersion | None:
+    def find_version(self, name: str) -> wire.ImageVersion | None:
         """Return a published version by name."""
         versions = self.images.versions if self.images is not None else ()
         return next((each for each in versions if each.name == name), None)
 
-    def file(self, relative: str) -> wire.DriftFile | None:
+    def find_drifted_file(self, relative_path: str) -> wire.DriftFile | None:
         """Return a file whose deployed content differs from the rendered one."""
         files = self.drift.files if self.drift is not None else ()
-        return next((each for each in files if each.relative == relative), None)
+        return next((each for each in files if each.relative == relative_path), None)

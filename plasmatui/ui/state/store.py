@@ -1,7 +1,7 @@
 """The screen's copy of the engine's state: immutable values, replaced by snapshots and changes.
 
-Views do not get a message per event. Each has a `Watcher`, which collects changes and calls back once until they are
-read. The view reads them from one timer. Does not import Textual.
+Views do not get a message per event. Each has a `StoreWatcher`, which collects changes and calls back once until they
+are read. The view reads them from one timer. Does not import Textual.
 """
 
 from __future__ import annotations
@@ -25,19 +25,19 @@ from plasmatui.model.operation import OperationRecord
 from plasmatui.model.pxe import PxeReply, PxeRequest
 from plasmatui.model.rows import settled
 from plasmatui.text import clean_line
-from plasmatui.ui.state.checklist import Checklist
-from plasmatui.ui.state.pxe_state import PxeSide
-from plasmatui.ui.state.work_index import WorkIndex
+from plasmatui.ui.state.checklist import ChecklistState
+from plasmatui.ui.state.pxe_state import PxeViewState
+from plasmatui.ui.state.work_index import OperationsByNodeIndex
 
-EVENTS_KEPT = 2000
-AUDIT_KEPT = 1000
-BOOTS_KEPT = 5
-OPERATIONS_KEPT = 200
-WHOLE_KEPT = 5
+MAX_EVENTS = 2000
+MAX_AUDIT_LINES = 1000
+MAX_BOOTS_PER_NODE = 5
+MAX_OPERATIONS = 200
+MAX_FULL_OPERATION_RECORDS = 5
 """Ended operations that keep all their nodes and steps: those that ended or were opened last."""
 
 
-class Topic(Enum):
+class ChangeTopic(Enum):
     """Kinds of changes besides node states."""
 
     NODES = "nodes"
@@ -57,50 +57,56 @@ class Topic(Enum):
     PENDING = "pending"
 
 
-class Dirt(msgspec.Struct, frozen=True):
+class StoreChanges(msgspec.Struct, frozen=True):
     """Changes since the last call: names of changed nodes, and topics."""
 
     names: frozenset[str]
-    topics: frozenset[Topic]
+    topics: frozenset[ChangeTopic]
 
     def __bool__(self) -> bool:
         return bool(self.names or self.topics)
 
 
-class Watcher:
-    """Collects changes for one view. `call` is called once when something changed, then not again before `take`."""
+class StoreWatcher:
+    """Collects changes for one view.
 
-    def __init__(self, store: Store, call: Callable[[], None]) -> None:
+    `on_change` is called once when something changed, then not again before `pop_changes`.
+    """
+
+    def __init__(self, store: EngineStateStore, on_change: Callable[[], None]) -> None:
         self._store = store
-        self._call = call
-        self._names: set[str] = set()
-        self._topics: set[Topic] = set()
-        self._told = False
+        self._change_callback = on_change
+        self._changed_nodes: set[str] = set()
+        self._changed_topics: set[ChangeTopic] = set()
+        self._has_notified = False
 
-    def take(self) -> Dirt:
+    def pop_changes(self) -> StoreChanges:
         """Return the changes and start collecting again."""
-        dirt = Dirt(frozenset(self._names), frozenset(self._topics))
-        self._names.clear()
-        self._topics.clear()
-        self._told = False
-        return dirt
+        changes = StoreChanges(frozenset(self._changed_nodes), frozenset(self._changed_topics))
+        self._changed_nodes.clear()
+        self._changed_topics.clear()
+        self._has_notified = False
+        return changes
 
     def close(self) -> None:
         """Stop collecting."""
-        self._store.forget(self)
+        self._store.remove_watcher(self)
 
-    def touch(self, names: frozenset[str], topics: frozenset[Topic]) -> None:
+    def add_changes(self, names: frozenset[str], topics: frozenset[ChangeTopic]) -> None:
         """Add changes. Called by the store."""
-        self._names |= names
-        self._topics |= topics
-        if not self._told and (self._names or self._topics):
-            self._told = True
-            self._call()
+        self._changed_nodes |= names
+        self._changed_topics |= topics
+        if not self._has_notified and (self._changed_nodes or self._changed_topics):
+            self._has_notified = True
+            self._change_callback()
 
 
 class LinkState(msgspec.Struct, frozen=True):
-    """State of the connection to the engine. Times are Unix seconds; `retry_at` is 0 during an attempt. `silent`: the
-    connection is open, but the engine does not answer."""
+    """State of the connection to the engine.
+
+    Times are Unix seconds; `retry_at` is 0 during an attempt. `silent`: the connection is open, but the engine does not
+    answer.
+    """
 
     online: bool = False
     reason: str = "connecting"
@@ -110,21 +116,24 @@ class LinkState(msgspec.Struct, frozen=True):
     silent: bool = False
 
     @property
-    def starting(self) -> bool:
+    def is_starting(self) -> bool:
         """Return whether the first attempt is still running."""
         return not self.online and not self.since
 
 
-class Store(msgspec.Struct, eq=False):
-    """See the module. `clock` returns Unix seconds; tests freeze it."""
+class EngineStateStore(msgspec.Struct, eq=False):
+    """The screen's copy of the engine's state.
+
+    `clock` returns Unix seconds; tests freeze it.
+    """
 
     clock: Callable[[], float] = time.time
     welcome: wire.Welcome | None = None
     nodes: dict[str, Node] = field(default_factory=dict)
     states: dict[str, NodeState] = field(default_factory=dict)
     operations: dict[int, OperationRecord] = field(default_factory=dict)
-    events: deque[EventLine] = field(default_factory=lambda: deque(maxlen=EVENTS_KEPT))
-    audit: deque[AuditLine] = field(default_factory=lambda: deque(maxlen=AUDIT_KEPT))
+    events: deque[EventLine] = field(default_factory=lambda: deque(maxlen=MAX_EVENTS))
+    audit: deque[AuditLine] = field(default_factory=lambda: deque(maxlen=MAX_AUDIT_LINES))
     _engine_notices: tuple[str, ...] = ()
     _own_notices: tuple[str, ...] = ()
     sources: dict[str, SourceState] = field(default_factory=dict)
@@ -139,8 +148,8 @@ class Store(msgspec.Struct, eq=False):
     clients: tuple[wire.ClientInfo, ...] = ()
     failed: tuple[FailedOperation, ...] = ()
     pending: tuple[wire.PendingPlan, ...] = ()
-    checklist: Checklist = field(default_factory=Checklist)
-    pxe: PxeSide = field(default_factory=PxeSide)
+    checklist: ChecklistState = field(default_factory=ChecklistState)
+    pxe: PxeViewState = field(default_factory=PxeViewState)
     past: wire.Past | None = None
     link: LinkState = field(default_factory=LinkState)
     seq: int = 0
@@ -148,19 +157,19 @@ class Store(msgspec.Struct, eq=False):
     """Grows with each change of `operations`."""
     changes: int = 0
     """Grows with each change of anything."""
-    _index: WorkIndex = field(default_factory=WorkIndex)
+    _index: OperationsByNodeIndex = field(default_factory=OperationsByNodeIndex)
     _indexed: int = -1
     _whole: list[int] = field(default_factory=list)
-    _watchers: list[Watcher] = field(default_factory=list)
+    _watchers: list[StoreWatcher] = field(default_factory=list)
 
-    def watch(self, call: Callable[[], None]) -> Watcher:
+    def add_watcher(self, on_change: Callable[[], None]) -> StoreWatcher:
         """Return a new watcher that starts with everything marked as changed."""
-        watcher = Watcher(self, call)
+        watcher = StoreWatcher(self, on_change)
         self._watchers.append(watcher)
-        watcher.touch(frozenset(self.nodes), frozenset(Topic))
+        watcher.add_changes(frozenset(self.nodes), frozenset(ChangeTopic))
         return watcher
 
-    def forget(self, watcher: Watcher) -> None:
+    def remove_watcher(self, watcher: StoreWatcher) -> None:
         if watcher in self._watchers:
             self._watchers.remove(watcher)
 
@@ -169,59 +178,61 @@ class Store(msgspec.Struct, eq=False):
         """The standing warnings about the inventory, the engine and this screen."""
         return self._engine_notices + self._own_notices
 
-    def set_own_notices(self, notices: tuple[str, ...]) -> None:
+    def set_screen_notices(self, notices: tuple[str, ...]) -> None:
         if notices != self._own_notices:
             self._own_notices = notices
-            self._tell(frozenset(), frozenset((Topic.NOTICES,)))
+            self._notify_watchers(frozenset(), frozenset((ChangeTopic.NOTICES,)))
 
-    def greet(self, welcome: wire.Welcome) -> None:
+    def record_welcome(self, welcome: wire.Welcome) -> None:
         """Record a new connection. Old data stays until the snapshot arrives."""
         self.welcome = welcome
         self._engine_notices = welcome.notices
         if not self.nodes:
             self._set_nodes(welcome.nodes)
-        self._tell(frozenset(self.nodes), frozenset((Topic.LINK, Topic.NOTICES, Topic.NODES)))
+        self._notify_watchers(
+            frozenset(self.nodes), frozenset((ChangeTopic.LINK, ChangeTopic.NOTICES, ChangeTopic.NODES))
+        )
 
     @property
-    def at(self) -> float:
+    def shown_past_time(self) -> float:
         """Return the past moment that is shown (Unix seconds), 0 for the present."""
         return self.past.at if self.past is not None else 0.0
 
     def now(self) -> float:
         """Return the time from which ages are calculated: that of the moment shown."""
-        return self.at or self.clock()
+        return self.shown_past_time or self.clock()
 
-    def travel(self, past: wire.Past) -> None:
-        """Show a past moment. Ignore live updates until `arrive` is called."""
+    def show_past(self, past: wire.Past) -> None:
+        """Show a past moment. Ignore live updates until `return_to_present` is called."""
         self.past = past
         self.states = {state.name: state for state in past.states if state.name in self.nodes}
         self.operations = {record.number: record for record in past.operations}
-        self.events = deque(past.events, maxlen=EVENTS_KEPT)
-        self.audit = deque((line for line in self.audit if line.wall <= past.at), maxlen=AUDIT_KEPT)
+        self.events = deque(past.events, maxlen=MAX_EVENTS)
+        self.audit = deque((line for line in self.audit if line.wall <= past.at), maxlen=MAX_AUDIT_LINES)
         self.sources, self.unknown, self.pending = {}, (), ()
         self.failed = tuple(each for each in self.failed if each.end <= past.at)
         self.services = {each.node: each for each in past.services if each.node in self.nodes}
         self.groups = past.groups
         self.look, self.systems = HealthLook(), {}
         self.boots.clear()
-        self._tell(frozenset(self.nodes), frozenset(Topic))
+        self._notify_watchers(frozenset(self.nodes), frozenset(ChangeTopic))
 
-    def arrive(self) -> None:
+    def return_to_present(self) -> None:
         """Return to the present. The caller then loads a snapshot."""
         self.past = None
-        self._tell(frozenset(self.nodes), frozenset(Topic))
+        self._notify_watchers(frozenset(self.nodes), frozenset(ChangeTopic))
 
-    def load(self, snapshot: wire.Snapshot) -> None:
+    def load_snapshot(self, snapshot: wire.Snapshot) -> None:
         """Replace all data. While a past moment is shown, only record that the engine is connected."""
         if self.past is not None:
             now = self.clock()
             self.link = LinkState(online=True, reason="", since=now, seen=now)
-            self._tell(frozenset(), frozenset((Topic.LINK,)))
+            self._notify_watchers(frozenset(), frozenset((ChangeTopic.LINK,)))
             return
         self._set_nodes(snapshot.nodes)
         self.states = {state.name: state for state in snapshot.states if state.name in self.nodes}
         self.operations = {record.number: record for record in snapshot.operations}
-        self.events = deque(sorted(snapshot.events, key=lambda line: line.number), maxlen=EVENTS_KEPT)
+        self.events = deque(sorted(snapshot.events, key=lambda line: line.number), maxlen=MAX_EVENTS)
         if snapshot.notices:
             self._engine_notices = snapshot.notices
         self.sources = {source.name: source for source in snapshot.sources}
@@ -234,66 +245,66 @@ class Store(msgspec.Struct, eq=False):
         self.seq = snapshot.seq
         now = self.clock()
         self.link = LinkState(online=True, reason="", since=now, seen=now)
-        self._tell(frozenset(self.nodes), frozenset(Topic))
+        self._notify_watchers(frozenset(self.nodes), frozenset(ChangeTopic))
 
-    def apply(self, changes: wire.Changes) -> None:
+    def apply_changes(self, changes: wire.Changes) -> None:
         """Apply changes, unless a past moment is shown."""
         if self.past is not None:
             self.link = LinkState(True, "", self.link.since, 0.0, self.clock())
             if changes.clients is not None:  # connected users are always the current ones
                 self.clients = changes.clients
-                self._tell(frozenset(), frozenset((Topic.CLIENTS,)))
+                self._notify_watchers(frozenset(), frozenset((ChangeTopic.CLIENTS,)))
             return
-        topics: set[Topic] = {Topic.LINK} if self.link.silent else set()
+        topics: set[ChangeTopic] = {ChangeTopic.LINK} if self.link.silent else set()
         if changes.nodes is not None:
             self._set_nodes(changes.nodes)
-            topics.add(Topic.NODES)
+            topics.add(ChangeTopic.NODES)
         for state in changes.states:
             if state.name in self.nodes:
                 self.states[state.name] = state
         for record in changes.operations:
-            self._take_operation(record)
-            topics.add(Topic.OPERATIONS)
+            self._store_operation(record)
+            topics.add(ChangeTopic.OPERATIONS)
         if changes.events:
             self.events.extend(changes.events)
-            topics.add(Topic.EVENTS)
+            topics.add(ChangeTopic.EVENTS)
         if changes.audit:
             self.audit.extend(changes.audit)
-            topics.add(Topic.AUDIT)
+            topics.add(ChangeTopic.AUDIT)
         if changes.standing is not None:
             self._engine_notices = changes.standing
-            topics.add(Topic.NOTICES)
+            topics.add(ChangeTopic.NOTICES)
         if changes.sources:
             self.sources |= {source.name: source for source in changes.sources}
-            topics.add(Topic.SOURCES)
+            topics.add(ChangeTopic.SOURCES)
         if changes.unknown is not None:
             self.unknown = changes.unknown
-            topics.add(Topic.UNKNOWN)
-        if self._take_health(changes):
-            topics.add(Topic.HEALTH)
+            topics.add(ChangeTopic.UNKNOWN)
+        if self._apply_health_changes(changes):
+            topics.add(ChangeTopic.HEALTH)
         if changes.clients is not None:
             self.clients = changes.clients
-            topics.add(Topic.CLIENTS)
-        topics |= self._take_lists(changes)
+            topics.add(ChangeTopic.CLIENTS)
+        topics |= self._apply_failed_and_pending(changes)
         for boot in changes.timelines:
-            self._take_boots((boot,))
-            topics.add(Topic.BOOTS)
+            self._store_boots((boot,))
+            topics.add(ChangeTopic.BOOTS)
         self.seq = changes.seq
         self.link = LinkState(True, "", self.link.since, 0.0, self.clock())
-        self._tell(frozenset(state.name for state in changes.states), frozenset(topics))
+        self._notify_watchers(frozenset(state.name for state in changes.states), frozenset(topics))
 
-    def _take_lists(self, changes: wire.Changes) -> set[Topic]:
+    def _apply_failed_and_pending(self, changes: wire.Changes) -> set[ChangeTopic]:
         """Update the failed operations and the pending plans. Return which of them changed."""
         topics = set()
         if changes.failed is not None:
             self.failed = changes.failed
-            topics.add(Topic.FAILED)
+            topics.add(ChangeTopic.FAILED)
         if changes.pending is not None:
             self.pending = changes.pending
-            topics.add(Topic.PENDING)
+            topics.add(ChangeTopic.PENDING)
         return topics
 
-    def _take_health(self, changes: wire.Changes) -> bool:
+    def _apply_health_changes(self, changes: wire.Changes) -> bool:
         """Update services and raft groups. Return whether they changed."""
         self.services |= {each.node: each for each in changes.services}
         self.systems |= {each.node: each for each in changes.systems}
@@ -306,103 +317,111 @@ class Store(msgspec.Struct, eq=False):
 
     def remember_audit(self, lines: tuple[AuditLine, ...]) -> None:
         """Add stored audit entries from the engine, without duplicates."""
-        merged = {line.number: line for line in (*lines, *self.audit) if not self.at or line.wall <= self.at}
-        self.audit = deque((merged[number] for number in sorted(merged)), maxlen=AUDIT_KEPT)
-        self._tell(frozenset(), frozenset((Topic.AUDIT,)))
+        merged = {
+            line.number: line
+            for line in (*lines, *self.audit)
+            if not self.shown_past_time or line.wall <= self.shown_past_time
+        }
+        self.audit = deque((merged[number] for number in sorted(merged)), maxlen=MAX_AUDIT_LINES)
+        self._notify_watchers(frozenset(), frozenset((ChangeTopic.AUDIT,)))
 
     def remember_events(self, lines: tuple[EventLine, ...]) -> None:
         """Add older events from the engine, without duplicates."""
         merged = {line.number: line for line in (*lines, *self.events)}
-        self.events = deque((merged[number] for number in sorted(merged)), maxlen=EVENTS_KEPT)
-        self._tell(frozenset(), frozenset((Topic.EVENTS,)))
+        self.events = deque((merged[number] for number in sorted(merged)), maxlen=MAX_EVENTS)
+        self._notify_watchers(frozenset(), frozenset((ChangeTopic.EVENTS,)))
 
     def remember_boots(self, boots: tuple[BootTimeline, ...]) -> None:
         """Store requested boots of a node."""
-        self._take_boots(boots)
-        self._tell(frozenset(), frozenset((Topic.BOOTS,)))
+        self._store_boots(boots)
+        self._notify_watchers(frozenset(), frozenset((ChangeTopic.BOOTS,)))
 
-    def _take_boots(self, boots: tuple[BootTimeline, ...]) -> None:
+    def _store_boots(self, boots: tuple[BootTimeline, ...]) -> None:
         """Keep the newest few boots of each node, newest first."""
         for boot in boots:
             known = {old.number: old for old in self.boots.get(boot.node, ())} | {boot.number: boot}
-            self.boots[boot.node] = tuple(known[number] for number in sorted(known, reverse=True)[:BOOTS_KEPT])
+            self.boots[boot.node] = tuple(known[number] for number in sorted(known, reverse=True)[:MAX_BOOTS_PER_NODE])
 
     def remember_operation(self, record: OperationRecord) -> None:
         """Store an operation from an answer. The same data may also arrive as a change."""
-        self._take_operation(record)
-        self._tell(frozenset(), frozenset((Topic.OPERATIONS,)))
+        self._store_operation(record)
+        self._notify_watchers(frozenset(), frozenset((ChangeTopic.OPERATIONS,)))
 
-    def _take_operation(self, record: OperationRecord) -> None:
+    def _store_operation(self, record: OperationRecord) -> None:
         self.operations[record.number] = record
         if record.tally is not None and len(record.nodes) == record.size:
-            self._whole = [*(each for each in self._whole if each != record.number), record.number][-WHOLE_KEPT:]
-            self.operations = settled(self.operations.values(), self._whole, OPERATIONS_KEPT)
+            self._whole = [*(each for each in self._whole if each != record.number), record.number][
+                -MAX_FULL_OPERATION_RECORDS:
+            ]
+            self.operations = settled(self.operations.values(), self._whole, MAX_OPERATIONS)
 
     def begin_checks(self) -> None:
         """Mark the checklist as running."""
         self.checklist.start(self.clock())
-        self._tell(frozenset(), frozenset((Topic.CHECKS,)))
+        self._notify_watchers(frozenset(), frozenset((ChangeTopic.CHECKS,)))
 
-    def take_check(self, answer: wire.CheckAnswer) -> None:
+    def record_check_answer(self, answer: wire.CheckAnswer) -> None:
         """Store the answer of a check."""
-        self.checklist.take(answer, self.clock())
-        self._tell(frozenset(), frozenset((Topic.CHECKS,)))
+        self.checklist.record_answer(answer, self.clock())
+        self._notify_watchers(frozenset(), frozenset((ChangeTopic.CHECKS,)))
 
     def end_checks(self, problem: str) -> None:
         """End the checklist. `problem`: why it is incomplete, "" if it is complete."""
         self.checklist.stop(self.clock(), clean_line(problem, 400))
-        self._tell(frozenset(), frozenset((Topic.CHECKS,)))
+        self._notify_watchers(frozenset(), frozenset((ChangeTopic.CHECKS,)))
 
-    def take_pxe(self, answer: PxeReply) -> None:
+    def record_pxe_answer(self, answer: PxeReply) -> None:
         """Store an answer about the PXE services."""
-        self.pxe.take(answer)
-        self._tell(frozenset(), frozenset((Topic.PXE,)))
+        self.pxe.record_answer(answer)
+        self._notify_watchers(frozenset(), frozenset((ChangeTopic.PXE,)))
 
-    def fail_pxe(self, kind: type[PxeRequest], problem: str) -> None:
+    def record_pxe_error(self, kind: type[PxeRequest], problem: str) -> None:
         """Store why a request about the PXE services failed."""
         self.pxe.problems[kind] = clean_line(problem, 400)
-        self._tell(frozenset(), frozenset((Topic.PXE,)))
+        self._notify_watchers(frozenset(), frozenset((ChangeTopic.PXE,)))
 
-    def read_image(self, version: str, size: int | None) -> None:
+    def record_verify_progress(self, version: str, bytes_read: int | None) -> None:
         """Store how many bytes of an image were read. None ends the reading."""
-        if size is None:
+        if bytes_read is None:
             self.pxe.reading.pop(version, None)
         else:
-            self.pxe.reading[version] = size
-        self._tell(frozenset(), frozenset((Topic.PXE,)))
+            self.pxe.reading[version] = bytes_read
+        self._notify_watchers(frozenset(), frozenset((ChangeTopic.PXE,)))
 
-    def heard(self, *, answer: bool) -> None:
+    def record_heartbeat(self, *, was_answered: bool) -> None:
         """Record whether the engine has answered a heartbeat in time."""
         before = self.link
-        self.link = msgspec.structs.replace(before, silent=not answer, seen=self.clock() if answer else before.seen)
-        if before.silent is answer:
-            self._tell(frozenset(), frozenset((Topic.LINK,)))
+        self.link = msgspec.structs.replace(
+            before, silent=not was_answered, seen=self.clock() if was_answered else before.seen
+        )
+        if before.silent is was_answered:
+            self._notify_watchers(frozenset(), frozenset((ChangeTopic.LINK,)))
 
-    def offline(self, reason: str, retry_at: float = 0.0) -> None:
+    def mark_offline(self, reason: str, retry_at: float = 0.0) -> None:
         """Mark the engine as disconnected. The data stays, but counts as outdated."""
         since = self.clock() if self.link.online or not self.link.since else self.link.since
         self.link = LinkState(False, clean_line(" / ".join(reason.splitlines()), 4000), since, retry_at, self.link.seen)
-        self._tell(frozenset(), frozenset((Topic.LINK,)))
+        self._notify_watchers(frozenset(), frozenset((ChangeTopic.LINK,)))
 
-    def state(self, name: str) -> NodeState:
+    def state_of(self, name: str) -> NodeState:
         """Return the state of a node, with unknown values if there is none."""
         return self.states.get(name) or NodeState(name)
 
     @property
-    def others(self) -> tuple[wire.ClientInfo, ...]:
+    def other_clients(self) -> tuple[wire.ClientInfo, ...]:
         """Return other connected screens and consoles, without short-lived commands."""
         own = self.welcome.client if self.welcome is not None else 0
         return tuple(each for each in self.clients if each.client != own and (each.kind == "tui" or each.place))
 
     @property
-    def work_index(self) -> WorkIndex:
+    def work_index(self) -> OperationsByNodeIndex:
         if self._indexed != self.operations_seq:
             self._indexed = self.operations_seq
             self._index.update(self.operations)
         return self._index
 
     @property
-    def running(self) -> list[OperationRecord]:
+    def running_operations(self) -> list[OperationRecord]:
         """Return unfinished operations, oldest first."""
         return [record for _, record in sorted(self.operations.items()) if not record.state.ended]
 
@@ -413,12 +432,12 @@ class Store(msgspec.Struct, eq=False):
         for name in set(self.services) - set(self.nodes):
             del self.services[name]
 
-    def draw_again(self) -> None:
+    def mark_all_changed(self) -> None:
         """Mark everything as changed, to redraw it."""
-        self._tell(frozenset(self.nodes), frozenset(Topic) - {Topic.LINK, Topic.NOTICES})
+        self._notify_watchers(frozenset(self.nodes), frozenset(ChangeTopic) - {ChangeTopic.LINK, ChangeTopic.NOTICES})
 
-    def _tell(self, names: frozenset[str], topics: frozenset[Topic]) -> None:
+    def _notify_watchers(self, names: frozenset[str], topics: frozenset[ChangeTopic]) -> None:
         self.changes += 1
-        self.operations_seq += Topic.OPERATIONS in topics
+        self.operations_seq += ChangeTopic.OPERATIONS in topics
         for watcher in tuple(self._watchers):
-            watcher.touch(names, topics)
+            watcher.add_changes(names, topics)

@@ -8,58 +8,75 @@ from plasmatui.model.operation import NodeRecord, OperationRecord
 from plasmatui.model.progress import times_of
 from plasmatui.model.step import Phase
 from plasmatui.model.words import OperationState
-from plasmatui.report.conditions import NodeActivity, activity_of
+from plasmatui.report.conditions import NodeProgress, activity_of
 
 
-class WorkIndex:
-    """After `update`, `work` equals `works(operations)`. It is replaced when it changes, and never changed in place."""
+class OperationsByNodeIndex:
+    """Indexes the known operations by node.
+
+    After `update`, `progress_by_node` equals `works(operations)`. It is replaced when it changes, and never changed in
+    place.
+    """
 
     def __init__(self) -> None:
-        self.work: Mapping[str, NodeActivity] = {}
-        self._records: dict[int, OperationRecord] = {}
-        self._rows: dict[str, dict[int, NodeRecord]] = {}
-        self._times: dict[int, Mapping[Phase, float]] = {}
+        self.progress_by_node: Mapping[str, NodeProgress] = {}
+        self._record_by_number: dict[int, OperationRecord] = {}
+        self._rows_by_node: dict[str, dict[int, NodeRecord]] = {}
+        self._phase_times_by_number: dict[int, Mapping[Phase, float]] = {}
 
-    def parts_of(self, name: str) -> list[tuple[OperationRecord, NodeRecord]]:
+    def operations_of_node(self, name: str) -> list[tuple[OperationRecord, NodeRecord]]:
         """Return a node's parts in the operations, oldest first."""
-        return [(self._records[number], row) for number, row in sorted(self._rows.get(name, {}).items())]
+        return [
+            (self._record_by_number[number], row) for number, row in sorted(self._rows_by_node.get(name, {}).items())
+        ]
 
     def update(self, operations: Mapping[int, OperationRecord]) -> None:
         changed: set[str] = set()
-        for number in self._records.keys() - operations.keys():
-            changed |= self._forget(self._records.pop(number))
+        for number in self._record_by_number.keys() - operations.keys():
+            changed |= self._remove_record(self._record_by_number.pop(number))
         for number, record in operations.items():
-            if record is not self._records.get(number):
-                changed |= self._take(record)
+            if record is not self._record_by_number.get(number):
+                changed |= self._store_record(record)
         if changed:
-            renewed = {name: activity_of(self.parts_of(name), self._times) for name in changed}
-            self.work = {name: work for name, work in {**self.work, **renewed}.items() if work is not None}
+            renewed = {
+                name: activity_of(self.operations_of_node(name), self._phase_times_by_number) for name in changed
+            }
+            self.progress_by_node = {
+                name: work for name, work in {**self.progress_by_node, **renewed}.items() if work is not None
+            }
 
-    def _forget(self, record: OperationRecord) -> set[str]:
-        self._times.pop(record.number, None)
+    def _remove_record(self, record: OperationRecord) -> set[str]:
+        self._phase_times_by_number.pop(record.number, None)
         names = {row.node for row in record.nodes}
         for name in names:
-            del self._rows[name][record.number]
+            del self._rows_by_node[name][record.number]
         return names
 
-    def _take(self, record: OperationRecord) -> set[str]:
+    def _store_record(self, record: OperationRecord) -> set[str]:
         """Store a new version of an operation. Return the nodes whose work may have changed."""
-        number, before = record.number, self._records.get(record.number)
-        self._records[number] = record
-        changed = self._forget(before) if before is not None and not _is_same_but_for_rows(before, record) else set()
+        number, before = record.number, self._record_by_number.get(record.number)
+        self._record_by_number[number] = record
+        changed = (
+            self._remove_record(before)
+            if before is not None and not _differs_only_in_row_content(before, record)
+            else set()
+        )
         for row in record.nodes:
-            rows = self._rows.setdefault(row.node, {})
+            rows = self._rows_by_node.setdefault(row.node, {})
             if rows.get(number) is not row:
                 rows[number] = row
                 changed.add(row.node)
-        if not record.state.ended and (times := times_of(record.nodes)) != self._times.get(number):
-            self._times[number] = times
+        if not record.state.ended and (times := times_of(record.nodes)) != self._phase_times_by_number.get(number):
+            self._phase_times_by_number[number] = times
             changed.update(row.node for row in record.nodes if row.state is OperationState.RUNNING)
         return changed
 
 
-def _is_same_but_for_rows(before: OperationRecord, record: OperationRecord) -> bool:
-    """An operation that has ended loses rows, and the numbers of another engine's operations begin anew."""
+def _differs_only_in_row_content(before: OperationRecord, record: OperationRecord) -> bool:
+    """Return whether two records are the same running operation with the same nodes.
+
+    An operation that has ended loses rows, and the numbers of another engine's operations start again.
+    """
     if record.state.ended or [row.node for row in before.nodes] != [row.node for row in record.nodes]:
         return False
     return (before.held, before.begin, before.order) == (record.held, record.begin, record.order)

@@ -10,7 +10,7 @@ from rich.segment import Segment
 from textual.color import Color
 from textual.filter import LineFilter
 
-_KNOWN = {
+_ASCII_BY_CHARACTER = {
     "…": ".",
     "‹": "<",
     "›": ">",
@@ -37,12 +37,12 @@ _KNOWN = {
     "’": "'",
     "\u00a0": " ",
 }
-_OUTSIDE = re.compile(r"[^\x00-\x7f]")
+_NON_ASCII_RE = re.compile(r"[^\x00-\x7f]")
 
 
-def _one(match: re.Match[str]) -> str:
+def _replace_character(match: re.Match[str]) -> str:
     character = match.group()
-    known = _KNOWN.get(character)
+    known = _ASCII_BY_CHARACTER.get(character)
     if known is not None:
         return known
     code = ord(character)
@@ -60,7 +60,7 @@ def _one(match: re.Match[str]) -> str:
 
 def to_ascii(text: str) -> str:
     """Return the text with the same width in ASCII."""
-    return text if text.isascii() else _OUTSIDE.sub(_one, text)
+    return text if text.isascii() else _NON_ASCII_RE.sub(_replace_character, text)
 
 
 class AsciiFilter(LineFilter):

@@ -18,25 +18,25 @@ from plasmatui.paths import UnsafeDirectoryError, make_private, state_root
 from plasmatui.text import clean_text
 from plasmatui.ui.terminal.internals import write_to_terminal
 
-LIMIT = 74_994
+MAX_OSC_52_BYTES = 74_994
 """Bytes of base64 that all terminals accept."""
 
 
-def sequence(text: str, *, tmux: bool) -> str:
+def osc_52_sequence(text: str, *, tmux: bool) -> str:
     """Return the control sequence that copies `text`, "" if it is too long."""
     data = base64.b64encode(text.encode()).decode()
-    if len(data) > LIMIT:
+    if len(data) > MAX_OSC_52_BYTES:
         return ""
     osc = f"\x1b]52;c;{data}\x07"
-    return f"{osc}{through_tmux(osc)}" if tmux else osc
+    return f"{osc}{wrap_for_tmux(osc)}" if tmux else osc
 
 
-def through_tmux(sequence: str) -> str:
+def wrap_for_tmux(sequence: str) -> str:
     """Wrap a sequence so that tmux passes it to the outer terminal, if its option `allow-passthrough` is on."""
     return f"\x1bPtmux;{sequence.replace(chr(27), chr(27) * 2)}\x1b\\"
 
 
-def save(text: str) -> Path:
+def save_copied_text(text: str) -> Path:
     """Write the text to a private file of the user.
 
     Raises:
@@ -53,10 +53,10 @@ def copy(app: App[Any], text: str) -> str:
     """Copy clean text. Return a message for the user."""
     text = clean_text(text, limit=100_000)
     try:
-        where = f"saved to {save(text)}"
+        where = f"saved to {save_copied_text(text)}"
     except (OSError, UnsafeDirectoryError) as error:
         where = f"not saved: {error}"
-    osc = sequence(text, tmux=bool(os.environ.get("TMUX")))
+    osc = osc_52_sequence(text, tmux=bool(os.environ.get("TMUX")))
     if not osc:
         return f"too long for the terminal's clipboard; {where}"
     write_to_terminal(app, osc)

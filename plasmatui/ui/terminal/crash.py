@@ -12,33 +12,33 @@ from plasmatui.paths import UnsafeDirectoryError, crash_dir, make_private
 from plasmatui.text import clean_line
 
 
-def report(error: BaseException, screen: str) -> tuple[str, str]:
+def write_and_describe_crash(error: BaseException, screen_name: str) -> tuple[str, str]:
     """Write the file and return the two lines for the terminal."""
     first = f"plasmatui: the screen crashed ({type(error).__name__}); the engine and its operations are still running."
-    return first, f"plasmatui: {saved(error, screen)}"
+    return first, f"plasmatui: {save_and_describe_location(error, screen_name)}"
 
 
-def saved(error: BaseException, screen: str) -> str:
+def save_and_describe_location(error: BaseException, screen_name: str) -> str:
     """Write the file and say where it is."""
     try:
-        return f"crash file: {write(error, screen)}"
+        return f"crash file: {write_crash_file(error, screen_name)}"
     except (OSError, UnsafeDirectoryError) as problem:
         return f"no crash file could be written: {clean_line(str(problem), 200)}"
 
 
-def write(error: BaseException, screen: str) -> Path:
+def write_crash_file(error: BaseException, screen_name: str) -> Path:
     """Write the crash file, mode 0600, and return its path.
 
     Raises:
         OSError, UnsafeDirectoryError: the file cannot be written.
     """
     directory = make_private(crash_dir())
-    stamp = units.stamp()
+    stamp = units.file_timestamp()
     path = directory / f"screen-{stamp}-{os.getpid()}.txt"
     lines = [
         f"plasmatui {__version__}, Python {platform.python_version()}, {platform.system()}",
-        f"screen: {screen or 'none'}",
-        *_chain(error),
+        f"screen: {screen_name or 'none'}",
+        *_error_chain_lines(error),
     ]
     descriptor = os.open(path, os.O_WRONLY | os.O_CREAT | os.O_TRUNC, 0o600)
     with os.fdopen(descriptor, "w", encoding="utf-8") as file:
@@ -46,9 +46,11 @@ def write(error: BaseException, screen: str) -> Path:
     return path
 
 
-def _chain(error: BaseException) -> list[str]:
-    """Return type and location of each error in the chain. Messages are left out, because they may contain typed
-    text."""
+def _error_chain_lines(error: BaseException) -> list[str]:
+    """Return type and location of each error in the chain.
+
+    Messages are omitted, because they may contain typed text.
+    """
     lines: list[str] = []
     seen: set[int] = set()
     current: BaseException | None = error

@@ -16,10 +16,10 @@ from collections.abc import Callable
 from types import FrameType
 from typing import Any
 
-PATIENCE = 1.0
+ORDERLY_EXIT_TIMEOUT = 1.0
 """Time limit in seconds for an orderly exit."""
 
-_FAREWELL = b"".join(
+_RESET_TERMINAL_SEQUENCE = b"".join(
     (
         b"\x1b[?2004l\x1b[<u",
         *(b"\x1b[?%dl" % mode for mode in (2026, 1000, 1002, 1003, 1004, 1006, 1015, 1016, 2048, 1049)),
@@ -30,37 +30,40 @@ _FAREWELL = b"".join(
 wrap, hidden cursor."""
 
 
-def leave_on_signals(leave: Callable[[int], None]) -> None:
-    """On SIGHUP and SIGTERM, call `leave` with the exit code on the loop. End the process if that takes too long."""
+def exit_on_signals(request_exit: Callable[[int], None]) -> None:
+    """On SIGHUP and SIGTERM, call `request_exit` with the exit code on the loop.
+
+    End the process if that takes too long.
+    """
     loop = asyncio.get_running_loop()
-    attributes = _attributes()
+    attributes = _read_termios_attributes()
 
     def handle(number: int, frame: FrameType | None) -> None:
         code = 128 + number
-        timer = threading.Timer(PATIENCE, _end, (code, attributes))
+        timer = threading.Timer(ORDERLY_EXIT_TIMEOUT, _restore_terminal_and_exit, (code, attributes))
         timer.daemon = True
         timer.start()
         with contextlib.suppress(RuntimeError):  # the loop is closed: we are leaving already
-            loop.call_soon_threadsafe(leave, code)
+            loop.call_soon_threadsafe(request_exit, code)
 
     for number in (signal.SIGHUP, signal.SIGTERM):
         signal.signal(number, handle)
 
 
-def _attributes() -> list[Any] | None:
+def _read_termios_attributes() -> list[Any] | None:
     try:
         return termios.tcgetattr(sys.__stdin__.fileno()) if sys.__stdin__ else None
     except (termios.error, OSError, ValueError):
         return None
 
 
-def _end(code: int, attributes: list[Any] | None) -> None:
+def _restore_terminal_and_exit(code: int, attributes: list[Any] | None) -> None:
     """Restore the terminal as far as possible, and end the process immediately."""
     with contextlib.suppress(OSError):
         terminal = os.dup(2)
         os.dup2(os.open(os.devnull, os.O_WRONLY), 2)  # else the writer's next frame could follow
         os.set_blocking(terminal, False)
-        os.write(terminal, _FAREWELL)
+        os.write(terminal, _RESET_TERMINAL_SEQUENCE)
     if attributes is not None:
         with contextlib.suppress(termios.error, OSError):
             termios.tcsetattr(0, termios.TCSANOW, attributes)

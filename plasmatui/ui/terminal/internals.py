@@ -33,11 +33,11 @@ from textual.strip import Strip
 from textual.widget import Widget
 from textual.widgets import Input
 
-from plasmatui.ui.terminal.frame_diff import Frames, Piece
-from plasmatui.ui.terminal.keyboard import Keyboard
+from plasmatui.ui.terminal.frame_diff import PositionedSegments, TerminalFrameDiffer
+from plasmatui.ui.terminal.keyboard import TerminalInputParser
 
 
-def make_keyboard() -> Keyboard:
+def make_keyboard() -> TerminalInputParser:
     """Return a keyboard whose keys have Textual's names."""
     parser = XTermParser()
 
@@ -45,11 +45,13 @@ def make_keyboard() -> Keyboard:
         known = list(parser._sequence_to_key_events(sequence))
         return known or list(parser._sequence_to_key_events(sequence.removeprefix("\x1b"), alt=True))
 
-    return Keyboard(keys, parser.feed)
+    return TerminalInputParser(keys, parser.feed)
 
 
 class KeyboardDriver(LinuxDriver):
-    """Reads the terminal with `Keyboard`. Textual's own reader fails at a byte that is no UTF-8, and spins when the
+    """Reads the terminal with `TerminalInputParser`.
+
+    Textual's own reader fails at a byte that is no UTF-8, and spins when the
     terminal is gone."""
 
     def _run_input_thread(self) -> None:
@@ -74,10 +76,10 @@ class KeyboardDriver(LinuxDriver):
                     self._app.key_arrived()
                 self.process_message(event)
             if data:
-                deadline = time.monotonic() + keyboard.timeout
+                deadline = time.monotonic() + keyboard.incomplete_timeout
 
 
-class _Output(CompositorUpdate):
+class _RawOutputUpdate(CompositorUpdate):
     """Finished output, which Textual writes to the terminal as it is."""
 
     def __init__(self, text: str) -> None:
@@ -87,7 +89,7 @@ class _Output(CompositorUpdate):
         return self._text
 
 
-def _pieces(update: LayoutUpdate | ChopsUpdate) -> Iterator[Piece]:
+def _positioned_segments_of(update: LayoutUpdate | ChopsUpdate) -> Iterator[PositionedSegments]:
     if isinstance(update, LayoutUpdate):
         for y, strips in enumerate(update.strips, update.region.y):
             yield update.region.x, y, [segment for strip in strips for segment in strip]
@@ -98,21 +100,26 @@ def _pieces(update: LayoutUpdate | ChopsUpdate) -> Iterator[Piece]:
                 yield start, y, strip
 
 
-class SparingCompositor(Compositor):
-    """Renders only the widgets that can be seen in the changed regions, and only these lines of them. Textual renders
-    all that share a parent with one, and everything behind them: half of the screen for a move of the cursor."""
+class VisibleOnlyCompositor(Compositor):
+    """Renders only the widgets that can be seen in the changed regions, and only these lines of them.
 
-    _changed: tuple[Region, ...] = ()
+    Textual renders all that share a parent with one, and everything behind them: half of the screen for a move of the
+    cursor.
+    """
+
+    _changed_regions: tuple[Region, ...] = ()
 
     def render_partial_update(self) -> ChopsUpdate | None:
-        self._changed = tuple(self._dirty_regions)
+        self._changed_regions = tuple(self._dirty_regions)
         try:
             return super().render_partial_update()
         finally:
-            self._changed = ()
+            self._changed_regions = ()
 
     def _get_renders(self, crop: Region | None = None) -> Iterable[tuple[Region, Region, list[Strip]]]:
-        changed = [each.intersection(crop or self.size.region) for each in self._changed] or [crop or self.size.region]
+        changed = [each.intersection(crop or self.size.region) for each in self._changed_regions] or [
+            crop or self.size.region
+        ]
         changed = [each for each in changed if each.area]
         for widget, (region, clip) in self.visible_widgets.items():  # from the front to the back
             if not changed:
@@ -123,10 +130,10 @@ class SparingCompositor(Compositor):
                 bounds = Region.from_union(hits)
                 lines = seen.intersection(Region(seen.x, bounds.y, seen.width, bounds.height))
                 yield region, lines, widget.render_lines(lines.translate(-region.offset))
-                changed = [rest for each in changed for rest in _outside(each, seen)]
+                changed = [rest for each in changed for rest in _uncovered_parts(each, seen)]
 
 
-def _outside(region: Region, cover: Region) -> list[Region]:
+def _uncovered_parts(region: Region, cover: Region) -> list[Region]:
     """Return the parts of a region that are not covered."""
     if not region.overlaps(cover):
         return [region]
@@ -143,57 +150,59 @@ def _outside(region: Region, cover: Region) -> list[Region]:
 class HookedApp(App[ReturnType]):
     """An app that sends only changed cells, with hooks for frames, toasts and errors."""
 
-    away = False
+    is_terminal_lent = False
     """Whether another program uses the terminal. Nothing is drawn then."""
 
     def get_driver_class(self) -> type[Driver]:
         return KeyboardDriver
 
     @cached_property
-    def frames(self) -> Frames:
-        return Frames(COLOR_SYSTEMS.get(self.console.color_system or "", ColorSystem.TRUECOLOR), self.size)
+    def frame_differ(self) -> TerminalFrameDiffer:
+        return TerminalFrameDiffer(COLOR_SYSTEMS.get(self.console.color_system or "", ColorSystem.TRUECOLOR), self.size)
 
     @property
-    def terminal(self) -> Driver | None:
+    def terminal_driver(self) -> Driver | None:
         """Return the driver of the terminal, None without one."""
         return None if self.is_headless else self._driver
 
     @property
-    def is_leaving(self) -> bool:
+    def is_exiting(self) -> bool:
         return self._exit
 
     async def on_event(self, event: events.Event) -> None:
         if isinstance(event, events.Resize):
-            self.frames.resize(event.size)
-            self.redraw()
+            self.frame_differ.resize(event.size)
+            self.redraw_all_cells()
         await super().on_event(event)
 
-    def redraw(self) -> None:
+    def redraw_all_cells(self) -> None:
         """Send every cell again."""
-        self.frames.forget()
+        self.frame_differ.invalidate()
         if self.screen_stack:
             self.screen.refresh()
 
     def _display(self, screen: Screen[object], renderable: RenderableType | None) -> None:
-        if self.away:
+        if self.is_terminal_lent:
             return
-        sent = self.terminal is not None and self._running and not self._closed and not self._batch_count
+        sent = self.terminal_driver is not None and self._running and not self._closed and not self._batch_count
         if sent and isinstance(renderable, LayoutUpdate | ChopsUpdate):
-            text = self.frames.update(_pieces(renderable))
-            renderable = _Output(text) if text else None  # type: ignore[assignment]
+            text = self.frame_differ.output_for_changes(_positioned_segments_of(renderable))
+            renderable = _RawOutputUpdate(text) if text else None  # type: ignore[assignment]
         super()._display(screen, renderable)
         if sent and renderable is not None:
-            self.frame_sent()
+            self.after_frame_sent()
 
     def key_arrived(self) -> None:
         """Called in the thread that reads the terminal, before the key waits in any queue."""
 
-    def frame_sent(self) -> None:
+    def after_frame_sent(self) -> None:
         """Called after a frame was written to the terminal."""
 
     def refresh_css(self, animate: bool = True) -> None:
-        """Textual calls this at the start, too. The style sheets are then not parsed a second time with the same
-        colours."""
+        """Textual calls this at the start, too.
+
+        The style sheets are then not parsed a second time with the same colours.
+        """
         if not self.screen_stack and self.get_css_variables() == self.stylesheet._variables:
             self.stylesheet.update(self, animate=animate)
         else:
@@ -211,31 +220,31 @@ class HookedApp(App[ReturnType]):
             self._unnotify(toast)
 
     def _refresh_notifications(self) -> None:
-        self.choose_toasts()
+        self.before_toasts_drawn()
         super()._refresh_notifications()
 
-    def choose_toasts(self) -> None:
+    def before_toasts_drawn(self) -> None:
         """Called with every toast and every screen that is shown, before `toasts` are drawn."""
 
-    def fail(self, error: Exception) -> None:
+    def handle_unexpected_error(self, error: Exception) -> None:
         """Treat an error as Textual treats one of a handler."""
         self._handle_exception(error)
 
-    def survives(self, error: Exception) -> bool:
-        """Called with an unexpected error. Return True if it was dealt with and the app can go on."""
+    def try_to_contain_error(self, error: Exception) -> bool:
+        """Called with an unexpected error. Return True if it was dealt with and the app can continue."""
         return False
 
-    def crashed(self, error: Exception) -> None:
+    def report_fatal_error(self, error: Exception) -> None:
         """Called with an error that ends the app."""
 
     def _handle_exception(self, error: Exception) -> None:
-        if self.survives(error):
+        if self.try_to_contain_error(error):
             return
         self._return_code = 1
         if self._exception is None:  # a test under Pilot raises it again
             self._exception = error
             self._exception_event.set()
-        self.crashed(error)
+        self.report_fatal_error(error)
         self._close_messages_no_wait()
 
     def _print_error_renderables(self) -> None:
@@ -244,18 +253,18 @@ class HookedApp(App[ReturnType]):
 
 
 class HookedScreen(Screen[ScreenResultType]):
-    """A screen that can hold its frames back, and that goes on after errors which its app survives."""
+    """A screen that can hold its frames back, and that continues after errors which its app contains."""
 
     def __init__(self, *, id: str | None = None) -> None:  # noqa: A002 - Textual's word
         super().__init__(id=id)
-        self._compositor = SparingCompositor()
+        self._compositor = VisibleOnlyCompositor()
 
     @property
     def may_draw(self) -> bool:
         """Return whether anything is drawn. The layout is calculated in any case."""
         return True
 
-    def holds_frame(self) -> bool:
+    def should_hold_frame(self) -> bool:
         """Return whether the next frame has to wait. `resume_frames` asks again."""
         return False
 
@@ -267,7 +276,7 @@ class HookedScreen(Screen[ScreenResultType]):
             super()._compositor_refresh()
 
     def _on_timer_update(self) -> None:
-        if self.holds_frame():
+        if self.should_hold_frame():
             self._update_timer.pause()
             return
         if self._repaint_required:  # else Textual draws pending regions again with the next change of each widget
@@ -276,8 +285,10 @@ class HookedScreen(Screen[ScreenResultType]):
         super()._on_timer_update()
 
     async def _on_key(self, event: events.Key) -> None:
-        """Run the binding of a key that no widget has taken, such as enter or backspace in an input. Textual leaves
-        that to the app, in whose queue the key would stand behind all that arrived with it."""
+        """Run the binding of a key that no widget has taken, such as enter or backspace in an input.
+
+        Textual leaves that to the app, in whose queue the key would stand behind all that arrived with it.
+        """
         if not event._stop_propagation:
             event.stop()
             await self.app._check_bindings(event.key)
@@ -286,11 +297,11 @@ class HookedScreen(Screen[ScreenResultType]):
         try:
             await super()._dispatch_message(message)
         except Exception as error:
-            if not (isinstance(self.app, HookedApp) and self.app.survives(error)):
+            if not (isinstance(self.app, HookedApp) and self.app.try_to_contain_error(error)):
                 raise
 
 
-class TypedInput(Input):
+class NoPasteInput(Input):
     """An input that ignores pasted text."""
 
     def _on_paste(self, event: events.Paste) -> None:
@@ -301,31 +312,31 @@ class TypedInput(Input):
         """Ignore the paste."""
 
 
-class ShownInput(Input):
+class VisibleWhitespaceInput(Input):
     """An input whose value may have line breaks and tabs. Each is shown as a sign of one cell."""
 
-    _SIGNS = str.maketrans("\n\t", "↵→")
+    _WHITESPACE_SYMBOLS = str.maketrans("\n\t", "↵→")
 
     @property
     def _value(self) -> Text:
-        return Text(self.value.translate(self._SIGNS), no_wrap=True, overflow="ignore", end="")
+        return Text(self.value.translate(self._WHITESPACE_SYMBOLS), no_wrap=True, overflow="ignore", end="")
 
     def _position_to_cell(self, position: int) -> int:
-        return cell_len(self.value[:position].translate(self._SIGNS))
+        return cell_len(self.value[:position].translate(self._WHITESPACE_SYMBOLS))
 
 
-def forget_lines(widget: Widget) -> None:
+def clear_line_cache(widget: Widget) -> None:
     """Drop the lines that Textual keeps of a widget, so that it asks for them again."""
     widget._styles_cache.clear()
 
 
-def move_scrollbars(view: ScrollView, size: Size) -> None:
+def set_virtual_size_without_layout(view: ScrollView, size: Size) -> None:
     """Set the size of the content without a new layout, unless a scrollbar comes or goes."""
     view.set_reactive(ScrollView.virtual_size, size)
     view._scroll_update(size)
 
 
-def switch_mouse(app: App[Any]) -> bool:
+def toggle_mouse(app: App[Any]) -> bool:
     """Turn mouse reports of the terminal on or off. Return whether they are on."""
     driver = app._driver
     if not isinstance(driver, LinuxDriver):

@@ -17,15 +17,15 @@ from textual.message import Message
 from plasmatui.text import UTF8_CHARACTER, UTF8_INCOMPLETE, decode
 
 _PASTE_START, _PASTE_END = b"\x1b[200~", b"\x1b[201~"
-_REPORT: Final = re.compile(
+_TERMINAL_REPORT_RE: Final = re.compile(
     rb"\x1b\[(?:<?\d+;-?\d+;-?\d+[Mm]|M[ -\xff]{3}"  # the mouse
     rb"|[IO]"  # the focus
     rb"|\?\d+;\d\$y|48(?:;[\d:]+){4}t)"  # answers to our queries for modes and for the size
 )
-_KEY: Final = re.compile(
+_KEY_SEQUENCE_RE: Final = re.compile(
     rb"\x1b\[(?:\[[A-E]|[0-?]{0,32}[$@-~])|\x1bO\d?[@-~]|\x1b?(?:%b|[^\x1b])|\x1b" % UTF8_CHARACTER
 )
-_INCOMPLETE: Final = re.compile(
+_INCOMPLETE_SEQUENCE_RE: Final = re.compile(
     rb"\x1b(?:\[(?:\[|M[ -\xff]{0,2}|[-0-?]{0,32}|\?[\d;]{1,32}\$)|O\d?)?|\x1b?(?:%b)" % UTF8_INCOMPLETE
 )
 _SEQUENCE_TIMEOUT: Final = 1.0  # seconds; the rest of a report that a slow link has split must not become keys
@@ -51,42 +51,47 @@ class TypedPaste(events.Paste):
 TypedKey.handler_name, TypedPaste.handler_name = events.Key.handler_name, events.Paste.handler_name
 
 
-def bytes_of(event: events.Key | events.Paste) -> bytes:
+def raw_bytes_of(event: events.Key | events.Paste) -> bytes:
     """Return what the terminal sent. An event that came from no terminal has only its text."""
     if isinstance(event, TypedKey | TypedPaste):
         return event.data
     return (event.text if isinstance(event, events.Paste) else event.character or "").encode()
 
 
-class Keyboard:
-    """Turns bytes that may be split anywhere into events. `keys` and `reports` interpret one whole sequence."""
+class TerminalInputParser:
+    """Turns bytes that may be split anywhere into events.
 
-    def __init__(self, keys: Callable[[str], list[events.Key]], reports: Callable[[str], Iterable[Message]]) -> None:
-        self._keys = keys
-        self._reports = reports
+    `parse_keys` and `parse_reports` interpret one whole sequence.
+    """
+
+    def __init__(
+        self, parse_keys: Callable[[str], list[events.Key]], parse_reports: Callable[[str], Iterable[Message]]
+    ) -> None:
+        self._parse_keys = parse_keys
+        self._parse_reports = parse_reports
         self._buffer = bytearray()
 
     @property
-    def timeout(self) -> float:
+    def incomplete_timeout(self) -> float:
         """Return the seconds of silence after which an incomplete sequence counts as keys."""
         return _SEQUENCE_TIMEOUT if self._buffer.startswith(b"\x1b[") else constants.ESCAPE_DELAY
 
     def feed(self, data: bytes) -> Iterator[Message]:
-        """Yield the events that `data` completes. No data means that `timeout` has passed."""
+        """Yield the events that `data` completes. No data means that `incomplete_timeout` has passed."""
         buffer = self._buffer
         buffer += data
-        while buffer and not (data and _INCOMPLETE.fullmatch(buffer)):
+        while buffer and not (data and _INCOMPLETE_SEQUENCE_RE.fullmatch(buffer)):
             if buffer.startswith(_PASTE_START):
                 end = buffer.find(_PASTE_END, -len(data) - len(_PASTE_END))
                 if end < 0:
                     return
                 yield TypedPaste(bytes(buffer[len(_PASTE_START) : end]))
                 del buffer[: end + len(_PASTE_END)]
-            elif match := _REPORT.match(buffer):
-                yield from self._reports(match[0].decode("latin-1"))
+            elif match := _TERMINAL_REPORT_RE.match(buffer):
+                yield from self._parse_reports(match[0].decode("latin-1"))
                 del buffer[: match.end()]
-            elif match := _KEY.match(buffer):
-                first, *others = self._keys(decode(match[0])) or [events.Key("unknown", None)]
+            elif match := _KEY_SEQUENCE_RE.match(buffer):
+                first, *others = self._parse_keys(decode(match[0])) or [events.Key("unknown", None)]
                 yield TypedKey(first, match[0])
                 yield from (TypedKey(other, b"") for other in others)
                 del buffer[: match.end()]

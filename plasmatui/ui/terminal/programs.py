@@ -11,10 +11,10 @@ from collections.abc import Iterator, Sequence
 from typing import Any
 
 from plasmatui.text import clean_line
-from plasmatui.ui.terminal.internals import switch_mouse as switch_mouse
+from plasmatui.ui.terminal.internals import toggle_mouse as toggle_mouse
 from plasmatui.ui.terminal.pacing import PacedApp
 
-_TO_THE_PROGRAM = (signal.SIGINT, signal.SIGQUIT)
+_SIGNALS_MEANT_FOR_PROGRAM = (signal.SIGINT, signal.SIGQUIT)
 """Signals that the terminal also sends to us. We install a handler, because the program would inherit "ignore"."""
 
 
@@ -26,40 +26,40 @@ async def run_in_terminal(app: PacedApp[Any], argv: Sequence[str], warning: str 
     Raises:
         OSError: the program cannot be started.
     """
-    with _given_away(app):
+    with _lend_terminal(app):
         if warning:
             os.write(1, f"{clean_line(warning)}\n".encode())
         process = await asyncio.create_subprocess_exec(*argv)
         return await process.wait()
 
 
-def suspend(app: PacedApp[Any]) -> None:
+def suspend_to_shell(app: PacedApp[Any]) -> None:
     """Stop as other programs do at ctrl+z, until the shell continues us. Without a shell, the kernel ignores this."""
-    if app.terminal is None or app.is_headless:
+    if app.terminal_driver is None or app.is_headless:
         return
-    with _given_away(app):
-        usual = signal.signal(signal.SIGTSTP, signal.SIG_DFL)
+    with _lend_terminal(app):
+        previous_handler = signal.signal(signal.SIGTSTP, signal.SIG_DFL)
         os.killpg(0, signal.SIGTSTP)
-        signal.signal(signal.SIGTSTP, usual)
+        signal.signal(signal.SIGTSTP, previous_handler)
 
 
 @contextlib.contextmanager
-def _given_away(app: PacedApp[Any]) -> Iterator[None]:
-    driver = app.terminal
+def _lend_terminal(app: PacedApp[Any]) -> Iterator[None]:
+    driver = app.terminal_driver
     if driver is None:
         yield
         return
     with app.suspend():
-        handlers = {number: signal.signal(number, lambda *_: None) for number in _TO_THE_PROGRAM}
-        app.away = True
+        handlers = {number: signal.signal(number, lambda *_: None) for number in _SIGNALS_MEANT_FOR_PROGRAM}
+        app.is_terminal_lent = True
         # The driver's writer has ended. More output would fill its queue and block the loop.
         driver.write = lambda data: None  # type: ignore[method-assign]
         try:
             yield
         finally:
             del driver.write
-            app.away = False
-            app.terminal_returned()
+            app.is_terminal_lent = False
+            app.reset_after_terminal_return()
             for number, handler in handlers.items():
                 signal.signal(number, handler)
             with contextlib.suppress(termios.error, OSError, ValueError):

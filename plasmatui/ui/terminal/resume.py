@@ -16,23 +16,23 @@ from plasmatui.ui.terminal.internals import restart_driver
 from plasmatui.ui.terminal.pacing import PacedApp
 
 
-def resume_after_stops(app: PacedApp[Any]) -> None:
+def install_sigcont_handler(app: PacedApp[Any]) -> None:
     """On SIGCONT, restart the terminal driver once and redraw everything.
 
     The event loop does it, not the signal handler: that may have interrupted a write to the terminal, whose lock the
     restart needs, and the screen would never draw again.
     """
-    usual = signal.getsignal(signal.SIGCONT)
+    textual_handler = signal.getsignal(signal.SIGCONT)
     loop = asyncio.get_running_loop()
 
     def continued(number: int, frame: FrameType | None) -> None:
-        if not app.is_leaving and not app.away:
+        if not app.is_exiting and not app.is_terminal_lent:
             loop.call_soon_threadsafe(restart, number)
 
     def restart(number: int) -> None:
-        if not app.is_leaving and callable(usual):
-            restart_driver(app, lambda: usual(number, None))
-            app.frames.forget()
+        if not app.is_exiting and callable(textual_handler):
+            restart_driver(app, lambda: textual_handler(number, None))
+            app.frame_differ.invalidate()
             app.screen.refresh(layout=True)
 
     signal.signal(signal.SIGCONT, continued)

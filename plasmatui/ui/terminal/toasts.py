@@ -10,21 +10,21 @@ from uuid import uuid4
 import msgspec
 from textual.notifications import Notification, Notifications
 
-LINES, LOW = 10, 30
+TERMINAL_LINES_PER_TOAST, MIN_HEIGHT_FOR_SEVERAL_TOASTS = 10, 30
 """Lines of the terminal per toast, and below which there is only one."""
 
-HIGHEST, WIDEST = 2, 100
+MAX_TOAST_LINES, MAX_TOAST_WIDTH = 2, 100
 """Most lines and columns of a toast's text."""
-AROUND = 6
+TOAST_CHROME_COLUMNS = 6
 """Columns of a toast's border and margins."""
 
-KEPT = 500
+MAX_PAST_NOTICES = 500
 """Most entries in the list of past toasts."""
 
-_RANK = {"information": 0, "warning": 1, "error": 2}
+_RANK_BY_SEVERITY = {"information": 0, "warning": 1, "error": 2}
 
 
-class Notice(msgspec.Struct, frozen=True):
+class PastToast(msgspec.Struct, frozen=True):
     """Text of a past toast. `wall`: Unix seconds."""
 
     wall: float
@@ -38,31 +38,37 @@ class HeldToasts:
     def __init__(self) -> None:
         self._held: list[tuple[Notification, float]] = []
 
-    def hold(self, shown: Notifications) -> None:
+    def hold(self, toasts: Notifications) -> None:
         """Hide all toasts and store their remaining time."""
-        self._held += [(each, each.time_left) for each in shown]
-        shown.clear()
+        self._held += [(each, each.time_left) for each in toasts]
+        toasts.clear()
 
-    def release(self, shown: Notifications, height: int) -> None:
+    def release(self, toasts: Notifications, height: int) -> None:
         """Show the waiting toasts, the most important ones if there are too many."""
         held, self._held = self._held, []
         for each, left in held:
-            for old in too_many(shown, height):
-                del shown[old]
-            shown.add(replace(each, timeout=left, raised_at=time(), identity=str(uuid4())))
+            for old in toasts_to_evict(toasts, height):
+                del toasts[old]
+            toasts.add(replace(each, timeout=left, raised_at=time(), identity=str(uuid4())))
 
 
-def shortened(text: str, width: int, more: str, most: int = HIGHEST) -> str:
-    """Return the text for a toast in this width, in at `most` lines. If some is left out, it ends with `more`."""
-    room = max(len(more) + 10, min(WIDEST, width - AROUND))
+def shorten_toast_text(text: str, width: int, more_hint: str, max_lines: int = MAX_TOAST_LINES) -> str:
+    """Return the text for a toast of this width, in at most `max_lines`. A cut text ends with `more_hint`."""
+    room = max(len(more_hint) + 10, min(MAX_TOAST_WIDTH, width - TOAST_CHROME_COLUMNS))
     lines = [piece for line in text.splitlines() for piece in textwrap.wrap(line, room, break_on_hyphens=False)]
-    if len(lines) <= most:
+    if len(lines) <= max_lines:
         return text
-    last = textwrap.wrap(lines[most - 1], room - len(more), break_on_hyphens=False)[0]  # half a serial misleads
-    return "\n".join((*lines[: most - 1], f"{last}{more}"))
+    last = textwrap.wrap(lines[max_lines - 1], room - len(more_hint), break_on_hyphens=False)[
+        0
+    ]  # half a serial misleads
+    return "\n".join((*lines[: max_lines - 1], f"{last}{more_hint}"))
 
 
-def too_many(shown: Notifications, height: int) -> list[Notification]:
+def toasts_to_evict(toasts: Notifications, height: int) -> list[Notification]:
     """Return the toasts to remove for a new one: the least important, and of these the oldest."""
-    known = sorted(shown, key=lambda each: (_RANK[each.severity], each.raised_at))
-    return known[: max(0, len(known) + 1 - (height // LINES if height >= LOW else 1))]
+    known = sorted(toasts, key=lambda each: (_RANK_BY_SEVERITY[each.severity], each.raised_at))
+    return known[
+        : max(
+            0, len(known) + 1 - (height // TERMINAL_LINES_PER_TOAST if height >= MIN_HEIGHT_FOR_SEVERAL_TOASTS else 1)
+        )
+    ]

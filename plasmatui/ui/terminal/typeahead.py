@@ -16,70 +16,78 @@ from textual.app import App
 from textual.dom import DOMNode
 from textual.screen import Screen
 
-from plasmatui.ui.terminal.too_small import SMALL
+from plasmatui.ui.terminal.too_small import TOO_SMALL_CSS_CLASS
 
-LIMIT, PARTS = 2.0, 20
+PREVIOUS_KEY_TIMEOUT, TIMEOUT_SLICES = 2.0, 20
 """Longest time in seconds that a key waits for the previous one, so that a hanging action does not freeze the screen.
 After it, a key is dropped: it might reach another widget than it was typed for. It is counted in parts: while the first
 use of a dialog loads its module, the event loop stands still, and then only one part has passed."""
 
-WAY_OUT = frozenset({"escape", "ctrl+c", "ctrl+q"})
+ALWAYS_DELIVERED_KEYS = frozenset({"escape", "ctrl+c", "ctrl+q"})
 """Keys that are always delivered."""
 
-Typed = events.Key | events.Paste
+TypedEvent = events.Key | events.Paste
 
 
 class TypeAheadApp(App[int]):
     """An app that delivers a key after the previous one was handled.
 
     Attributes:
-        grab: if set, it gets every key and paste first. If it returns True, nothing else gets them.
-        inputs: number of keys, pastes and clicks so far.
+        input_interceptor: if set, it gets every key and paste first. If it returns True, nothing else gets them.
+        input_event_count: number of keys, pastes and clicks so far.
     """
 
-    inputs = 0
-    grab: Callable[[Typed], bool] | None = None
+    input_event_count = 0
+    input_interceptor: Callable[[TypedEvent], bool] | None = None
     _key_went_to: DOMNode | None = None
-    _was_text = False
+    _was_previous_key_text = False
 
     async def on_event(self, event: events.Event) -> None:
         if isinstance(event, (events.Key, events.Paste, events.MouseDown)) and not event.is_forwarded:
-            self.inputs += 1
+            self.input_event_count += 1
         if isinstance(event, (events.Key, events.Paste)) and not event.is_forwarded:
             before, self._key_went_to = self._key_went_to, None
             key = getattr(event, "key", "")
-            if before is not None and not await self._has_taken_effect(before) and key not in WAY_OUT:
+            if before is not None and not await self._has_taken_effect(before) and key not in ALWAYS_DELIVERED_KEYS:
                 self._key_went_to = before
                 self.notify("The screen was busy: what you typed was ignored.", severity="warning")
                 return
-            if self.screen.has_class(SMALL) and (key not in WAY_OUT or self.grab is not None):
+            if self.screen.has_class(TOO_SMALL_CSS_CLASS) and (
+                key not in ALWAYS_DELIVERED_KEYS or self.input_interceptor is not None
+            ):
                 return  # the user cannot see what it would do
-            if self.grab is not None and self.grab(event):
+            if self.input_interceptor is not None and self.input_interceptor(event):
                 return
             self._key_went_to = self.focused or self.screen
-            self._was_text = isinstance(event, events.Key) and event.is_printable
+            self._was_previous_key_text = isinstance(event, events.Key) and event.is_printable
         await super().on_event(event)
 
     async def _has_taken_effect(self, target: DOMNode) -> bool:
-        """Wait for the previous key. A binding makes its widget post a message, which climbs once more, and the answer
-        of a dialog that has closed goes to the screen below."""
-        for _ in range(1 if self._was_text else 2):
-            if not await _handled(target):
+        """Wait for the previous key.
+
+        A binding makes its widget post a message, which climbs once more, and the answer of a dialog that has closed
+        goes to the screen below.
+        """
+        for _ in range(1 if self._was_previous_key_text else 2):
+            if not await _wait_for_message_queues(target):
                 return False
-        return self.screen in target.ancestors_with_self or await _handled(self.screen)
+        return self.screen in target.ancestors_with_self or await _wait_for_message_queues(self.screen)
 
 
-def length(event: Typed) -> int:
+def typed_character_count(event: TypedEvent) -> int:
     """Return the number of typed or pasted characters."""
     return len(event.text) if isinstance(event, events.Paste) else 1
 
 
-def keys_are_grabbed(node: DOMNode) -> bool:
-    """Return whether all keys are currently taken by `grab`. Keys that were already queued are then dropped."""
-    return isinstance(node.app, TypeAheadApp) and node.app.grab is not None
+def is_input_intercepted(node: DOMNode) -> bool:
+    """Return whether all keys are currently taken by `input_interceptor`.
+
+    Keys that were already queued are then dropped.
+    """
+    return isinstance(node.app, TypeAheadApp) and node.app.input_interceptor is not None
 
 
-async def _handled(target: DOMNode) -> bool:
+async def _wait_for_message_queues(target: DOMNode) -> bool:
     """Wait until `target` and its ancestors have processed the messages in their queues. Return whether they did."""
     done = asyncio.Event()
 
@@ -94,8 +102,8 @@ async def _handled(target: DOMNode) -> bool:
 
     if not target.is_running or not target.call_later(climb, target):
         return True
-    for _ in range(PARTS):
+    for _ in range(TIMEOUT_SLICES):
         with contextlib.suppress(TimeoutError):
-            async with asyncio.timeout(LIMIT / PARTS):
+            async with asyncio.timeout(PREVIOUS_KEY_TIMEOUT / TIMEOUT_SLICES):
                 return await done.wait()
     return False

@@ -24,23 +24,23 @@ from textual.strip import Strip
 from textual.widget import Widget
 
 from plasmatui.text import clean_line
-from plasmatui.ui.console.recording_search import MOST_ROWS
-from plasmatui.ui.console.vt import Vt
-from plasmatui.ui.terminal.internals import forget_lines
-from plasmatui.ui.terminal.keyboard import bytes_of
-from plasmatui.ui.widgets.backlog import Backlog
-from plasmatui.ui.widgets.console_cells import changed_cells
-from plasmatui.ui.widgets.console_line_painter import Painter, Picture, place_notice
-from plasmatui.ui.widgets.console_scroll_position import Place, menu_rows
-from plasmatui.ui.widgets.console_search import Search
-from plasmatui.ui.widgets.drag import Drag
-from plasmatui.ui.widgets.drawing import Flush
-from plasmatui.ui.widgets.wrapping import text_width, wrap
+from plasmatui.ui.console.recording_search import MAX_RESULT_ROWS
+from plasmatui.ui.console.vt import TerminalEmulator
+from plasmatui.ui.terminal.internals import clear_line_cache
+from plasmatui.ui.terminal.keyboard import raw_bytes_of
+from plasmatui.ui.widgets.backlog import ConsoleBacklog
+from plasmatui.ui.widgets.console_cells import changed_cell_range
+from plasmatui.ui.widgets.console_line_painter import ConsoleLineAppearance, ConsoleLinePainter, place_notice
+from plasmatui.ui.widgets.console_scroll_position import ConsoleScrollPosition, compacted_menu_rows
+from plasmatui.ui.widgets.console_search import ConsoleSearch
+from plasmatui.ui.widgets.drag import DragSelection
+from plasmatui.ui.widgets.drawing import RedrawThrottle
+from plasmatui.ui.widgets.wrapping import rewrap_console_rows, text_width
 
-_WHEEL: Final = 3  # lines per turn of the wheel
-_PREVIEW_DEPTH: Final = 200  # lines searched for ones that hold text
-_ECHO: Final = 0.5  # seconds after a key in which output is drawn without delay
-_ARROW: Final = re.compile(rb"\x1b\[[A-DFH]")
+_LINES_PER_WHEEL_STEP: Final = 3  # lines per turn of the wheel
+_PREVIEW_SEARCH_LINES: Final = 200  # lines searched for ones that hold text
+_ECHO_WINDOW_SECONDS: Final = 0.5  # seconds after a key in which output is drawn without delay
+_CURSOR_KEY_RE: Final = re.compile(rb"\x1b\[[A-DFH]")
 
 
 class ConsoleView(Widget, can_focus=True):
@@ -115,30 +115,30 @@ class ConsoleView(Widget, can_focus=True):
         self,
         node: str = "",
         *,
-        vt: Vt | None = None,
+        emulator: TerminalEmulator | None = None,
         preview: bool = False,
-        hz: float = 10.0,
+        redraws_per_second: float = 10.0,
         name: str | None = None,
         id: str | None = None,  # noqa: A002 - Textual's word
         classes: str | None = None,
     ) -> None:
         super().__init__(name=name, id=id, classes=classes)
-        self.vt = vt or Vt()
-        self.vt.keeps_lines = True
-        self.backlog = Backlog()
-        self.flush = Flush(self, self._draw_new, hz)
-        self._place = Place()
-        self._pan = 0
+        self.emulator = emulator or TerminalEmulator()
+        self.emulator.forces_wrapping = True
+        self.backlog = ConsoleBacklog()
+        self.redraw_throttle = RedrawThrottle(self, self._emulate_and_redraw, redraws_per_second)
+        self._scroll_position = ConsoleScrollPosition()
+        self._pan_columns = 0
         self._echo_until = 0.0
-        self._drag: Drag | None = None
-        self._drawn: list[Picture] = []
-        self.found = Search()
-        self._notice: tuple[str, ...] = ()
-        self._notice_stays = False
-        self._painter = Painter(self)
+        self._drag: DragSelection | None = None
+        self._drawn_lines: list[ConsoleLineAppearance] = []
+        self.search_state = ConsoleSearch()
+        self._notice_lines: tuple[str, ...] = ()
+        self._notice_covers_output = False
+        self._painter = ConsoleLinePainter(self)
         self.set_reactive(ConsoleView.node, node)
         self.preview = preview
-        self._retitle()
+        self._update_border_title()
 
     # Bytes
 
@@ -149,106 +149,114 @@ class ConsoleView(Widget, can_focus=True):
         is_echo = not self.backlog and time.monotonic() < self._echo_until
         self.backlog.add(data)
         if is_echo:
-            self.flush.now()
+            self.redraw_throttle.draw_now()
         else:
-            self._schedule()
+            self._schedule_redraw()
 
     def clear(self) -> None:
         """Clear the widget before it shows another console."""
-        self.vt = Vt(*self.vt.first_size, self.vt.scrollback)
-        self.vt.keeps_lines = True
+        self.emulator = TerminalEmulator(*self.emulator.initial_size, self.emulator.max_scrollback_lines)
+        self.emulator.forces_wrapping = True
         self.backlog.clear()
-        self._pan = 0
-        self._place.follow()
-        self.found = Search()
-        self._painter.forget_runs()
+        self._pan_columns = 0
+        self._scroll_position.follow()
+        self.search_state = ConsoleSearch()
+        self._painter.clear_attribute_styles()
         self._redraw()
 
-    def catch_up(self) -> None:
+    def emulate_backlog(self) -> None:
         """Emulate waiting bytes for a limited time. Later updates continue."""
-        if self.backlog.emulate(self.vt):
-            self._schedule()
+        if self.backlog.emulate_one_slice(self.emulator):
+            self._schedule_redraw()
 
     def visible_text(self) -> str:
         """Return the visible lines, without trailing blanks."""
-        return self._text(self._top(), max((each.number + 1 for each in self._drawn if each.runs), default=0))
+        return self._text_of_lines(
+            self._top_line_number(), max((each.line_number + 1 for each in self._drawn_lines if each.runs), default=0)
+        )
 
     def all_text(self) -> str:
         """Return scrollback and screen, as far as they are stored."""
-        return self._text(self.vt.first_line, self.vt.top_line + self.vt.rows)
+        return self._text_of_lines(self.emulator.first_line, self.emulator.top_line + self.emulator.rows)
 
-    def _text(self, first: int, end: int) -> str:
-        return "\n".join("".join(rows.values()).rstrip() for rows in self.vt.whole_lines(first, end)).rstrip("\n")
+    def _text_of_lines(self, first: int, end: int) -> str:
+        return "\n".join("".join(rows.values()).rstrip() for rows in self.emulator.unwrapped_lines(first, end)).rstrip(
+            "\n"
+        )
 
-    def explain(self, notice: tuple[Sequence[str], bool]) -> None:
-        """Show why there is no output. With True, also show it below earlier output. The text must be clean; it is
-        wrapped here."""
+    def set_notice(self, notice: tuple[Sequence[str], bool]) -> None:
+        """Show why there is no output.
+
+        With True, also show it below earlier output. The text must be clean; it is wrapped here.
+        """
         new = tuple(clean_line(line, 400) for line in notice[0])
-        if (new, notice[1]) != (self._notice, self._notice_stays):
-            self._notice, self._notice_stays = new, notice[1]
+        if (new, notice[1]) != (self._notice_lines, self._notice_covers_output):
+            self._notice_lines, self._notice_covers_output = new, notice[1]
             self._redraw()
 
     @property
-    def _blank(self) -> bool:
+    def _has_no_output(self) -> bool:
         """Return whether the console has shown nothing at all."""
-        return self.vt.top_line == self.vt.first_line and not self.all_text().strip()
+        return self.emulator.top_line == self.emulator.first_line and not self.all_text().strip()
 
-    def _place_notice(self, pictures: list[Picture]) -> None:
+    def _place_notice(self, appearances: list[ConsoleLineAppearance]) -> None:
         """Place the notice above the middle of an empty widget, else over the last lines."""
-        if not self._notice or not self.following or not pictures:
+        if not self._notice_lines or not self.is_following or not appearances:
             return
-        blank = self._blank
-        if blank or self._notice_stays:
-            place_notice(pictures, self._notice, self.size.width, blank=blank)
+        blank = self._has_no_output
+        if blank or self._notice_covers_output:
+            place_notice(appearances, self._notice_lines, self.size.width, is_blank=blank)
 
     # Where the reader is
 
     @property
-    def following(self) -> bool:
+    def is_following(self) -> bool:
         """Return whether the newest lines are shown."""
-        return self._place.following
+        return self._scroll_position.is_following
 
     @property
-    def new_lines(self) -> int:
+    def new_line_count(self) -> int:
         """Return the number of new lines since the user scrolled back."""
-        return self._place.new_lines(self.vt)
+        return self._scroll_position.new_line_count(self.emulator)
 
     def scroll_to_line(self, number: int) -> None:
         """Show this absolute line at the top and stay there. After the last page, follow again."""
-        self._place.go_to(self.vt, number, self._height(), self._fewest())
+        self._scroll_position.scroll_to_line(
+            self.emulator, number, self._rows_fitting_at_end(), self._min_visible_rows()
+        )
         self._redraw()
 
     def action_scroll_view(self, lines: int) -> None:
         """Scroll down by `lines` (up if negative)."""
-        self.catch_up()
-        self.scroll_to_line(self._top() + lines)
+        self.emulate_backlog()
+        self.scroll_to_line(self._top_line_number() + lines)
 
     def action_page(self, pages: int) -> None:
         """Scroll by one page, less one line."""
-        self.action_scroll_view(pages * max(1, self._fewest() - 1))
+        self.action_scroll_view(pages * max(1, self._min_visible_rows() - 1))
 
     def action_oldest(self) -> None:
         """Go to the oldest stored line."""
-        self.scroll_to_line(self.vt.first_line)
+        self.scroll_to_line(self.emulator.first_line)
 
     def action_follow(self) -> None:
         """Show the newest lines and follow."""
-        self._place.follow()
+        self._scroll_position.follow()
         self._redraw()
 
     def on_mouse_scroll_up(self, event: events.MouseScrollUp) -> None:
         """Scroll back."""
         event.stop()
-        self.action_scroll_view(-_WHEEL)
+        self.action_scroll_view(-_LINES_PER_WHEEL_STEP)
 
     def on_mouse_scroll_down(self, event: events.MouseScrollDown) -> None:
         """Scroll forward."""
         event.stop()
-        self.action_scroll_view(_WHEEL)
+        self.action_scroll_view(_LINES_PER_WHEEL_STEP)
 
     def on_mouse_down(self, event: events.MouseDown) -> None:
         if event.button == 1 and event.get_content_offset(self) is not None:
-            self._drag = Drag(self._cell_at(event), self._cell_at(event))
+            self._drag = DragSelection(self._cell_at(event), self._cell_at(event))
             self.capture_mouse()
 
     def on_mouse_move(self, event: events.MouseMove) -> None:
@@ -263,104 +271,116 @@ class ConsoleView(Widget, can_focus=True):
         self.release_mouse()
         self.refresh()
         drag.end = self._cell_at(event)
-        wrapped = [each.end and each.end - each.left for each in self._drawn]
-        if text := drag.text([self.render_line(y) for y in range(len(wrapped))], wrapped):
+        wrapped = [each.wrap_column and each.wrap_column - each.first_column for each in self._drawn_lines]
+        if text := drag.selected_text([self.render_line(y) for y in range(len(wrapped))], wrapped):
             self.post_message(self.Selected(text))
 
     def _cell_at(self, event: events.MouseEvent) -> tuple[int, int]:
         x, y = event.get_content_offset_capture(self)
         return max(0, y), max(0, x)
 
-    def _top(self) -> int:
-        top = self._place.top(self.vt, self._height())
-        return min(top, self._pictures()[0].number) if self.following and self._joins else top
+    def _top_line_number(self) -> int:
+        top = self._scroll_position.top_line_number(self.emulator, self._rows_fitting_at_end())
+        return (
+            min(top, self._build_line_appearances()[0].line_number)
+            if self.is_following and self._joins_wrapped_rows
+            else top
+        )
 
     @property
-    def _joins(self) -> bool:
+    def _joins_wrapped_rows(self) -> bool:
         """Return whether a wide widget has wrapped rows in sight, which it shows as one line."""
-        if self.size.width <= self.vt.cols or self.writing or self.preview or self.vt.full_screen:
+        if self.size.width <= self.emulator.cols or self.writing or self.preview or self.emulator.is_full_screen:
             return False
-        return any(map(self.vt.continues, self._lines()))
+        return any(map(self.emulator.is_line_wrapped, self._visible_line_numbers()))
 
     @property
-    def _wraps(self) -> bool:
-        """Lines are wrapped in a narrow widget. Menus are panned, and so is a console that the user types on."""
-        return 0 < self.size.width < self.vt.cols and not self.writing and not self.vt.full_screen
+    def _wraps_rows(self) -> bool:
+        """Return whether lines are wrapped, as they are in a narrow widget.
 
-    def _fewest(self) -> int:
-        """Return the number of the console's rows that are in sight in any case."""
-        return max(1, self.size.height // -(-self.vt.cols // self.size.width) if self._wraps else self.size.height)
+        Menus are panned, and so is a console that the user types on.
+        """
+        return 0 < self.size.width < self.emulator.cols and not self.writing and not self.emulator.is_full_screen
 
-    def _height(self) -> int:
+    def _min_visible_rows(self) -> int:
+        """Return the number of the console's rows that are visible in any case."""
+        return max(
+            1, self.size.height // -(-self.emulator.cols // self.size.width) if self._wraps_rows else self.size.height
+        )
+
+    def _rows_fitting_at_end(self) -> int:
         """Return the number of the console's rows that fit while the newest ones are shown."""
-        if not self._wraps:
+        if not self._wraps_rows:
             return self.size.height
-        end, room = self.vt.top_line + self.vt.cursor[1], self.size.height
+        end, room = self.emulator.top_line + self.emulator.cursor[1], self.size.height
         for count in range(self.size.height):
-            room -= -(-cell_len(self.vt.line_text(end - count)) // self.size.width) or 1
+            room -= -(-cell_len(self.emulator.line_text(end - count)) // self.size.width) or 1
             if room < 0:
                 return max(1, count)
         return self.size.height
 
     def pan(self, direction: int) -> bool:
-        """Show the part of a menu that is further left (-1) or right. Return False if nothing is out of sight."""
-        most = 0 if self._wraps else max(0, self.vt.cols - self.size.width)
-        self._pan = max(0, min(self._pan + direction * max(1, self.size.width // 2), most))
+        """Show the part of a menu that is further left (-1) or right. Return False if all of it is visible."""
+        max_pan = 0 if self._wraps_rows else max(0, self.emulator.cols - self.size.width)
+        self._pan_columns = max(0, min(self._pan_columns + direction * max(1, self.size.width // 2), max_pan))
         self._redraw()
-        return most > 0
+        return max_pan > 0
 
-    def _left(self) -> int:
+    def _first_visible_column(self) -> int:
         """Return the first visible column: where the user panned to, or while writing one that shows the cursor."""
-        if self.writing and self.following:
-            x, y = self.vt.cursor
-            if self.vt.is_menu:  # firmware parks the cursor far behind the text
-                x = min(x, len(self.vt.line_text(self.vt.top_line + y)[: x + 1].rstrip(" |│║")) + 1)
-            return max(0, min(x + 2, self.vt.cols) - self.size.width)
-        return 0 if self._wraps else min(self._pan, max(0, self.vt.cols - self.size.width))
+        if self.writing and self.is_following:
+            x, y = self.emulator.cursor
+            if self.emulator.is_menu:  # firmware parks the cursor far behind the text
+                x = min(x, len(self.emulator.line_text(self.emulator.top_line + y)[: x + 1].rstrip(" |│║")) + 1)
+            return max(0, min(x + 2, self.emulator.cols) - self.size.width)
+        return 0 if self._wraps_rows else min(self._pan_columns, max(0, self.emulator.cols - self.size.width))
 
     # Search
 
     def search(self, pattern: str) -> int:
-        """Search scrollback and screen for a regular expression and show the newest hit; see `Search.begin`.
+        """Search scrollback and screen for a regular expression and show the newest hit; see `ConsoleSearch.begin`.
 
         Return the number of hits. An empty pattern ends the search.
         """
-        self.catch_up()
-        self.vt.prepend(())
-        self.found.begin(self.vt, pattern)
-        self._show_hit()
-        return len(self.found.hits)
+        self.emulate_backlog()
+        self.emulator.prepend_to_scrollback(())
+        self.search_state.begin(self.emulator, pattern)
+        self._scroll_to_current_hit()
+        return len(self.search_state.hits)
 
-    def show_older(self, lines: Sequence[str]) -> None:
+    def prepend_search_excerpts(self, lines: Sequence[str]) -> None:
         """Put lines of the recording before the scrollback, until the next search, and search them too."""
-        older = Vt(self.vt.cols, 1, 2 * MOST_ROWS)
+        older = TerminalEmulator(self.emulator.cols, 1, 2 * MAX_RESULT_ROWS)
         older.feed("".join(f"{line}\r\n" for line in lines).encode())
-        self.vt.prepend(older.history)
-        shown = self.found.current
-        self.found.step(self.vt, 0)
+        self.emulator.prepend_to_scrollback(older.history)
+        shown = self.search_state.current_hit
+        self.search_state.move_current_hit(self.emulator, 0)
         if shown is None and not self.writing:
-            self._show_hit()
+            self._scroll_to_current_hit()
 
     @property
-    def hit_text(self) -> str:
+    def hit_counter_text(self) -> str:
         """Return the number of the current hit and of all hits."""
-        return self.found.place
+        return self.search_state.hit_counter_text
 
     def search_next(self, step: int = 1) -> bool:
         """Go to the next newer hit (older with -1). Wraps around. Return False if there is none."""
-        self.catch_up()
-        self.found.step(self.vt, step)
-        self._show_hit()
-        return self.found.current is not None
+        self.emulate_backlog()
+        self.search_state.move_current_hit(self.emulator, step)
+        self._scroll_to_current_hit()
+        return self.search_state.current_hit is not None
 
-    def _show_hit(self) -> None:
-        hit = self.found.current
+    def _scroll_to_current_hit(self) -> None:
+        hit = self.search_state.current_hit
         if hit is not None:
-            top, height = self._top(), self._height() if self.following else self._fewest()
+            top, height = (
+                self._top_line_number(),
+                self._rows_fitting_at_end() if self.is_following else self._min_visible_rows(),
+            )
             if not top <= hit[0][0] <= hit[-1][0] < top + height:
                 self.scroll_to_line(hit[0][0] - height // 2)
             else:
-                self._place.hold(self.vt, self._height())
+                self._scroll_position.stop_following(self.emulator, self._rows_fitting_at_end())
         self._redraw()
 
     # Keys
@@ -371,27 +391,29 @@ class ConsoleView(Widget, can_focus=True):
             return
         event.stop()
         event.prevent_default()
-        if not self.following:
+        if not self.is_following:
             self.action_follow()
-        data = bytes_of(event)
-        if self.vt.application_cursor and _ARROW.fullmatch(data):  # the user's terminal is not told of this mode
+        data = raw_bytes_of(event)
+        if self.emulator.uses_application_cursor_keys and _CURSOR_KEY_RE.fullmatch(
+            data
+        ):  # the user's terminal is not told of this mode
             data = data.replace(b"[", b"O")
-        self._echo_until = time.monotonic() + _ECHO
+        self._echo_until = time.monotonic() + _ECHO_WINDOW_SECONDS
         self.post_message(self.ConsoleInput(self, data))
 
     def on_paste(self, event: events.Paste) -> None:
         """Pass pasted text to the owner while writing."""
         event.stop()
         if self.writing:
-            self.post_message(self.ConsoleInput(self, bytes_of(event), pasted=True))
+            self.post_message(self.ConsoleInput(self, raw_bytes_of(event), pasted=True))
 
     # Border
 
     def watch_node(self) -> None:
-        self._retitle()
+        self._update_border_title()
 
     def watch_status(self) -> None:
-        self._retitle()
+        self._update_border_title()
 
     def watch_note(self) -> None:
         note = clean_line(self.note, 160)
@@ -400,13 +422,13 @@ class ConsoleView(Widget, can_focus=True):
     def watch_writing(self) -> None:
         """Show the newest lines and the cursor while writing."""
         if self.writing:
-            self._place.follow()
+            self._scroll_position.follow()
         self._redraw()
 
     def watch_preview(self) -> None:
         self._redraw()
 
-    def _retitle(self) -> None:
+    def _update_border_title(self) -> None:
         title = f"{clean_line(self.node, 80)} {clean_line(self.status, 80)}".strip()
         self.border_title = Content(f"{title} " if self.preview else title) if title else None
 
@@ -420,113 +442,124 @@ class ConsoleView(Widget, can_focus=True):
     def on_mount(self) -> None:
         """Show the bytes received before the widget was mounted."""
         if self.backlog:
-            self._schedule()
+            self._schedule_redraw()
 
     def on_resize(self, event: events.Resize) -> None:
         """Update the visible lines after a resize."""
         self._redraw()
 
-    def _schedule(self) -> None:
-        if not self.flush.stale:
-            self.flush.soon()
+    def _schedule_redraw(self) -> None:
+        if not self.redraw_throttle.is_stale:
+            self.redraw_throttle.schedule()
 
-    def _draw_new(self) -> None:
-        self.catch_up()
+    def _emulate_and_redraw(self) -> None:
+        self.emulate_backlog()
         self._redraw()
 
     def _redraw(self) -> None:
         """Redraw the cells that changed since the last update."""
-        old, self._drawn = self._drawn, self._pictures()
+        old, self._drawn_lines = self._drawn_lines, self._build_line_appearances()
         if not self.is_running:
             return
-        if len(old) != len(self._drawn):
+        if len(old) != len(self._drawn_lines):
             self.refresh()
             return
         width = self.size.width
         regions = []
-        for y, (before, now) in enumerate(zip(old, self._drawn, strict=True)):
+        for y, (before, now) in enumerate(zip(old, self._drawn_lines, strict=True)):
             if before != now:
                 start, end = 0, width
                 if replace(before, runs=()) == replace(now, runs=()):
-                    start, end = changed_cells(before.runs, now.runs, now.left, width)
+                    start, end = changed_cell_range(before.runs, now.runs, now.first_column, width)
                 regions.append(Region(start, y, end - start, 1))
         if regions:
             self.refresh(*regions)
 
-    def _pictures(self) -> list[Picture]:
+    def _build_line_appearances(self) -> list[ConsoleLineAppearance]:
         """Return everything that determines the appearance of each line, from the top."""
-        vt = self.vt
+        vt = self.emulator
         height = self.size.height
-        left = self._left()
-        cursor_line = vt.top_line + vt.cursor[1] if self.writing and self.following and vt.cursor_visible else None
-        current = self.found.current or ()
-        numbers, joins = self._lines(), self._joins
+        left = self._first_visible_column()
+        cursor_line = vt.top_line + vt.cursor[1] if self.writing and self.is_following and vt.cursor_visible else None
+        current = self.search_state.current_hit or ()
+        numbers, joins = self._visible_line_numbers(), self._joins_wrapped_rows
         if joins:  # more rows fit
             more = height * self.size.width // vt.cols
-            first = max(vt.first_line, numbers[0] - more) if self.following else numbers[0]
-            numbers = list(range(first, numbers[-1] + 1 + (0 if self.following else more)))
-        pictures = [
-            Picture(
+            first = max(vt.first_line, numbers[0] - more) if self.is_following else numbers[0]
+            numbers = list(range(first, numbers[-1] + 1 + (0 if self.is_following else more)))
+        appearances = [
+            ConsoleLineAppearance(
                 vt.absolute_line(number),
                 left,
                 vt.cursor[0] if number == cursor_line else -1,
-                self.found.in_line(number),
+                self.search_state.hits_in_line(number),
                 tuple(piece for piece in current if piece[0] == number),
-                end=vt.cols if vt.continues(number) else None,
-                number=number,
+                wrap_column=vt.cols if vt.is_line_wrapped(number) else None,
+                line_number=number,
             )
             for number in numbers
         ]
-        if self._wraps or joins:
-            pieces = wrap(pictures, vt, self.size.width)
-            while self.following and not joins and len(pieces) > height and not text_width(pieces[-1]):
+        if self._wraps_rows or joins:
+            pieces = rewrap_console_rows(appearances, vt, self.size.width)
+            while self.is_following and not joins and len(pieces) > height and not text_width(pieces[-1]):
                 pieces.pop()
-            pictures = pieces[-height:] if self.following and height else pieces[:height]
+            appearances = pieces[-height:] if self.is_following and height else pieces[:height]
         elif self.size.width < vt.cols:
-            pictures = [replace(each, cut=self._cut(each)) for each in pictures]
-        pictures.extend([Picture()] * (height - len(pictures)))
-        self._place_notice(pictures)
-        if pictures and (count := self.new_lines):
-            pictures[-1] = replace(pictures[-1], chip=f" +{count} lines ")
-        return pictures
+            appearances = [
+                replace(each, is_cut_left_and_right=self._is_cut_left_and_right(each)) for each in appearances
+            ]
+        appearances.extend([ConsoleLineAppearance()] * (height - len(appearances)))
+        self._place_notice(appearances)
+        if appearances and (count := self.new_line_count):
+            appearances[-1] = replace(appearances[-1], badge_text=f" +{count} lines ")
+        return appearances
 
-    def _cut(self, picture: Picture) -> tuple[bool, bool]:
-        text = "".join([text for text, _ in picture.runs])
-        return bool(text[: picture.left].strip()), text_width(picture) > picture.left + self.size.width
+    def _is_cut_left_and_right(self, appearance: ConsoleLineAppearance) -> tuple[bool, bool]:
+        text = "".join([text for text, _ in appearance.runs])
+        return bool(text[: appearance.first_column].strip()), text_width(
+            appearance
+        ) > appearance.first_column + self.size.width
 
-    def _lines(self) -> list[int]:
+    def _visible_line_numbers(self) -> list[int]:
         """Return the absolute numbers of the visible lines, from the top."""
         height = self.size.height
-        if self.writing and self.following and self.vt.is_menu and (rows := menu_rows(self.vt, height)):
+        if (
+            self.writing
+            and self.is_following
+            and self.emulator.is_menu
+            and (rows := compacted_menu_rows(self.emulator, height))
+        ):
             return rows
         if not self.preview:
-            top = self._place.top(self.vt, height)  # while following, a wrapped line may begin above the widget
+            top = self._scroll_position.top_line_number(
+                self.emulator, height
+            )  # while following, a wrapped line may begin above the widget
             return list(range(top, top + height))
-        if self.vt.is_menu:  # a page is read from its top, and its last lines only list keys
-            page = range(self.vt.top_line, self.vt.top_line + self.vt.rows)
-            return [number for number in page if any(map(str.isalnum, self.vt.line_text(number)))][:height]
+        if self.emulator.is_menu:  # a page is read from its top, and its last lines only list keys
+            page = range(self.emulator.top_line, self.emulator.top_line + self.emulator.rows)
+            return [number for number in page if any(map(str.isalnum, self.emulator.line_text(number)))][:height]
         numbers: list[int] = []
-        last = self.vt.top_line + self.vt.rows - 1
-        for number in range(last, max(self.vt.first_line, last - _PREVIEW_DEPTH) - 1, -1):
+        last = self.emulator.top_line + self.emulator.rows - 1
+        for number in range(last, max(self.emulator.first_line, last - _PREVIEW_SEARCH_LINES) - 1, -1):
             if len(numbers) == height:
                 break
-            if any(not text.isspace() for text, _ in self.vt.absolute_line(number)):
+            if any(not text.isspace() for text, _ in self.emulator.absolute_line(number)):
                 numbers.append(number)
         return numbers[::-1]
 
     def render_lines(self, crop: Region) -> list[Strip]:
         """Return lines for the compositor. First emulate bytes received while hidden."""
-        if self.flush.stale or len(self._drawn) != self.size.height:
-            self.flush.stale = False
-            self.catch_up()
-            self._drawn = self._pictures()
-            forget_lines(self)
+        if self.redraw_throttle.is_stale or len(self._drawn_lines) != self.size.height:
+            self.redraw_throttle.is_stale = False
+            self.emulate_backlog()
+            self._drawn_lines = self._build_line_appearances()
+            clear_line_cache(self)
         return super().render_lines(crop)
 
     def render_line(self, y: int) -> Strip:
         """Return one line as calculated by the last update."""
         width = self.size.width
-        if y >= len(self._drawn):
-            return self._painter.blank(width)
-        line = self._painter.strip(self._drawn[y], self.vt, width)
-        return line if self._drag is None else self._drag.marked(y, line)
+        if y >= len(self._drawn_lines):
+            return self._painter.blank_strip(width)
+        line = self._painter.build_strip(self._drawn_lines[y], self.emulator, width)
+        return line if self._drag is None else self._drag.highlight_line(y, line)

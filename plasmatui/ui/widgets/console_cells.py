@@ -7,11 +7,11 @@ from rich.color import Color
 from rich.segment import Segment
 from rich.style import Style
 
-from plasmatui.ui.console.vt_screen import Runs
+from plasmatui.ui.console.vt_screen import StyledRuns
 from plasmatui.ui.console.vt_style import Colour
 
 
-def changed_cells(before: Runs, now: Runs, left: int, width: int) -> tuple[int, int]:
+def changed_cell_range(before: StyledRuns, now: StyledRuns, left: int, width: int) -> tuple[int, int]:
     """Return the range of cells that differ, within `width` cells from column `left`.
 
     Return the whole window if characters may be wider than a cell.
@@ -31,7 +31,7 @@ def changed_cells(before: Runs, now: Runs, left: int, width: int) -> tuple[int, 
     return start, min(max(different[-1] + 1 - left, start + 1), width)
 
 
-def index_of_cell(text: str, cell: int) -> int:
+def character_index_at_cell(text: str, cell: int) -> int:
     """Return the index of the character in a cell."""
     if text.isascii():
         return cell
@@ -43,22 +43,24 @@ def index_of_cell(text: str, cell: int) -> int:
     return len(text)
 
 
-def restyle(segments: list[Segment], start: int, end: int, style: Style) -> list[Segment]:
+def restyle_range(segments: list[Segment], start: int, end: int, style: Style) -> list[Segment]:
     """Return the segments with a style applied to characters `start` to `end`."""
     result: list[Segment] = []
     position = 0
-    for text, own, _ in segments:
+    for text, segment_style, _ in segments:
         a = min(max(start - position, 0), len(text))
         b = min(max(end - position, a), len(text))
-        over = style if own is None else own + style
+        combined = style if segment_style is None else segment_style + style
         result.extend(
-            Segment(part, look) for part, look in ((text[:a], own), (text[a:b], over), (text[b:], own)) if part
+            Segment(part, part_style)
+            for part, part_style in ((text[:a], segment_style), (text[a:b], combined), (text[b:], segment_style))
+            if part
         )
         position += len(text)
     return result
 
 
-def rich_colour(colour: Colour) -> Color | None:
+def to_rich_colour(colour: Colour) -> Color | None:
     """Convert a console colour for Rich."""
     if colour is None:
         return None

@@ -2,69 +2,78 @@
 
 from __future__ import annotations
 
-from plasmatui.ui.console.vt import Vt
+from plasmatui.ui.console.vt import TerminalEmulator
 
 
-class Place:
+class ConsoleScrollPosition:
     """Scroll position. Lines have absolute numbers; `height` is that of the widget."""
 
     def __init__(self) -> None:
-        self._top: int | None = None
-        self._seen_end = 0
+        self._fixed_top_line: int | None = None
+        self._end_line_when_held = 0
 
     @property
-    def following(self) -> bool:
+    def is_following(self) -> bool:
         """Return whether the newest lines are shown."""
-        return self._top is None
+        return self._fixed_top_line is None
 
-    def new_lines(self, vt: Vt) -> int:
+    def new_line_count(self, emulator: TerminalEmulator) -> int:
         """Return the number of new lines since the user scrolled back."""
-        return 0 if self._top is None else max(0, _end(vt) - self._seen_end)
+        return 0 if self._fixed_top_line is None else max(0, _line_after_cursor(emulator) - self._end_line_when_held)
 
-    def top(self, vt: Vt, height: int) -> int:
+    def top_line_number(self, emulator: TerminalEmulator, height: int) -> int:
         """Return the first visible line."""
-        return _follow_top(vt, height) if self._top is None else max(self._top, vt.first_line)
+        return (
+            _top_line_when_following(emulator, height)
+            if self._fixed_top_line is None
+            else max(self._fixed_top_line, emulator.first_line)
+        )
 
     def follow(self) -> None:
         """Show the newest lines."""
-        self._top = None
+        self._fixed_top_line = None
 
-    def hold(self, vt: Vt, height: int) -> None:
+    def stop_following(self, emulator: TerminalEmulator, height: int) -> None:
         """Stay at the current lines."""
-        if self._top is None:
-            self._seen_end = _end(vt)
-            self._top = _follow_top(vt, height)
+        if self._fixed_top_line is None:
+            self._end_line_when_held = _line_after_cursor(emulator)
+            self._fixed_top_line = _top_line_when_following(emulator, height)
 
-    def go_to(self, vt: Vt, number: int, height: int, fewest: int) -> None:
-        """Show this line at the top and stay there. After the last page, follow again, unless that would hide rows
-        below the cursor. `fewest` rows fit even if all are wrapped."""
-        top = _follow_top(vt, height)
-        end = vt.top_line + len(vt.text().rstrip().splitlines())
+    def scroll_to_line(self, emulator: TerminalEmulator, number: int, height: int, min_visible_rows: int) -> None:
+        """Show this line at the top and stay there.
+
+        After the last page, follow again, unless that would hide rows below the cursor. `min_visible_rows` rows fit
+        even if all are wrapped.
+        """
+        top = _top_line_when_following(emulator, height)
+        end = emulator.top_line + len(emulator.text().rstrip().splitlines())
         if number == top or (number > top and end <= top + height):
-            self._top = None
+            self._fixed_top_line = None
         else:
-            self.hold(vt, height)
-            self._top = max(vt.first_line, min(number, max(top, end - fewest)))
+            self.stop_following(emulator, height)
+            self._fixed_top_line = max(emulator.first_line, min(number, max(top, end - min_visible_rows)))
 
 
-def menu_rows(vt: Vt, height: int) -> list[int]:
-    """Return the rows of a menu that is too tall, without as many empty ones as it takes. Return none if it has too
-    few. The lowest go first, so that the entries stay in place."""
-    texts = vt.text().split("\n")
-    empty = [y for y, text in enumerate(texts) if not text.strip(" |│║") and y != vt.cursor[1]]
-    extra = vt.rows - height
+def compacted_menu_rows(emulator: TerminalEmulator, height: int) -> list[int]:
+    """Return the rows of a menu that is too tall, without as many empty ones as it takes.
+
+    Return none if it has too few. The lowest go first, so that the entries stay in place.
+    """
+    texts = emulator.text().split("\n")
+    empty = [y for y, text in enumerate(texts) if not text.strip(" |│║") and y != emulator.cursor[1]]
+    extra = emulator.rows - height
     if not 0 < extra <= len(empty):
         return []
-    return [vt.top_line + y for y in range(vt.rows) if y not in empty[-extra:]]
+    return [emulator.top_line + y for y in range(emulator.rows) if y not in empty[-extra:]]
 
 
-def _end(vt: Vt) -> int:
+def _line_after_cursor(emulator: TerminalEmulator) -> int:
     """Return the number of lines up to the cursor, without the blank rest of the screen."""
-    return vt.top_line + vt.cursor[1] + 1
+    return emulator.top_line + emulator.cursor[1] + 1
 
 
-def _follow_top(vt: Vt, height: int) -> int:
+def _top_line_when_following(emulator: TerminalEmulator, height: int) -> int:
     """Return the first visible line while following: show the whole screen, or the part around the cursor that fits."""
-    if height >= vt.rows:
-        return max(vt.first_line, vt.top_line + vt.rows - height)
-    return vt.top_line + max(0, min(vt.cursor[1] - height + 1, vt.rows - height))
+    if height >= emulator.rows:
+        return max(emulator.first_line, emulator.top_line + emulator.rows - height)
+    return emulator.top_line + max(0, min(emulator.cursor[1] - height + 1, emulator.rows - height))

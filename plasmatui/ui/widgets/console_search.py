@@ -6,24 +6,24 @@ import re
 from bisect import bisect_left, bisect_right
 from itertools import accumulate
 
-from plasmatui.ui.console.recording_search import spans
-from plasmatui.ui.console.vt import Vt
+from plasmatui.ui.console.recording_search import find_match_spans
+from plasmatui.ui.console.vt import TerminalEmulator
 
-Hit = tuple[int, int, int]
+ConsoleHit = tuple[int, int, int]
 """A hit: absolute line, first character, and the one after the last."""
 
 
-class Search:
+class ConsoleSearch:
     """A search: its pattern, hits, and the current hit."""
 
     def __init__(self) -> None:
         self.pattern: re.Pattern[str] | None = None
-        self._by_line: dict[int, tuple[Hit, ...]] = {}
-        self.hits: list[tuple[Hit, ...]] = []
+        self._hits_by_line: dict[int, tuple[ConsoleHit, ...]] = {}
+        self.hits: list[tuple[ConsoleHit, ...]] = []
         """Each has a piece for every row that it lies in."""
-        self.current: tuple[Hit, ...] | None = None
+        self.current_hit: tuple[ConsoleHit, ...] | None = None
 
-    def begin(self, vt: Vt, pattern: str) -> None:
+    def begin(self, emulator: TerminalEmulator, pattern: str) -> None:
         """Search for a regular expression, or for plain text if it is not a valid one.
 
         The newest hit becomes the current one. Lower-case letters match both cases. An empty pattern finds nothing.
@@ -33,43 +33,43 @@ class Search:
             self.pattern = re.compile(pattern, flags) if pattern else None
         except re.error:
             self.pattern = re.compile(re.escape(pattern), flags)
-        self._find(vt)
-        self.current = self.hits[-1] if self.hits else None
+        self._find_all_hits(emulator)
+        self.current_hit = self.hits[-1] if self.hits else None
 
-    def step(self, vt: Vt, count: int) -> None:
+    def move_current_hit(self, emulator: TerminalEmulator, count: int) -> None:
         """Move the current hit by `count` to newer ones (older if negative). Wraps around.
 
         Repeats the search first, because lines may have been added or dropped.
         """
-        self._find(vt)
-        if self.current in self.hits:
-            self.current = self.hits[(self.hits.index(self.current) + count) % len(self.hits)]
+        self._find_all_hits(emulator)
+        if self.current_hit in self.hits:
+            self.current_hit = self.hits[(self.hits.index(self.current_hit) + count) % len(self.hits)]
         else:
-            self.current = self.hits[-1] if self.hits else None
+            self.current_hit = self.hits[-1] if self.hits else None
 
     @property
-    def place(self) -> str:
+    def hit_counter_text(self) -> str:
         """Return the number of the current hit, from the oldest: "3 of 12"."""
-        if self.current not in self.hits:
+        if self.current_hit not in self.hits:
             return f"- of {len(self.hits)}"
-        return f"{self.hits.index(self.current) + 1} of {len(self.hits)}"
+        return f"{self.hits.index(self.current_hit) + 1} of {len(self.hits)}"
 
-    def in_line(self, number: int) -> tuple[Hit, ...]:
+    def hits_in_line(self, number: int) -> tuple[ConsoleHit, ...]:
         """Return the hits in a line."""
-        return self._by_line.get(number, ())
+        return self._hits_by_line.get(number, ())
 
-    def _find(self, vt: Vt) -> None:
+    def _find_all_hits(self, emulator: TerminalEmulator) -> None:
         self.hits = []
-        self._by_line = {}
+        self._hits_by_line = {}
         if self.pattern is None:
             return
-        for rows in vt.whole_lines(vt.first_line, vt.top_line + vt.rows):
+        for rows in emulator.unwrapped_lines(emulator.first_line, emulator.top_line + emulator.rows):
             first, edges = min(rows), [0, *accumulate(map(len, rows.values()))]
-            for start, end in spans(self.pattern, "".join(rows.values())):
+            for start, end in find_match_spans(self.pattern, "".join(rows.values())):
                 pieces = tuple(
                     (first + row, max(start - edges[row], 0), min(end, edges[row + 1]) - edges[row])
                     for row in range(bisect_right(edges, start) - 1, bisect_left(edges, end))
                 )
                 self.hits.append(pieces)
                 for piece in pieces:
-                    self._by_line[piece[0]] = (*self.in_line(piece[0]), piece)
+                    self._hits_by_line[piece[0]] = (*self.hits_in_line(piece[0]), piece)

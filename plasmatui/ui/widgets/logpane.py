@@ -21,22 +21,25 @@ from textual.widget import Widget
 
 from plasmatui.model.boot import LogLine
 from plasmatui.report.lines import TextLine, TextPart
-from plasmatui.ui.lines import wrapped
-from plasmatui.ui.widgets.console_cells import restyle
-from plasmatui.ui.widgets.drawing import Flush, Styles, shortened
+from plasmatui.ui.lines import wrap_line
+from plasmatui.ui.widgets.console_cells import restyle_range
+from plasmatui.ui.widgets.drawing import RedrawThrottle, StyleCache, truncate_strip
 
-KEPT: Final = 20_000
+MAX_LINES_IN_MEMORY: Final = 20_000
 """Most lines in memory. While the widget follows, older ones are dropped."""
 
-_SLACK: Final = 2_000  # lines dropped at once, so that a flood does not shift a list with each line
-_WHEEL: Final = 3
+_TRIM_BATCH_LINES: Final = 2_000  # lines dropped at once, so that a flood does not shift a list with each line
+_LINES_PER_WHEEL_STEP: Final = 3
 
-Row = tuple[int, Strip]
+LogPaneRow = tuple[int, Strip]
 """Index of the line in memory, and the text to draw."""
 
 
 class LogPane(Widget, can_focus=True):
-    """See the module. `shown_as` returns the text parts of a line."""
+    """Shows a log of any length, and draws only the visible lines.
+
+    `format_line` returns the text parts of a line.
+    """
 
     ALLOW_SELECT = False
     COMPONENT_CLASSES: ClassVar[set[str]] = {"logpane--cursor", "logpane--hit"}
@@ -55,258 +58,271 @@ class LogPane(Widget, can_focus=True):
     class Moved(Message):
         """The cursor moved, or the widget follows again."""
 
-    def __init__(self, shown_as: Callable[[LogLine], list[TextPart]], *, hz: float = 5.0) -> None:
+    def __init__(self, format_line: Callable[[LogLine], list[TextPart]], *, redraws_per_second: float = 5.0) -> None:
         super().__init__()
-        self._shown_as = shown_as
+        self._format_line = format_line
         self.lines: list[LogLine] = []
-        self.following = True
-        self.wrap = False
-        self.pattern: re.Pattern[str] | None = None
-        self._top = 0
-        self._cursor = 0
-        self._edge: dict[int, TextPart] = {}
-        self._rows: list[Row] = []
-        self._styles = Styles(self)
-        self._flush = Flush(self, self._draw, hz)
-        self._stale = True
-        self._empty = ""
+        self.is_following = True
+        self.wraps_lines = False
+        self.highlight_pattern: re.Pattern[str] | None = None
+        self._top_index = 0
+        self._cursor_index = 0
+        self._edge_mark_by_row: dict[int, TextPart] = {}
+        self._drawn_rows: list[LogPaneRow] = []
+        self._styles = StyleCache(self)
+        self._redraw_throttle = RedrawThrottle(self, self._draw, redraws_per_second)
+        self._are_rows_stale = True
+        self._placeholder_text = ""
 
     # Lines
 
     def set_lines(self, lines: Sequence[LogLine], *, follow: bool) -> None:
         """Replace all lines."""
         self.lines = list(lines)
-        self.following = follow
-        self._top = self._cursor = max(0, len(self.lines) - 1) if follow else 0
+        self.is_following = follow
+        self._top_index = self._cursor_index = max(0, len(self.lines) - 1) if follow else 0
         self.redraw()
 
     def append(self, lines: Sequence[LogLine]) -> None:
         """Add newer lines. While following, drop the oldest if there are too many."""
-        if self.following:
-            self._merge(lines)
+        if self.is_following:
+            self._insert_by_time(lines)
         else:
             self.lines += lines
-        if self.following:
-            if len(self.lines) > KEPT + _SLACK:
-                del self.lines[: len(self.lines) - KEPT]
-            self._cursor = max(0, len(self.lines) - 1)
-        if self.following or len(self._rows) < self.size.height:
+        if self.is_following:
+            if len(self.lines) > MAX_LINES_IN_MEMORY + _TRIM_BATCH_LINES:
+                del self.lines[: len(self.lines) - MAX_LINES_IN_MEMORY]
+            self._cursor_index = max(0, len(self.lines) - 1)
+        if self.is_following or len(self._drawn_rows) < self.size.height:
             self.redraw()
 
     def prepend(self, lines: Sequence[LogLine]) -> None:
         """Add older lines without moving the visible ones."""
         self.lines[:0] = lines
-        self._top += len(lines)
-        self._cursor += len(lines)
+        self._top_index += len(lines)
+        self._cursor_index += len(lines)
         self.redraw()
 
-    def _merge(self, lines: Sequence[LogLine]) -> None:
+    def _insert_by_time(self, lines: Sequence[LogLine]) -> None:
         """Insert each line at its time, after existing lines of the same time."""
         for line in lines:
-            place = len(self.lines)
-            while place and self.lines[place - 1].wall > line.wall:
-                place -= 1
-            self.lines.insert(place, line)
+            index = len(self.lines)
+            while index and self.lines[index - 1].wall > line.wall:
+                index -= 1
+            self.lines.insert(index, line)
 
-    def say_if_empty(self, text: str) -> None:
+    def set_placeholder(self, text: str) -> None:
         """Set what is shown while there are no lines."""
-        if text != self._empty:
-            self._empty = text
+        if text != self._placeholder_text:
+            self._placeholder_text = text
             self.redraw()
 
-    def set_edge(self, edge: dict[int, TextPart]) -> None:
+    def set_edge_marks(self, edge: dict[int, TextPart]) -> None:
         """Set the marks at the right edge, by row: a character and its role."""
-        if edge != self._edge:
-            self._edge = edge
+        if edge != self._edge_mark_by_row:
+            self._edge_mark_by_row = edge
             self.redraw()
 
     # The reader
 
     @property
-    def current(self) -> LogLine | None:
+    def cursor_line(self) -> LogLine | None:
         """Return the line under the cursor."""
-        return self.lines[self._cursor] if 0 <= self._cursor < len(self.lines) else None
+        return self.lines[self._cursor_index] if 0 <= self._cursor_index < len(self.lines) else None
 
-    def go_to(self, seq: int) -> bool:
+    def go_to_line(self, seq: int) -> bool:
         """Move the cursor to a line and stop following. Return False if it is not in memory."""
-        place = next((place for place, line in enumerate(self.lines) if line.seq == seq), None)
-        if place is None:
+        index = next((index for index, line in enumerate(self.lines) if line.seq == seq), None)
+        if index is None:
             return False
-        self._go(place)
-        self._moved()
+        self._go_to_index(index)
+        self._redraw_and_post_moved()
         return True
 
-    def go_near(self, wall: float) -> bool:
-        """Move the cursor to the last line that is not after a time, without a message. Return False if it is not in
-        memory."""
-        place = bisect_right(self.lines, wall, key=lambda line: line.wall) - 1
-        if place < 0:
+    def go_to_time(self, wall: float) -> bool:
+        """Move the cursor to the last line that is not after a time, without a message.
+
+        Return False if it is not in memory.
+        """
+        index = bisect_right(self.lines, wall, key=lambda line: line.wall) - 1
+        if index < 0:
             return False
-        self._go(place)
+        self._go_to_index(index)
         self.redraw()
         return True
 
-    def _go(self, place: int) -> None:
-        self._stand_still()
-        self._cursor = place
-        if not self._shows_cursor():
-            self._top = self._top_for(rows_above=(self.size.height - self._height_of(place)) // 2)
+    def _go_to_index(self, index: int) -> None:
+        self._stop_following()
+        self._cursor_index = index
+        if not self._is_cursor_line_visible():
+            self._top_index = self._top_for(rows_above=(self.size.height - self._height_of(index)) // 2)
 
-    def _shows_cursor(self) -> bool:
+    def _is_cursor_line_visible(self) -> bool:
         """Whether all rows of the cursor's line are visible, or as many as the pane has."""
-        return self._top_for_last_line() <= self._top <= self._cursor
+        return self._top_for_last_line() <= self._top_index <= self._cursor_index
 
     def _top_for_last_line(self) -> int:
         """Return the first line to show so that the cursor's line ends in the last row."""
-        return self._top_for(rows_above=max(1, self.size.height) - self._height_of(self._cursor))
+        return self._top_for(rows_above=max(1, self.size.height) - self._height_of(self._cursor_index))
 
     def _top_for(self, *, rows_above: int) -> int:
         """Return the first line to show so that at most this many rows are above the cursor's line."""
-        top = self._cursor
+        top = self._cursor_index
         while top > 0 and (rows_above := rows_above - self._height_of(top - 1)) >= 0:
             top -= 1
         return top
 
-    def move(self, steps: int) -> None:
+    def move_cursor(self, steps: int) -> None:
         """Move the cursor. Moving up stops following."""
-        if not self.lines or (self.following and steps > 0):
+        if not self.lines or (self.is_following and steps > 0):
             return
-        self._stand_still()
-        self._cursor = max(0, min(self._cursor + steps, len(self.lines) - 1))
+        self._stop_following()
+        self._cursor_index = max(0, min(self._cursor_index + steps, len(self.lines) - 1))
         self._scroll_to_cursor()
-        self._moved()
-        if self._top == 0:
+        self._redraw_and_post_moved()
+        if self._top_index == 0:
             self.post_message(self.AtTop())
 
     def _scroll_to_cursor(self) -> None:
         """Scroll no further than the cursor's line needs."""
-        self._top = min(self._cursor, max(self._top, self._top_for_last_line()))
+        self._top_index = min(self._cursor_index, max(self._top_index, self._top_for_last_line()))
 
     def follow(self) -> None:
         """Show the newest lines and follow."""
-        if not self.following:
+        if not self.is_following:
             self.lines.sort(key=lambda line: line.wall)  # lines received meanwhile are in order of arrival
-        self.following = True
-        self._cursor = max(0, len(self.lines) - 1)
-        self._moved()
+        self.is_following = True
+        self._cursor_index = max(0, len(self.lines) - 1)
+        self._redraw_and_post_moved()
 
-    def first(self) -> None:
+    def go_to_first(self) -> None:
         """Go to the first line in memory."""
-        self.move(-len(self.lines))
+        self.move_cursor(-len(self.lines))
 
-    def _stand_still(self) -> None:
-        if self.following:
-            rows = self._visible()
-            self._top = rows[0][0] if rows else 0
-            self.following = False
+    def _stop_following(self) -> None:
+        if self.is_following:
+            rows = self._visible_rows()
+            self._top_index = rows[0][0] if rows else 0
+            self.is_following = False
 
-    def _moved(self) -> None:
+    def _redraw_and_post_moved(self) -> None:
         self.redraw()
         self.post_message(self.Moved())
 
     def on_mouse_scroll_up(self, event: events.MouseScrollUp) -> None:
         """Scroll back."""
         event.stop()
-        self.move(-_WHEEL)
+        self.move_cursor(-_LINES_PER_WHEEL_STEP)
 
     def on_mouse_scroll_down(self, event: events.MouseScrollDown) -> None:
         """Scroll forward."""
         event.stop()
-        self.move(_WHEEL)
+        self.move_cursor(_LINES_PER_WHEEL_STEP)
 
     # Drawing
 
     def redraw(self) -> None:
         """Draw with the next update, or when the widget becomes visible."""
-        self._flush.soon(at_once=not self.following)
+        self._redraw_throttle.schedule(at_once=not self.is_following)
 
     def _draw(self) -> None:
-        self._stale = True
-        if self.lines and not self.following and self.size.height:  # `wrap` may have changed
+        self._are_rows_stale = True
+        if self.lines and not self.is_following and self.size.height:  # `wraps_lines` may have changed
             self._scroll_to_cursor()
         self.refresh()
 
     def on_resize(self) -> None:
-        """Update the visible lines after a resize. Keep the cursor in sight."""
-        self._stale = True
-        if self.lines and not self.following:
+        """Update the visible lines after a resize. Keep the cursor visible."""
+        self._are_rows_stale = True
+        if self.lines and not self.is_following:
             self._scroll_to_cursor()
 
     def notify_style_update(self) -> None:
         """Redraw after a change of theme."""
         super().notify_style_update()
         self._styles.clear()
-        self._stale = True
+        self._are_rows_stale = True
 
     def render_line(self, y: int) -> Strip:
         """Return a visible line, with its mark at the right edge."""
-        if self._stale or self._flush.stale:
-            self._stale = self._flush.stale = False
-            self._rows = self._visible()
-        width, base = self.size.width, self._styles.base()
-        strip = self._rows[y][1] if y < len(self._rows) else Strip.blank(max(0, width - 1), base)
-        sign, role = self._edge.get(y, (" ", ""))
+        if self._are_rows_stale or self._redraw_throttle.is_stale:
+            self._are_rows_stale = self._redraw_throttle.is_stale = False
+            self._drawn_rows = self._visible_rows()
+        width, base = self.size.width, self._styles.base_style()
+        strip = self._drawn_rows[y][1] if y < len(self._drawn_rows) else Strip.blank(max(0, width - 1), base)
+        sign, role = self._edge_mark_by_row.get(y, (" ", ""))
         return Strip([*strip, Segment(sign, self._styles[role] if role else base)])
 
     @property
-    def sight(self) -> tuple[float, float] | None:
+    def visible_time_range(self) -> tuple[float, float] | None:
         """Return the times of the first and last visible line, None if there is none."""
         if not self.lines:
             return None
-        if self.wrap:
-            rows = self._visible()
+        if self.wraps_lines:
+            rows = self._visible_rows()
             return self.lines[rows[0][0]].wall, self.lines[rows[-1][0]].wall
         height, count = max(1, self.size.height), len(self.lines)
-        top = max(0, count - height) if self.following else self._top
+        top = max(0, count - height) if self.is_following else self._top_index
         return self.lines[top].wall, self.lines[min(top + height, count) - 1].wall
 
-    def lines_in(self, pages: float) -> int:
-        """Return the steps for `move` that pass this fraction of the height. A wrapped line takes several rows."""
+    def lines_in_pages(self, pages: float) -> int:
+        """Return the steps for `move_cursor` that pass this fraction of the height.
+
+        A wrapped line takes several rows.
+        """
         rows, step = abs(int(pages * max(2, self.size.height - 1))), 1 if pages > 0 else -1
-        place = self._cursor
-        while 0 <= place + step < len(self.lines) and (rows := rows - self._height_of(place + step)) >= 0:
-            place += step
-        return place - self._cursor or step
+        index = self._cursor_index
+        while 0 <= index + step < len(self.lines) and (rows := rows - self._height_of(index + step)) >= 0:
+            index += step
+        return index - self._cursor_index or step
 
-    def _height_of(self, place: int) -> int:
+    def _height_of(self, index: int) -> int:
         """Return the number of rows that a line takes."""
-        return len(self._pieces(place)) if self.wrap else 1
+        return len(self._wrapped_pieces(index)) if self.wraps_lines else 1
 
-    def _pieces(self, place: int) -> list[TextLine]:
-        line = TextLine(tuple(self._shown_as(self.lines[place])))
-        return wrapped(line, max(1, self.size.width - 1)) if self.wrap else [line]
+    def _wrapped_pieces(self, index: int) -> list[TextLine]:
+        line = TextLine(tuple(self._format_line(self.lines[index])))
+        return wrap_line(line, max(1, self.size.width - 1)) if self.wraps_lines else [line]
 
-    def _visible(self) -> list[Row]:
+    def _visible_rows(self) -> list[LogPaneRow]:
         """Return the visible rows, from the top. While following, these are the last ones that fit."""
         height = max(1, self.size.height)
-        rows: list[Row] = []
+        rows: list[LogPaneRow] = []
         if not self.lines:
             return [
-                (0, self._strip(TextLine(((f" {self._empty}", "role-muted"),)), max(1, self.size.width - 1), False))
+                (
+                    0,
+                    self._build_strip(
+                        TextLine(((f" {self._placeholder_text}", "role-muted"),)), max(1, self.size.width - 1), False
+                    ),
+                )
             ]
-        if self.following:
-            for place in range(len(self.lines) - 1, -1, -1):
-                rows[:0] = self._drawn(place)
+        if self.is_following:
+            for index in range(len(self.lines) - 1, -1, -1):
+                rows[:0] = self._rows_of_line(index)
                 if len(rows) >= height:
                     return rows[-height:]
             return rows
-        for place in range(self._top, len(self.lines)):
-            rows += self._drawn(place)
+        for index in range(self._top_index, len(self.lines)):
+            rows += self._rows_of_line(index)
             if len(rows) >= height:
                 break
         return rows[:height]
 
-    def _drawn(self, place: int) -> list[Row]:
+    def _rows_of_line(self, index: int) -> list[LogPaneRow]:
         width = max(1, self.size.width - 1)
-        return [(place, self._strip(piece, width, place == self._cursor)) for piece in self._pieces(place)]
+        return [
+            (index, self._build_strip(piece, width, index == self._cursor_index))
+            for piece in self._wrapped_pieces(index)
+        ]
 
-    def _strip(self, piece: TextLine, width: int, here: bool) -> Strip:
-        base = self._styles.base()
-        cursor = self.get_component_rich_style("logpane--cursor", partial=True) if here else Style.null()
+    def _build_strip(self, piece: TextLine, width: int, has_cursor: bool) -> Strip:
+        base = self._styles.base_style()
+        cursor = self.get_component_rich_style("logpane--cursor", partial=True) if has_cursor else Style.null()
         segments = [Segment(text, (self._styles[role] if role else base) + cursor) for text, role in piece.parts]
-        if self.pattern is not None and piece.parts:
-            look = self.get_component_rich_style("logpane--hit", partial=True)
-            for hit in self.pattern.finditer(piece.plain):
+        if self.highlight_pattern is not None and piece.parts:
+            hit_style = self.get_component_rich_style("logpane--hit", partial=True)
+            for hit in self.highlight_pattern.finditer(piece.plain):
                 if hit.start() < hit.end():
-                    segments = restyle(segments, hit.start(), hit.end(), look)
-        return shortened(Strip(segments), width, base + cursor)
+                    segments = restyle_range(segments, hit.start(), hit.end(), hit_style)
+        return truncate_strip(Strip(segments), width, base + cursor)

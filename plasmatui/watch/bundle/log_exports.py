@@ -16,82 +16,84 @@ from typing import Final
 
 import msgspec
 
-from plasmatui.base.textfile import encoding_of, open_bytes, open_lines
-from plasmatui.watch.parsers.prefix import ExportedEntry
+from plasmatui.base.textfile import detect_encoding, open_bytes, open_lines
+from plasmatui.watch.parsers.prefix import JournalExportReader
 
-Entries = list[tuple[int, str]]
+NumberedEntries = list[tuple[int, str]]
 """Each entry as one line, and its line number."""
 
-SIZE_LIMIT: Final = 256 << 20
+MAX_JSON_BYTES: Final = 256 << 20
 """Largest JSON document that is read."""
-_VERBOSE: Final = re.compile(r"([A-Z][a-z]{2} \d{4}-\d\d-\d\d [\d:.]{8,15} \S{1,40}) \[s=[0-9a-f]{1,40};", re.ASCII)
-_REPLIES: Final = ('{"status":"success","data":{', '{"data":{', '{"took":', '{"hits":{')
-_BETWEEN: Final = re.compile(r"[\s,\[\]\x1e]*")
-_MESSAGE: Final = re.compile(r'"(?:MESSAGE|line|message)"\s*:')
-_MESSAGES: Final = ("line", "message", "msg", "log", "content", "_raw", "body")
-_TIMES: Final = ("tsns", "_time", "@timestamp", "timestamp", "time", "date")
-_FIELD: Final = re.compile(r" {4}(MESSAGE|SYSLOG_IDENTIFIER|_COMM|_PID|_HOSTNAME)=(.*)")
+_VERBOSE_JOURNAL_HEADER_RE: Final = re.compile(
+    r"([A-Z][a-z]{2} \d{4}-\d\d-\d\d [\d:.]{8,15} \S{1,40}) \[s=[0-9a-f]{1,40};", re.ASCII
+)
+_API_REPLY_PREFIXES: Final = ('{"status":"success","data":{', '{"data":{', '{"took":', '{"hits":{')
+_JSON_SEPARATORS_RE: Final = re.compile(r"[\s,\[\]\x1e]*")
+_MESSAGE_KEY_RE: Final = re.compile(r'"(?:MESSAGE|line|message)"\s*:')
+_MESSAGE_COLUMN_NAMES: Final = ("line", "message", "msg", "log", "content", "_raw", "body")
+_TIME_COLUMN_NAMES: Final = ("tsns", "_time", "@timestamp", "timestamp", "time", "date")
+_VERBOSE_JOURNAL_FIELD_RE: Final = re.compile(r" {4}(MESSAGE|SYSLOG_IDENTIFIER|_COMM|_PID|_HOSTNAME)=(.*)")
 
 
-def entries(path: Path, *, exported: bool = False) -> Entries | None:
+def read_exported_entries(path: Path, *, with_journal_export: bool = False) -> NumberedEntries | None:
     """Return the entries of a log, or None if each of its lines is one. Raises as `open_bytes` does.
 
     Args:
-        exported: also read `journalctl -o export`, which `JournalParser` reads itself.
+        with_journal_export: also read `journalctl -o export`, which `JournalParser` reads itself.
     """
     with open_lines(path) as lines:
         head = next((line for line in islice(lines, 20) if line.strip()), "")
     start = head.lstrip("\ufeff\x1e \t")
     if start[:1] in ("{", "["):
-        return _from_json(path) if _is_document(start) else None
-    if _VERBOSE.match(start) is not None:
+        return _entries_from_json(path) if _is_json_document(start) else None
+    if _VERBOSE_JOURNAL_HEADER_RE.match(start) is not None:
         with open_lines(path) as lines:
-            return list(_from_verbose(lines))
-    if exported and start.startswith(("__CURSOR=", "__REALTIME_TIMESTAMP=")):
+            return list(_entries_from_verbose_journal(lines))
+    if with_journal_export and start.startswith(("__CURSOR=", "__REALTIME_TIMESTAMP=")):
         with open_lines(path) as lines:
-            return list(_from_export(lines))
-    columns = _columns(start)
-    return None if columns is None else _from_table(path, *columns)
+            return list(_entries_from_journal_export(lines))
+    columns = _find_message_and_time_columns(start)
+    return None if columns is None else _entries_from_csv(path, *columns)
 
 
-def _is_document(start: str) -> bool:
+def _is_json_document(start: str) -> bool:
     """Whether JSON that begins with this line is not one object a line. `[12.3] text` is no JSON."""
     if start[0] == "[":
         return start.rstrip() == "[" or start[1:].lstrip()[:1] == "{"
-    return start.rstrip() == "{" or start[:400].replace(" ", "").startswith(_REPLIES)
+    return start.rstrip() == "{" or start[:400].replace(" ", "").startswith(_API_REPLY_PREFIXES)
 
 
-def _from_json(path: Path) -> Entries | None:
+def _entries_from_json(path: Path) -> NumberedEntries | None:
     with open_bytes(path) as data:
-        raw = data.read(SIZE_LIMIT + 1)
-    if len(raw) > SIZE_LIMIT:
+        raw = data.read(MAX_JSON_BYTES + 1)
+    if len(raw) > MAX_JSON_BYTES:
         return None
-    text = raw.decode(encoding_of(raw[:64]), "replace")
+    text = raw.decode(detect_encoding(raw[:64]), "replace")
     decode = json.JSONDecoder().raw_decode
-    found: Entries = []
-    at, line, last = 0, 1, 0
-    while (begin := _end(text, at)) < len(text):
+    entries: NumberedEntries = []
+    position, line, last_line_number = 0, 1, 0
+    while (begin := _skip_separators(text, position)) < len(text):
         try:
             value, end = decode(text, begin)
         except (ValueError, RecursionError):
             break
-        message = _MESSAGE.search(text, begin, end)
-        line += text.count("\n", at, message.start() if message else begin)
-        at = message.start() if message else begin
-        for entry in _objects(value):
-            last = max(last + 1, line)  # a document may have all entries in one line
-            found.append((last, entry))
-        line += text.count("\n", at, end)
-        at = end
-    return found or None
+        message = _MESSAGE_KEY_RE.search(text, begin, end)
+        line += text.count("\n", position, message.start() if message else begin)
+        position = message.start() if message else begin
+        for entry in _entries_in_json_value(value):
+            last_line_number = max(last_line_number + 1, line)  # a document may have all entries in one line
+            entries.append((last_line_number, entry))
+        line += text.count("\n", position, end)
+        position = end
+    return entries or None
 
 
-def _end(text: str, at: int) -> int:
-    match = _BETWEEN.match(text, at)
-    return at if match is None else match.end()
+def _skip_separators(text: str, position: int) -> int:
+    match = _JSON_SEPARATORS_RE.match(text, position)
+    return position if match is None else match.end()
 
 
-def _objects(value: object) -> Iterator[str]:
+def _entries_in_json_value(value: object) -> Iterator[str]:
     """Return the entries in a JSON value: itself, or the lines in an answer of Loki or Elasticsearch."""
     if not isinstance(value, Mapping):
         return
@@ -110,37 +112,37 @@ def _objects(value: object) -> Iterator[str]:
         yield msgspec.json.encode({"timestamp": str(row[0]), "line": str(row[1])}).decode()
 
 
-def _from_verbose(lines: Iterator[str]) -> Iterator[tuple[int, str]]:
+def _entries_from_verbose_journal(lines: Iterator[str]) -> Iterator[tuple[int, str]]:
     """Write the entries of `journalctl -o verbose` as `-o short-full` does."""
-    when, place, fields = "", 0, dict[str, str]()
+    timestamp, message_line_number, fields = "", 0, dict[str, str]()
     for number, line in enumerate(lines, 1):
-        match = _VERBOSE.match(line)
+        match = _VERBOSE_JOURNAL_HEADER_RE.match(line)
         if match is not None:
             if "MESSAGE" in fields:
-                yield place, _short(when, fields)
-            when, fields = match[1], {}
-        elif (field := _FIELD.match(line)) is not None:
+                yield message_line_number, _format_short_journal_line(timestamp, fields)
+            timestamp, fields = match[1], {}
+        elif (field := _VERBOSE_JOURNAL_FIELD_RE.match(line)) is not None:
             fields[field[1]] = field[2]
-            place = number if field[1] == "MESSAGE" else place
+            message_line_number = number if field[1] == "MESSAGE" else message_line_number
     if "MESSAGE" in fields:
-        yield place, _short(when, fields)
+        yield message_line_number, _format_short_journal_line(timestamp, fields)
 
 
-def _from_export(lines: Iterator[str]) -> Iterator[tuple[int, str]]:
-    entry = ExportedEntry()
+def _entries_from_journal_export(lines: Iterator[str]) -> Iterator[tuple[int, str]]:
+    entry = JournalExportReader()
     for number, line in enumerate(chain(lines, ("",)), 1):
         whole = entry.feed(line, number)
         if whole is not None and whole[0]:
             yield whole[1], whole[0]
 
 
-def _short(when: str, fields: dict[str, str]) -> str:
+def _format_short_journal_line(timestamp: str, fields: dict[str, str]) -> str:
     program = fields.get("SYSLOG_IDENTIFIER") or fields.get("_COMM", "unknown")
     host, process = fields.get("_HOSTNAME", "host"), fields.get("_PID", "")
-    return f"{when} {host} {program}[{process}]: {fields['MESSAGE']}"
+    return f"{timestamp} {host} {program}[{process}]: {fields['MESSAGE']}"
 
 
-def _columns(heading: str) -> tuple[int, int] | None:
+def _find_message_and_time_columns(heading: str) -> tuple[int, int] | None:
     """Return the columns of message and time in a table with this heading."""
     if "," not in heading or len(heading) > 1000:
         return None
@@ -148,20 +150,22 @@ def _columns(heading: str) -> tuple[int, int] | None:
         names = [name.strip().lower() for name in next(csv.reader([heading]), [])]
     except csv.Error:  # a console that redraws its line with a carriage return
         return None
-    message = next((names.index(name) for name in _MESSAGES if name in names), None)
-    when = next((names.index(name) for name in _TIMES if name in names), None)
+    message = next((names.index(name) for name in _MESSAGE_COLUMN_NAMES if name in names), None)
+    when = next((names.index(name) for name in _TIME_COLUMN_NAMES if name in names), None)
     return None if message is None or when is None else (message, when)
 
 
-def _from_table(path: Path, message: int, when: int) -> Entries:
-    found: Entries = []
+def _entries_from_csv(path: Path, message_column: int, time_column: int) -> NumberedEntries:
+    entries: NumberedEntries = []
     with open_lines(path) as lines:
         rows = csv.reader(lines)
         try:
             for row in islice(rows, 1, None):
-                if len(row) > max(message, when):
-                    text = row[message].split("\n", 1)[0]
-                    found.append((rows.line_num, msgspec.json.encode({"timestamp": row[when], "line": text}).decode()))
+                if len(row) > max(message_column, time_column):
+                    text = row[message_column].split("\n", 1)[0]
+                    entries.append(
+                        (rows.line_num, msgspec.json.encode({"timestamp": row[time_column], "line": text}).decode())
+                    )
         except csv.Error:
             pass
-    return found
+    return entries

@@ -1,5 +1,8 @@
-"""Find the lines of firmware, kernel or system that mean nothing to the reader. Nine of ten are such lines, and every
-boot of every node repeats them with other numbers, so each is judged once, with all its digits set to 0."""
+"""Find the console lines of firmware, kernel or system that the reader can skip.
+
+Nine of ten are such lines, and every boot of every node repeats them with other numbers, so each is judged once, with
+all its digits set to 0.
+"""
 
 from __future__ import annotations
 
@@ -9,22 +12,27 @@ from enum import IntEnum
 from itertools import compress
 from typing import Final
 
-from plasmatui.knowledge.pattern_index import WordIndex, compiled
-from plasmatui.knowledge.required_substrings import PIECE
-from plasmatui.knowledge.suspicion import ALARMING
+from plasmatui.knowledge.pattern_index import PatternIndex, compile_cached
+from plasmatui.knowledge.required_substrings import REGEX_ELEMENT_RE
+from plasmatui.knowledge.suspicion import WEIGHT_BY_ALARMING_PATTERN
 from plasmatui.text import clean_line, decode
-from plasmatui.watch.console.line_patterns import COMMAND, OF_SYSTEM, WIDTH, without_clock
-from plasmatui.watch.console.rule import SYSTEM, Phase, Rule
+from plasmatui.watch.console.line_patterns import (
+    BIOS_WRAP_COLUMNS,
+    SYSTEM_LINE_RE,
+    TYPED_COMMAND_RE,
+    strip_server_timestamp,
+)
+from plasmatui.watch.console.rule import SYSTEM_PHASES, ConsolePhase, ConsoleRule
 from plasmatui.watch.console.rulebook import Rulebook
 
-_ZEROS: Final = bytes.maketrans(b"123456789", b"0" * 9)
-_EXCLUDES: Final = re.compile(r"\(\?<?!.*0|\[\^[^]]*0|\\[x0]")
+_DIGITS_TO_ZEROS: Final = bytes.maketrans(b"123456789", b"0" * 9)
+_DIGIT_SENSITIVE_RE: Final = re.compile(r"\(\?<?!.*0|\[\^[^]]*0|\\[x0]")
 """Signs of a pattern that may match a line, but not with zeros: it excludes digits, or names something by a number."""
-_KEPT: Final = 65_536
-_LONGEST: Final = 300
+_MAX_CACHED_LINES: Final = 65_536
+_MAX_CACHED_LINE_BYTES: Final = 300
 
 
-class Need(IntEnum):
+class LineHandling(IntEnum):
     """What the reader has to do with a line."""
 
     NOTHING = 0
@@ -33,55 +41,69 @@ class Need(IntEnum):
     ALL = 2
 
 
-class InertLines(dict[bytes, Need]):
-    """What a line needs at most, whatever its digits are."""
+class LinePrefilter(dict[bytes, LineHandling]):
+    """Caches how much handling a line needs at most, whatever its digits are."""
 
     def __init__(self, rules: Rulebook) -> None:
-        self._indexes = {of_system: _index(rules, of_system=of_system) for of_system in (False, True)}
+        self._pattern_indexes = {
+            is_system_line: _build_pattern_index(rules, is_system_line=is_system_line)
+            for is_system_line in (False, True)
+        }
 
-    def others(self, lines: bytes) -> Iterator[tuple[int, Need]]:
-        """Return the index and need of each line that is not inert. No Python code runs for a known line."""
-        needs = list(map(self.__getitem__, lines.translate(_ZEROS).split(b"\n")))
-        return compress(enumerate(needs), needs)
+    def find_relevant_lines(self, lines: bytes) -> Iterator[tuple[int, LineHandling]]:
+        """Return the index and handling of each line that cannot be skipped.
 
-    def __missing__(self, line: bytes) -> Need:
-        if len(line) > _LONGEST:
-            return Need.ALL
-        if len(self) >= _KEPT:
+        No Python code runs for a known line.
+        """
+        handlings = list(map(self.__getitem__, lines.translate(_DIGITS_TO_ZEROS).split(b"\n")))
+        return compress(enumerate(handlings), handlings)
+
+    def __missing__(self, line: bytes) -> LineHandling:
+        if len(line) > _MAX_CACHED_LINE_BYTES:
+            return LineHandling.ALL
+        if len(self) >= _MAX_CACHED_LINES:
             self.clear()
-        need = self[line] = self._judge(without_clock(line))
-        return need
+        handling = self[line] = self._classify(strip_server_timestamp(line))
+        return handling
 
-    def _judge(self, raw: bytes) -> Need:
-        of_system = OF_SYSTEM.match(raw) is not None
-        if not of_system and (not raw.strip() or len(raw) == WIDTH or raw.startswith(b" * ") or COMMAND.search(raw)):
-            return Need.ALL
-        candidates = self._indexes[of_system].candidates(raw)
+    def _classify(self, raw: bytes) -> LineHandling:
+        is_system_line = SYSTEM_LINE_RE.match(raw) is not None
+        if not is_system_line and (
+            not raw.strip() or len(raw) == BIOS_WRAP_COLUMNS or raw.startswith(b" * ") or TYPED_COMMAND_RE.search(raw)
+        ):
+            return LineHandling.ALL
+        candidates = self._pattern_indexes[is_system_line].candidates_for(raw)
         if not candidates:
-            return Need.NOTHING
+            return LineHandling.NOTHING
         text = clean_line(decode(raw)).rstrip()
-        need = Need.NOTHING
+        handling = LineHandling.NOTHING
         for regex, rule in candidates:
             if rule is None:
-                need = Need.NOTE if need or compiled(regex).search(text.lower()) else need
-            elif compiled(regex).search(text + " " * rule.early):
-                return Need.ALL
-        return need if of_system or not need else Need.ALL  # a lone `failed` belongs to the step before
+                handling = LineHandling.NOTE if handling or compile_cached(regex).search(text.lower()) else handling
+            elif compile_cached(regex).search(text + " " * rule.matches_unfinished_line):
+                return LineHandling.ALL
+        return (
+            handling if is_system_line or not handling else LineHandling.ALL
+        )  # a lone `failed` belongs to the step before
 
 
-def _index(rules: Rulebook, *, of_system: bool) -> WordIndex[tuple[str, Rule | None]]:
+def _build_pattern_index(rules: Rulebook, *, is_system_line: bool) -> PatternIndex[tuple[str, ConsoleRule | None]]:
     """Return the patterns of the rules for zeros, and those of alarming words, which have no rule."""
-    applying = rules.applying(Phase.FIRMWARE | SYSTEM | Phase.UP, of_system=of_system)
-    patterns = [(_for_zeros(rule.regex), rule) for rule in applying]
+    applying = rules.applicable_rules(
+        ConsolePhase.FIRMWARE | SYSTEM_PHASES | ConsolePhase.UP, is_system_line=is_system_line
+    )
+    patterns = [(_pattern_with_zeros(rule.regex), rule) for rule in applying]
     # The words of a pattern are there in any case. The empty pattern leaves the rest to the reader.
-    return WordIndex(
+    return PatternIndex(
         [
-            *((regex, ("" if _EXCLUDES.search(regex) else regex, rule)) for regex, rule in patterns),
-            *((word, (word, None)) for word in ALARMING),
+            *((regex, ("" if _DIGIT_SENSITIVE_RE.search(regex) else regex, rule)) for regex, rule in patterns),
+            *((word, (word, None)) for word in WEIGHT_BY_ALARMING_PATTERN),
         ]
     )
 
 
-def _for_zeros(regex: str) -> str:
+def _pattern_with_zeros(regex: str) -> str:
     """Return a pattern with the digits of its text set to 0."""
-    return "".join(piece if piece[0] == "{" else re.sub("[1-9]", "0", piece) for piece in PIECE.findall(regex))
+    return "".join(
+        piece if piece[0] == "{" else re.sub("[1-9]", "0", piece) for piece in REGEX_ELEMENT_RE.findall(regex)
+    )

@@ -1,4 +1,4 @@
-"""A site's own findings: `findings.yaml` beside its inventory. A bad entry costs only itself."""
+"""Read a site's own findings from `findings.yaml` beside its inventory. A bad entry is skipped."""
 
 from __future__ import annotations
 
@@ -11,15 +11,15 @@ import yaml
 
 from plasmatui.model.catalogue import ConsoleCause, Entry, entries
 from plasmatui.text import clean_line
-from plasmatui.watch.console.rulebook import listed, pattern_of_text
+from plasmatui.watch.console.rulebook import as_string_tuple, pattern_of_text
 
-FILE_NAME: Final = "findings.yaml"
-MAX_BYTES: Final = 256 << 10
+OWN_FINDINGS_FILE: Final = "findings.yaml"
+MAX_FILE_BYTES: Final = 256 << 10
 MAX_TEXTS: Final = 1000
 """Most texts in all entries together. Each may be searched in every line of every console."""
-MAX_DEPTH: Final = 10
-MIN_LETTERS: Final = 4
-_ID: Final = re.compile(r"[a-z][a-z0-9-]{1,39}")
+MAX_YAML_DEPTH: Final = 10
+MIN_TEXT_CHARS: Final = 4
+_FINDING_ID_RE: Final = re.compile(r"[a-z][a-z0-9-]{1,39}")
 
 
 class OwnFindings(NamedTuple):
@@ -31,12 +31,12 @@ class OwnFindings(NamedTuple):
 
 def read_own_findings(inventory: Path) -> OwnFindings:
     """Read the file beside an inventory. Without one, there are neither entries nor problems."""
-    path = inventory.with_name(FILE_NAME)
+    path = inventory.with_name(OWN_FINDINGS_FILE)
     try:
         if not path.is_file():
             return OwnFindings()
         with path.open("rb") as file:
-            nodes = _entry_nodes(file.read(MAX_BYTES + 1))
+            nodes = _parse_entry_nodes(file.read(MAX_FILE_BYTES + 1))
     except OSError as error:
         return OwnFindings((), (f"{path}: {error.strerror}",))
     except yaml.MarkedYAMLError as error:
@@ -44,25 +44,25 @@ def read_own_findings(inventory: Path) -> OwnFindings:
         return OwnFindings((), (clean_line(f"{path}:{line}: {error.problem}"),))
     except (yaml.YAMLError, ValueError) as error:
         return OwnFindings((), (clean_line(f"{path}: {error}"),))
-    found: list[Entry] = []
+    usable_entries: list[Entry] = []
     problems = []
     for node in nodes:
         try:
-            found.append(_entry(yaml.SafeLoader("").construct_document(node), found))
+            usable_entries.append(_check_entry(yaml.SafeLoader("").construct_document(node), usable_entries))
         except (ValueError, yaml.YAMLError, msgspec.ValidationError) as error:
             problems.append(clean_line(f"{path}:{node.start_mark.line + 1}: {error}; this entry is skipped"))
-    return OwnFindings(tuple(found), tuple(problems))
+    return OwnFindings(tuple(usable_entries), tuple(problems))
 
 
-def _entry_nodes(data: bytes) -> list[yaml.Node]:
+def _parse_entry_nodes(data: bytes) -> list[yaml.Node]:
     """Return the entries of the list `findings`. Raises ValueError or an error of YAML."""
-    if len(data) > MAX_BYTES:
-        raise ValueError(f"larger than {MAX_BYTES >> 10} KiB")
+    if len(data) > MAX_FILE_BYTES:
+        raise ValueError(f"larger than {MAX_FILE_BYTES >> 10} KiB")
     depth = 0
     for event in yaml.parse(data, yaml.SafeLoader):
         depth += isinstance(event, yaml.CollectionStartEvent) - isinstance(event, yaml.CollectionEndEvent)
-        if depth > MAX_DEPTH:  # the parser's time grows with the square of it
-            raise ValueError(f"nested more than {MAX_DEPTH} levels deep")
+        if depth > MAX_YAML_DEPTH:  # the parser's time grows with the square of it
+            raise ValueError(f"nested more than {MAX_YAML_DEPTH} levels deep")
         if isinstance(event, yaml.AliasEvent):  # a few of them can stand for any amount of text
             raise yaml.MarkedYAMLError(problem="aliases are not supported", problem_mark=event.start_mark)  # type: ignore[arg-type]
     top = yaml.compose(data, yaml.SafeLoader)
@@ -75,36 +75,41 @@ def _entry_nodes(data: bytes) -> list[yaml.Node]:
     raise yaml.MarkedYAMLError(problem="expected only `findings:` with a list of entries", problem_mark=top.start_mark)
 
 
-def _entry(written: object, before: list[Entry]) -> Entry:
+def _check_entry(document: object, earlier_entries: list[Entry]) -> Entry:
     """Return a checked entry. Raises ValueError or ValidationError."""
-    entry = msgspec.convert(written, Entry)
-    if not _ID.fullmatch(entry.id):
+    entry = msgspec.convert(document, Entry)
+    if not _FINDING_ID_RE.fullmatch(entry.id):
         raise ValueError(f"id {entry.id[:60]!r}: expected 2 to 40 lower-case letters, digits and hyphens")
-    if any(other.id == entry.id for other in (*entries(), *before)):
+    if any(other.id == entry.id for other in (*entries(), *earlier_entries)):
         raise ValueError(f"id {entry.id!r} exists already")
     if not entry.console or entry.step_error:
         raise ValueError(f"{entry.id}: expected `console` with the messages that raise it, and no `step_error`")
     if entry.title:
         raise ValueError(f"{entry.id}: `title` is only for the built-in findings; yours is shown by its id")
-    if sum(len(listed(cause.text)) for each in (*before, entry) for cause in each.console) > MAX_TEXTS:
+    if (
+        sum(len(as_string_tuple(cause.text)) for each in (*earlier_entries, entry) for cause in each.console)
+        > MAX_TEXTS
+    ):
         raise ValueError(f"{entry.id}: the file has more than {MAX_TEXTS} texts")
-    console = tuple(_cause(cause, entry.id) for cause in entry.console)
-    return msgspec.structs.replace(entry, cause=_one_line(entry.cause), remedy=_one_line(entry.remedy), console=console)
+    console = tuple(_check_console_cause(cause, entry.id) for cause in entry.console)
+    return msgspec.structs.replace(
+        entry, cause=_as_one_line(entry.cause), remedy=_as_one_line(entry.remedy), console=console
+    )
 
 
-def _cause(cause: ConsoleCause, finding: str) -> ConsoleCause:
+def _check_console_cause(cause: ConsoleCause, finding_id: str) -> ConsoleCause:
     if cause.match:  # a regular expression can take hours for one line
-        raise ValueError(f"{finding}: write `text` instead of `match`, with `...` for anything")
+        raise ValueError(f"{finding_id}: write `text` instead of `match`, with `...` for anything")
     if cause.code or cause.hint:
-        raise ValueError(f"{finding}: `code` and `hint` are only for the shipped rules")
-    texts = listed(cause.text)
-    if not texts or any(max(len(part.strip()) for part in text.split("...")) < MIN_LETTERS for text in texts):
-        raise ValueError(f"{finding}: expected `text` with at least {MIN_LETTERS} characters in a row")
-    for example in listed(cause.example):
+        raise ValueError(f"{finding_id}: `code` and `hint` are only for the shipped rules")
+    texts = as_string_tuple(cause.text)
+    if not texts or any(max(len(part.strip()) for part in text.split("...")) < MIN_TEXT_CHARS for text in texts):
+        raise ValueError(f"{finding_id}: expected `text` with at least {MIN_TEXT_CHARS} characters in a row")
+    for example in as_string_tuple(cause.example):
         if not any(re.search(pattern_of_text(text), example) for text in texts):
-            raise ValueError(f"{finding}: the example {example[:60]!r} does not contain its `text`")
-    return msgspec.structs.replace(cause, cause=_one_line(cause.cause), remedy=_one_line(cause.remedy))
+            raise ValueError(f"{finding_id}: the example {example[:60]!r} does not contain its `text`")
+    return msgspec.structs.replace(cause, cause=_as_one_line(cause.cause), remedy=_as_one_line(cause.remedy))
 
 
-def _one_line(text: str) -> str:
+def _as_one_line(text: str) -> str:
     return clean_line(" ".join(text.split()))

@@ -1,4 +1,4 @@
-"""The form of the rules that turn console lines into signals."""
+"""The rules that turn console lines into signals, and the boot phases in which they apply."""
 
 from __future__ import annotations
 
@@ -10,10 +10,10 @@ from typing import Final
 
 from plasmatui.model.boot import SignalKind
 
-Search = Callable[[str], re.Match[str] | None]
+SearchFunction = Callable[[str], re.Match[str] | None]
 
 
-class Phase(IntEnum):
+class ConsolePhase(IntEnum):
     """The program that writes to the console now."""
 
     FIRMWARE = 1
@@ -25,27 +25,28 @@ class Phase(IntEnum):
     """A prompt for a login or a command was shown: the boot is over, and any program may print anything."""
 
 
-BEFORE_KERNEL: Final = Phase.FIRMWARE | Phase.IPXE | Phase.LOADER
-SYSTEM: Final = Phase.KERNEL | Phase.USER
-ANY: Final = BEFORE_KERNEL | SYSTEM | Phase.UP
+PHASES_BEFORE_KERNEL: Final = ConsolePhase.FIRMWARE | ConsolePhase.IPXE | ConsolePhase.LOADER
+SYSTEM_PHASES: Final = ConsolePhase.KERNEL | ConsolePhase.USER
+ALL_PHASES: Final = PHASES_BEFORE_KERNEL | SYSTEM_PHASES | ConsolePhase.UP
 
 
 @dataclass(slots=True)
-class Rule:
-    """One message that may appear on a console. In `knowledge/console`, `kind` is written `signal` and `regex` is
-    written `match`.
+class ConsoleRule:
+    """One message that may appear on a console.
+
+    In `knowledge/console`, `kind` is written `signal` and `regex` is written `match`.
 
     Attributes:
-        kind: kind of the signal. None: give no signal, only store the groups in `remember`.
+        kind: kind of the signal. None: give no signal, only store the groups in `remembered_groups`.
         regex: searched in a clean line. Its groups are fields of `Signal` (ip, mac, uuid, host, file, total, bytes,
             percent, code, text, server); `mac` and numbers are normalised.
         examples: lines that it matches. They are its test.
         code, text: constants for the signal, used if the pattern has no such group.
         phases: phases in which the message counts. In others it is only quoted by another program.
-        early: match before the end of the line. The match must not change when the line goes on.
-        hard: always a new start of the machine or program, even with the same words in the same phase.
-        remember: groups whose values are added to later signals of the boot.
-        more: also try later rules on the same line.
+        matches_unfinished_line: match before the end of the line. The match must not change when the line goes on.
+        is_always_restart: always a new start of the machine or program, even with the same words in the same phase.
+        remembered_groups: groups whose values are added to later signals of the boot.
+        allows_later_rules: also try later rules on the same line.
         search: searches `regex`, once `compile` was called.
     """
 
@@ -54,14 +55,14 @@ class Rule:
     examples: tuple[str, ...]
     code: str = ""
     text: str = ""
-    phases: int = ANY
-    early: bool = False
-    hard: bool = False
-    remember: tuple[str, ...] = ()
-    more: bool = False
-    search: Search | None = None
+    phases: int = ALL_PHASES
+    matches_unfinished_line: bool = False
+    is_always_restart: bool = False
+    remembered_groups: tuple[str, ...] = ()
+    allows_later_rules: bool = False
+    search: SearchFunction | None = None
 
-    def compile(self) -> Search:
+    def compile(self) -> SearchFunction:
         """Compile `regex` at the first use: most consoles never need most rules, and all together take a while."""
         self.search = re.compile(self.regex).search
         return self.search

@@ -9,15 +9,15 @@ from typing import Final
 
 import msgspec
 
-from plasmatui.knowledge.required_substrings import PIECE, literals
+from plasmatui.knowledge.required_substrings import REGEX_ELEMENT_RE, required_substrings
 
-_FEW: Final = 4
+_MAX_NESTED_REPEATS: Final = 4
 """Most repeats of a group that has repeats in it, as in `(\\d+\\.){3}`."""
-_LONGEST: Final = 500
-_SHORTEST: Final = 2
+_MAX_PATTERN_CHARS: Final = 500
+_MIN_LITERAL_BYTES: Final = 2
 """Most lines have any one character, so that looking for it first saves nothing."""
-_REPEATS: Final = frozenset("*?{")
-_SPECIAL: Final = frozenset(r"\.^$*+?{}[]|()")
+_QUANTIFIER_CHARS: Final = frozenset("*?{")
+_REGEX_SPECIAL_CHARS: Final = frozenset(r"\.^$*+?{}[]|()")
 
 
 class PatternError(ValueError):
@@ -52,41 +52,41 @@ class LineFilter(msgspec.Struct, frozen=True, kw_only=True):
 
 
 @dataclass(frozen=True)
-class Finder:
+class LineMatcher:
     """A compiled pattern.
 
     Attributes:
-        texts: each matching line has at least one of these; empty: not known.
-        lower: whether `texts` are in lower case, for lines in lower case.
-        alone: whether each line with one of `texts` matches.
+        literals: each matching line has at least one of these; empty: not known.
+        has_lower_case_literals: whether `literals` are in lower case, for lines in lower case.
+        is_literal_sufficient: whether each line with one of `literals` matches.
     """
 
     pattern: re.Pattern[bytes]
-    texts: tuple[bytes, ...] = ()
-    lower: bool = False
-    alone: bool = False
+    literals: tuple[bytes, ...] = ()
+    has_lower_case_literals: bool = False
+    is_literal_sufficient: bool = False
 
     def matches(self, line: bytes) -> bool:
         """Whether a line matches."""
-        if self.texts:
-            known = line.lower() if self.lower else line
-            if not any(text in known for text in self.texts):
+        if self.literals:
+            known = line.lower() if self.has_lower_case_literals else line
+            if not any(text in known for text in self.literals):
                 return False
-        return (self.alone and bool(self.texts)) or self.pattern.search(line) is not None
+        return (self.is_literal_sufficient and bool(self.literals)) or self.pattern.search(line) is not None
 
 
 @dataclass(frozen=True)
-class Test:
-    """A compiled filter for blocks. `nodes` are the store's numbers of the nodes."""
+class CompiledLineFilter:
+    """A compiled filter for blocks. `node_ids` are the store's numbers of the nodes."""
 
-    nodes: frozenset[int] | None = None
-    include: Finder | None = None
-    exclude: Finder | None = None
+    node_ids: frozenset[int] | None = None
+    include: LineMatcher | None = None
+    exclude: LineMatcher | None = None
     since: float | None = None
     until: float | None = None
 
 
-def pattern(match: TextMatch | None) -> re.Pattern[bytes] | None:
+def compile_pattern(match: TextMatch | None) -> re.Pattern[bytes] | None:
     """Compile a pattern. Return None if there is no text to find.
 
     Raises:
@@ -95,12 +95,12 @@ def pattern(match: TextMatch | None) -> re.Pattern[bytes] | None:
     """
     if match is None or not match.text:
         return None
-    if len(match.text) > _LONGEST:
-        raise PatternError(f"the pattern is longer than {_LONGEST} characters")
+    if len(match.text) > _MAX_PATTERN_CHARS:
+        raise PatternError(f"the pattern is longer than {_MAX_PATTERN_CHARS} characters")
     flags = re.MULTILINE | (re.IGNORECASE if match.ignore_case else 0)
     if not match.regex:
         return re.compile(re.escape(match.text.encode()), flags)
-    if repeats_repeats(match.text):
+    if has_nested_repeats(match.text):
         raise PatternError(
             f"{match.text}: a repeated group in which something repeats or has alternatives can take forever"
         )
@@ -110,34 +110,45 @@ def pattern(match: TextMatch | None) -> re.Pattern[bytes] | None:
         raise PatternError(f"{match.text}: {error}") from error
 
 
-def finder(match: TextMatch | None) -> Finder | None:
-    """Compile a pattern for blocks of lines. Return None if there is no text to find. Raises: as `pattern`."""
-    compiled = pattern(match)
+def compile_matcher(match: TextMatch | None) -> LineMatcher | None:
+    """Compile a pattern for blocks of lines. Return None if there is no text to find. Raises: as `compile_pattern`."""
+    compiled = compile_pattern(match)
     if match is None or compiled is None:
         return None
-    alone = not match.regex or not _SPECIAL.intersection(match.text)
-    texts = literals(re.escape(match.text) if alone else match.text, ignore_case=match.ignore_case)
+    is_plain_text = not match.regex or not _REGEX_SPECIAL_CHARS.intersection(match.text)
+    texts = required_substrings(re.escape(match.text) if is_plain_text else match.text, ignore_case=match.ignore_case)
     lower = match.ignore_case and any(text.upper() != text for text in texts)
-    if any(len(text) < _SHORTEST or b"\n" in text for text in texts) or (lower and _is_quick(match.text)):
+    if any(len(text) < _MIN_LITERAL_BYTES or b"\n" in text for text in texts) or (
+        lower and _has_fast_first_character(match.text)
+    ):
         texts = ()
-    return Finder(compiled, texts, lower, alone)
+    return LineMatcher(compiled, texts, lower, is_plain_text)
 
 
-def _is_quick(text: str) -> bool:
-    """Whether `re` looks for a pattern's first character before anything else. Without regard to case it does so only
-    if that character has none."""
+def _has_fast_first_character(text: str) -> bool:
+    """Whether `re` looks for a pattern's first character before anything else.
+
+    Without regard to case it does so only if that character has none.
+    """
     first, following = text[0], text[1:2]
-    return "|" not in text and first.lower() == first.upper() and first not in _SPECIAL and following not in _REPEATS
+    return (
+        "|" not in text
+        and first.lower() == first.upper()
+        and first not in _REGEX_SPECIAL_CHARS
+        and following not in _QUANTIFIER_CHARS
+    )
 
 
-def repeats_repeats(text: str) -> bool:
-    """Whether a repeated group has a repeat, an optional part or alternatives in it. The time to match a line may
-    then grow exponentially."""
+def has_nested_repeats(text: str) -> bool:
+    """Whether a repeated group has a repeat, an optional part or alternatives in it.
+
+    The time to match a line may then grow exponentially.
+    """
     open_groups: list[bool] = []  # for each open group, whether something in it varies
     closed = False  # whether the previous element is a group that varies
-    for piece in PIECE.findall(text):
+    for piece in REGEX_ELEMENT_RE.findall(text):
         varies = piece in "*+?" or (piece[0] == "{" and len(piece) > 2)
-        if closed and varies and piece != "?" and _most(piece) > _FEW:
+        if closed and varies and piece != "?" and _max_repeat_count(piece) > _MAX_NESTED_REPEATS:
             return True
         closed = False
         if piece[0] == "(":
@@ -151,7 +162,7 @@ def repeats_repeats(text: str) -> bool:
     return False
 
 
-def _most(repeat: str) -> float:
+def _max_repeat_count(repeat: str) -> float:
     """Return the upper limit of a repeat: `*`, `+`, `{3}`, `{2,5}`."""
     last = repeat[1:-1].rpartition(",")[2] if repeat[0] == "{" else ""
     return int(last) if last.isdecimal() and len(last) < 10 else math.inf

@@ -10,10 +10,10 @@ from typing import Any, Final, cast
 from plasmatui.knowledge import log_formats
 from plasmatui.watch.parser import LogParser
 
-_FORMATS: Final = {name: entry.parser for name, entry in log_formats().items()}
+_PARSER_PATH_BY_FORMAT: Final = {name: entry.parser for name, entry in log_formats().items()}
 """Module and class of each parser. It is imported for the first log of its format."""
 
-FORMATS: Final = tuple(_FORMATS)
+PARSEABLE_LOG_FORMATS: Final = tuple(_PARSER_PATH_BY_FORMAT)
 """Formats of server logs that can be parsed."""
 
 
@@ -21,44 +21,45 @@ class UnknownFormatError(ValueError):
     """There is no parser for this log format."""
 
     def __init__(self, name: str, source: str) -> None:
-        super().__init__(f"{source}: unknown log format {name!r}; known are {', '.join(FORMATS)}")
+        super().__init__(f"{source}: unknown log format {name!r}; known are {', '.join(PARSEABLE_LOG_FORMATS)}")
         self.name = name
         self.source = source
 
 
-def make_parser(format: str, source: str, *, reference: float | None = None) -> LogParser:  # noqa: A002
+def make_parser(format: str, source: str, *, reference_time: float | None = None) -> LogParser:  # noqa: A002
     """Make a parser for one log. It may start at the first line or at any later one.
 
     Args:
-        format: one of `FORMATS`.
+        format: one of `PARSEABLE_LOG_FORMATS`.
         source: name of the log, for the evidence.
-        reference: Unix seconds when the log was written, to find the year of times without one; None: now.
+        reference_time: Unix seconds when the log was written, to find the year of times without one; None: now.
 
     Raises:
         UnknownFormatError: no parser reads this format.
     """
-    if format not in _FORMATS:
+    if format not in _PARSER_PATH_BY_FORMAT:
         raise UnknownFormatError(format, source)
-    return cast("LogParser", parser_class(format)(source, reference))
+    return cast("LogParser", import_parser_class(format)(source, reference_time))
 
 
-def parser_class(format: str) -> type[Any]:  # noqa: A002
+def import_parser_class(format: str) -> type[Any]:  # noqa: A002
     """Import and return the class that parses a format."""
-    module, _, name = _FORMATS[format].partition(".")
+    module, _, name = _PARSER_PATH_BY_FORMAT[format].partition(".")
     return cast("type[Any]", getattr(importlib.import_module(f"{__name__}.{module}"), name))
 
 
-def load_parser(stored: bytes) -> LogParser:
-    """Return a parser that was stored with `pickle`, to go on with the next line. Its state has no other classes than
-    those of this package.
+def unpickle_parser(pickled: bytes) -> LogParser:
+    """Return a parser that was stored with `pickle`, to continue with the next line.
+
+    Its state has no other classes than those of this package.
 
     Raises:
         pickle.UnpicklingError: it is damaged.
     """
-    return cast("LogParser", _Stored(io.BytesIO(stored)).load())
+    return cast("LogParser", _ParserUnpickler(io.BytesIO(pickled)).load())
 
 
-class _Stored(pickle.Unpickler):
+class _ParserUnpickler(pickle.Unpickler):
     def find_class(self, module: str, name: str) -> object:
         if not module.startswith(f"{__name__}.") and (module, name) != ("collections", "OrderedDict"):
             raise pickle.UnpicklingError(f"{module}.{name} is no part of a parser")

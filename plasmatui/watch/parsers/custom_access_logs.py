@@ -52,25 +52,25 @@ _AGENT_KEYS: Final = (
     "user_agent.original",
     "agent",
 )
-_NESTED: Final = 4
-_FIELDS: Final = 256
+_MAX_NESTING_DEPTH: Final = 4
+_MAX_FIELDS: Final = 256
 
-_ASKED: Final = re.compile(
+_REQUEST_AND_STATUS_RE: Final = re.compile(
     r"\"([A-Z]{3,8} [^\"\s]{1,8192}(?: HTTP/[\d.]{1,3})?)\" (\d{3})(?: (\d{1,18}|-))?(?= |$)", re.ASCII
 )
-_PEER: Final = re.compile(
+_PEER_ADDRESS_RE: Final = re.compile(
     r"(?<![\w.:])((?:\d{1,3}\.){3}\d{1,3}|[0-9a-fA-F]{0,4}(?::[0-9a-fA-F.]{0,15}){2,7})(?::\d{1,5})?(?![\w.:])"
 )
-_STAMP: Final = re.compile(
+_TIMESTAMP_RE: Final = re.compile(
     r"\[(\d\d/[A-Z][a-z]{2}/\d{4}[: ]\d\d:\d\d:\d\d(?: [+-]\d{4})?)\]"
     r"|(\d{4}-\d\d-\d\d[T ]\d\d:\d\d:\d\d(?:[.,]\d{1,9})?(?:Z|[+-]\d\d:?\d\d)?)"
 )
-_STRING: Final = re.compile(r'"([^"\\]{0,1024})"')
+_QUOTED_STRING_RE: Final = re.compile(r'"([^"\\]{0,1024})"')
 
-_OBJECTS: Final = msgspec.json.Decoder(dict[str, object])
+_JSON_OBJECT_DECODER: Final = msgspec.json.Decoder(dict[str, object])
 
 
-class Access(msgspec.Struct, frozen=True):
+class AccessLogEntry(msgspec.Struct, frozen=True):
     """A request as logged, with text that is not yet cleaned. Fields that the log does not have are empty."""
 
     peer: str
@@ -82,52 +82,52 @@ class Access(msgspec.Struct, frozen=True):
     stamp: str = ""
 
 
-def from_json(line: str) -> Access | None:
+def parse_json_access_line(line: str) -> AccessLogEntry | None:
     """Return the request in a JSON object, or None if there is none."""
     try:
-        fields = dict(_flat(_OBJECTS.decode(line)))
+        fields = dict(_flatten_fields(_JSON_OBJECT_DECODER.decode(line)))
     except (msgspec.MsgspecError, ValueError, RecursionError):
         return None
-    peer, request = _first(fields, _ADDRESS_KEYS), _first(fields, _REQUEST_KEYS)
+    peer, request = _first_value_of(fields, _ADDRESS_KEYS), _first_value_of(fields, _REQUEST_KEYS)
     if " " not in request:
-        method, target = _first(fields, _METHOD_KEYS), _first(fields, _TARGET_KEYS)
+        method, target = _first_value_of(fields, _METHOD_KEYS), _first_value_of(fields, _TARGET_KEYS)
         request = f"{method} {target}" if method and target else ""
-    status, size = _first(fields, _STATUS_KEYS), _first(fields, _SIZE_KEYS)
-    if not is_address(peer) or not request or not _is_number(status, 3):
+    status, size = _first_value_of(fields, _STATUS_KEYS), _first_value_of(fields, _SIZE_KEYS)
+    if not is_ip_address(peer) or not request or not _is_number(status, 3):
         return None
-    return Access(
+    return AccessLogEntry(
         peer=peer,
         request=request,
         status=int(status),
         size=int(size) if _is_number(size, 18) else None,
-        agent=_first(fields, _AGENT_KEYS),
-        forwarded=_first(fields, _FORWARDED_KEYS),
-        stamp=_first(fields, _TIME_KEYS),
+        agent=_first_value_of(fields, _AGENT_KEYS),
+        forwarded=_first_value_of(fields, _FORWARDED_KEYS),
+        stamp=_first_value_of(fields, _TIME_KEYS),
     )
 
 
-def from_text(line: str) -> Access | None:
+def parse_text_access_line(line: str) -> AccessLogEntry | None:
     """Return the request in a line of a custom text format, or None if there is none."""
-    found = _ASKED.search(line)
+    found = _REQUEST_AND_STATUS_RE.search(line)
     if found is None:
         return None
     request, status, size = found.groups()
     before, rest = line[: found.start()], line[found.end() :]
-    peer = next((each for each in _PEER.findall(before) if is_address(each)), "")
+    peer = next((each for each in _PEER_ADDRESS_RE.findall(before) if is_ip_address(each)), "")
     if not peer:
         return None
-    stamp = _STAMP.search(before) or _STAMP.search(rest)
-    return Access(
+    stamp = _TIMESTAMP_RE.search(before) or _TIMESTAMP_RE.search(rest)
+    return AccessLogEntry(
         peer=peer,
         request=request,
         status=int(status),
         size=int(size) if size and size != "-" else None,
-        agent=next((each for each in _STRING.findall(rest) if "/" in each and "://" not in each), ""),
+        agent=next((each for each in _QUOTED_STRING_RE.findall(rest) if "/" in each and "://" not in each), ""),
         stamp=next(filter(None, stamp.groups())) if stamp is not None else "",
     )
 
 
-def is_address(text: str) -> bool:
+def is_ip_address(text: str) -> bool:
     try:
         ip_address(text)
     except ValueError:
@@ -135,23 +135,23 @@ def is_address(text: str) -> bool:
     return True
 
 
-def _flat(fields: Mapping[str, object], above: str = "", depth: int = 0) -> Iterator[tuple[str, str]]:
+def _flatten_fields(fields: Mapping[str, object], key_prefix: str = "", depth: int = 0) -> Iterator[tuple[str, str]]:
     """Flatten nested fields. Each is found by its name and by its full path; of a list, the first value is used."""
-    for name, value in list(fields.items())[:_FIELDS]:
+    for name, value in list(fields.items())[:_MAX_FIELDS]:
         key = name.lower()
         if isinstance(value, list) and value:
             value = value[0]
-        if isinstance(value, dict) and depth < _NESTED:
-            yield from _flat(value, f"{above}{key}.", depth + 1)
+        if isinstance(value, dict) and depth < _MAX_NESTING_DEPTH:
+            yield from _flatten_fields(value, f"{key_prefix}{key}.", depth + 1)
         elif isinstance(value, str | int | float) and not isinstance(value, bool):
-            yield f"{above}{key}", str(value)
-            if above:
+            yield f"{key_prefix}{key}", str(value)
+            if key_prefix:
                 yield key, str(value)
 
 
-def _first(fields: Mapping[str, str], names: tuple[str, ...]) -> str:
+def _first_value_of(fields: Mapping[str, str], names: tuple[str, ...]) -> str:
     return next((fields[name] for name in names if fields.get(name)), "")
 
 
-def _is_number(text: str, digits: int) -> bool:
-    return text.isascii() and text.isdecimal() and len(text) <= digits
+def _is_number(text: str, max_digits: int) -> bool:
+    return text.isascii() and text.isdecimal() and len(text) <= max_digits

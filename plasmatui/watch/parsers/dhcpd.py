@@ -12,23 +12,31 @@ from typing import Final
 from plasmatui.model.boot import Signal, SignalKind
 from plasmatui.text import clean_line
 from plasmatui.watch.parsers.base import LineParser, Signals
-from plasmatui.watch.parsers.server_messages import DHCPD, PARTNER, LastLine, own_signal, own_words
+from plasmatui.watch.parsers.server_messages import (
+    DHCPD_MESSAGE_RULES,
+    TROUBLE_FAILOVER_PARTNER,
+    ExitReasonTracker,
+    make_server_signal,
+    match_server_message,
+)
 
-_MAC: Final = r"((?:[0-9a-fA-F]{1,2}:){5,19}[0-9a-fA-F]{1,2})"
+_MAC_PATTERN: Final = r"((?:[0-9a-fA-F]{1,2}:){5,19}[0-9a-fA-F]{1,2})"
 # The brackets hold the client's own name, which may have any printable characters, brackets included.
-_PACKET: Final = re.compile(
+_PACKET_RE: Final = re.compile(
     r"DHCP(DISCOVER|OFFER|REQUEST|ACK|NAK|RELEASE|DECLINE) "
-    r"(?:(?:on|for|of) ([0-9.]{7,15}) )?(?:\(([0-9.]{7,15})\) )?(?:from|to) " + _MAC + r" "
+    r"(?:(?:on|for|of) ([0-9.]{7,15}) )?(?:\(([0-9.]{7,15})\) )?(?:from|to) " + _MAC_PATTERN + r" "
     r"(?:\((.{0,255}?)\) )?via (\S+?)(?:: (.+)| \((not )?found\))?",
     re.ASCII,
 )
-_ABANDONED: Final = re.compile(r"Abandoning IP address ([0-9.]{7,15}): (.+)", re.ASCII)
-_STOPPED: Final = ("Received signal 15, initiating shutdown.", "Received signal 2, initiating shutdown.")
-_WRONG: Final = re.compile(r"\S+ line \d+: (?!WARNING)", re.ASCII)
-_EMPTY: Final = re.compile(r"(?:\S+ )?(?:\S+\[\d+\]:)?[ ^]*", re.ASCII)
-_FAREWELL: Final = "If you think you have received this message"  # followed by five more lines; the reason comes before
+_ABANDONED_ADDRESS_RE: Final = re.compile(r"Abandoning IP address ([0-9.]{7,15}): (.+)", re.ASCII)
+_SHUTDOWN_MESSAGES: Final = ("Received signal 15, initiating shutdown.", "Received signal 2, initiating shutdown.")
+_CONFIG_ERROR_RE: Final = re.compile(r"\S+ line \d+: (?!WARNING)", re.ASCII)
+_BLANK_OR_CARET_LINE_RE: Final = re.compile(r"(?:\S+ )?(?:\S+\[\d+\]:)?[ ^]*", re.ASCII)
+_EXIT_BOILERPLATE_START: Final = (
+    "If you think you have received this message"  # followed by five more lines; the reason comes before
+)
 
-_KINDS: Final = {
+_KIND_BY_PACKET_TYPE: Final = {
     "DISCOVER": SignalKind.DHCP_DISCOVER,
     "OFFER": SignalKind.DHCP_OFFER,
     "REQUEST": SignalKind.DHCP_REQUEST,
@@ -40,7 +48,7 @@ _KINDS: Final = {
 # Text after the request, and the code of the refusal. Left out: refusals that are due to another server (failover
 # peers, "not our server id"), and reasons that a DHCPNAK on the next line repeats ("wrong network",
 # "lease ... unavailable").
-_REFUSALS: Final = (
+_REFUSAL_TEXTS_AND_CODES: Final = (
     ("no free leases", "pool-exhausted"),
     ("peer holds all free leases", "pool-exhausted"),
     ("unknown client", "unknown-mac"),
@@ -57,7 +65,7 @@ _REFUSALS: Final = (
 )
 
 
-def _mac(text: str) -> str:
+def _normalise_mac(text: str) -> str:
     if len(text) == 3 * text.count(":") + 2:
         return text.lower()
     return ":".join(part.zfill(2) for part in text.lower().split(":"))
@@ -66,86 +74,98 @@ def _mac(text: str) -> str:
 class DhcpdParser(LineParser):
     """Signals of dhcpd's log."""
 
-    programs = ("dhcp",)
-    strangers = ("dnsmasq", "kea", "dhcpcd", "dhclient", "dhcrelay", "dhcp6", "dhcpd6")
+    program_names = ("dhcp",)
+    excluded_program_names = ("dnsmasq", "kea", "dhcpcd", "dhclient", "dhcrelay", "dhcp6", "dhcpd6")
 
-    def __init__(self, source: str, reference: float | None = None) -> None:
-        super().__init__(source, reference)
-        self._unused = False  # no leases at its start, and none given since
-        self._last = LastLine()
-        self._leaves = False
+    def __init__(self, source: str, reference_time: float | None = None) -> None:
+        super().__init__(source, reference_time)
+        self._has_no_leases = False  # no leases at its start, and none given since
+        self._exit_reason = ExitReasonTracker()
+        self._is_in_exit_boilerplate = False
 
-    def read(self, message: str, wall: float | None, pid: str, line: str, number: int) -> Signals:
+    def parse_message(self, message: str, logged_at: float | None, pid: str, line: str, line_number: int) -> Signals:
         if message.startswith("DHCP"):
-            match = _PACKET.fullmatch(message)
-            return self._packet(match, wall, line, number) if match is not None else ()
-        return self._other(message, wall, line, number)
+            match = _PACKET_RE.fullmatch(message)
+            return self._parse_packet(match, logged_at, line, line_number) if match is not None else ()
+        return self._parse_other_message(message, logged_at, line, line_number)
 
-    def _packet(self, match: re.Match[str], wall: float | None, line: str, number: int) -> Signals:
-        name, ip, server, mac, host, _via, after, missing = match.groups()
-        if missing and name == "RELEASE":
+    def _parse_packet(self, match: re.Match[str], logged_at: float | None, line: str, line_number: int) -> Signals:
+        packet_type, ip, server, mac, host, _via, trailing_text, missing = match.groups()
+        if missing and packet_type == "RELEASE":
             return ()  # nothing was released
-        evidence = self.evidence(line, number)
-        mac = _mac(mac)
+        evidence = self.make_evidence(line, line_number)
+        mac = _normalise_mac(mac)
         signal = Signal(
-            kind=_KINDS[name],
+            kind=_KIND_BY_PACKET_TYPE[packet_type],
             evidence=evidence,
-            wall=wall,
+            wall=logged_at,
             mac=mac,
             ip=ip or "",
             host=clean_line(host) if host else "",
             server=server or "",
-            code="declined" if name == "DECLINE" else PARTNER if after and after.startswith("load balance to") else "",
+            code="declined"
+            if packet_type == "DECLINE"
+            else TROUBLE_FAILOVER_PARTNER
+            if trailing_text and trailing_text.startswith("load balance to")
+            else "",
         )
-        if name == "ACK":
-            self._unused = False
-        if not after or name not in ("DISCOVER", "REQUEST"):
+        if packet_type == "ACK":
+            self._has_no_leases = False
+        if not trailing_text or packet_type not in ("DISCOVER", "REQUEST"):
             return (signal,)
-        for words, code in _REFUSALS:
-            if words in after:
-                if self._unused and words == "no free leases":
+        for words, code in _REFUSAL_TEXTS_AND_CODES:
+            if words in trailing_text:
+                if self._has_no_leases and words == "no free leases":
                     code = "unknown-mac"  # without any lease, pools are not full but closed to this client
                 return signal, Signal(
                     kind=SignalKind.DHCP_IGNORED,
                     evidence=evidence,
-                    wall=wall,
+                    wall=logged_at,
                     mac=mac,
                     ip=ip or "",
                     host=signal.host,
                     server=server or "",
                     code=code,
-                    text=clean_line(after),
+                    text=clean_line(trailing_text),
                 )
         return (signal,)
 
-    def _other(self, message: str, wall: float | None, line: str, number: int) -> Signals:
+    def _parse_other_message(self, message: str, logged_at: float | None, line: str, line_number: int) -> Signals:
         if message.startswith("Wrote ") and message.endswith(" leases to leases file."):
-            self._unused = message == "Wrote 0 leases to leases file."
+            self._has_no_leases = message == "Wrote 0 leases to leases file."
             return ()
         if message.startswith("Server starting service"):
-            return (self._server(SignalKind.SERVER_UP, wall, line, number),)
-        if message in _STOPPED:
-            return (self._server(SignalKind.SERVER_DOWN, wall, line, number),)
+            return (self._make_server_signal(SignalKind.SERVER_UP, logged_at, line, line_number),)
+        if message in _SHUTDOWN_MESSAGES:
+            return (self._make_server_signal(SignalKind.SERVER_DOWN, logged_at, line, line_number),)
         if message == "exiting." or message.endswith("-- exiting"):
-            why, line, number = self._last.take(line, number)
-            self._leaves = False
-            return (own_signal(SignalKind.SERVER_DOWN, "dhcp", why, wall, self.evidence(line, number)),)
-        match = _ABANDONED.match(message) if message.startswith("Abandoning ") else None
+            why, line, line_number = self._exit_reason.pop_reason(line, line_number)
+            self._is_in_exit_boilerplate = False
+            return (
+                make_server_signal(
+                    SignalKind.SERVER_DOWN, "dhcp", why, logged_at, self.make_evidence(line, line_number)
+                ),
+            )
+        match = _ABANDONED_ADDRESS_RE.match(message) if message.startswith("Abandoning ") else None
         if match is None:
-            self._leaves = self._leaves or message.startswith(_FAREWELL)
-            if not self._leaves and _EMPTY.fullmatch(message) is None:
-                self._last.note(message, line, number, telling=_WRONG.match(message) is not None)
-            return own_words(DHCPD, message, wall, lambda: self.evidence(line, number))
+            self._is_in_exit_boilerplate = self._is_in_exit_boilerplate or message.startswith(_EXIT_BOILERPLATE_START)
+            if not self._is_in_exit_boilerplate and _BLANK_OR_CARET_LINE_RE.fullmatch(message) is None:
+                self._exit_reason.add_candidate(
+                    message, line, line_number, is_strong=_CONFIG_ERROR_RE.match(message) is not None
+                )
+            return match_server_message(
+                DHCPD_MESSAGE_RULES, message, logged_at, lambda: self.make_evidence(line, line_number)
+            )
         return (
             Signal(
                 kind=SignalKind.DHCP_RELEASE,
-                evidence=self.evidence(line, number),
-                wall=wall,
+                evidence=self.make_evidence(line, line_number),
+                wall=logged_at,
                 ip=match[1],
                 code="declined" if match[2].startswith("declined") else "abandoned",
                 text=clean_line(match[2]),
             ),
         )
 
-    def _server(self, kind: SignalKind, wall: float | None, line: str, number: int) -> Signal:
-        return Signal(kind=kind, evidence=self.evidence(line, number), wall=wall, code="dhcp")
+    def _make_server_signal(self, kind: SignalKind, logged_at: float | None, line: str, line_number: int) -> Signal:
+        return Signal(kind=kind, evidence=self.make_evidence(line, line_number), wall=logged_at, code="dhcp")

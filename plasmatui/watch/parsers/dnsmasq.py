@@ -17,26 +17,31 @@ from msgspec.structs import replace
 
 from plasmatui.model.boot import Evidence, Signal, SignalKind
 from plasmatui.text import clean_line
-from plasmatui.watch.parsers.base import LineParser, Signals, architecture, plain_address
-from plasmatui.watch.parsers.server_messages import DNSMASQ, LastLine, own_signal, own_words
+from plasmatui.watch.parsers.base import LineParser, Signals, parse_client_architecture, strip_ipv4_mapping
+from plasmatui.watch.parsers.server_messages import (
+    DNSMASQ_MESSAGE_RULES,
+    ExitReasonTracker,
+    make_server_signal,
+    match_server_message,
+)
 
-_PACKET: Final = re.compile(
+_PACKET_RE: Final = re.compile(
     r"(DHCP[A-Z]{3,8}|PXE|NOANSWER)\([^)]{0,64}\) (?:([0-9.]{7,15}) )?"
     r"(?:[0-9a-f]{2}-)?((?:[0-9a-f]{2}:){5,15}[0-9a-f]{2})(?: (.*))?",
     re.ASCII,
 )
-_SENT: Final = re.compile(
+_SENT_OPTION_RE: Final = re.compile(
     r"sent size: {0,2}\d{1,3} option: (?:67 bootfile-name|(54) server-identifier)  (.+)", re.ASCII
 )
-_ABANDONED: Final = re.compile(
+_ABANDONED_LEASE_RE: Final = re.compile(
     r"abandoning lease to (?:[0-9a-f]{2}-)?((?:[0-9a-f]{2}:){5,15}[0-9a-f]{2}) of ([0-9.]{7,15})", re.ASCII
 )
-_BROKEN: Final = re.compile(r"error (\d{1,5}) (.*) received from ([0-9a-fA-F.:]{2,45})", re.ASCII)
-_OWN: Final = re.compile("Error sending|warning: |DHCP packet|no address range")
-_TRANSACTIONS_KEPT: Final = 4096
-_CLIENTS_KEPT: Final = 1024
+_TFTP_CLIENT_ERROR_RE: Final = re.compile(r"error (\d{1,5}) (.*) received from ([0-9a-fA-F.:]{2,45})", re.ASCII)
+_SERVER_PROBLEM_RE: Final = re.compile("Error sending|warning: |DHCP packet|no address range")
+_MAX_TRANSACTIONS: Final = 4096
+_MAX_TRACKED_CLIENTS: Final = 1024
 
-_KINDS: Final = {
+_KIND_BY_PACKET_TYPE: Final = {
     "DHCPDISCOVER": SignalKind.DHCP_DISCOVER,
     "DHCPOFFER": SignalKind.DHCP_OFFER,
     "DHCPREQUEST": SignalKind.DHCP_REQUEST,
@@ -48,7 +53,7 @@ _KINDS: Final = {
     "PXE": SignalKind.DHCP_PROXY,
 }
 # `ignored` comes from dhcp-ignore, nearly always for clients without a dhcp-host entry.
-_REFUSALS: Final = {
+_CODE_BY_REFUSAL_TEXT: Final = {
     "ignored": "unknown-mac",
     "no address configured": "unknown-mac",
     "no address available": "pool-exhausted",
@@ -61,139 +66,145 @@ _REFUSALS: Final = {
 
 
 @dataclass(slots=True)
-class _Transaction:
+class _DhcpTransaction:
     vendor: str = ""
-    ipxe: bool | None = None
+    is_ipxe: bool | None = None
     host: str = ""
-    file: str = ""
+    boot_file: str = ""
     server: str = ""  # option 54: which server answered
-    static: bool = False  # its network has no pool
-    begun: bool = False  # details before the packet's own line were read
+    is_static_network: bool = False  # its network has no pool
+    has_packet_details: bool = False  # details before the packet's own line were read
 
 
 class DnsmasqParser(LineParser):
     """Signals of dnsmasq's log."""
 
-    programs = ("dnsmasq",)
-    strangers = ("dnsmasq-script",)
+    program_names = ("dnsmasq",)
+    excluded_program_names = ("dnsmasq-script",)
 
-    def __init__(self, source: str, reference: float | None = None) -> None:
-        super().__init__(source, reference)
-        self._transactions: OrderedDict[str, _Transaction] = OrderedDict()
-        self._informed: OrderedDict[str, None] = OrderedDict()  # MACs whose next DHCPACK gives no address
-        self._broken: OrderedDict[str, None] = OrderedDict()  # addresses that aborted a transfer
-        self._last = LastLine()
-        self._taken: tuple[str, Evidence] | None = None  # a reserved address that another machine uses
+    def __init__(self, source: str, reference_time: float | None = None) -> None:
+        super().__init__(source, reference_time)
+        self._transactions: OrderedDict[str, _DhcpTransaction] = OrderedDict()
+        self._macs_after_inform: OrderedDict[str, None] = OrderedDict()  # MACs whose next DHCPACK gives no address
+        self._ips_with_aborted_transfer: OrderedDict[str, None] = OrderedDict()  # addresses that aborted a transfer
+        self._exit_reason = ExitReasonTracker()
+        self._address_conflict: tuple[str, Evidence] | None = None  # a reserved address that another machine uses
 
-    def read(self, message: str, wall: float | None, pid: str, line: str, number: int) -> Signals:
-        """See `LineParser.read`."""
+    def parse_message(self, message: str, logged_at: float | None, pid: str, line: str, line_number: int) -> Signals:
+        """Return the signals of one message from dnsmasq."""
         first = message[:1]
         if "0" <= first <= "9":
             xid, _, text = message.partition(" ")
             if xid.isdecimal() and len(xid) <= 10:
                 if text[:4] in ("DHCP", "PXE(", "NOAN"):
-                    return self._packet(text, xid, wall, line, number)
-                self._detail(text, xid)
+                    return self._parse_packet(text, xid, logged_at, line, line_number)
+                self._parse_detail_line(text, xid)
             return ()
         if first in ("D", "P", "N") and message[:4] in ("DHCP", "PXE(", "NOAN"):
-            return self._packet(message, "", wall, line, number)
-        return self._other(message, wall, line, number)
+            return self._parse_packet(message, "", logged_at, line, line_number)
+        return self._parse_other_message(message, logged_at, line, line_number)
 
-    def _detail(self, text: str, xid: str) -> None:
+    def _parse_detail_line(self, text: str, xid: str) -> None:
         """Read a line with details that comes before or after a packet's own line."""
         if text.startswith(("sent size:", "requested options:")):
-            match = _SENT.match(text) if "67 boot" in text or " 54 s" in text else None
+            match = _SENT_OPTION_RE.match(text) if "67 boot" in text or " 54 s" in text else None
             if match is not None and match[1]:
-                self._transaction(xid).server = clean_line(match[2], 15)
+                self._transaction_for(xid).server = clean_line(match[2], 15)
             elif match is not None:
-                self._transaction(xid).file = clean_line(match[2])
+                self._transaction_for(xid).boot_file = clean_line(match[2])
             return
         name, _, value = text.partition(": ")
         if name in ("available DHCP range", "available DHCP subnet"):
-            transaction = self._transaction(xid)
-            if not transaction.begun:
-                transaction.vendor, transaction.ipxe, transaction.begun = "", None, True
-                transaction.static = True
-            transaction.static = transaction.static and name == "available DHCP subnet"
+            transaction = self._transaction_for(xid)
+            if not transaction.has_packet_details:
+                transaction.vendor, transaction.is_ipxe, transaction.has_packet_details = "", None, True
+                transaction.is_static_network = True
+            transaction.is_static_network = transaction.is_static_network and name == "available DHCP subnet"
         elif name == "vendor class":
-            transaction = self._transaction(xid)
-            transaction.vendor, transaction.ipxe = clean_line(value, 255), False
+            transaction = self._transaction_for(xid)
+            transaction.vendor, transaction.is_ipxe = clean_line(value, 255), False
         elif name == "user class":
-            self._transaction(xid).ipxe = "iPXE" in value
+            self._transaction_for(xid).is_ipxe = "iPXE" in value
         elif name == "client provides name":
-            self._transaction(xid).host = clean_line(value, 255)
+            self._transaction_for(xid).host = clean_line(value, 255)
         elif name == "bootfile name":
-            self._transaction(xid).file = clean_line(value)
+            self._transaction_for(xid).boot_file = clean_line(value)
 
-    def _transaction(self, xid: str) -> _Transaction:
+    def _transaction_for(self, xid: str) -> _DhcpTransaction:
         transaction = self._transactions.get(xid)
         if transaction is None:
-            transaction = self._transactions[xid] = _Transaction()
-            if len(self._transactions) > _TRANSACTIONS_KEPT:
+            transaction = self._transactions[xid] = _DhcpTransaction()
+            if len(self._transactions) > _MAX_TRANSACTIONS:
                 self._transactions.popitem(last=False)
         return transaction
 
-    def _packet(self, text: str, xid: str, wall: float | None, line: str, number: int) -> Signals:
-        match = _PACKET.fullmatch(text)
+    def _parse_packet(self, text: str, xid: str, logged_at: float | None, line: str, line_number: int) -> Signals:
+        match = _PACKET_RE.fullmatch(text)
         if match is None:
-            return self._other(text, wall, line, number)
-        name, ip, mac, after = match.groups()
-        after = clean_line((after or "").strip(" "))
-        if name == "DHCPINFORM":
-            _keep(self._informed, mac)
+            return self._parse_other_message(text, logged_at, line, line_number)
+        packet_type, ip, mac, trailing_text = match.groups()
+        trailing_text = clean_line((trailing_text or "").strip(" "))
+        if packet_type == "DHCPINFORM":
+            _remember_client(self._macs_after_inform, mac)
             return ()
-        kind = _KINDS.get(name)
+        kind = _KIND_BY_PACKET_TYPE.get(packet_type)
         if kind is None:
             return ()
-        if self._informed and kind is SignalKind.DHCP_ACK and mac in self._informed:
-            del self._informed[mac]
+        if self._macs_after_inform and kind is SignalKind.DHCP_ACK and mac in self._macs_after_inform:
+            del self._macs_after_inform[mac]
             return ()
-        known = self._transaction(xid) if xid else _Transaction()
-        known.begun = False
+        transaction = self._transaction_for(xid) if xid else _DhcpTransaction()
+        transaction.has_packet_details = False
         signal = Signal(
             kind=kind,
-            evidence=self.evidence(line, number),
-            wall=wall,
+            evidence=self.make_evidence(line, line_number),
+            wall=logged_at,
             mac=mac,
             ip=ip or "",
             xid=xid,
-            vendor=known.vendor,
-            arch=architecture(known.vendor) if known.vendor else None,
-            ipxe=known.ipxe,
-            host=known.host,
-            file="" if kind is SignalKind.DHCP_DISCOVER else known.file,
-            server="" if kind is SignalKind.DHCP_DISCOVER else known.server,
+            vendor=transaction.vendor,
+            arch=parse_client_architecture(transaction.vendor) if transaction.vendor else None,
+            ipxe=transaction.is_ipxe,
+            host=transaction.host,
+            file="" if kind is SignalKind.DHCP_DISCOVER else transaction.boot_file,
+            server="" if kind is SignalKind.DHCP_DISCOVER else transaction.server,
         )
-        taken, self._taken = self._taken, None
-        if taken is not None and after == "no address available":
-            return signal, replace(signal, kind=SignalKind.DHCP_IGNORED, evidence=taken[1], code="taken", text=taken[0])
-        return _completed(signal, after, known.static) if after or name == "DHCPDECLINE" else (signal,)
+        conflict, self._address_conflict = self._address_conflict, None
+        if conflict is not None and trailing_text == "no address available":
+            return signal, replace(
+                signal, kind=SignalKind.DHCP_IGNORED, evidence=conflict[1], code="taken", text=conflict[0]
+            )
+        return (
+            _apply_trailing_text(signal, trailing_text, transaction.is_static_network)
+            if trailing_text or packet_type == "DHCPDECLINE"
+            else (signal,)
+        )
 
-    def _other(self, message: str, wall: float | None, line: str, number: int) -> Signals:
+    def _parse_other_message(self, message: str, logged_at: float | None, line: str, line_number: int) -> Signals:
         kind, ip, mac, file, code, text = None, "", "", "", "", ""
         if message.startswith("sent "):
             file, _, ip = message[5:].rpartition(" to ")
             kind = SignalKind.TFTP_DONE if file else None
-            self._broken.pop(ip, None)
+            self._ips_with_aborted_transfer.pop(ip, None)
         elif message.startswith("failed sending "):
             file, _, ip = message[15:].rpartition(" to ")
             kind = SignalKind.TFTP_ERROR if file else None
-            code = "aborted" if ip in self._broken else "timeout"
-            self._broken.pop(ip, None)
+            code = "aborted" if ip in self._ips_with_aborted_transfer else "timeout"
+            self._ips_with_aborted_transfer.pop(ip, None)
         elif message.startswith("error "):
-            match = _BROKEN.fullmatch(message)
+            match = _TFTP_CLIENT_ERROR_RE.fullmatch(message)
             if match is not None:
                 kind, code, text, ip = SignalKind.TFTP_ERROR, "aborted", f"error {match[1]} {match[2]}", match[3]
-                _keep(self._broken, ip)
+                _remember_client(self._ips_with_aborted_transfer, ip)
         elif message.startswith("file "):
-            file, found, after = message[5:].rpartition(" not found")
+            file, found, trailing_text = message[5:].rpartition(" not found")
             kind, code = SignalKind.TFTP_ERROR if found else None, "not-found"
-            ip = after[5:] if after.startswith(" for ") else ""
+            ip = trailing_text[5:] if trailing_text.startswith(" for ") else ""
         elif message.startswith(("cannot access ", "cannot read ")):
             file, _, text = message[message.index(" ", 7) + 1 :].rpartition(": ")
             kind, code = SignalKind.TFTP_ERROR, "denied" if "denied" in text else ""
         elif message.startswith("abandoning lease "):
-            match = _ABANDONED.match(message)
+            match = _ABANDONED_LEASE_RE.match(message)
             if match is not None:
                 kind, mac, ip, code = SignalKind.DHCP_RELEASE, match[1], match[2], "abandoned"
         elif message.startswith("started, version "):
@@ -201,59 +212,69 @@ class DnsmasqParser(LineParser):
         elif message.startswith("exiting on receipt of SIG"):
             kind = SignalKind.SERVER_DOWN
         if kind is None:
-            return self._own(message, wall, line, number)
+            return self._parse_server_message(message, logged_at, line, line_number)
         return (
             Signal(
                 kind=kind,
-                evidence=self.evidence(line, number),
-                wall=wall,
+                evidence=self.make_evidence(line, line_number),
+                wall=logged_at,
                 mac=mac,
-                ip=plain_address(clean_line(ip, 45)),
+                ip=strip_ipv4_mapping(clean_line(ip, 45)),
                 file=clean_line(file),
                 code=code,
                 text=clean_line(text),
             ),
         )
 
-    def _own(self, message: str, wall: float | None, line: str, number: int) -> Signals:
-        """Read messages about dnsmasq itself. The reason why it does not start is in the line before the one that
-        reports it."""
+    def _parse_server_message(self, message: str, logged_at: float | None, line: str, line_number: int) -> Signals:
+        """Read messages about dnsmasq itself.
+
+        The reason why it does not start is in the line before the one that reports it.
+        """
         if message.startswith("FAILED to start up"):
-            why, line, number = self._last.take(line, number)
+            why, line, line_number = self._exit_reason.pop_reason(line, line_number)
             why = why.removeprefix("dnsmasq: ")
-            return (own_signal(SignalKind.SERVER_DOWN, "", why, wall, self.evidence(line, number)),)
-        self._last.note(message, line, number)
+            return (
+                make_server_signal(SignalKind.SERVER_DOWN, "", why, logged_at, self.make_evidence(line, line_number)),
+            )
+        self._exit_reason.add_candidate(message, line, line_number)
         if message.startswith("not using configured address "):
-            self._taken = (clean_line(message), self.evidence(line, number))
-        elif _OWN.match(message) is not None:
-            return own_words(DNSMASQ, message, wall, lambda: self.evidence(line, number))
+            self._address_conflict = (clean_line(message), self.make_evidence(line, line_number))
+        elif _SERVER_PROBLEM_RE.match(message) is not None:
+            return match_server_message(
+                DNSMASQ_MESSAGE_RULES, message, logged_at, lambda: self.make_evidence(line, line_number)
+            )
         return ()
 
 
-def _completed(signal: Signal, after: str, static: bool) -> Signals:
+def _apply_trailing_text(signal: Signal, trailing_text: str, is_static_network: bool) -> Signals:
     """Read the text after the MAC: a name after DHCPACK, a file after PXE, a reason after most others."""
     kind = signal.kind
     if kind is SignalKind.DHCP_ACK:
-        return (_with(signal, host=after),)
+        return (_copy_signal_with(signal, host=trailing_text),)
     if kind is SignalKind.DHCP_PROXY:
-        if after == "proxy-ignored":
-            return (_with(signal, kind=SignalKind.DHCP_IGNORED, code="unknown-mac", text=after),)
-        return (signal,) if after == "proxy" else (_with(signal, file=after),)
+        if trailing_text == "proxy-ignored":
+            return (_copy_signal_with(signal, kind=SignalKind.DHCP_IGNORED, code="unknown-mac", text=trailing_text),)
+        return (signal,) if trailing_text == "proxy" else (_copy_signal_with(signal, file=trailing_text),)
     if kind is SignalKind.DHCP_RELEASE:
-        if after == "unknown lease":
+        if trailing_text == "unknown lease":
             return ()
-        return (_with(signal, code="declined", text=after),) if "DHCPDECLINE(" in signal.evidence.text else (signal,)
+        return (
+            (_copy_signal_with(signal, code="declined", text=trailing_text),)
+            if "DHCPDECLINE(" in signal.evidence.text
+            else (signal,)
+        )
     if kind in (SignalKind.DHCP_NAK, SignalKind.DHCP_IGNORED):
-        return (_with(signal, text=after),)
-    code = _REFUSALS.get(after)
+        return (_copy_signal_with(signal, text=trailing_text),)
+    code = _CODE_BY_REFUSAL_TEXT.get(trailing_text)
     if code is None:
         return (signal,)
-    if static and after == "no address available":
+    if is_static_network and trailing_text == "no address available":
         code = "unknown-mac"  # a network without a pool serves only clients with an entry
-    return signal, _with(signal, kind=SignalKind.DHCP_IGNORED, code=code, text=after)
+    return signal, _copy_signal_with(signal, kind=SignalKind.DHCP_IGNORED, code=code, text=trailing_text)
 
 
-def _with(
+def _copy_signal_with(
     signal: Signal, *, kind: SignalKind | None = None, host: str = "", file: str = "", code: str = "", text: str = ""
 ) -> Signal:
     return Signal(
@@ -274,7 +295,7 @@ def _with(
     )
 
 
-def _keep(table: OrderedDict[str, None], key: str) -> None:
+def _remember_client(table: OrderedDict[str, None], key: str) -> None:
     table[key] = None
-    if len(table) > _CLIENTS_KEPT:
+    if len(table) > _MAX_TRACKED_CLIENTS:
         table.popitem(last=False)

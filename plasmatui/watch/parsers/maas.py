@@ -11,9 +11,9 @@ from typing import Final
 
 from plasmatui.model.boot import Signal, SignalKind
 from plasmatui.text import clean_line
-from plasmatui.watch.parsers.base import LineParser, Signals, plain_address
+from plasmatui.watch.parsers.base import LineParser, Signals, strip_ipv4_mapping
 
-_ASKED: Final = re.compile(
+_FILE_REQUEST_RE: Final = re.compile(
     r"(?:.{0,80}\.(tftp|http): )?\[info\] (\S{1,1024}) requested by ([0-9a-fA-F.:]{2,45})", re.ASCII
 )
 
@@ -21,20 +21,20 @@ _ASKED: Final = re.compile(
 class MaasParser(LineParser):
     """Signals of rackd's log."""
 
-    programs = ("rackd", "provisioningserver")
+    program_names = ("rackd", "provisioningserver")
 
-    def read(self, message: str, wall: float | None, pid: str, line: str, number: int) -> Signals:
-        """See `LineParser.read`."""
-        match = _ASKED.match(message) if " requested by " in message else None
+    def parse_message(self, message: str, logged_at: float | None, pid: str, line: str, line_number: int) -> Signals:
+        """Return the signals of one message from rackd."""
+        match = _FILE_REQUEST_RE.match(message) if " requested by " in message else None
         if match is None:
             return ()
         http = match[1] == "http" or (match[1] is None and "rackdservices.http" in line)
         return (
             Signal(
                 kind=SignalKind.HTTP_REQUEST if http else SignalKind.TFTP_REQUEST,
-                evidence=self.evidence(line, number),
-                wall=wall,
-                ip=plain_address(match[3]),
+                evidence=self.make_evidence(line, line_number),
+                wall=logged_at,
+                ip=strip_ipv4_mapping(match[3]),
                 file=clean_line(match[2]),
             ),
         )

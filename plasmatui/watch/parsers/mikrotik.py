@@ -1,5 +1,6 @@
-"""DHCP server of MikroTik's RouterOS, from `/log print` or sent to a syslog server: `dhcp,info dhcp1 assigned 10.0.0.7
-for 52:54:00:12:34:56 node07`.
+"""Parse the DHCP log of MikroTik's RouterOS, from `/log print` or a syslog server.
+
+A line is `dhcp,info dhcp1 assigned 10.0.0.7 for 52:54:00:12:34:56 node07`.
 
 It logs no requests and no boot file. An offer that the client did not accept is logged as `offering lease ... without
 success`.
@@ -12,45 +13,56 @@ from typing import Final
 
 from plasmatui.model.boot import Signal, SignalKind
 from plasmatui.text import clean_line
-from plasmatui.watch.facts import UNTAKEN
+from plasmatui.watch.facts import CODE_OFFER_NOT_TAKEN
 from plasmatui.watch.parsers.base import LineParser, Signals
-from plasmatui.watch.parsers.server_messages import POOL, own_signal
+from plasmatui.watch.parsers.server_messages import TROUBLE_POOL_EXHAUSTED, make_server_signal
 
-K = SignalKind
-_IP: Final = r"([0-9.]{7,15})"
-_MAC: Final = r"((?:[0-9a-fA-F]{2}:){5}[0-9a-fA-F]{2})"
-_LEASE: Final = re.compile(
-    rf"(?:^| )(assigned|deassigned|offering lease) {_IP} (?:to|for|from) {_MAC}(?: (.{{1,255}}))?", re.ASCII
+_IP_PATTERN: Final = r"([0-9.]{7,15})"
+_MAC_PATTERN: Final = r"((?:[0-9a-fA-F]{2}:){5}[0-9a-fA-F]{2})"
+_LEASE_RE: Final = re.compile(
+    rf"(?:^| )(assigned|deassigned|offering lease) {_IP_PATTERN} (?:to|for|from) {_MAC_PATTERN}(?: (.{{1,255}}))?",
+    re.ASCII,
 )
-_EMPTY: Final = re.compile(r"failed to give out IP address: .{1,255}")
+_POOL_EXHAUSTED_RE: Final = re.compile(r"failed to give out IP address: .{1,255}")
 
 
 class MikrotikParser(LineParser):
     """Signals of a RouterOS log."""
 
-    def read(self, message: str, wall: float | None, pid: str, line: str, number: int) -> Signals:
-        """See `LineParser.read`."""
+    def parse_message(self, message: str, logged_at: float | None, pid: str, line: str, line_number: int) -> Signals:
+        """Return the signals of one message from RouterOS."""
         if "assigned " not in message and " lease " not in message and "give out" not in message:
             return ()
-        match = _LEASE.search(message)
+        match = _LEASE_RE.search(message)
         if match is None:
-            empty = _EMPTY.search(message)
+            empty = _POOL_EXHAUSTED_RE.search(message)
             if empty is None:
                 return ()
-            return (own_signal(K.SERVER_TROUBLE, "dhcp", empty[0], wall, self.evidence(line, number), POOL),)
-        what, ip, mac, after = match.groups()
-        kinds = {"assigned": (K.DHCP_ACK,), "deassigned": (K.DHCP_RELEASE,)}.get(what, (K.DHCP_DISCOVER, K.DHCP_OFFER))
-        host = clean_line(after) if after and what == "assigned" else ""
-        evidence = self.evidence(line, number)
+            return (
+                make_server_signal(
+                    SignalKind.SERVER_TROUBLE,
+                    "dhcp",
+                    empty[0],
+                    logged_at,
+                    self.make_evidence(line, line_number),
+                    TROUBLE_POOL_EXHAUSTED,
+                ),
+            )
+        event, ip, mac, trailing_text = match.groups()
+        kinds = {"assigned": (SignalKind.DHCP_ACK,), "deassigned": (SignalKind.DHCP_RELEASE,)}.get(
+            event, (SignalKind.DHCP_DISCOVER, SignalKind.DHCP_OFFER)
+        )
+        host = clean_line(trailing_text) if trailing_text and event == "assigned" else ""
+        evidence = self.make_evidence(line, line_number)
         return tuple(
             Signal(
                 kind=kind,
                 evidence=evidence,
-                wall=wall,
+                wall=logged_at,
                 mac=mac.lower(),
-                ip="" if kind is K.DHCP_DISCOVER else ip,
+                ip="" if kind is SignalKind.DHCP_DISCOVER else ip,
                 host=host,
-                code=UNTAKEN if kind is K.DHCP_OFFER else "",
+                code=CODE_OFFER_NOT_TAKEN if kind is SignalKind.DHCP_OFFER else "",
             )
             for kind in kinds
         )

@@ -11,18 +11,17 @@ from typing import Final
 
 from plasmatui.model.boot import Signal, SignalKind
 from plasmatui.text import clean_line
-from plasmatui.watch.parsers.base import LineParser, Signals, plain_address
+from plasmatui.watch.parsers.base import LineParser, Signals, strip_ipv4_mapping
 
-K = SignalKind
-_MAC: Final = r"(?P<mac>[0-9a-f]{2}(?::[0-9a-f]{2}){5})"
-_PEER: Final = r"\[?(?P<ip>[0-9a-fA-F.:]{2,45}?)\]?:\d{1,5}"
-_FILE: Final = r"\"(?P<file>[^\"]{1,512})\""
-_LOADER: Final = rf"\"{_MAC}/(?P<firmware>\d{{1,3}})\""
-_SCRIPT: Final = "/_/ipxe"
-_SUBSYSTEMS: Final = ("[DHCP] ", "[TFTP] ", "[HTTP] ")
+_MAC_PATTERN: Final = r"(?P<mac>[0-9a-f]{2}(?::[0-9a-f]{2}){5})"
+_PEER_PATTERN: Final = r"\[?(?P<ip>[0-9a-fA-F.:]{2,45}?)\]?:\d{1,5}"
+_FILE_PATTERN: Final = r"\"(?P<file>[^\"]{1,512})\""
+_LOADER_PATTERN: Final = rf"\"{_MAC_PATTERN}/(?P<firmware>\d{{1,3}})\""
+_IPXE_SCRIPT_PATH: Final = "/_/ipxe"
+_SUBSYSTEM_PREFIXES: Final = ("[DHCP] ", "[TFTP] ", "[HTTP] ")
 """Missing in a log that is no syslog: they look like a prefix there."""
 
-_FIRMWARE: Final = {
+_LOADER_AND_ARCH_BY_FIRMWARE: Final = {
     0: ("undionly.kpxe", 0),
     1: ("ipxe.efi", 6),
     2: ("ipxe.efi", 7),
@@ -31,22 +30,47 @@ _FIRMWARE: Final = {
 }
 """The loader and the architecture (DHCP option 93), by pixiecore's `Firmware`. Old releases log option 93 itself."""
 
-_LINES: Final = tuple(
+_MESSAGE_RULES: Final = tuple(
     (re.compile(pattern, re.ASCII), kind, code, status)
     for pattern, kind, code, status in (
-        (rf"Got valid request to boot {_MAC}", K.DHCP_DISCOVER, "", None),
-        (rf"Offering to boot {_MAC}", K.DHCP_PROXY, "", None),
-        (rf"(?P<text>No boot spec) for {_MAC}(?! \(query)", K.DHCP_IGNORED, "unknown-mac", None),
-        (rf"Couldn't get bootspec for {_MAC}: (?P<text>.+)", K.DHCP_IGNORED, "", None),
-        (rf"Sent {_LOADER} to {_PEER}", K.TFTP_DONE, "", None),
-        (rf"Send of {_LOADER} to {_PEER} failed: (?P<text>.*aborted.*)", K.TFTP_ERROR, "aborted", None),
-        (rf"Send of {_LOADER} to {_PEER} failed: (?P<text>.+)", K.TFTP_ERROR, "timeout", None),
-        (rf"Sending ipxe boot script to {_PEER}", K.HTTP_REQUEST, "", 200),
-        (rf"Couldn't get a bootspec for {_MAC} \(query .{{1,512}} from {_PEER}\)", K.HTTP_REQUEST, "", 500),
-        (rf"No boot spec for {_MAC} \(query .{{1,512}} from {_PEER}\)", K.HTTP_REQUEST, "", 404),
-        (rf"Failed to assemble ipxe script for {_MAC} \(query .{{1,512}} from {_PEER}\)", K.HTTP_REQUEST, "", 500),
-        (rf"Sent file {_FILE} to {_PEER}", K.HTTP_REQUEST, "", 200),
-        (rf"Error getting file {_FILE} \(query .{{1,512}} from {_PEER}\)", K.HTTP_REQUEST, "", 500),
+        (rf"Got valid request to boot {_MAC_PATTERN}", SignalKind.DHCP_DISCOVER, "", None),
+        (rf"Offering to boot {_MAC_PATTERN}", SignalKind.DHCP_PROXY, "", None),
+        (rf"(?P<text>No boot spec) for {_MAC_PATTERN}(?! \(query)", SignalKind.DHCP_IGNORED, "unknown-mac", None),
+        (rf"Couldn't get bootspec for {_MAC_PATTERN}: (?P<text>.+)", SignalKind.DHCP_IGNORED, "", None),
+        (rf"Sent {_LOADER_PATTERN} to {_PEER_PATTERN}", SignalKind.TFTP_DONE, "", None),
+        (
+            rf"Send of {_LOADER_PATTERN} to {_PEER_PATTERN} failed: (?P<text>.*aborted.*)",
+            SignalKind.TFTP_ERROR,
+            "aborted",
+            None,
+        ),
+        (rf"Send of {_LOADER_PATTERN} to {_PEER_PATTERN} failed: (?P<text>.+)", SignalKind.TFTP_ERROR, "timeout", None),
+        (rf"Sending ipxe boot script to {_PEER_PATTERN}", SignalKind.HTTP_REQUEST, "", 200),
+        (
+            rf"Couldn't get a bootspec for {_MAC_PATTERN} \(query .{{1,512}} from {_PEER_PATTERN}\)",
+            SignalKind.HTTP_REQUEST,
+            "",
+            500,
+        ),
+        (
+            rf"No boot spec for {_MAC_PATTERN} \(query .{{1,512}} from {_PEER_PATTERN}\)",
+            SignalKind.HTTP_REQUEST,
+            "",
+            404,
+        ),
+        (
+            rf"Failed to assemble ipxe script for {_MAC_PATTERN} \(query .{{1,512}} from {_PEER_PATTERN}\)",
+            SignalKind.HTTP_REQUEST,
+            "",
+            500,
+        ),
+        (rf"Sent file {_FILE_PATTERN} to {_PEER_PATTERN}", SignalKind.HTTP_REQUEST, "", 200),
+        (
+            rf"Error getting file {_FILE_PATTERN} \(query .{{1,512}} from {_PEER_PATTERN}\)",
+            SignalKind.HTTP_REQUEST,
+            "",
+            500,
+        ),
     )
 )
 
@@ -54,33 +78,33 @@ _LINES: Final = tuple(
 class PixiecoreParser(LineParser):
     """Signals of pixiecore's log."""
 
-    programs = ("pixiecore",)
+    program_names = ("pixiecore",)
 
-    def read(self, message: str, wall: float | None, pid: str, line: str, number: int) -> Signals:
-        """See `LineParser.read`."""
-        said = message[7:2048] if message.startswith(_SUBSYSTEMS) else message[:2048]
-        for pattern, kind, code, status in _LINES:
-            match = pattern.match(said)
+    def parse_message(self, message: str, logged_at: float | None, pid: str, line: str, line_number: int) -> Signals:
+        """Return the signals of one message from pixiecore."""
+        text = message[7:2048] if message.startswith(_SUBSYSTEM_PREFIXES) else message[:2048]
+        for pattern, kind, code, status in _MESSAGE_RULES:
+            match = pattern.match(text)
             if match is None:
                 continue
-            told = match.groupdict("")
-            file = told.get("file", _SCRIPT if status else "")
+            groups = match.groupdict("")
+            file = groups.get("file", _IPXE_SCRIPT_PATH if status else "")
             arch = None
-            if "firmware" in told:
-                number_in_name = int(told["firmware"])
-                file, arch = _FIRMWARE.get(number_in_name, ("ipxe.efi", number_in_name))
+            if "firmware" in groups:
+                number_in_name = int(groups["firmware"])
+                file, arch = _LOADER_AND_ARCH_BY_FIRMWARE.get(number_in_name, ("ipxe.efi", number_in_name))
             return (
                 Signal(
                     kind=kind,
-                    evidence=self.evidence(line, number),
-                    wall=wall,
-                    mac=told.get("mac", ""),
-                    ip=plain_address(told.get("ip", "")),
+                    evidence=self.make_evidence(line, line_number),
+                    wall=logged_at,
+                    mac=groups.get("mac", ""),
+                    ip=strip_ipv4_mapping(groups.get("ip", "")),
                     file=clean_line(file),
                     arch=arch,
                     code=code,
                     status=status,
-                    text=clean_line(told.get("text", "")),
+                    text=clean_line(groups.get("text", "")),
                     ipxe=True if status else None,
                 ),
             )

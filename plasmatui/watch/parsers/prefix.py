@@ -15,34 +15,41 @@ from typing import Final
 
 import msgspec
 
-from plasmatui.watch.parsers.timestamps import MONTHS, unix_time, yearless_time, zone_seconds
+from plasmatui.watch.parsers.timestamps import (
+    MONTH_NUMBER_BY_NAME,
+    to_unix_time,
+    unix_time_without_year,
+    utc_offset_seconds,
+)
 
-Parts = tuple[float | None, str, str, str]
+LogLineParts = tuple[float | None, str, str, str]
 """Unix seconds or None, program or "", text in its brackets or "", message."""
 
-_SYSLOG: Final = re.compile(
+_SYSLOG_TIME_RE: Final = re.compile(
     r"([A-Z][a-z]{2}) {1,2}(\d{1,2}) (?:(\d{4}) )?(\d\d):(\d\d):(\d\d)(?:[.,](\d{1,9}))?(?: |$)", re.ASCII
 )
-_DATED: Final = re.compile(
+_ISO_TIME_RE: Final = re.compile(
     r"(?:[A-Z][a-z]{2} )?(\d{4})([-/])(\d\d)\2(\d\d)[T ](\d\d):(\d\d):(\d\d)(?:[.,](\d{1,9}))?"
     r"(Z|[+-]\d\d:?\d\d|)(?: |$)(?:(?<=[ ])([A-Z]{3,5}) (?=\S+ \S+: ))?",
     re.ASCII,
 )
-_UNIX: Final = re.compile(r"(\d{9,11}\.\d{1,9}) ", re.ASCII)
-_MONOTONIC: Final = re.compile(r"\[ {0,8}\d{1,10}\.\d{1,9}(?: < {0,8}\d{1,10}\.\d{1,9} >)?\] ", re.ASCII)
-_PRI: Final = re.compile(r"<\d{1,3}>(1 )?", re.ASCII)
-_RFC5424: Final = re.compile(
+_UNIX_TIME_RE: Final = re.compile(r"(\d{9,11}\.\d{1,9}) ", re.ASCII)
+_MONOTONIC_TIME_RE: Final = re.compile(r"\[ {0,8}\d{1,10}\.\d{1,9}(?: < {0,8}\d{1,10}\.\d{1,9} >)?\] ", re.ASCII)
+_SYSLOG_PRIORITY_RE: Final = re.compile(r"<\d{1,3}>(1 )?", re.ASCII)
+_RFC5424_HEADER_RE: Final = re.compile(
     r"(\S+) (\S+) (\S+) (\S+) (\S+) (?:-|(?:\[(?:[^\]\"]++|\"(?:[^\"\\]++|\\.)*\")*\])+)(?: \ufeff?|$)"
 )
-_COMPOSE: Final = re.compile(r"[\w.-]{1,64}(?: std(?:out|err))? {1,40}\| ", re.ASCII)
-_STREAM: Final = re.compile(r"std(?:out|err) [FP] ", re.ASCII)
-_HEAD: Final = re.compile(r"(?:([^\s\[\]]{1,255}) )?([\w.@/+()-]{1,128})(?:\[([\w.-]{0,64})\])?", re.ASCII)
-_HEAD_LIMIT: Final = 400
-_HEADS_KEPT: Final = 1024
-_SECONDS: Final = {f"{second:02}": float(second) for second in range(60)}
+_DOCKER_COMPOSE_PREFIX_RE: Final = re.compile(r"[\w.-]{1,64}(?: std(?:out|err))? {1,40}\| ", re.ASCII)
+_CRI_STREAM_PREFIX_RE: Final = re.compile(r"std(?:out|err) [FP] ", re.ASCII)
+_HOST_AND_PROGRAM_RE: Final = re.compile(
+    r"(?:([^\s\[\]]{1,255}) )?([\w.@/+()-]{1,128})(?:\[([\w.-]{0,64})\])?", re.ASCII
+)
+_MAX_HEADER_CHARS: Final = 400
+_MAX_CACHED_HEADERS: Final = 1024
+_SECONDS_BY_TEXT: Final = {f"{second:02}": float(second) for second in range(60)}
 
 
-class _Entry(msgspec.Struct):
+class _JournalEntry(msgspec.Struct):
     """The used fields of a journal entry. A field is text, an array of bytes, an array of values, or null."""
 
     micros: str = msgspec.field(name="__REALTIME_TIMESTAMP", default="")
@@ -53,8 +60,8 @@ class _Entry(msgspec.Struct):
     pid: object = msgspec.field(name="_PID", default=None)
 
 
-_EXPORTED: Final = frozenset(field.encode_name for field in msgspec.structs.fields(_Entry))
-_ENTRIES: Final = msgspec.json.Decoder(_Entry)
+_USED_JOURNAL_FIELDS: Final = frozenset(field.encode_name for field in msgspec.structs.fields(_JournalEntry))
+_JOURNAL_ENTRY_DECODER: Final = msgspec.json.Decoder(_JournalEntry)
 
 
 def _field_text(value: object) -> str:
@@ -67,10 +74,10 @@ def _field_text(value: object) -> str:
     return ""
 
 
-def journal_parts(line: str) -> Parts | None:
+def split_journal_json(line: str) -> LogLineParts | None:
     """Return the parts of a line of `journalctl -o json`, or None if it is not one."""
     try:
-        entry = _ENTRIES.decode(line)
+        entry = _JOURNAL_ENTRY_DECODER.decode(line)
     except (msgspec.MsgspecError, ValueError, RecursionError):
         return None
     if entry.message is None:
@@ -80,47 +87,52 @@ def journal_parts(line: str) -> Parts | None:
     return int(micros) / 1e6 if micros else None, program, _field_text(entry.pid), _field_text(entry.message)
 
 
-class ExportedEntry:
-    """An entry of `journalctl -o export` (systemd, "Journal Export Format"): one field per line, then an empty line.
-    Fields with line feeds are written in binary and left out."""
+class JournalExportReader:
+    """Assembles the entries of `journalctl -o export`: one field per line, then an empty line.
+
+    See systemd's "Journal Export Format". Fields with line feeds are written in binary and are skipped.
+    """
 
     def __init__(self) -> None:
         self._fields: dict[str, str] = {}
-        self._number = 0
+        self._message_line_number = 0
 
     @property
-    def begun(self) -> bool:
+    def is_inside_entry(self) -> bool:
         return bool(self._fields)
 
-    def feed(self, line: str, number: int) -> tuple[str, int] | None:
-        """Add a line. Return the whole entry as JSON with its message's line number after the last line, "" after
-        the others, and None if the line is not part of an entry."""
+    def feed(self, line: str, line_number: int) -> tuple[str, int] | None:
+        """Add a line.
+
+        Return the whole entry as JSON with its message's line number after the last line, "" after the others, and None
+        if the line is not part of an entry.
+        """
         if not line:
             entry, self._fields = self._fields, {}
-            return (msgspec.json.encode(entry).decode(), self._number) if "MESSAGE" in entry else None
+            return (msgspec.json.encode(entry).decode(), self._message_line_number) if "MESSAGE" in entry else None
         if not self._fields and not line.startswith(("__CURSOR=", "__REALTIME_TIMESTAMP=")):
             return None
         name, given, value = line.partition("=")
-        if given and name in _EXPORTED:
+        if given and name in _USED_JOURNAL_FIELDS:
             self._fields[name] = value
-            self._number = number if name == "MESSAGE" else self._number
-        return "", number
+            self._message_line_number = line_number if name == "MESSAGE" else self._message_line_number
+        return "", line_number
 
 
-class _Logged(msgspec.Struct):
+class _DockerLogLine(msgspec.Struct):
     """A line in docker's json-file format."""
 
     log: str
     time: str
 
 
-_LOGGED: Final = msgspec.json.Decoder(_Logged)
+_DOCKER_LINE_DECODER: Final = msgspec.json.Decoder(_DockerLogLine)
 
 
-def container_line(line: str) -> str:
+def convert_docker_json_line(line: str) -> str:
     """Convert a line of docker's json-file format to the form of `docker logs -t`. Return "" if it is not one."""
     try:
-        entry = _LOGGED.decode(line)
+        entry = _DOCKER_LINE_DECODER.decode(line)
     except (msgspec.MsgspecError, ValueError, RecursionError):
         return ""
     return f"{entry.time} {entry.log.rstrip()}" if entry.log else ""
@@ -130,126 +142,138 @@ class PrefixReader:
     """Splits the prefixes off the lines of one log. It caches the last time and the known programs for speed.
 
     Args:
-        reference: Unix seconds that times without a year are near to or before; None: now.
+        reference_time: Unix seconds that times without a year are near to or before; None: now.
     """
 
-    def __init__(self, reference: float | None = None) -> None:
-        self._reference = reference
-        self._minute = ""  # last minute read, "Nov 21 00:38:", cached
-        self._minute_wall = 0.0
-        self._date = ""
-        self._date_wall: float | None = None
-        self._heads: dict[str, tuple[str, str]] = {}
+    def __init__(self, reference_time: float | None = None) -> None:
+        self._reference_time = reference_time
+        self._cached_minute_text = ""  # last minute read, "Nov 21 00:38:", cached
+        self._cached_minute_time = 0.0
+        self._cached_date_text = ""
+        self._cached_date_time: float | None = None
+        self._program_and_pid_by_header: dict[str, tuple[str, str]] = {}
 
     @property
-    def reference(self) -> float:
+    def reference_time(self) -> float:
         """Unix seconds that times without a year are near to."""
-        return time.time() if self._reference is None else self._reference
+        return time.time() if self._reference_time is None else self._reference_time
 
-    def refer(self, reference: float) -> None:
-        """Change the reference."""
-        self._reference = reference
+    def set_reference_time(self, reference_time: float) -> None:
+        """Set the Unix seconds that times without a year are near to."""
+        self._reference_time = reference_time
 
-    def split(self, line: str) -> Parts:
+    def split(self, line: str) -> LogLineParts:
         """Return the parts of a line of text (not JSON). Without a known prefix, the message is the whole line."""
-        if line[:13] == self._minute and line[15:16] == " " and (second := _SECONDS.get(line[13:15])) is not None:
-            return self._program(self._minute_wall + second, line[16:], True)
+        if (
+            line[:13] == self._cached_minute_text
+            and line[15:16] == " "
+            and (second := _SECONDS_BY_TEXT.get(line[13:15])) is not None
+        ):
+            return self._split_off_program(self._cached_minute_time + second, line[16:], True)
         first = line[:1]
         if first == "<":
-            return self._with_priority(line)
-        wall, begin = self._time(line, first)
+            return self._split_with_priority(line)
+        logged_at, begin = self._parse_leading_time(line, first)
         if begin:
-            return self._after_time(wall, line[begin:])
-        compose = _COMPOSE.match(line)
-        return self.split(line[compose.end() :]) if compose is not None else self._program(None, line, False)
+            return self._split_after_time(logged_at, line[begin:])
+        compose = _DOCKER_COMPOSE_PREFIX_RE.match(line)
+        return self.split(line[compose.end() :]) if compose is not None else self._split_off_program(None, line, False)
 
-    def _after_time(self, wall: float | None, rest: str) -> Parts:
+    def _split_after_time(self, logged_at: float | None, rest: str) -> LogLineParts:
         """Skip a second time if a container runtime wrote the first: that one has a zone, the second may have none."""
-        stream = _STREAM.match(rest)
+        stream = _CRI_STREAM_PREFIX_RE.match(rest)
         if stream is not None:
             rest = rest[stream.end() :]
         if rest[:1].isdecimal() or (rest[3:4] == " " and rest[:1].isupper()):
-            _, begin = self._time(rest, rest[:1])
+            _, begin = self._parse_leading_time(rest, rest[:1])
             rest = rest[begin:]
-        return self._program(wall, rest, True)
+        return self._split_off_program(logged_at, rest, True)
 
-    def time(self, line: str) -> float | None:
+    def time_of_line(self, line: str) -> float | None:
         """Return only the time of a line."""
-        if line[:13] == self._minute and line[15:16] == " " and (second := _SECONDS.get(line[13:15])) is not None:
-            return self._minute_wall + second
-        return self.split(line)[0] if line[:1] == "<" else self.wall(line)
+        if (
+            line[:13] == self._cached_minute_text
+            and line[15:16] == " "
+            and (second := _SECONDS_BY_TEXT.get(line[13:15])) is not None
+        ):
+            return self._cached_minute_time + second
+        return self.split(line)[0] if line[:1] == "<" else self.leading_time(line)
 
-    def wall(self, line: str) -> float | None:
+    def leading_time(self, line: str) -> float | None:
         """Return the time at the start of a line, if there is one."""
-        return self._time(line, line[:1])[0]
+        return self._parse_leading_time(line, line[:1])[0]
 
-    def _time(self, line: str, first: str) -> tuple[float | None, int]:
+    def _parse_leading_time(self, line: str, first_char: str) -> tuple[float | None, int]:
         """Return the time and the offset where it ends, 0 if there is none."""
-        if first.isdecimal():
-            match = _DATED.match(line)
+        if first_char.isdecimal():
+            match = _ISO_TIME_RE.match(line)
             if match is not None:
-                return self._dated(match), match.end()
-            match = _UNIX.match(line)
+                return self._parse_iso_time(match), match.end()
+            match = _UNIX_TIME_RE.match(line)
             return (float(match[1]), match.end()) if match is not None else (None, 0)
-        if first == "[":
-            match = _MONOTONIC.match(line)
+        if first_char == "[":
+            match = _MONOTONIC_TIME_RE.match(line)
             return None, match.end() if match is not None else 0
-        if line[3:4] == " " and first.isupper():
-            match = _SYSLOG.match(line)
-            if match is not None and match[1] in MONTHS:
-                return self._syslog(match), match.end()
-            match = _DATED.match(line)
+        if line[3:4] == " " and first_char.isupper():
+            match = _SYSLOG_TIME_RE.match(line)
+            if match is not None and match[1] in MONTH_NUMBER_BY_NAME:
+                return self._parse_syslog_time(match), match.end()
+            match = _ISO_TIME_RE.match(line)
             if match is not None:
-                return self._dated(match), match.end()
+                return self._parse_iso_time(match), match.end()
         return None, 0
 
-    def _syslog(self, match: re.Match[str]) -> float | None:
+    def _parse_syslog_time(self, match: re.Match[str]) -> float | None:
         month, day, year, hour, minute, second, fraction = match.groups()
-        clock = (MONTHS[month], int(day), int(hour), int(minute), int(second))
-        wall = unix_time(int(year), *clock, None) if year else yearless_time(*clock, self.reference)
+        clock = (MONTH_NUMBER_BY_NAME[month], int(day), int(hour), int(minute), int(second))
+        logged_at = (
+            to_unix_time(int(year), *clock, None) if year else unix_time_without_year(*clock, self.reference_time)
+        )
         if fraction:
-            return None if wall is None else wall + float(f"0.{fraction}")
-        if not year and match.end() == 16 and wall is not None:
-            self._minute, self._minute_wall = match.string[:13], wall - int(second)
-        return wall
+            return None if logged_at is None else logged_at + float(f"0.{fraction}")
+        if not year and match.end() == 16 and logged_at is not None:
+            self._cached_minute_text, self._cached_minute_time = match.string[:13], logged_at - int(second)
+        return logged_at
 
-    def _dated(self, match: re.Match[str]) -> float | None:
+    def _parse_iso_time(self, match: re.Match[str]) -> float | None:
         year, _, month, day, hour, minute, second, fraction, zone, name = match.groups()
         key = f"{match.string[match.start(1) : match.end(7)]}{zone or name}"
-        if key != self._date:
-            self._date = key
-            east = zone_seconds(zone or name or "")
-            self._date_wall = unix_time(int(year), int(month), int(day), int(hour), int(minute), int(second), east)
-        wall = self._date_wall
-        return wall + float(f"0.{fraction}") if fraction and wall is not None else wall
+        if key != self._cached_date_text:
+            self._cached_date_text = key
+            east = utc_offset_seconds(zone or name or "")
+            self._cached_date_time = to_unix_time(
+                int(year), int(month), int(day), int(hour), int(minute), int(second), east
+            )
+        logged_at = self._cached_date_time
+        return logged_at + float(f"0.{fraction}") if fraction and logged_at is not None else logged_at
 
-    def _with_priority(self, line: str) -> Parts:
-        match = _PRI.match(line)
+    def _split_with_priority(self, line: str) -> LogLineParts:
+        match = _SYSLOG_PRIORITY_RE.match(line)
         if match is None:
             return None, "", "", line
         rest = line[match.end() :]
         if match[1] is None:
             return self.split(rest) if not rest.startswith("<") else (None, "", "", rest)
-        fields = _RFC5424.match(rest)
+        fields = _RFC5424_HEADER_RE.match(rest)
         if fields is None:
             return self.split(rest)
-        wall = self.wall(fields[1])
-        return wall, fields[3], "" if fields[4] == "-" else fields[4], rest[fields.end() :]
+        logged_at = self.leading_time(fields[1])
+        return logged_at, fields[3], "" if fields[4] == "-" else fields[4], rest[fields.end() :]
 
-    def _program(self, wall: float | None, rest: str, timed: bool) -> Parts:
+    def _split_off_program(self, logged_at: float | None, rest: str, has_time: bool) -> LogLineParts:
         """Split off `host program[pid]: `. A host is only expected after a time."""
-        end = rest.find(": ", 0, _HEAD_LIMIT)
+        end = rest.find(": ", 0, _MAX_HEADER_CHARS)
         if end < 0:
-            return wall, "", "", rest
+            return logged_at, "", "", rest
         head = rest[:end]
-        known = self._heads.get(head)
+        known = self._program_and_pid_by_header.get(head)
         if known is None:
-            match = _HEAD.fullmatch(head)
-            if match is None or (match[1] and not timed):
-                return wall, "", "", rest
+            match = _HOST_AND_PROGRAM_RE.fullmatch(head)
+            if match is None or (match[1] and not has_time):
+                return logged_at, "", "", rest
             known = (match[2], match[3] or "")
-            if timed:
-                if len(self._heads) >= _HEADS_KEPT:
-                    self._heads.clear()
-                self._heads[head] = known
-        return wall, known[0], known[1], rest[end + 2 :]
+            if has_time:
+                if len(self._program_and_pid_by_header) >= _MAX_CACHED_HEADERS:
+                    self._program_and_pid_by_header.clear()
+                self._program_and_pid_by_header[head] = known
+        return logged_at, known[0], known[1], rest[end + 2 :]

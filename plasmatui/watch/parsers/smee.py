@@ -15,98 +15,114 @@ import msgspec
 
 from plasmatui.model.boot import Evidence, Signal, SignalKind
 from plasmatui.text import clean_line
-from plasmatui.watch.parsers.base import LineParser, Signals, plain_address
-from plasmatui.watch.parsers.server_messages import SENDING, own_signal
-from plasmatui.watch.parsers.wrapped import stamp_in
+from plasmatui.watch.parsers.base import LineParser, Signals, strip_ipv4_mapping
+from plasmatui.watch.parsers.server_messages import TROUBLE_CANNOT_SEND, make_server_signal
+from plasmatui.watch.parsers.wrapped import find_timestamp
 
-K = SignalKind
-Fields = Mapping[str, object]
-_MAC: Final = re.compile(r"[0-9a-f]{2}(?::[0-9a-f]{2}){5}", re.ASCII)
-_TRACE: Final = re.compile(r"-[0-9a-f]{2}-[0-9a-f]{32}-[0-9a-f]{16}-[0-9a-f]{2}$")
+JsonLogFields = Mapping[str, object]
+_MAC_RE: Final = re.compile(r"[0-9a-f]{2}(?::[0-9a-f]{2}){5}", re.ASCII)
+_TRACE_SUFFIX_RE: Final = re.compile(r"-[0-9a-f]{2}-[0-9a-f]{32}-[0-9a-f]{16}-[0-9a-f]{2}$")
 """Mark of a trace, which Smee adds to the names of loaders."""
-_KINDS: Final = {
-    "DISCOVER": K.DHCP_DISCOVER,
-    "REQUEST": K.DHCP_REQUEST,
-    "OFFER": K.DHCP_OFFER,
-    "ACK": K.DHCP_ACK,
-    "NAK": K.DHCP_NAK,
+_KIND_BY_PACKET_TYPE: Final = {
+    "DISCOVER": SignalKind.DHCP_DISCOVER,
+    "REQUEST": SignalKind.DHCP_REQUEST,
+    "OFFER": SignalKind.DHCP_OFFER,
+    "ACK": SignalKind.DHCP_ACK,
+    "NAK": SignalKind.DHCP_NAK,
 }
-_OBJECTS: Final = msgspec.json.Decoder(dict[str, object])
+_JSON_OBJECT_DECODER: Final = msgspec.json.Decoder(dict[str, object])
 
 
 class SmeeParser(LineParser):
     """Signals of Smee's log."""
 
-    programs = ("smee", "boots", "tinkerbell")
+    program_names = ("smee", "boots", "tinkerbell")
 
-    def read(self, message: str, wall: float | None, pid: str, line: str, number: int) -> Signals:
-        """See `LineParser.read`."""
+    def parse_message(self, message: str, logged_at: float | None, pid: str, line: str, line_number: int) -> Signals:
+        """Return the signals of one message from Smee."""
         if message[:1] != "{" or '"msg"' not in message:
             return ()
         try:
-            fields = _OBJECTS.decode(message)
+            fields = _JSON_OBJECT_DECODER.decode(message)
         except (msgspec.MsgspecError, ValueError, RecursionError):
             return ()
-        if wall is None:
-            wall = stamp_in(str(fields.get("ts") or fields.get("time") or ""), self._prefix.reference)
-        said = _text(fields, "msg")
-        if "failed to send" in said:
-            why = f"{said}: {_text(fields, 'error')}"
-            return (own_signal(K.SERVER_TROUBLE, "dhcp", why, wall, self.evidence(line, number), SENDING),)
-        at = self.evidence(line, number), wall
-        signal = _dhcp(fields, said, *at) or _http(fields, *at) or _tftp(fields, said, *at)
+        if logged_at is None:
+            logged_at = find_timestamp(
+                str(fields.get("ts") or fields.get("time") or ""), self._prefix_reader.reference_time
+            )
+        message_text = _first_text_field(fields, "msg")
+        if "failed to send" in message_text:
+            why = f"{message_text}: {_first_text_field(fields, 'error')}"
+            return (
+                make_server_signal(
+                    SignalKind.SERVER_TROUBLE,
+                    "dhcp",
+                    why,
+                    logged_at,
+                    self.make_evidence(line, line_number),
+                    TROUBLE_CANNOT_SEND,
+                ),
+            )
+        evidence_and_time = self.make_evidence(line, line_number), logged_at
+        signal = (
+            _parse_dhcp_event(fields, message_text, *evidence_and_time)
+            or _parse_http_event(fields, *evidence_and_time)
+            or _parse_tftp_event(fields, message_text, *evidence_and_time)
+        )
         return () if signal is None else (signal,)
 
 
-def _text(fields: Fields, *names: str) -> str:
+def _first_text_field(fields: JsonLogFields, *names: str) -> str:
     return next((clean_line(value) for name in names if isinstance(value := fields.get(name), str) and value), "")
 
 
-def _dhcp(fields: Fields, said: str, evidence: Evidence, wall: float | None) -> Signal | None:
-    mac = _text(fields, "mac").lower()
-    if _MAC.fullmatch(mac) is None:
+def _parse_dhcp_event(
+    fields: JsonLogFields, message_text: str, evidence: Evidence, logged_at: float | None
+) -> Signal | None:
+    mac = _first_text_field(fields, "mac").lower()
+    if _MAC_RE.fullmatch(mac) is None:
         return None
-    kind = _KINDS.get(_text(fields, "messageType", "type").upper().removeprefix("DHCP"))
-    error = _text(fields, "error")
-    if fields.get("netbootAllowed") is False or "reading from backend" in said:
+    kind = _KIND_BY_PACKET_TYPE.get(_first_text_field(fields, "messageType", "type").upper().removeprefix("DHCP"))
+    error = _first_text_field(fields, "error")
+    if fields.get("netbootAllowed") is False or "reading from backend" in message_text:
         unknown = "not found" in error or not error
         return Signal(
             evidence=evidence,
-            wall=wall,
-            kind=K.DHCP_IGNORED,
+            wall=logged_at,
+            kind=SignalKind.DHCP_IGNORED,
             mac=mac,
             code="unknown-mac" if unknown else "",
-            text=error or said,
+            text=error or message_text,
         )
     if kind is None:
         return None
-    if "Proxy" in said:
-        kind = K.DHCP_PROXY
-    user = _text(fields, "userClass")
+    if "Proxy" in message_text:
+        kind = SignalKind.DHCP_PROXY
+    user = _first_text_field(fields, "userClass")
     return Signal(
         evidence=evidence,
-        wall=wall,
+        wall=logged_at,
         kind=kind,
         mac=mac,
-        ip=_text(fields, "ipAddress", "address"),
-        xid=_text(fields, "xid").strip('"'),
-        file=_TRACE.sub("", _text(fields, "bootFileName", "filename")),
-        vendor=_text(fields, "clientType"),
+        ip=_first_text_field(fields, "ipAddress", "address"),
+        xid=_first_text_field(fields, "xid").strip('"'),
+        file=_TRACE_SUFFIX_RE.sub("", _first_text_field(fields, "bootFileName", "filename")),
+        vendor=_first_text_field(fields, "clientType"),
         ipxe=True if user in ("iPXE", "Tinkerbell") else None,
     )
 
 
-def _http(fields: Fields, evidence: Evidence, wall: float | None) -> Signal | None:
-    status, uri, client = fields.get("status"), _text(fields, "uri"), _text(fields, "client")
+def _parse_http_event(fields: JsonLogFields, evidence: Evidence, logged_at: float | None) -> Signal | None:
+    status, uri, client = fields.get("status"), _first_text_field(fields, "uri"), _first_text_field(fields, "client")
     if not isinstance(status, int) or not uri or not client:
         return None
-    method = _text(fields, "method")
-    mac = _MAC.search(uri.lower())
+    method = _first_text_field(fields, "method")
+    mac = _MAC_RE.search(uri.lower())
     return Signal(
         evidence=evidence,
-        wall=wall,
-        kind=K.HTTP_REQUEST,
-        ip=plain_address(client),
+        wall=logged_at,
+        kind=SignalKind.HTTP_REQUEST,
+        ip=strip_ipv4_mapping(client),
         mac=mac[0] if mac else "",
         file=uri,
         status=status,
@@ -114,23 +130,27 @@ def _http(fields: Fields, evidence: Evidence, wall: float | None) -> Signal | No
     )
 
 
-def _tftp(fields: Fields, said: str, evidence: Evidence, wall: float | None) -> Signal | None:
+def _parse_tftp_event(
+    fields: JsonLogFields, message_text: str, evidence: Evidence, logged_at: float | None
+) -> Signal | None:
     client = fields.get("client")
-    file = _TRACE.sub("", _text(fields, "shortfile", "filename"))
+    file = _TRACE_SUFFIX_RE.sub("", _first_text_field(fields, "shortfile", "filename"))
     if not isinstance(client, Mapping) or not file or fields.get("event") != "get":
         return None
-    ip, error = plain_address(_text(client, "IP")), _text(fields, "error")
-    if said == "file served":
+    ip, error = strip_ipv4_mapping(_first_text_field(client, "IP")), _first_text_field(fields, "error")
+    if message_text == "file served":
         return Signal(
             evidence=evidence,
-            wall=wall,
-            kind=K.TFTP_DONE,
+            wall=logged_at,
+            kind=SignalKind.TFTP_DONE,
             ip=ip,
             file=file,
             bytes=sent if isinstance(sent := fields.get("bytesSent"), int) else None,
         )
-    if said == "file unknown" or "not exist" in error:
-        return Signal(evidence=evidence, wall=wall, kind=K.TFTP_ERROR, ip=ip, file=file, code="not-found")
+    if message_text == "file unknown" or "not exist" in error:
+        return Signal(evidence=evidence, wall=logged_at, kind=SignalKind.TFTP_ERROR, ip=ip, file=file, code="not-found")
     if error:
-        return Signal(evidence=evidence, wall=wall, kind=K.TFTP_ERROR, ip=ip, file=file, code="timeout", text=error)
+        return Signal(
+            evidence=evidence, wall=logged_at, kind=SignalKind.TFTP_ERROR, ip=ip, file=file, code="timeout", text=error
+        )
     return None

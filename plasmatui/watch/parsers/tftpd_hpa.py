@@ -13,59 +13,63 @@ from typing import Final
 
 from plasmatui.model.boot import Signal, SignalKind
 from plasmatui.text import clean_line
-from plasmatui.watch.parsers.base import LineParser, Signals, plain_address
-from plasmatui.watch.parsers.server_messages import TFTPD, UNSENT, own_words
+from plasmatui.watch.parsers.base import LineParser, Signals, strip_ipv4_mapping
+from plasmatui.watch.parsers.server_messages import SEND_BLOCKED_PATTERN, TFTPD_MESSAGE_RULES, match_server_message
 
-_NAK: Final = re.compile(r"sending NAK \((-?\d{1,5}), (.{0,512})\) to ([0-9a-fA-F.:?]{2,45})", re.ASCII)
-_CLIENT: Final = re.compile(r"Client ([0-9a-fA-F.:]{2,45}) (finished|File not found|timed out) ?(.*)", re.ASCII)
-_CODES: Final = {"1": "not-found", "2": "denied"}  # RFC 1350 section 5
-_UNSENT: Final = re.compile(UNSENT)
-_REQUESTS_KEPT: Final = 1024
+_NAK_RE: Final = re.compile(r"sending NAK \((-?\d{1,5}), (.{0,512})\) to ([0-9a-fA-F.:?]{2,45})", re.ASCII)
+_CLIENT_RESULT_RE: Final = re.compile(
+    r"Client ([0-9a-fA-F.:]{2,45}) (finished|File not found|timed out) ?(.*)", re.ASCII
+)
+_CODE_BY_TFTP_ERROR: Final = {"1": "not-found", "2": "denied"}  # RFC 1350 section 5
+_SEND_BLOCKED_RE: Final = re.compile(SEND_BLOCKED_PATTERN)
+_MAX_TRACKED_REQUESTS: Final = 1024
 
 
 class TftpdHpaParser(LineParser):
     """Signals of in.tftpd's log."""
 
-    programs = ("tftpd",)
-    strangers = ("atftpd", "dnsmasq")
+    program_names = ("tftpd",)
+    excluded_program_names = ("atftpd", "dnsmasq")
 
-    def __init__(self, source: str, reference: float | None = None) -> None:
-        super().__init__(source, reference)
-        self._requests: OrderedDict[str, tuple[str, str]] = OrderedDict()  # by process: file and address
+    def __init__(self, source: str, reference_time: float | None = None) -> None:
+        super().__init__(source, reference_time)
+        self._request_by_pid: OrderedDict[str, tuple[str, str]] = OrderedDict()  # by process: file and address
 
-    def read(self, message: str, wall: float | None, pid: str, line: str, number: int) -> Signals:
-        """See `LineParser.read`."""
+    def parse_message(self, message: str, logged_at: float | None, pid: str, line: str, line_number: int) -> Signals:
+        """Return the signals of one message from tftpd-hpa."""
         if message.startswith("RRQ from "):
-            return self._request(message, wall, pid, line, number)
+            return self._parse_read_request(message, logged_at, pid, line, line_number)
         code, ip, file, text = "", "", "", ""
         kind = SignalKind.TFTP_ERROR
         if message.startswith("sending NAK "):
-            match = _NAK.match(message)
+            match = _NAK_RE.match(message)
             if match is None:
                 return ()
-            text, ip = match[2], plain_address(match[3])
-            code = _CODES.get(match[1]) or ("denied" if "ermission denied" in text else "")
+            text, ip = match[2], strip_ipv4_mapping(match[3])
+            code = _CODE_BY_TFTP_ERROR.get(match[1]) or ("denied" if "ermission denied" in text else "")
         elif message.startswith(("tftpd: read", "tftpd: write", "tftpd: oack")):
-            code, text = "timeout" if _UNSENT.search(message) is not None else "aborted", message
+            code, text = "timeout" if _SEND_BLOCKED_RE.search(message) is not None else "aborted", message
         elif message.startswith("Client "):
-            match = _CLIENT.match(message)
+            match = _CLIENT_RESULT_RE.match(message)
             if match is None:
                 return ()
-            ip, file = plain_address(match[1]), match[3]
+            ip, file = strip_ipv4_mapping(match[1]), match[3]
             if match[2] == "finished":
                 kind = SignalKind.TFTP_DONE
             else:
                 code = "timeout" if match[2] == "timed out" else "not-found"
         else:
-            return own_words(TFTPD, message, wall, lambda: self.evidence(line, number))
-        asked = self._requests.pop(pid, None)
-        if asked is not None and (not ip or ip == asked[1]):
-            file, ip = file or asked[0], asked[1]
+            return match_server_message(
+                TFTPD_MESSAGE_RULES, message, logged_at, lambda: self.make_evidence(line, line_number)
+            )
+        request = self._request_by_pid.pop(pid, None)
+        if request is not None and (not ip or ip == request[1]):
+            file, ip = file or request[0], request[1]
         return (
             Signal(
                 kind=kind,
-                evidence=self.evidence(line, number),
-                wall=wall,
+                evidence=self.make_evidence(line, line_number),
+                wall=logged_at,
                 ip=ip,
                 file=clean_line(file),
                 code=code,
@@ -73,21 +77,23 @@ class TftpdHpaParser(LineParser):
             ),
         )
 
-    def _request(self, message: str, wall: float | None, pid: str, line: str, number: int) -> Signals:
+    def _parse_read_request(
+        self, message: str, logged_at: float | None, pid: str, line: str, line_number: int
+    ) -> Signals:
         ip, named, file = message[9:].partition(" filename ")
         if not named or not file or len(ip) > 45:
             return ()
         file, remapped, target = file.partition(" remapped to ")
-        ip, file = plain_address(clean_line(ip)), clean_line(file)
-        self._requests.pop(pid, None)
-        self._requests[pid] = (file, ip)
-        if len(self._requests) > _REQUESTS_KEPT:
-            self._requests.popitem(last=False)
+        ip, file = strip_ipv4_mapping(clean_line(ip)), clean_line(file)
+        self._request_by_pid.pop(pid, None)
+        self._request_by_pid[pid] = (file, ip)
+        if len(self._request_by_pid) > _MAX_TRACKED_REQUESTS:
+            self._request_by_pid.popitem(last=False)
         return (
             Signal(
                 kind=SignalKind.TFTP_REQUEST,
-                evidence=self.evidence(line, number),
-                wall=wall,
+                evidence=self.make_evidence(line, line_number),
+                wall=logged_at,
                 ip=ip,
                 file=file,
                 text=clean_line(f"remapped to {target}") if remapped else "",

@@ -11,16 +11,16 @@ import re
 import time
 from typing import Final
 
-MONTHS: Final = {
+MONTH_NUMBER_BY_NAME: Final = {
     name: number
     for number, name in enumerate(
         ("Jan", "Feb", "Mar", "Apr", "May", "Jun", "Jul", "Aug", "Sep", "Oct", "Nov", "Dec"), start=1
     )
 }
-AHEAD: Final = 86_400.0
+MAX_SERVER_AHEAD_SECONDS: Final = 86_400.0
 """Seconds that a server's clock may be ahead. A time without a year that is later than this is taken as last year's."""
 
-_ZONES: Final = {
+_UTC_OFFSET_HOURS_BY_ZONE: Final = {
     name: hours
     for hours, names in (
         *((-10, "HST"), (-9, "AKST"), (-8, "PST AKDT"), (-7, "MST PDT"), (-6, "CST MDT"), (-5, "EST CDT"), (-4, "EDT")),
@@ -31,91 +31,111 @@ _ZONES: Final = {
     for name in names.split()
 }
 """Hours east of Greenwich of zone names that `journalctl -o short-full` and `date` write."""
-_ZONE: Final = re.compile(r"([+-])(\d\d):?(\d\d)", re.ASCII)
-_CLF_LOCAL: Final = re.compile(r"(\d\d)/([A-Z][a-z]{2})/(\d{4})[: ](\d\d):(\d\d):(\d\d)", re.ASCII)
-_ISO: Final = re.compile(
+_UTC_OFFSET_RE: Final = re.compile(r"([+-])(\d\d):?(\d\d)", re.ASCII)
+_COMMON_LOG_LOCAL_TIME_RE: Final = re.compile(r"(\d\d)/([A-Z][a-z]{2})/(\d{4})[: ](\d\d):(\d\d):(\d\d)", re.ASCII)
+_ISO_TIME_RE: Final = re.compile(
     r"(\d{4})-(\d\d)-(\d\d)[T ](\d\d):(\d\d):(\d\d)(?:[.,](\d{1,9})\d{0,9})?(Z|[+-]\d\d:?\d\d|)", re.ASCII
 )
-_SECONDS: Final = re.compile(r"\d{9,10}(?:\.\d{1,12})?", re.ASCII)
-_CLF: Final = re.compile(r"(\d\d)/([A-Z][a-z]{2})/(\d{4}):(\d\d):(\d\d):(\d\d) ([+-]\d{4})", re.ASCII)
+_UNIX_TIME_RE: Final = re.compile(r"\d{9,10}(?:\.\d{1,12})?", re.ASCII)
+_COMMON_LOG_TIME_RE: Final = re.compile(r"(\d\d)/([A-Z][a-z]{2})/(\d{4}):(\d\d):(\d\d):(\d\d) ([+-]\d{4})", re.ASCII)
 
 
-def zone_seconds(zone: str) -> int | None:
+def utc_offset_seconds(zone: str) -> int | None:
     """Return a zone's seconds east of Greenwich: `Z`, `UTC`, `CET`, `+0100`, `-05:30`. None means local time."""
-    hours = _ZONES.get(zone)
+    hours = _UTC_OFFSET_HOURS_BY_ZONE.get(zone)
     if hours is not None and zone not in time.tzname:  # some names mean several zones: prefer the local one
         return int(hours * 3600)
-    match = _ZONE.fullmatch(zone)
+    match = _UTC_OFFSET_RE.fullmatch(zone)
     if match is None:
         return None
     seconds = int(match[2]) * 3600 + int(match[3]) * 60
     return seconds if match[1] == "+" else -seconds
 
 
-def unix_time(year: int, month: int, day: int, hour: int, minute: int, second: int, zone: int | None) -> float | None:
-    """Return the Unix seconds of a date, or None if it does not exist. `zone` is in seconds east of Greenwich, None
+def to_unix_time(
+    year: int, month: int, day: int, hour: int, minute: int, second: int, utc_offset: int | None
+) -> float | None:
+    """Return the Unix seconds of a date, or None if it does not exist.
+
+    `utc_offset` is in seconds east of Greenwich, None
     for local time."""
     if not (1970 <= year <= 9998 and 1 <= month <= 12 and hour < 24 and minute < 60 and second <= 60):
         return None
     if not 1 <= day <= calendar.monthrange(year, month)[1]:
         return None
-    if zone is not None:
-        return float(calendar.timegm((year, month, day, hour, minute, second)) - zone)
+    if utc_offset is not None:
+        return float(calendar.timegm((year, month, day, hour, minute, second)) - utc_offset)
     try:
         return time.mktime((year, month, day, hour, minute, second, -1, -1, -1))
     except (OverflowError, ValueError):
         return None
 
 
-def yearless_time(month: int, day: int, hour: int, minute: int, second: int, reference: float) -> float | None:
-    """Return the Unix seconds of a local time without a year: the one nearest to `reference` that is not in the
-    future."""
-    latest = time.time() + AHEAD
+def unix_time_without_year(
+    month: int, day: int, hour: int, minute: int, second: int, reference_time: float
+) -> float | None:
+    """Return the Unix seconds of a local time without a year.
+
+    It is the one nearest to `reference_time` that is not in the future.
+    """
+    latest = time.time() + MAX_SERVER_AHEAD_SECONDS
     try:
-        year = time.localtime(min(reference, latest)).tm_year
+        year = time.localtime(min(reference_time, latest)).tm_year
     except (OverflowError, ValueError, OSError):
         return None
-    latest = max(latest, reference + AHEAD)
+    latest = max(latest, reference_time + MAX_SERVER_AHEAD_SECONDS)
     nearest: float | None = None
-    for each in _leap_years(year) if (month, day) == (2, 29) else (year - 1, year, year + 1):
-        wall = unix_time(each, month, day, hour, minute, second, None)
+    for each in _years_including_leap_year(year) if (month, day) == (2, 29) else (year - 1, year, year + 1):
+        wall = to_unix_time(each, month, day, hour, minute, second, None)
         if wall is None or wall > latest:
             continue
-        if nearest is None or abs(wall - reference) < abs(nearest - reference):
+        if nearest is None or abs(wall - reference_time) < abs(nearest - reference_time):
             nearest = wall
     return nearest
 
 
-def _leap_years(year: int) -> range:
-    """Return years around `year` that include one with a 29 February. Leap years are up to eight years apart (1896
-    to 1904, 2096 to 2104)."""
+def _years_including_leap_year(year: int) -> range:
+    """Return years around `year` that include one with a 29 February.
+
+    Leap years are up to eight years apart (1896 to 1904, 2096 to 2104).
+    """
     return range(year - 8, year + 9)
 
 
-def access_time(text: str) -> float | None:
+def parse_common_log_time(text: str) -> float | None:
     """Read a time in the Common Log Format: `21/Nov/2026:00:39:11 +0000`."""
-    match = _CLF.fullmatch(text)
+    match = _COMMON_LOG_TIME_RE.fullmatch(text)
     if match is None:
         return None
     day, month, year, hour, minute, second, zone = match.groups()
-    return unix_time(int(year), MONTHS.get(month, 0), int(day), int(hour), int(minute), int(second), zone_seconds(zone))
+    return to_unix_time(
+        int(year),
+        MONTH_NUMBER_BY_NAME.get(month, 0),
+        int(day),
+        int(hour),
+        int(minute),
+        int(second),
+        utc_offset_seconds(zone),
+    )
 
 
-def any_time(text: str) -> float | None:
-    """Read a time from another access log format: the Common Log Format, with or without a zone, ISO 8601, or Unix
-    seconds."""
-    wall = access_time(text)
+def parse_any_access_time(text: str) -> float | None:
+    """Parse the time of an access log in any known format.
+
+    These are the Common Log Format, with or without a zone, ISO 8601, and Unix seconds.
+    """
+    wall = parse_common_log_time(text)
     if wall is not None:
         return wall
-    match = _CLF_LOCAL.fullmatch(text)
+    match = _COMMON_LOG_LOCAL_TIME_RE.fullmatch(text)
     if match is not None:
         day, month, year, *clock = match.groups()
         hour, minute, second = map(int, clock)
-        return unix_time(int(year), MONTHS.get(month, 0), int(day), hour, minute, second, None)
-    match = _ISO.fullmatch(text)
+        return to_unix_time(int(year), MONTH_NUMBER_BY_NAME.get(month, 0), int(day), hour, minute, second, None)
+    match = _ISO_TIME_RE.fullmatch(text)
     if match is not None:
         *date, fraction, zone = match.groups()
         year_, month_, day_, hour, minute, second = map(int, date)
-        wall = unix_time(year_, month_, day_, hour, minute, second, zone_seconds(zone))
+        wall = to_unix_time(year_, month_, day_, hour, minute, second, utc_offset_seconds(zone))
         return wall + float(f"0.{fraction}") if fraction and wall is not None else wall
-    return float(text) if _SECONDS.fullmatch(text) else None
+    return float(text) if _UNIX_TIME_RE.fullmatch(text) else None

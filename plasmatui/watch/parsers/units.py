@@ -7,9 +7,9 @@ from typing import Final
 
 from plasmatui.model.boot import SignalKind
 from plasmatui.watch.parsers.base import LineParser, Signals
-from plasmatui.watch.parsers.server_messages import own_signal
+from plasmatui.watch.parsers.server_messages import make_server_signal
 
-_SERVICES: Final = {
+_SERVICE_BY_UNIT: Final = {
     "dnsmasq": "",
     "dhcpd": "dhcp",
     "dhcpd4": "dhcp",
@@ -21,25 +21,28 @@ _SERVICES: Final = {
     "tftp": "tftp",
     "nginx": "http",
 }
-_UNIT: Final = "|".join(_SERVICES)
-_FAILED: Final = re.compile(
-    rf"({_UNIT})\.service: (?:Main process exited, code=(?:exited, status=[1-9]|killed|dumped)|Failed with result)"
+_UNIT_PATTERN: Final = "|".join(_SERVICE_BY_UNIT)
+_UNIT_FAILED_RE: Final = re.compile(
+    rf"({_UNIT_PATTERN})\.service: "
+    r"(?:Main process exited, code=(?:exited, status=[1-9]|killed|dumped)|Failed with result)"
 )
-_STARTED: Final = re.compile(rf"Started ({_UNIT})\.service\b")
+_UNIT_STARTED_RE: Final = re.compile(rf"Started ({_UNIT_PATTERN})\.service\b")
 
 
-class UnitsParser(LineParser):
+class SystemdUnitParser(LineParser):
     """Signals of systemd's lines."""
 
-    programs = ("systemd",)
-    strangers = ("systemd-",)
+    program_names = ("systemd",)
+    excluded_program_names = ("systemd-",)
 
-    def read(self, message: str, wall: float | None, pid: str, line: str, number: int) -> Signals:
-        """See `LineParser.read`."""
-        kind, match = SignalKind.SERVER_DOWN, _FAILED.match(message)
+    def parse_message(self, message: str, logged_at: float | None, pid: str, line: str, line_number: int) -> Signals:
+        """Return the signals of one message from systemd."""
+        kind, match = SignalKind.SERVER_DOWN, _UNIT_FAILED_RE.match(message)
         if match is None:
-            kind, match = SignalKind.SERVER_UP, _STARTED.match(message)
+            kind, match = SignalKind.SERVER_UP, _UNIT_STARTED_RE.match(message)
         if match is None:
             return ()
         why = message if kind is SignalKind.SERVER_DOWN else ""
-        return (own_signal(kind, _SERVICES[match[1]], why, wall, self.evidence(line, number)),)
+        return (
+            make_server_signal(kind, _SERVICE_BY_UNIT[match[1]], why, logged_at, self.make_evidence(line, line_number)),
+        )

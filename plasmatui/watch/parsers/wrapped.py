@@ -14,41 +14,48 @@ from typing import Final
 
 import msgspec
 
-from plasmatui.watch.parsers.timestamps import MONTHS, unix_time, yearless_time, zone_seconds
+from plasmatui.watch.parsers.timestamps import (
+    MONTH_NUMBER_BY_NAME,
+    to_unix_time,
+    unix_time_without_year,
+    utc_offset_seconds,
+)
 
-_DAEMONS: Final = (
+_DAEMON_NAME_PATTERN: Final = (
     r"kea(?:-dhcp4)?|dnsmasq(?:-dhcp|-tftp)?|(?:isc-)?dhcpd?|dhcp-server|atftpd|in\.tftpd|tftpd(?:-hpa)?"
     r"|nginx|httpd|apache2?|caddy|traefik|pixiecore|plasmatui"
 )
-_DAEMON: Final = re.compile(rf"(?<![\w./-])({_DAEMONS})(?:\[(\d{{1,10}})\])?:[ \t]{{0,8}}(?=\S)", re.ASCII)
-_CELLS: Final = re.compile(rf"\t ?({_DAEMONS}) ?\t ?(?:(\d{{1,10}}|-) ?\t ?)?(?=\S)", re.ASCII)
+_DAEMON_TAG_RE: Final = re.compile(
+    rf"(?<![\w./-])({_DAEMON_NAME_PATTERN})(?:\[(\d{{1,10}})\])?:[ \t]{{0,8}}(?=\S)", re.ASCII
+)
+_TABLE_CELLS_RE: Final = re.compile(rf"\t ?({_DAEMON_NAME_PATTERN}) ?\t ?(?:(\d{{1,10}}|-) ?\t ?)?(?=\S)", re.ASCII)
 """`TIME PROGRAM PROCESS MESSAGE` as a table's cells, copied from the web page of a firewall (pfSense)."""
-_NAME: Final = re.compile(_DAEMONS, re.ASCII)
-_FIELDS_5424: Final = re.compile(
-    rf"(?<=\s)({_DAEMONS}) (\d{{1,10}}|-) (?:\S{{1,64}}) (?:-|\[[^\]]{{0,512}}\]) ", re.ASCII
+_DAEMON_NAME_RE: Final = re.compile(_DAEMON_NAME_PATTERN, re.ASCII)
+_RFC5424_FIELDS_RE: Final = re.compile(
+    rf"(?<=\s)({_DAEMON_NAME_PATTERN}) (\d{{1,10}}|-) (?:\S{{1,64}}) (?:-|\[[^\]]{{0,512}}\]) ", re.ASCII
 )
 """`PROGRAM PROCESS MESSAGE-ID DATA ` of RFC 5424, for exports that left out the rest."""
-_LABELS: Final = re.compile(r"\{[^{}]{0,300}\}")
-_SAID: Final = re.compile(r"[\"'()=]")
+_LABEL_SET_RE: Final = re.compile(r"\{[^{}]{0,300}\}")
+_MESSAGE_ONLY_CHAR_RE: Final = re.compile(r"[\"'()=]")
 """Found only in messages, never in prefixes. It keeps text that a client sent from being taken for a daemon's name."""
-_SEARCHED: Final = 400
+_MAX_SEARCHED_CHARS: Final = 400
 """Characters of a line that are searched for the daemon's name and the time."""
 
-_WRAPPINGS: Final = re.compile(
+_WRAPPER_PREFIX_RE: Final = re.compile(
     r"[ \t]+|>[ \t]?"  # indented, quoted in a mail
     r"|data: "  # server-sent events
     r"|\d{1,9}[:\t](?!\d\d[:.\d])[ \t]*"  # grep -n, cat -n
     r"|(?:[\w.~/@+-]*/[\w.~@+-]+|[\w.~@+-]+\.(?:log|txt|gz|xz|zst|bz2|out|\d{1,3}))(?::\d{1,9})?[:-][ \t]*"  # grep -H
     r"|\[[^\]\s]{1,255}\][ \t]"  # kubectl logs --prefix
     r"|\[?[\w.-]{1,255}\]?: (?=[A-Z][a-z]{2} |\d{4}-|<)"  # clush, pssh
-    rf"|[\w.]{{1,99}}-[\w.-]{{1,99}} (?:[\w.-]{{1,99}} )?(?=(?:{_DAEMONS})(?:\[\d{{1,10}}\])?: )",  # stern
+    rf"|[\w.]{{1,99}}-[\w.-]{{1,99}} (?:[\w.-]{{1,99}} )?(?=(?:{_DAEMON_NAME_PATTERN})(?:\[\d{{1,10}}\])?: )",  # stern
     re.ASCII,
 )
-_LOGFMT: Final = re.compile(r'(?:time|ts|level)=.{0,120}?\bmsg="((?:[^"\\]|\\.){1,4096})"')
-_WRAPPED: Final = 6
+_LOGFMT_MESSAGE_RE: Final = re.compile(r'(?:time|ts|level)=.{0,120}?\bmsg="((?:[^"\\]|\\.){1,4096})"')
+_MAX_WRAPPER_PREFIXES: Final = 6
 """Most wrappings that are removed from one line."""
 
-_STAMP: Final = re.compile(
+_ANY_TIMESTAMP_RE: Final = re.compile(
     r"(?P<iso>(?P<y1>\d{4})[-/](?P<m1>\d\d)[-/](?P<d1>\d\d)[T ](?P<c1>\d\d:\d\d:\d\d)(?:[.,]\d{1,9})?"
     r"(?: ?(?P<z1>Z|[+-]\d\d:?\d\d)| (?P<n1>[A-Z]{3,5})(?= ))?)"
     r"|(?P<d2>\d\d)[./](?P<m2>\d\d)[./](?P<y2>\d{4}),? (?P<c2>\d\d:\d\d:\d\d)"
@@ -59,10 +66,10 @@ _STAMP: Final = re.compile(
     r"|@(?P<tai>4[0-9a-f]{15})[0-9a-f]{8}",
     re.ASCII,
 )
-_TAI: Final = (1 << 62) + 10
+_TAI64_OFFSET: Final = (1 << 62) + 10
 """Offset of TAI64 labels to Unix time. Programs without a table of leap seconds add ten seconds."""
 
-_MESSAGES: Final = (
+_MESSAGE_KEYS: Final = (
     "message",
     "msg",
     "line",
@@ -73,10 +80,10 @@ _MESSAGES: Final = (
     "event.original",
     "@message",
 )
-_WITH_FIELDS: Final = frozenset({"mac", "uri", "filename"})
+_STRUCTURED_EVENT_KEYS: Final = frozenset({"mac", "uri", "filename"})
 """Fields that say more than the message. The daemon's parser reads such an object itself."""
-_TIMES: Final = ("timestamp", "@timestamp", "time", "date", "ts", "timereported", "eventtime", "datetime")
-_PROGRAMS: Final = (
+_TIME_KEYS: Final = ("timestamp", "@timestamp", "time", "date", "ts", "timereported", "eventtime", "datetime")
+_PROGRAM_KEYS: Final = (
     "program",
     "programname",
     "ident",
@@ -93,10 +100,10 @@ _PROGRAMS: Final = (
     "container",
     "service",
 )
-_OBJECTS: Final = msgspec.json.Decoder(dict[str, object])
+_JSON_OBJECT_DECODER: Final = msgspec.json.Decoder(dict[str, object])
 
 
-class Unwrapped(msgspec.Struct, frozen=True):
+class UnwrappedLine(msgspec.Struct, frozen=True):
     """A line without its wrapping. `program` and `process` are "" if `text` still has a prefix of its own."""
 
     text: str
@@ -106,54 +113,64 @@ class Unwrapped(msgspec.Struct, frozen=True):
 
 
 @lru_cache(512)
-def is_daemon(program: str) -> bool:
+def is_known_daemon(program: str) -> bool:
     """Whether a program is a server whose logs can be parsed."""
-    return _NAME.fullmatch(program) is not None
+    return _DAEMON_NAME_RE.fullmatch(program) is not None
 
 
-def unwrap(line: str, reference: float) -> Unwrapped | None:
-    """Remove the wrapping of a line. Return None if there is none that is known. `reference`: Unix seconds near to
-    times without a year."""
-    head = line[:_SEARCHED]
+def unwrap_line(line: str, reference_time: float) -> UnwrappedLine | None:
+    """Remove the wrapping of a line.
+
+    Return None if there is none that is known. `reference_time`: Unix seconds near to times without a year.
+    """
+    head = line[:_MAX_SEARCHED_CHARS]
     if line[:1] == '"' and '","' in head:
-        return _from_row(line, reference)
-    if (said := _LOGFMT.match(line)) is not None:
-        return Unwrapped(said[1].replace('\\"', '"'), stamp_in(line[: said.start(1)], reference))
-    found = (_CELLS.search(head) if "\t" in head else None) or _DAEMON.search(head) or _FIELDS_5424.search(head)
+        return _unwrap_csv_row(line, reference_time)
+    if (logfmt_match := _LOGFMT_MESSAGE_RE.match(line)) is not None:
+        return UnwrappedLine(
+            logfmt_match[1].replace('\\"', '"'), find_timestamp(line[: logfmt_match.start(1)], reference_time)
+        )
+    found = (
+        (_TABLE_CELLS_RE.search(head) if "\t" in head else None)
+        or _DAEMON_TAG_RE.search(head)
+        or _RFC5424_FIELDS_RE.search(head)
+    )
     if found is not None:
-        before = _LABELS.sub("", line[: found.start()])
-        wall = stamp_in(before, reference) if _SAID.search(before) is None else None
+        before = _LABEL_SET_RE.sub("", line[: found.start()])
+        wall = find_timestamp(before, reference_time) if _MESSAGE_ONLY_CHAR_RE.search(before) is None else None
         if wall is not None:
-            return Unwrapped(line[found.end() :], wall, found[1], (found[2] or "").strip("-"))
-    at = 0
-    for _ in range(_WRAPPED):
-        match = _WRAPPINGS.match(line, at)
+            return UnwrappedLine(line[found.end() :], wall, found[1], (found[2] or "").strip("-"))
+    offset = 0
+    for _ in range(_MAX_WRAPPER_PREFIXES):
+        match = _WRAPPER_PREFIX_RE.match(line, offset)
         if match is None:
             break
-        at = match.end()
-    return Unwrapped(line[at:]) if at else None
+        offset = match.end()
+    return UnwrappedLine(line[offset:]) if offset else None
 
 
-def from_object(line: str, reference: float) -> Unwrapped | None:
+def unwrap_json_line(line: str, reference_time: float) -> UnwrappedLine | None:
     """Read a line of JSON from a log shipper. Return None if no field holds a message."""
     try:
-        fields = {name.lower(): value for name, value in _flat(_OBJECTS.decode(line))}
+        fields = {name.lower(): value for name, value in _flatten_fields(_JSON_OBJECT_DECODER.decode(line))}
     except (msgspec.MsgspecError, ValueError, RecursionError):
         return None
-    text = next((value for name in _MESSAGES if isinstance(value := fields.get(name), str) and value), None)
-    if text is None or (text == fields.get("msg") and not _WITH_FIELDS.isdisjoint(fields)):
+    text = next((value for name in _MESSAGE_KEYS if isinstance(value := fields.get(name), str) and value), None)
+    if text is None or (text == fields.get("msg") and not _STRUCTURED_EVENT_KEYS.isdisjoint(fields)):
         return None
-    program = next((value for name in _PROGRAMS if isinstance(value := fields.get(name), str) and value), "")
-    stamp = next((value for name in _TIMES if isinstance(value := fields.get(name), str | int | float)), "")
+    program = next((value for name in _PROGRAM_KEYS if isinstance(value := fields.get(name), str) and value), "")
+    stamp = next((value for name in _TIME_KEYS if isinstance(value := fields.get(name), str | int | float)), "")
     name, _, process = program.rstrip(":]").partition("[")
-    return Unwrapped(text.strip(), stamp_in(str(stamp), reference), name, process or str(fields.get("pid", "")))
+    return UnwrappedLine(
+        text.strip(), find_timestamp(str(stamp), reference_time), name, process or str(fields.get("pid", ""))
+    )
 
 
-def stamp_in(text: str, reference: float) -> float | None:
+def find_timestamp(text: str, reference_time: float) -> float | None:
     """Return the time in a text. If there are several, use the first that has a zone, else the last."""
     found = None
-    for match in _STAMP.finditer(text):
-        wall, zoned = _read(match, reference)
+    for match in _ANY_TIMESTAMP_RE.finditer(text):
+        wall, zoned = _parse_timestamp_match(match, reference_time)
         if wall is not None:
             found = wall
             if zoned:
@@ -161,44 +178,44 @@ def stamp_in(text: str, reference: float) -> float | None:
     return found
 
 
-def _read(match: re.Match[str], reference: float) -> tuple[float | None, bool]:
+def _parse_timestamp_match(match: re.Match[str], reference_time: float) -> tuple[float | None, bool]:
     """Return the Unix seconds of a matched time, and whether it has a zone."""
     part = match.groupdict()
     if part["unix"]:
         seconds, fraction = part["unix"][:10], part["unix"][10:].lstrip(".")  # the rest: also in ms, us or ns
         return float(f"{seconds}.{fraction or 0}"), True
     if part["tai"]:
-        return float(int(part["tai"], 16) - _TAI), True
+        return float(int(part["tai"], 16) - _TAI64_OFFSET), True
     hour, minute, second = map(int, (part["c1"] or part["c2"] or part["c3"]).split(":"))
     if part["iso"]:
-        zone = zone_seconds(part["z1"] or part["n1"] or "")
-        day = unix_time(int(part["y1"]), int(part["m1"]), int(part["d1"]), hour, minute, second, zone)
+        zone = utc_offset_seconds(part["z1"] or part["n1"] or "")
+        day = to_unix_time(int(part["y1"]), int(part["m1"]), int(part["d1"]), hour, minute, second, zone)
         return day, zone is not None
     if part["c2"]:
-        return unix_time(int(part["y2"]), int(part["m2"]), int(part["d2"]), hour, minute, second, None), False
-    month, number = MONTHS.get(part["m3"]), part["d3"] or part["e3"]
+        return to_unix_time(int(part["y2"]), int(part["m2"]), int(part["d2"]), hour, minute, second, None), False
+    month, number = MONTH_NUMBER_BY_NAME.get(part["m3"]), part["d3"] or part["e3"]
     year = part["y3"] or part["y4"] or part["y5"]
     if month is None or number is None:
         return None, False
     if year:
-        return unix_time(int(year), month, int(number), hour, minute, second, None), False
-    return yearless_time(month, int(number), hour, minute, second, reference), False
+        return to_unix_time(int(year), month, int(number), hour, minute, second, None), False
+    return unix_time_without_year(month, int(number), hour, minute, second, reference_time), False
 
 
-def _from_row(line: str, reference: float) -> Unwrapped | None:
+def _unwrap_csv_row(line: str, reference_time: float) -> UnwrappedLine | None:
     """Read a CSV row: its last field is the message."""
     try:
         row = next(csv.reader([line]))
     except (csv.Error, StopIteration):
         return None
-    program = next((field for field in row[:-1] if is_daemon(field)), "")
-    return Unwrapped(row[-1], stamp_in(" ".join(row[:-1]), reference), program)
+    program = next((field for field in row[:-1] if is_known_daemon(field)), "")
+    return UnwrappedLine(row[-1], find_timestamp(" ".join(row[:-1]), reference_time), program)
 
 
-def _flat(fields: Mapping[str, object], within: str = "") -> Iterator[tuple[str, object]]:
+def _flatten_fields(fields: Mapping[str, object], key_prefix: str = "") -> Iterator[tuple[str, object]]:
     """Flatten nested objects up to two levels deep, as log shippers write them. The names are joined with dots."""
     for name, value in fields.items():
-        if isinstance(value, Mapping) and within.count(".") < 2:
-            yield from _flat(value, f"{within}{name}.")
+        if isinstance(value, Mapping) and key_prefix.count(".") < 2:
+            yield from _flatten_fields(value, f"{key_prefix}{name}.")
         else:
-            yield f"{within}{name}", value
+            yield f"{key_prefix}{name}", value

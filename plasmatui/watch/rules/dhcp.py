@@ -4,175 +4,214 @@ from __future__ import annotations
 
 from plasmatui.model.boot import Signal, SignalKind
 from plasmatui.model.words import Severity, Stage
-from plasmatui.watch.boots import APART
-from plasmatui.watch.facts import ALSO_ANSWERS, Exchange, Mark
-from plasmatui.watch.parsers.server_messages import PARTNER
+from plasmatui.watch.boots import MAX_SOURCE_SKEW_SECONDS
+from plasmatui.watch.facts import SAME_REQUEST_WINDOW_SECONDS, DhcpExchange, SignalGroup
+from plasmatui.watch.parsers.server_messages import TROUBLE_FAILOVER_PARTNER
 from plasmatui.watch.rules import remedies
-from plasmatui.watch.rules.diagnosis import Case, Hit, open_marks
-from plasmatui.watch.rules.pxe_errors import is_of_card, number_of
-from plasmatui.watch.stages import ORDER
-
-K = SignalKind
+from plasmatui.watch.rules.diagnosis import BootCase, RuleMatch, unresolved_groups
+from plasmatui.watch.rules.pxe_errors import is_nic_fault, pxe_error_number
+from plasmatui.watch.stages import INDEX_BY_STAGE
 
 
-def pxe_errors(case: Case, stage: Stage, *numbers: str) -> list[Mark]:
-    """Return the open PXE errors with one of these numbers, except errors of the network card itself."""
-    return [m for m in open_marks(case, stage, K.PXE_ERROR) if number_of(m) in numbers and not is_of_card(m)]
+def open_pxe_errors(case: BootCase, stage: Stage, *numbers: str) -> list[SignalGroup]:
+    """Return the unresolved PXE errors with one of these numbers, except errors of the NIC itself."""
+    return [
+        m
+        for m in unresolved_groups(case, stage, SignalKind.PXE_ERROR)
+        if pxe_error_number(m) in numbers and not is_nic_fault(m)
+    ]
 
 
-def loader_acks(case: Case) -> list[Signal]:
-    return [e.ack for e in case.reading.loader_asks if e.ack is not None][:1]
+def first_loader_ack(case: BootCase) -> list[Signal]:
+    return [e.ack for e in case.stages.firmware_exchanges if e.ack is not None][:1]
 
 
-def _refused(case: Case, code: str) -> list[Signal]:
+def _unanswered_refusals(case: BootCase, code: str) -> list[Signal]:
     """Return refusals of DHCP servers, to the firmware or to iPXE, that no answer followed."""
-    reading = case.reading
-    if reading.position() >= ORDER[Stage.DHCP_IPXE]:
+    reading = case.stages
+    if reading.reached_index() >= INDEX_BY_STAGE[Stage.DHCP_IPXE]:
         return []
-    exchanges = reading.facts.exchanges
+    exchanges = reading.facts.dhcp_exchanges
     answered = max((n for n, e in enumerate(exchanges, 1) if e.ack is not None), default=0)
-    waiting = [e for e in exchanges[answered:] if e not in reading.system]
+    waiting = [e for e in exchanges[answered:] if e not in reading.system_exchanges]
     offers = [e.offer for e in waiting if e.offer is not None]
-    refused = [e.refused for e in waiting if e.refused is not None and e.refused.code == code]
-    return [s for s in refused if s.kind is K.DHCP_IGNORED and not any(_follows(s, offer) for offer in offers)][:2]
+    refused = [e.refusal for e in waiting if e.refusal is not None and e.refusal.code == code]
+    return [
+        s
+        for s in refused
+        if s.kind is SignalKind.DHCP_IGNORED and not any(_is_followed_by(s, offer) for offer in offers)
+    ][:2]
 
 
-def _follows(line: Signal, other: Signal) -> bool:
+def _is_followed_by(line: Signal, other: Signal) -> bool:
     return other.evidence.file == line.evidence.file and other.evidence.line > line.evidence.line
 
 
-def _with_console(case: Case, lines: list[Signal]) -> list[Signal]:
-    return lines + [m.first for m in case.reading.facts.find(K.PXE_ERROR, K.IPXE_NO_ADDRESS)][:1]
+def _with_console_error(case: BootCase, lines: list[Signal]) -> list[Signal]:
+    return lines + [m.first for m in case.stages.facts.groups_of(SignalKind.PXE_ERROR, SignalKind.IPXE_NO_ADDRESS)][:1]
 
 
-def pool_exhausted(case: Case) -> Hit | None:
-    lines = _refused(case, "pool-exhausted")
+def find_pool_exhausted(case: BootCase) -> RuleMatch | None:
+    lines = _unanswered_refusals(case, "pool-exhausted")
     if not lines:
         return None
     if "peer holds all" in lines[0].text:
         cause = "The free addresses belong to the DHCP server's failover partner, which does not answer."
-        return Hit(cause, _with_console(case, [*case.says("dhcp", PARTNER)[:1], *lines]), remedies.FAILOVER)
-    return Hit("The DHCP server has no free address for this machine.", _with_console(case, lines))
+        return RuleMatch(
+            cause,
+            _with_console_error(case, [*case.server_troubles("dhcp", TROUBLE_FAILOVER_PARTNER)[:1], *lines]),
+            remedies.PARTNER_HOLDS_FREE_LEASES,
+        )
+    return RuleMatch("The DHCP server has no free address for this machine.", _with_console_error(case, lines))
 
 
-def unknown_mac(case: Case) -> Hit | None:
-    lines = _refused(case, "unknown-mac")
+def find_unknown_mac(case: BootCase) -> RuleMatch | None:
+    lines = _unanswered_refusals(case, "unknown-mac")
     if not lines:
         return None
-    return Hit(
-        f"The DHCP server ignores {lines[0].mac or 'this machine'}: it has no entry for it.", _with_console(case, lines)
+    return RuleMatch(
+        f"The DHCP server ignores {lines[0].mac or 'this machine'}: it has no entry for it.",
+        _with_console_error(case, lines),
     )
 
 
-def rogue(case: Case) -> Hit | None:
-    exchanges = case.reading.facts.exchanges
-    known = {ip for e in exchanges for ip in e.ips}
-    for mark in case.reading.facts.find(K.PXE_ADDRESS, K.IPXE_ADDRESS):
-        signal = mark.first
-        if signal.ip and ":" not in signal.ip and known and signal.ip not in known and not _learnt_since(case, signal):
-            return _rogue_hit(case, f"The machine got {signal.ip}, but not from our DHCP server.", signal)
-    ours = {s.server for e in exchanges for s in (e.offer, e.ack) if s is not None and s.server}
-    ours |= {e.taken.server for e in exchanges if e.taken is not None and e.ack is not None}
+def find_rogue_dhcp_server(case: BootCase) -> RuleMatch | None:
+    exchanges = case.stages.facts.dhcp_exchanges
+    our_leased_ips = {ip for e in exchanges for ip in e.ips}
+    for group in case.stages.facts.groups_of(SignalKind.PXE_ADDRESS, SignalKind.IPXE_ADDRESS):
+        signal = group.first
+        if (
+            signal.ip
+            and ":" not in signal.ip
+            and our_leased_ips
+            and signal.ip not in our_leased_ips
+            and not _was_leased_later(case, signal)
+        ):
+            return _rogue_server_match(case, f"The machine got {signal.ip}, but not from our DHCP server.", signal)
+    our_servers = {s.server for e in exchanges for s in (e.offer, e.ack) if s is not None and s.server}
+    our_servers |= {
+        e.accepting_request.server for e in exchanges if e.accepting_request is not None and e.ack is not None
+    }
     for exchange in exchanges:
-        taken = exchange.taken
-        if taken is None or exchange.ack is not None or taken.server in ours or taken.server in case.servers.addresses:
+        request = exchange.accepting_request
+        if (
+            request is None
+            or exchange.ack is not None
+            or request.server in our_servers
+            or request.server in case.servers.dhcp_server_addresses
+        ):
             continue
-        if _from_elsewhere(exchange, ours):
-            return _rogue_hit(case, f"The machine accepted the offer of another DHCP server, {taken.server}.", taken)
-    return _two_servers(case) or _given_away(case) or _refused_by_another(case)
+        if _took_foreign_offer(exchange, our_servers):
+            return _rogue_server_match(
+                case, f"The machine accepted the offer of another DHCP server, {request.server}.", request
+            )
+    return (
+        _find_conflicting_answers(case) or _find_request_for_foreign_offer(case) or _find_refusal_by_other_server(case)
+    )
 
 
-def _learnt_since(case: Case, address: Signal) -> bool:
-    """Whether the machine went on to boot from our servers, whose log has only later leases for it. Its card was
-    unknown at first, and had an address of the pool."""
-    facts = case.reading.facts
-    if address.wall is None or facts.fetched < 2:
+def _was_leased_later(case: BootCase, address: Signal) -> bool:
+    """Whether the machine then booted from our servers, whose log has only later leases for it.
+
+    Its NIC was unknown at first, and had an address of the pool.
+    """
+    facts = case.stages.facts
+    if address.wall is None or facts.fetch_level < 2:
         return False
-    return all((each.first.wall or 0.0) > address.wall + APART for each in facts.exchanges)
+    return all(
+        (each.first_signal.wall or 0.0) > address.wall + MAX_SOURCE_SKEW_SECONDS for each in facts.dhcp_exchanges
+    )
 
 
-def _from_elsewhere(exchange: Exchange, ours: set[str]) -> bool:
+def _took_foreign_offer(exchange: DhcpExchange, our_servers: set[str]) -> bool:
     """Whether the machine took an offer that our server did not make."""
-    taken, offer = exchange.taken, exchange.offer
-    if taken is None or (offer is None and exchange.refused is None):
+    request, offer = exchange.accepting_request, exchange.offer
+    if request is None or (offer is None and exchange.refusal is None):
         return False
-    if taken.ip and any(s.kind is K.DHCP_OFFER and s.ip == taken.ip for s in exchange.answers):
+    if request.ip and any(s.kind is SignalKind.DHCP_OFFER and s.ip == request.ip for s in exchange.answers):
         return False
-    return offer is None or (taken.server != offer.server and (bool(ours) or taken.ip != offer.ip))
+    return offer is None or (request.server != offer.server and (bool(our_servers) or request.ip != offer.ip))
 
 
-def _two_servers(case: Case) -> Hit | None:
+def _find_conflicting_answers(case: BootCase) -> RuleMatch | None:
     """Find different answers to one request in the logs of two servers."""
-    for exchange in case.reading.facts.exchanges:
+    for exchange in case.stages.facts.dhcp_exchanges:
         if len({s.evidence.file for s in exchange.answers}) < 2:
             continue
-        offers = [s for s in exchange.answers if s.kind is K.DHCP_OFFER and s.ip]
-        acks = [s for s in exchange.answers if s.kind is K.DHCP_ACK]
-        naks = [s for s in exchange.answers if s.kind is K.DHCP_NAK]
+        offers = [s for s in exchange.answers if s.kind is SignalKind.DHCP_OFFER and s.ip]
+        acks = [s for s in exchange.answers if s.kind is SignalKind.DHCP_ACK]
+        naks = [s for s in exchange.answers if s.kind is SignalKind.DHCP_NAK]
         if len({s.ip for s in offers}) > 1:
-            told = " and ".join(f"{s.ip} ({s.evidence.file})" for s in offers[:2])
-            return _rogue_hit(case, f"Two DHCP servers offer the machine addresses: {told}.", *offers[:2])
+            offers_text = " and ".join(f"{s.ip} ({s.evidence.file})" for s in offers[:2])
+            return _rogue_server_match(
+                case, f"Two DHCP servers offer the machine addresses: {offers_text}.", *offers[:2]
+            )
         for nak in naks:
             other = [s for s in acks if s.evidence.file != nak.evidence.file and s.ip == nak.ip]
             if other:
-                return _rogue_hit(
+                return _rogue_server_match(
                     case, f"One DHCP server gives the machine {nak.ip}, another one refuses it.", other[0], nak
                 )
     return None
 
 
-def _given_away(case: Case) -> Hit | None:
+def _find_request_for_foreign_offer(case: BootCase) -> RuleMatch | None:
     """Find a request that our server refuses because another server offered the address."""
-    for exchange in case.reading.facts.exchanges:
-        nak, asked, offer = exchange.refused, exchange.last_request, exchange.offer
+    for exchange in case.stages.facts.dhcp_exchanges:
+        nak, request, offer = exchange.refusal, exchange.last_request, exchange.offer
         if nak is None or exchange.ack is not None:
             continue
-        console = [m.first for m in case.reading.facts.find(K.PXE_ERROR, K.IPXE_NO_ADDRESS)][:1]
+        console = [m.first for m in case.stages.facts.groups_of(SignalKind.PXE_ERROR, SignalKind.IPXE_NO_ADDRESS)][:1]
         if "server-id" in nak.text.lower() or nak.code == "other-server":
-            of = f"{nak.ip}, " if nak.ip else ""
-            cause = f"The machine requests {of}what another DHCP server offered; ours refuses ({nak.text})."
-            return _rogue_hit(case, cause, nak, *console)
-        other = offer is not None and asked is not None and bool(asked.ip) and offer.ip not in ("", asked.ip)
-        if other and nak.kind is K.DHCP_NAK and _at_once(offer, asked):
+            address_text = f"{nak.ip}, " if nak.ip else ""
+            cause = f"The machine requests {address_text}what another DHCP server offered; ours refuses ({nak.text})."
+            return _rogue_server_match(case, cause, nak, *console)
+        wants_other_address = (
+            offer is not None and request is not None and bool(request.ip) and offer.ip not in ("", request.ip)
+        )
+        if wants_other_address and nak.kind is SignalKind.DHCP_NAK and _directly_answers_offer(offer, request):
             cause = (
-                f"The machine requests {asked.ip if asked else ''}, which another DHCP server offered; ours refuses it."
+                f"The machine requests {request.ip if request else ''}, "
+                "which another DHCP server offered; ours refuses it."
             )
-            return _rogue_hit(case, cause, nak, *console)
+            return _rogue_server_match(case, cause, nak, *console)
     return None
 
 
-def _at_once(offer: Signal | None, asked: Signal | None) -> bool:
+def _directly_answers_offer(offer: Signal | None, request: Signal | None) -> bool:
     """Whether a request directly answers an offer. A later one may be for an address that a system remembers."""
-    if offer is None or asked is None or not _follows(asked, offer):
+    if offer is None or request is None or not _is_followed_by(request, offer):
         return False
-    return offer.wall is None or asked.wall is None or asked.wall - offer.wall <= ALSO_ANSWERS
+    return offer.wall is None or request.wall is None or request.wall - offer.wall <= SAME_REQUEST_WINDOW_SECONDS
 
 
-def _refused_by_another(case: Case) -> Hit | None:
-    """Find a refusal by another server. UEFI reports it as `Device error` (EDK II, Dhcp4Impl.c: DHCPNAK in state
-    requesting)."""
-    console = pxe_errors(case, Stage.DHCP_LOADER, "07")
-    acks = [e.ack for e in case.reading.loader_asks if e.ack is not None]
-    if not console or not acks or case.reading.facts.has(K.PXE_ADDRESS):
+def _find_refusal_by_other_server(case: BootCase) -> RuleMatch | None:
+    """Find a refusal by another server.
+
+    UEFI reports it as `Device error` (EDK II, Dhcp4Impl.c: DHCPNAK in state requesting).
+    """
+    console = open_pxe_errors(case, Stage.DHCP_LOADER, "07")
+    acks = [e.ack for e in case.stages.firmware_exchanges if e.ack is not None]
+    if not console or not acks or case.stages.facts.has_any(SignalKind.PXE_ADDRESS):
         return None
     cause = f"Our DHCP server gave it {acks[-1].ip}, but the firmware was refused ({console[0].first.code}): "
-    return _rogue_hit(case, cause + "probably another DHCP server answers, too.", acks[-1], console[0].first)
+    return _rogue_server_match(case, cause + "probably another DHCP server answers, too.", acks[-1], console[0].first)
 
 
-def _rogue_hit(case: Case, cause: str, *signals: Signal) -> Hit:
-    good = case.reading.position() >= ORDER[Stage.KERNEL_START]
-    offers = [e.offer for e in case.reading.facts.exchanges if e.offer is not None][:1]
-    return Hit(cause, [*offers, *signals], severity=Severity.WARNING if good else None)
+def _rogue_server_match(case: BootCase, cause: str, *signals: Signal) -> RuleMatch:
+    has_booted = case.stages.reached_index() >= INDEX_BY_STAGE[Stage.KERNEL_START]
+    offers = [e.offer for e in case.stages.facts.dhcp_exchanges if e.offer is not None][:1]
+    return RuleMatch(cause, [*offers, *signals], severity=Severity.WARNING if has_booted else None)
 
 
-def in_use(case: Case) -> Hit | None:
+def find_address_in_use(case: BootCase) -> RuleMatch | None:
     """Find an address that the machine declined, because ARP showed that another machine uses it."""
-    exchanges = case.reading.facts.exchanges
+    exchanges = case.stages.facts.dhcp_exchanges
     last = next((e for e in reversed(exchanges) if e.ack is not None), None)
-    if last is None or last.declined is None:
+    if last is None or last.decline is None:
         return None
-    times = sum(e.declined is not None for e in exchanges)
+    times = sum(e.decline is not None for e in exchanges)
     again = f" {times} times" if times > 1 else ""
-    cause = f"The machine got {last.declined.ip} but declined it{again}: another machine uses that address."
-    stage = Stage.INSTALLER_UP if last in case.reading.system else Stage.DHCP_LOADER
-    return Hit(cause, [s for s in (last.ack, last.declined) if s is not None], stage=stage)
+    cause = f"The machine got {last.decline.ip} but declined it{again}: another machine uses that address."
+    stage = Stage.INSTALLER_UP if last in case.stages.system_exchanges else Stage.DHCP_LOADER
+    return RuleMatch(cause, [s for s in (last.ack, last.decline) if s is not None], stage=stage)

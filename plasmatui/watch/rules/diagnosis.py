@@ -11,226 +11,284 @@ from collections.abc import Callable
 from dataclasses import dataclass, field
 from functools import lru_cache
 
-from plasmatui.knowledge.suspicion import guess, is_accusable, kind_of, message, weight
+from plasmatui.knowledge.suspicion import (
+    alarm_weight,
+    cause_kind_of,
+    guess_cause_and_remedy,
+    may_be_named_as_cause,
+    without_time_and_program,
+)
 from plasmatui.model.boot import Evidence, Signal, SignalKind
 from plasmatui.model.facts import Identity
 from plasmatui.model.findings import FINDINGS
 from plasmatui.model.node import Finding
 from plasmatui.model.words import Severity, Stage
-from plasmatui.watch.boot_file_names import Role
+from plasmatui.watch.boot_file_names import BootFileRole
 from plasmatui.watch.console.rulebook import Rulebook, shipped_rules
-from plasmatui.watch.facts import LOGS, Mark
-from plasmatui.watch.servers import Servers
-from plasmatui.watch.span import Span
-from plasmatui.watch.stages import Reading
-from plasmatui.watch.suspects import LAST, NormalLines, ranked
+from plasmatui.watch.facts import SERVER_LOG_KINDS, SignalGroup
+from plasmatui.watch.servers import BootServerStates
+from plasmatui.watch.span import StageRecord
+from plasmatui.watch.stages import BootStages
+from plasmatui.watch.suspects import CODE_LAST_LINE, GoodBootLines, rank_suspects
 
-EVIDENCE_KEPT = 6
-SUSPECTS_SHOWN = 3
-STANDSTILL = "stalled"
+MAX_EVIDENCE_LINES = 6
+MAX_SUSPECTS_SHOWN = 3
+STALLED_FINDING_ID = "stalled"
 """Finding that is left out if an error explains it."""
-UNKNOWN = "cause-unknown"
+UNKNOWN_CAUSE_FINDING_ID = "cause-unknown"
 """Finding that is left out if any other says why the boot stopped."""
-_CONSEQUENCES = frozenset({"kernel-panic", "kernel-panic-rootfs", "emergency-shell"})
+_CONSEQUENCE_FINDING_IDS = frozenset({"kernel-panic", "kernel-panic-rootfs", "emergency-shell"})
 """Findings that are shown as information after the error that caused them."""
-NEAR = 40
+MAX_CAUSE_DISTANCE_LINES = 40
 """A suspicious line is named as the likely cause of an end if it is at most this many lines away."""
-LAST_LINES = 5
+CONTEXT_LINES_BEFORE = 5
 """Lines before a known cause that may belong to it, and before an end that are shown although they report no error."""
-_OF_KERNEL = re.compile(r"\[ *\d+\.\d+\] (?!.*\w\[\d+\]: )")
+_KERNEL_LINE_RE = re.compile(r"\[ *\d+\.\d+\] (?!.*\w\[\d+\]: )")
 """A line with the kernel's time and without a process."""
-_NOT_STARTED = re.compile(r"could not (?:boot|select)", re.I)
+_IMAGE_NOT_STARTED_RE = re.compile(r"could not (?:boot|select)", re.I)
 """iPXE's words for an image that it has, and cannot start (src/hci/commands/image_cmd.c)."""
-_K = SignalKind
-_ENDS = (_K.PANIC, _K.CONSOLE_WAITS)
-PROGRESS = (
-    *(_K.PXE_START, _K.PXE_ADDRESS, _K.PXE_LOADED, _K.IPXE_START, _K.IPXE_ADDRESS, _K.IPXE_FETCHED, _K.DISK_LOADER),
-    *(_K.KERNEL, _K.INITRD, _K.STAGE2, _K.SYSTEMD, _K.LOGIN, _K.SSH_UP, _K.RECOVERED),
+_BOOT_STOPPED_KINDS = (SignalKind.PANIC, SignalKind.CONSOLE_WAITS)
+BOOT_PROGRESS_KINDS = (
+    *(
+        SignalKind.PXE_START,
+        SignalKind.PXE_ADDRESS,
+        SignalKind.PXE_LOADED,
+        SignalKind.IPXE_START,
+        SignalKind.IPXE_ADDRESS,
+        SignalKind.IPXE_FETCHED,
+        SignalKind.DISK_LOADER,
+    ),
+    *(
+        SignalKind.KERNEL,
+        SignalKind.INITRD,
+        SignalKind.STAGE2,
+        SignalKind.SYSTEMD,
+        SignalKind.LOGIN,
+        SignalKind.SSH_UP,
+        SignalKind.RECOVERED,
+    ),
 )
 """Signals that show that a boot went on."""
 
 
 @dataclass(slots=True)
-class Hit:
-    """The result of a rule. `cause` is a sentence with the facts. Evidence from servers is shown before that from
-    the console. `id`: of the finding, if it is not that of the rule. `end`: it says only that the boot stopped, so
-    suspicious lines may say more. `named`: the failure that `cause` names already."""
+class RuleMatch:
+    """The result of a rule that applies to a boot.
+
+    `cause` is a sentence with the facts. Evidence from servers is shown before that from the console. `finding_id`: set
+    if it is not that of the rule. `is_symptom_only`: it says only that the boot stopped, so suspicious lines may say
+    more. `named_failure`: the failure that `cause` names already.
+    """
 
     cause: str
     evidence: list[Signal] = field(default_factory=list)
     remedy: str = ""
     severity: Severity | None = None
     stage: Stage | None = None
-    id: str = ""
-    end: bool = False
-    named: str = ""
+    finding_id: str = ""
+    is_symptom_only: bool = False
+    named_failure: str = ""
 
 
 @dataclass(slots=True)
-class Case:
-    """A boot to diagnose.
+class BootCase:
+    """A boot to diagnose, with all that the rules may consult.
 
     Attributes:
-        reading: its stages.
-        at_end: no more signals will come: a replay, or a long silence.
+        stages: its stages.
+        is_final: no more signals will come: a replay, or a long silence.
         count_network_boots: number of boots in a row before this one that started the installer from the network.
-        waited: seconds since the last signal of a live boot.
+        idle_seconds: seconds since the last signal of a live boot.
         macs: known MACs of the node.
-        restarts: last signal of each boot in a row before this one that broke off while the kernel was running.
+        earlier_restarts: last signal of each boot in a row before this one that broke off while the kernel was running.
         servers: state of the servers and sizes of their files, as their logs show.
-        normal: alarming lines that good boots have, too. rules: returns the causes that consoles name.
+        normal_lines: alarming lines that good boots have, too. get_rulebook: returns the causes that consoles name.
         last_login: when the node's system was last read over SSH, and what it called itself.
     """
 
-    reading: Reading
-    at_end: bool
+    stages: BootStages
+    is_final: bool
     count_network_boots: Callable[[], int]
-    waited: float = 0.0
-    usual: Callable[[str, Stage], float | None] | None = None
-    restarts: Callable[[], tuple[Signal, ...]] = tuple
+    idle_seconds: float = 0.0
+    usual_stage_seconds: Callable[[str, Stage], float | None] | None = None
+    earlier_restarts: Callable[[], tuple[Signal, ...]] = tuple
     macs: tuple[str, ...] = ()
-    servers: Servers = field(default_factory=Servers)
-    normal: NormalLines = field(default_factory=NormalLines)
-    rules: Callable[[], Rulebook] = shipped_rules
+    servers: BootServerStates = field(default_factory=BootServerStates)
+    normal_lines: GoodBootLines = field(default_factory=GoodBootLines)
+    get_rulebook: Callable[[], Rulebook] = shipped_rules
     last_login: Identity | None = None
 
-    def after(self, *kinds: SignalKind) -> int:
+    def last_order_of(self, *kinds: SignalKind) -> int:
         """Return the order of the last signal of these kinds, -1 if there is none."""
-        return max((mark.last_order for mark in self.reading.facts.find(*kinds)), default=-1)
+        return max((group.last_order for group in self.stages.facts.groups_of(*kinds)), default=-1)
 
-    def suspects(self, *, recent: bool = False) -> list[Signal]:
-        """Return the suspicious lines since the last login, the most suspicious first. `recent`: only those after which
+    def ranked_suspects(self, *, only_recent: bool = False) -> list[Signal]:
+        """Return the suspicious lines since the last login, the most suspicious first.
+
+        `only_recent`: only those after which
         the boot made no progress."""
-        if not self.reading.facts.suspects:
+        if not self.stages.facts.suspects:
             return []
-        progress = self.after(*PROGRESS)
-        since = progress if recent else self.after(_K.LOGIN)
-        return ranked([each for each in self.reading.facts.suspects if each[0] >= since], progress, self.normal)
+        progress = self.last_order_of(*BOOT_PROGRESS_KINDS)
+        since = progress if only_recent else self.last_order_of(SignalKind.LOGIN)
+        return rank_suspects(
+            [each for each in self.stages.facts.suspects if each[0] >= since], progress, self.normal_lines
+        )
 
-    def says(self, service: str, *about: str) -> list[Signal]:
+    def server_troubles(self, service: str, *subjects: str) -> list[Signal]:
         """Return messages of the servers that explain why their answers may not reach this boot."""
-        return self.servers.troubles(service, self.reading.facts.begin, *about)
+        return self.servers.trouble_messages(service, self.stages.facts.began_at, *subjects)
 
 
 @dataclass(slots=True, frozen=True, eq=False)
-class Rule:
-    """A rule for the finding `id`. `ask` returns the facts if the finding holds; `stage` is where it stops a boot.
-    The rule is skipped unless the boot shows one of the kinds in `needs`; empty: never skipped."""
+class DiagnosisRule:
+    """A rule for the finding `finding_id`.
 
-    id: str
+    `find_match` returns the facts if the finding holds; `stage` is where it stops a boot.
+    The rule is skipped unless the boot shows one of the kinds in `required_kinds`; empty: never skipped."""
+
+    finding_id: str
     stage: Stage
-    ask: Callable[[Case], Hit | None]
-    needs: tuple[SignalKind, ...] = ()
+    find_match: Callable[[BootCase], RuleMatch | None]
+    required_kinds: tuple[SignalKind, ...] = ()
 
 
-def diagnose(case: Case, rules: tuple[Rule, ...]) -> tuple[Finding, ...]:
+def diagnose_boot(case: BootCase, rules: tuple[DiagnosisRule, ...]) -> tuple[Finding, ...]:
     """Return the findings of a boot: warnings, one root cause, and as information the panic that it led to."""
     findings: list[Finding] = []
-    root = explained = False
-    for rule in _to_ask(rules, case.reading.facts.kinds()):
-        if (root and rule.id == STANDSTILL) or (explained and rule.id == UNKNOWN):
+    has_root_cause = is_explained = False
+    for rule in _applicable_rules(rules, case.stages.facts.seen_kinds()):
+        if (has_root_cause and rule.finding_id == STALLED_FINDING_ID) or (
+            is_explained and rule.finding_id == UNKNOWN_CAUSE_FINDING_ID
+        ):
             continue
-        hit = rule.ask(case)
-        if hit is None:
+        match = rule.find_match(case)
+        if match is None:
             continue
-        id_ = hit.id or rule.id
-        hit.remedy = hit.remedy or FINDINGS[id_].remedy
-        severity = hit.severity or FINDINGS[id_].severity
-        evidence = witnesses(hit.evidence)
-        since = next((s.wall for s in hit.evidence if s.wall is not None), 0.0)
-        if severity is Severity.ERROR and root:
-            if id_ not in _CONSEQUENCES or any(finding.id == id_ for finding in findings):
+        finding_id = match.finding_id or rule.finding_id
+        match.remedy = match.remedy or FINDINGS[finding_id].remedy
+        severity = match.severity or FINDINGS[finding_id].severity
+        evidence = unique_evidence(match.evidence)
+        since = next((s.wall for s in match.evidence if s.wall is not None), 0.0)
+        if severity is Severity.ERROR and has_root_cause:
+            if finding_id not in _CONSEQUENCE_FINDING_IDS or any(finding.id == finding_id for finding in findings):
                 continue
             severity = Severity.INFO
-            hit.cause = f"{hit.cause.rstrip('.')}. This follows from the finding before."
-        elif severity is Severity.ERROR or hit.id or id_ in (STANDSTILL, UNKNOWN):
-            evidence = evidence if explained and severity is not Severity.ERROR else _with_suspects(case, hit, evidence)
-            explained = True
+            match.cause = f"{match.cause.rstrip('.')}. This follows from the finding before."
+        elif (
+            severity is Severity.ERROR
+            or match.finding_id
+            or finding_id in (STALLED_FINDING_ID, UNKNOWN_CAUSE_FINDING_ID)
+        ):
+            evidence = (
+                evidence
+                if is_explained and severity is not Severity.ERROR
+                else _add_suspects_to_evidence(case, match, evidence)
+            )
+            is_explained = True
         if severity is Severity.ERROR:
-            root = True
-            _mark_failed(case.reading, hit.stage or rule.stage, evidence)
+            has_root_cause = True
+            _mark_stage_failed(case.stages, match.stage or rule.stage, evidence)
         findings.append(
             Finding(
-                id=id_,
+                id=finding_id,
                 severity=severity,
-                cause=hit.cause,
-                remedy=hit.remedy,
+                cause=match.cause,
+                remedy=match.remedy,
                 since=since,
-                evidence=tuple(place(s.evidence) for s in _in_order(evidence)),
+                evidence=tuple(format_evidence(s.evidence) for s in _in_display_order(evidence)),
             )
         )
     return tuple(findings)
 
 
-def _with_suspects(case: Case, hit: Hit, evidence: list[Signal]) -> list[Signal]:
-    """Return the evidence together with the most suspicious other lines. If the hit is only an end, its cause names
-    the likeliest as a guess."""
+def _add_suspects_to_evidence(case: BootCase, match: RuleMatch, evidence: list[Signal]) -> list[Signal]:
+    """Return the evidence together with the most suspicious other lines.
+
+    If the match is only a symptom, its cause names the likeliest line as a guess.
+    """
     shown = {signal.evidence.text for signal in evidence}
-    suspects = [line for line in case.suspects(recent=not hit.end) if line.evidence.text not in shown]
-    if not hit.end:
-        numbers = [signal.evidence.line for signal in evidence if signal.kind not in LOGS]
+    suspects = [
+        line for line in case.ranked_suspects(only_recent=not match.is_symptom_only) if line.evidence.text not in shown
+    ]
+    if not match.is_symptom_only:
+        numbers = [signal.evidence.line for signal in evidence if signal.kind not in SERVER_LOG_KINDS]
         more = [
-            line for line in suspects if is_accused(line) and line.evidence.line >= min(numbers, default=0) - LAST_LINES
+            line
+            for line in suspects
+            if may_be_cause(line) and line.evidence.line >= min(numbers, default=0) - CONTEXT_LINES_BEFORE
         ]
-        return [*evidence, *more[:SUSPECTS_SHOWN]][:EVIDENCE_KEPT]
-    file, end = max(((signal.evidence.file, signal.evidence.line) for signal in evidence), default=("", 0))
+        return [*evidence, *more[:MAX_SUSPECTS_SHOWN]][:MAX_EVIDENCE_LINES]
+    file, end_line = max(((signal.evidence.file, signal.evidence.line) for signal in evidence), default=("", 0))
     # What comes after a panic or prompt is its own output. A boot that only stalls has no such line.
-    ended = any(signal.kind in _ENDS for signal in evidence)
-    before = [line for line in suspects if line.evidence.file != file or _leads_to(line, end, ended=ended)]
-    near = [line for line in before[:2] if is_accused(line) and 0 < end - line.evidence.line <= NEAR]
-    _add_guess(hit, near[0].evidence.text if near else "")
-    chosen = [*before[:1], *evidence, *before[1:SUSPECTS_SHOWN]]
-    last = [line for line in before if line.code == LAST and line not in chosen][-1:]
-    return [*chosen[: EVIDENCE_KEPT - len(last)], *last]
+    has_stopped = any(signal.kind in _BOOT_STOPPED_KINDS for signal in evidence)
+    before = [
+        line
+        for line in suspects
+        if line.evidence.file != file or _is_related_to_end(line, end_line, has_stopped=has_stopped)
+    ]
+    near = [
+        line
+        for line in before[:2]
+        if may_be_cause(line) and 0 < end_line - line.evidence.line <= MAX_CAUSE_DISTANCE_LINES
+    ]
+    _add_guess(match, near[0].evidence.text if near else "")
+    chosen = [*before[:1], *evidence, *before[1:MAX_SUSPECTS_SHOWN]]
+    last = [line for line in before if line.code == CODE_LAST_LINE and line not in chosen][-1:]
+    return [*chosen[: MAX_EVIDENCE_LINES - len(last)], *last]
 
 
-def _leads_to(line: Signal, end: int, *, ended: bool) -> bool:
-    """Whether a suspicious line belongs to the end on line `end`. Drivers print all the time, so an ordinary line of
+def _is_related_to_end(line: Signal, end_line: int, *, has_stopped: bool) -> bool:
+    """Whether a suspicious line belongs to the end on line `end_line`.
+
+    Drivers print all the time, so an ordinary line of
     the kernel explains nothing, unless the console fell silent after it."""
-    distance = end - line.evidence.line
+    distance = end_line - line.evidence.line
     if distance < 0:
-        return not ended
+        return not has_stopped
     text = line.evidence.text
-    return is_accused(line) or (distance <= LAST_LINES and not (_OF_KERNEL.match(text) and not weight(text.encode())))
+    return may_be_cause(line) or (
+        distance <= CONTEXT_LINES_BEFORE and not (_KERNEL_LINE_RE.match(text) and not alarm_weight(text.encode()))
+    )
 
 
-def _add_guess(hit: Hit, line: str) -> None:
+def _add_guess(match: RuleMatch, line: str) -> None:
     """Add a guess to an end: from the line that led to it, or else from the failure that it names itself."""
-    own = kind_of(hit.named)
-    if own is not None and kind_of(line) is None:
-        sentence, check = f"{own.cause} (a guess).", own.remedy
+    failure_kind = cause_kind_of(match.named_failure)
+    if failure_kind is not None and cause_kind_of(line) is None:
+        sentence, check = f"{failure_kind.cause} (a guess).", failure_kind.remedy
     elif line:
-        sentence, check = guess(line)
+        sentence, check = guess_cause_and_remedy(line)
     else:
         return
-    hit.cause, hit.remedy = f"{hit.cause.rstrip('.!')}. {sentence}", f"{check} {hit.remedy}".strip()
+    match.cause, match.remedy = f"{match.cause.rstrip('.!')}. {sentence}", f"{check} {match.remedy}".strip()
 
 
-def _in_order(evidence: list[Signal]) -> list[Signal]:
+def _in_display_order(evidence: list[Signal]) -> list[Signal]:
     """Return the lines of servers as they are, then those of the console in the order in which it printed them."""
-    shown = [signal for signal in evidence if signal.kind not in LOGS]
+    shown = [signal for signal in evidence if signal.kind not in SERVER_LOG_KINDS]
     files = [signal.evidence.file for signal in shown]
     shown.sort(key=lambda signal: (files.index(signal.evidence.file), signal.evidence.line))
-    return [*(signal for signal in evidence if signal.kind in LOGS), *shown]
+    return [*(signal for signal in evidence if signal.kind in SERVER_LOG_KINDS), *shown]
 
 
-def is_accused(line: Signal) -> bool:
+def may_be_cause(line: Signal) -> bool:
     """Whether a suspicious line may be named as a cause."""
-    return is_accusable(line.evidence.text, line.status or 0)
+    return may_be_named_as_cause(line.evidence.text, line.status or 0)
 
 
-def said(signal: Signal) -> str:
+def quote_as_sentence(signal: Signal) -> str:
     """Return a line without its time and program, with a full stop, to end a sentence."""
-    return message(signal.evidence.text).rstrip(".:!? ") + "."
+    return without_time_and_program(signal.evidence.text).rstrip(".:!? ") + "."
 
 
 @lru_cache(256)
-def _to_ask(rules: tuple[Rule, ...], kinds: frozenset[SignalKind]) -> tuple[Rule, ...]:
+def _applicable_rules(rules: tuple[DiagnosisRule, ...], kinds: frozenset[SignalKind]) -> tuple[DiagnosisRule, ...]:
     """Return the rules that can apply to a boot with these kinds of signals."""
-    return tuple(rule for rule in rules if not rule.needs or not kinds.isdisjoint(rule.needs))
+    return tuple(rule for rule in rules if not rule.required_kinds or not kinds.isdisjoint(rule.required_kinds))
 
 
-def witnesses(signals: list[Signal]) -> list[Signal]:
+def unique_evidence(signals: list[Signal]) -> list[Signal]:
     """Return each line of evidence once, lines of servers before those of the console."""
     by_line: dict[tuple[str, int], Signal] = {}
     for signal in signals:
@@ -238,70 +296,82 @@ def witnesses(signals: list[Signal]) -> list[Signal]:
         other = by_line.get(key)
         if other is None or len(signal.evidence.text) > len(other.evidence.text):
             by_line[key] = signal
-    unique = sorted(by_line.values(), key=lambda signal: signal.kind not in LOGS)
-    return unique[:EVIDENCE_KEPT]
+    unique = sorted(by_line.values(), key=lambda signal: signal.kind not in SERVER_LOG_KINDS)
+    return unique[:MAX_EVIDENCE_LINES]
 
 
-def place(evidence: Evidence) -> str:
+def format_evidence(evidence: Evidence) -> str:
     """Format evidence as one line: `file:line: text`."""
     return f"{evidence.file}:{evidence.line}: {evidence.text}"
 
 
-def open_marks(case: Case, stage: Stage, *kinds: SignalKind) -> list[Mark]:
-    """Return the marks of these kinds that the boot has not overcome at `stage`."""
-    return [m for m in case.reading.facts.find(*kinds) if not case.reading.overcome(m, stage)]
+def unresolved_groups(case: BootCase, stage: Stage, *kinds: SignalKind) -> list[SignalGroup]:
+    """Return the signal groups of these kinds that the boot has not overcome at `stage`."""
+    return [m for m in case.stages.facts.groups_of(*kinds) if not case.stages.has_overcome(m, stage)]
 
 
-def _fetches_before(case: Case, mark: Mark) -> list[Mark]:
-    """Return iPXE's lines about downloads before a mark, the latest last."""
-    before = mark.last_order
-    marks = [
-        m for m in case.reading.facts.find(_K.IPXE_FETCH, _K.IPXE_FETCHED) if m.first_order <= before and m.first.file
+def _fetches_before(case: BootCase, group: SignalGroup) -> list[SignalGroup]:
+    """Return iPXE's lines about downloads before a group of signals, the latest last."""
+    before = group.last_order
+    groups = [
+        m
+        for m in case.stages.facts.groups_of(SignalKind.IPXE_FETCH, SignalKind.IPXE_FETCHED)
+        if m.first_order <= before and m.first.file
     ]
-    return sorted(marks, key=lambda m: m.last_order if m.last_order <= before else m.first_order)
+    return sorted(groups, key=lambda m: m.last_order if m.last_order <= before else m.first_order)
 
 
-def last_file(case: Case, mark: Mark) -> str:
-    """Return the file that an iPXE error names, else the one that iPXE fetched last. That shows how far the boot had
-    come, and what iPXE tried to start. It does not show that anything was wrong with the download."""
-    return mark.first.file or next((m.first.file for m in reversed(_fetches_before(case, mark))), "")
+def last_file_before_error(case: BootCase, group: SignalGroup) -> str:
+    """Return the file that an iPXE error names, else the one that iPXE fetched last.
+
+    That shows how far the boot had come, and what iPXE tried to start. It does not show that anything was wrong with
+    the download.
+    """
+    return group.first.file or next((m.first.file for m in reversed(_fetches_before(case, group))), "")
 
 
-def file_of(case: Case, mark: Mark) -> str:
+def file_of_failed_download(case: BootCase, group: SignalGroup) -> str:
     """Return the file whose download an iPXE error is about: the one that it names, or one that had not ended yet."""
-    if mark.first.file:
-        return mark.first.file
-    last = next(reversed(_fetches_before(case, mark)), None)
-    if last is None or last.kind is _K.IPXE_FETCHED:
+    if group.first.file:
+        return group.first.file
+    last = next(reversed(_fetches_before(case, group)), None)
+    if last is None or last.kind is SignalKind.IPXE_FETCHED:
         return ""
-    errors = case.reading.facts.find(_K.IPXE_ERROR)
-    ended = any(m is not mark and last.first_order < m.first_order < mark.first_order for m in errors)
+    errors = case.stages.facts.groups_of(SignalKind.IPXE_ERROR)
+    ended = any(m is not group and last.first_order < m.first_order < group.first_order for m in errors)
     return "" if ended else last.first.file
 
 
-def ipxe_errors(case: Case) -> list[Mark]:
+def relevant_ipxe_errors(case: BootCase) -> list[SignalGroup]:
     """Return iPXE's errors up to the first one that ended the boot: kernel or initrd did not come, or did not start.
-    What a script or a menu tries after that is no cause."""
-    facts, role = case.reading.facts, case.reading.role
-    errors = facts.find(_K.IPXE_ERROR)
-    images = (Role.KERNEL, Role.INITRD)
-    loaded = max((m.last_order for m in facts.find(_K.IPXE_FETCHED) if role(m.first.file) in images), default=-1)
-    for mark in errors:
-        not_started = loaded >= 0 and _NOT_STARTED.search(mark.first.evidence.text)
-        if mark.first_order > loaded and (not_started or role(file_of(case, mark)) in images):
-            return [each for each in errors if each.first_order <= mark.first_order]
+
+    What a script or a menu tries after that is no cause.
+    """
+    facts, role = case.stages.facts, case.stages.role_of_file
+    errors = facts.groups_of(SignalKind.IPXE_ERROR)
+    images = (BootFileRole.KERNEL, BootFileRole.INITRD)
+    loaded = max(
+        (m.last_order for m in facts.groups_of(SignalKind.IPXE_FETCHED) if role(m.first.file) in images), default=-1
+    )
+    for group in errors:
+        not_started = loaded >= 0 and _IMAGE_NOT_STARTED_RE.search(group.first.evidence.text)
+        if group.first_order > loaded and (not_started or role(file_of_failed_download(case, group)) in images):
+            return [each for each in errors if each.first_order <= group.first_order]
     return list(errors)
 
 
-def _mark_failed(reading: Reading, stage: Stage, evidence: list[Signal]) -> None:
-    """Mark the stage that stopped the boot as failed, unless it had succeeded before (a first script, a complete
-    kernel). A system that died before it was up failed in the stage that it had not finished."""
-    spans = reading.spans
+def _mark_stage_failed(stages: BootStages, stage: Stage, evidence: list[Signal]) -> None:
+    """Mark the stage that stopped the boot as failed, unless it had succeeded before.
+
+    It may have succeeded with a first script or a complete kernel. A system that died before it was up failed in the
+    stage that it had not finished.
+    """
+    spans = stages.record_by_stage
     if stage in (Stage.INITRD_START, Stage.FIRST_BOOT) and evidence:
-        if stage is Stage.INITRD_START and stage in spans and spans[stage].done:
+        if stage is Stage.INITRD_START and stage in spans and spans[stage].is_done:
             stage = Stage.INSTALLER_UP
-        if stage not in spans and (reading.network or stage is not Stage.INSTALLER_UP):
-            spans[stage] = Span(stage, tries=1)
-            spans[stage].see(evidence[-1], reading.facts.order)
-    if stage in spans and not spans[stage].done:
-        spans[stage].failed = True
+        if stage not in spans and (stages.is_network_boot or stage is not Stage.INSTALLER_UP):
+            spans[stage] = StageRecord(stage, attempt_count=1)
+            spans[stage].add_signal(evidence[-1], stages.facts.latest_order)
+    if stage in spans and not spans[stage].is_done:
+        spans[stage].has_failed = True

@@ -9,9 +9,9 @@ from __future__ import annotations
 import re
 from enum import IntEnum
 
-from plasmatui.watch.facts import Mark
+from plasmatui.watch.facts import SignalGroup
 
-TEXTS = {
+ERRNO_BY_IPXE_TEXT = {
     "Permission denied": 0x02,
     "Connection refused": 0x0E,
     "Connection reset": 0x0F,
@@ -29,7 +29,7 @@ TEXTS = {
 """iPXE's texts for its classes (src/core/errno.c), for logs that have only the text and not the number."""
 
 
-class Errno(IntEnum):
+class IpxeErrno(IntEnum):
     """The POSIX classes that rules use."""
 
     EACCES = 0x02
@@ -58,34 +58,34 @@ class Errno(IntEnum):
     PLATFORM = 0x7F
 
 
-UNREACHABLE = frozenset(
+UNREACHABLE_ERRNOS = frozenset(
     {
-        Errno.ECONNREFUSED,
-        Errno.ECONNRESET,
-        Errno.EHOSTUNREACH,
-        Errno.EIO,
-        Errno.ENETDOWN,
-        Errno.ENETUNREACH,
-        Errno.ENOTCONN,
-        Errno.ENXIO,
-        Errno.EPIPE,
-        Errno.ETIMEDOUT,
+        IpxeErrno.ECONNREFUSED,
+        IpxeErrno.ECONNRESET,
+        IpxeErrno.EHOSTUNREACH,
+        IpxeErrno.EIO,
+        IpxeErrno.ENETDOWN,
+        IpxeErrno.ENETUNREACH,
+        IpxeErrno.ENOTCONN,
+        IpxeErrno.ENXIO,
+        IpxeErrno.EPIPE,
+        IpxeErrno.ETIMEDOUT,
     }
 )
 
-_SAN_DEVICE = re.compile(r"boot from san device (?P<drive>0x[0-9a-f]+) failed", re.I)
-_AUTOBOOT = 0x03E
-_HTTP = 0x0C6
-_TLS = 0x0DE
-_DNS = 0x116
-_TFTP = 0x126
-_SEGMENT = 0x038
-_EFI_IMAGE = 0x048
-_X509 = 0x16E
+_SAN_BOOT_FAILED_RE = re.compile(r"boot from san device (?P<drive>0x[0-9a-f]+) failed", re.I)
+_SOURCE_FILE_AUTOBOOT = 0x03E
+_SOURCE_FILE_HTTP = 0x0C6
+_SOURCE_FILE_TLS = 0x0DE
+_SOURCE_FILE_DNS = 0x116
+_SOURCE_FILE_TFTP = 0x126
+_SOURCE_FILE_SEGMENT = 0x038
+_SOURCE_FILE_EFI_IMAGE = 0x048
+_SOURCE_FILE_X509 = 0x16E
 
-_REFUSES = frozenset({0x0F, 0x1A})
-_NO_RESOURCES = 0x09
-EFI_STATUS = {
+_EFI_REFUSAL_STATUSES = frozenset({0x0F, 0x1A})
+_EFI_OUT_OF_RESOURCES = 0x09
+TEXT_BY_EFI_STATUS = {
     0x01: "load error",
     0x02: "invalid parameter",
     0x03: "unsupported",
@@ -100,7 +100,7 @@ EFI_STATUS = {
 """EFI status codes that images may end with (UEFI specification, appendix D)."""
 
 
-def number_of(code: str) -> int:
+def parse_error_code(code: str) -> int:
     """Return the code as a number, or -1 if it is none. A code of two digits has only the class."""
     try:
         return int(code, 16) << (24 if len(code) == 2 else 0) if len(code) in (2, 8) else -1
@@ -110,119 +110,137 @@ def number_of(code: str) -> int:
 
 def errno_of(code: str) -> int:
     """Return the POSIX class of a code, or -1 if it has none."""
-    number = number_of(code)
+    number = parse_error_code(code)
     return -1 if number < 0 else number >> 24 & 0x7F
 
 
-def source_of(code: str) -> int:
+def source_file_id_of(code: str) -> int:
     """Return the source file as ipxe.org writes it: hex digits 3 to 5 with the lowest bit cleared."""
-    number = number_of(code)
+    number = parse_error_code(code)
     return -1 if number < 0 else number >> 12 & 0xFFE
 
 
-def detail_of(code: str) -> int:
+def error_detail_of(code: str) -> int:
     """Return bits 12 to 8: the place in the source file, which distinguishes causes of one class."""
-    number = number_of(code)
+    number = parse_error_code(code)
     return -1 if number < 0 else number >> 8 & 0x1F
 
 
-def failed_with(mark: Mark, *classes: int) -> bool:
-    return errno_of(mark.first.code) in classes
+def failed_with(error: SignalGroup, *errnos: int) -> bool:
+    return errno_of(error.first.code) in errnos
 
 
-def is_nothing_to_boot(mark: Mark) -> bool:
+def is_nothing_to_boot(error: SignalGroup) -> bool:
     """Whether the error is `Nothing to boot`: DHCP named no file."""
-    return "nothing to boot" in f"{mark.first.text} {mark.first.evidence.text}".lower() or (
-        errno_of(mark.first.code) == Errno.ENOENT and source_of(mark.first.code) == _AUTOBOOT and not mark.first.file
+    return "nothing to boot" in f"{error.first.text} {error.first.evidence.text}".lower() or (
+        errno_of(error.first.code) == IpxeErrno.ENOENT
+        and source_file_id_of(error.first.code) == _SOURCE_FILE_AUTOBOOT
+        and not error.first.file
     )
 
 
-def is_no_memory(mark: Mark) -> bool:
+def is_out_of_memory(error: SignalGroup) -> bool:
     """Whether iPXE or EFI has no memory for a file. On BIOS the text is `Requested memory not available`."""
-    if failed_with(mark, Errno.ERANGE):
-        return source_of(mark.first.code) in (_SEGMENT, 0)
-    return failed_with(mark, Errno.ENOMEM, Errno.ENOSPC) or _efi_status(mark) == _NO_RESOURCES
+    if failed_with(error, IpxeErrno.ERANGE):
+        return source_file_id_of(error.first.code) in (_SOURCE_FILE_SEGMENT, 0)
+    return failed_with(error, IpxeErrno.ENOMEM, IpxeErrno.ENOSPC) or _efi_status(error) == _EFI_OUT_OF_RESOURCES
 
 
-def is_image_refused(mark: Mark) -> bool:
+def is_image_refused(error: SignalGroup) -> bool:
     """Whether Secure Boot refuses an image: either EFI does, or a shim refuses the next image."""
-    return source_of(mark.first.code) == _EFI_IMAGE and _efi_status(mark) in _REFUSES
+    return source_file_id_of(error.first.code) == _SOURCE_FILE_EFI_IMAGE and _efi_status(error) in _EFI_REFUSAL_STATUSES
 
 
-def image_status(mark: Mark) -> str:
+def describe_image_status(error: SignalGroup) -> str:
     """Return EFI's reason why an image could not be loaded or ended, or "" for other errors."""
-    if source_of(mark.first.code) != _EFI_IMAGE or not failed_with(mark, Errno.PLATFORM):
+    if source_file_id_of(error.first.code) != _SOURCE_FILE_EFI_IMAGE or not failed_with(error, IpxeErrno.PLATFORM):
         return ""
-    return EFI_STATUS.get(_efi_status(mark), f"status {_efi_status(mark)}")
+    return TEXT_BY_EFI_STATUS.get(_efi_status(error), f"status {_efi_status(error)}")
 
 
-def was_started(mark: Mark) -> bool:
+def was_image_started(error: SignalGroup) -> bool:
     """Whether a failed image had been started and returned (src/image/efi_image.c: EEFI_START)."""
-    return detail_of(mark.first.code) == 2
+    return error_detail_of(error.first.code) == 2
 
 
-def _efi_status(mark: Mark) -> int:
+def _efi_status(error: SignalGroup) -> int:
     """Return the EFI status in the code, or -1 if the error is not from EFI."""
-    return number_of(mark.first.code) & 0x7F if failed_with(mark, Errno.PLATFORM) else -1
+    return parse_error_code(error.first.code) & 0x7F if failed_with(error, IpxeErrno.PLATFORM) else -1
 
 
-def is_certificate(mark: Mark) -> bool:
+def is_certificate_error(error: SignalGroup) -> bool:
     """Whether TLS failed because of a certificate, the clock or an alert from the server. HTTP errors do not count."""
-    source = source_of(mark.first.code)
-    refused = failed_with(mark, Errno.EACCES, Errno.EPERM) and mark.first.file.startswith("https:") and source != _HTTP
-    broken = source in (_TLS, _X509) and not failed_with(mark, Errno.ENOTSUP, Errno.ENOMEM)
+    source = source_file_id_of(error.first.code)
+    refused = (
+        failed_with(error, IpxeErrno.EACCES, IpxeErrno.EPERM)
+        and error.first.file.startswith("https:")
+        and source != _SOURCE_FILE_HTTP
+    )
+    broken = source in (_SOURCE_FILE_TLS, _SOURCE_FILE_X509) and not failed_with(
+        error, IpxeErrno.ENOTSUP, IpxeErrno.ENOMEM
+    )
     return refused or broken
 
 
-def certificate_fault(mark: Mark) -> str:
+def describe_certificate_fault(error: SignalGroup) -> str:
     """Return what is wrong with a certificate (src/crypto/x509.c), or "" if the number does not show it."""
-    return _FAULTS.get(detail_of(mark.first.code), "") if source_of(mark.first.code) == _X509 else ""
+    return (
+        _CERTIFICATE_FAULT_BY_DETAIL.get(error_detail_of(error.first.code), "")
+        if source_file_id_of(error.first.code) == _SOURCE_FILE_X509
+        else ""
+    )
 
 
-_FAULTS = {
+_CERTIFICATE_FAULT_BY_DETAIL = {
     0x04: "it has expired, or is not yet valid by this machine's clock",
     0x06: "iPXE does not know its CA",
     0x0A: "it is for another name",
 }
 
 
-def tls_fault(mark: Mark) -> str:
+def describe_tls_fault(error: SignalGroup) -> str:
     """Return why a TLS handshake failed if not because of a certificate (src/net/tls.c), else ""."""
-    if source_of(mark.first.code) != _TLS:
+    if source_file_id_of(error.first.code) != _SOURCE_FILE_TLS:
         return ""
-    if failed_with(mark, Errno.EPERM) and detail_of(mark.first.code) == 1:
+    if failed_with(error, IpxeErrno.EPERM) and error_detail_of(error.first.code) == 1:
         return "the server refuses its TLS version and ciphers, or the name"
-    return "it does not know the server's TLS version or cipher" if failed_with(mark, Errno.ENOTSUP) else ""
+    return "it does not know the server's TLS version or cipher" if failed_with(error, IpxeErrno.ENOTSUP) else ""
 
 
-def is_tftp_broken(mark: Mark) -> bool:
-    """Whether a TFTP transfer failed, and not for a missing or unreadable file or a silent server
-    (src/net/udp/tftp.c)."""
-    known = failed_with(mark, Errno.ENOENT, Errno.EACCES, Errno.ENOMEM, *UNREACHABLE)
-    return source_of(mark.first.code) == _TFTP and not known
+def is_tftp_transfer_broken(error: SignalGroup) -> bool:
+    """Whether a TFTP transfer failed for another reason than a missing file or an unreachable server.
+
+    An unreadable file does not count either (src/net/udp/tftp.c).
+    """
+    known = failed_with(error, IpxeErrno.ENOENT, IpxeErrno.EACCES, IpxeErrno.ENOMEM, *UNREACHABLE_ERRNOS)
+    return source_file_id_of(error.first.code) == _SOURCE_FILE_TFTP and not known
 
 
-def is_name_unknown(mark: Mark) -> bool:
+def is_dns_error(error: SignalGroup) -> bool:
     """Whether a host name has no address, or there is no DNS server to ask."""
-    return source_of(mark.first.code) == _DNS
+    return source_file_id_of(error.first.code) == _SOURCE_FILE_DNS
 
 
-def name_fault(mark: Mark) -> str:
+def describe_dns_fault(error: SignalGroup) -> str:
     """Return why a host name could not be resolved (src/net/udp/dns.c)."""
-    if failed_with(mark, Errno.ENXIO):
-        told = {1: "the DNS server does not know it", 2: "DHCP named no DNS server (option 6)"}
-        return told.get(detail_of(mark.first.code), "no DNS server knows it")
+    if failed_with(error, IpxeErrno.ENXIO):
+        reason_by_detail = {1: "the DNS server does not know it", 2: "DHCP named no DNS server (option 6)"}
+        return reason_by_detail.get(error_detail_of(error.first.code), "no DNS server knows it")
     return "no DNS server answers"
 
 
-def http_answer(mark: Mark) -> str:
-    """Return `4xx` or `5xx` if the web server answered with a status that has no iPXE error of its own
-    (src/net/tcp/httpcore.c)."""
-    if source_of(mark.first.code) != _HTTP or not failed_with(mark, Errno.EIO):
+def http_status_class_of(error: SignalGroup) -> str:
+    """Return `4xx` or `5xx` if the web server's status has no iPXE error of its own.
+
+    See src/net/tcp/httpcore.c.
+    """
+    if source_file_id_of(error.first.code) != _SOURCE_FILE_HTTP or not failed_with(error, IpxeErrno.EIO):
         return ""
-    return {4: "4xx", 5: "5xx"}.get(detail_of(mark.first.code), "")
+    return {4: "4xx", 5: "5xx"}.get(error_detail_of(error.first.code), "")
 
 
-def san_device(mark: Mark) -> re.Match[str] | None:
+def match_sanboot_error(error: SignalGroup) -> re.Match[str] | None:
     """Return the match with the `drive`, if this is an error of `sanboot`."""
-    return _SAN_DEVICE.search(" ".join(f"{each.text} {each.evidence.text}" for each in (mark.first, mark.last)))
+    return _SAN_BOOT_FAILED_RE.search(
+        " ".join(f"{each.text} {each.evidence.text}" for each in (error.first, error.last))
+    )

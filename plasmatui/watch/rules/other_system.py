@@ -15,89 +15,95 @@ from plasmatui.model.boot import OTHER_SYSTEM, Signal, SignalKind
 from plasmatui.model.identity import is_other_name
 from plasmatui.model.words import Stage
 from plasmatui.watch.facts import is_login_to_own_system
-from plasmatui.watch.rules.diagnosis import Case, Hit, Rule
+from plasmatui.watch.rules.diagnosis import BootCase, DiagnosisRule, RuleMatch
 
-K = SignalKind
-
-GRACE: Final = 30.0
+SSH_GRACE_SECONDS: Final = 30.0
 """Seconds that SSH gets to dispel the doubt, if the console contradicts the system that was built."""
 
-RENAMED_GRACE: Final = 180.0
+RENAMED_SSH_GRACE_SECONDS: Final = 180.0
 """The same if the system may have got a new name. sshd may wait 120 s for systemd-networkd-wait-online."""
 
-_NAMED_SYSTEM: Final = re.compile(r"-nixos-system-(?!unnamed-)(.+)")
+_NIXOS_SYSTEM_NAME_RE: Final = re.compile(r"-nixos-system-(?!unnamed-)(.+)")
 """NixOS names a system's store path by its host name and version. An "unnamed" one takes its name from DHCP."""
 
-_NOT_NIXOS: Final = re.compile(r"Ubuntu|Debian|Red Hat|CentOS|Rocky|AlmaLinux|Oracle|Fedora|SUSE|Arch Linux|Flatcar")
+_OTHER_DISTRIBUTION_RE: Final = re.compile(
+    r"Ubuntu|Debian|Red Hat|CentOS|Rocky|AlmaLinux|Oracle|Fedora|SUSE|Arch Linux|Flatcar"
+)
 """A site may give NixOS a name of its own (system.nixos.distroName), so only known names count."""
 
 
 @dataclass(frozen=True)
-class Doubt:
+class OtherSystemSuspicion:
     """Why the system that is up seems to be another, and the seconds after which that counts as certain."""
 
     cause: str
     evidence: list[Signal]
-    grace: float
+    grace_seconds: float
 
 
-def doubt_of(case: Case) -> Doubt | None:
-    """Return what speaks against the system that has come up from a disk, or None."""
-    facts = case.reading.facts
-    for mark in facts.find(K.STAGE_FAILED):
-        if mark.last.code == Stage.DISK_BOOT and mark.last_order > case.after(K.STAGE_DONE):
-            return Doubt(mark.last.evidence.text, [mark.last], grace=0.0)
-    prompts = [mark.first for mark in facts.find(K.LOGIN) if mark.first.host]
-    prompts = prompts or [mark.first for mark in facts.find(K.SSH_UP)]  # sshd starts before the prompt names a host
-    if not case.reading.disk or not prompts:
+def suspect_other_system(case: BootCase) -> OtherSystemSuspicion | None:
+    """Return why the system that has come up from a disk seems not to be the node's, or None."""
+    facts = case.stages.facts
+    for group in facts.groups_of(SignalKind.STAGE_FAILED):
+        if group.last.code == Stage.DISK_BOOT and group.last_order > case.last_order_of(SignalKind.STAGE_DONE):
+            return OtherSystemSuspicion(group.last.evidence.text, [group.last], grace_seconds=0.0)
+    prompts = [group.first for group in facts.groups_of(SignalKind.LOGIN) if group.first.host]
+    prompts = prompts or [
+        group.first for group in facts.groups_of(SignalKind.SSH_UP)
+    ]  # sshd starts before the prompt names a host
+    if not case.stages.is_disk_boot or not prompts:
         return None
-    if _has_answered(case):
+    if _has_own_system_answered(case):
         return None
-    return _doubt_at_prompt(case, prompts[0])
+    return _suspicion_from_prompt(case, prompts[0])
 
 
-def _has_answered(case: Case) -> bool:
-    facts = case.reading.facts
-    if any(is_login_to_own_system(mark.first) for mark in facts.find(K.BOOT_ID, K.STAGE_DONE)):
+def _has_own_system_answered(case: BootCase) -> bool:
+    facts = case.stages.facts
+    if any(is_login_to_own_system(group.first) for group in facts.groups_of(SignalKind.BOOT_ID, SignalKind.STAGE_DONE)):
         return True
     # The first login ever has no boot id to compare, so it leaves no signal.
-    return case.last_login is not None and facts.begin is not None and case.last_login.at >= facts.begin
+    return case.last_login is not None and facts.began_at is not None and case.last_login.at >= facts.began_at
 
 
-def _doubt_at_prompt(case: Case, prompt: Signal) -> Doubt | None:
-    expected = case.reading.facts.expected
+def _suspicion_from_prompt(case: BootCase, prompt: Signal) -> OtherSystemSuspicion | None:
+    expected = case.stages.facts.expected_system
     hostname = "" if case.last_login is None else case.last_login.hostname
     if expected is None and not is_other_name(hostname):
         return None  # nothing is known about the node's system
     toplevel = "" if expected is None else expected.file
     last_name = hostname if expected is None else expected.host
-    greetings = [mark.last for mark in case.reading.facts.find(K.SYSTEMD) if mark.last.code == "greeting"]
+    greetings = [
+        group.last for group in case.stages.facts.groups_of(SignalKind.SYSTEMD) if group.last.code == "greeting"
+    ]
     distribution = greetings[0].text if greetings else ""
     name = f" with the name {prompt.host}" if prompt.host else ""
     cause = f"Another system has booted: {distribution or 'one'}{name}."
     evidence = [*greetings, prompt]
 
-    if toplevel and _NOT_NIXOS.search(distribution):
-        return Doubt(cause, evidence, GRACE)
-    if not is_other_name(prompt.host, case.reading.node, last_name):
+    if toplevel and _OTHER_DISTRIBUTION_RE.search(distribution):
+        return OtherSystemSuspicion(cause, evidence, SSH_GRACE_SECONDS)
+    if not is_other_name(prompt.host, case.stages.node, last_name):
         return None
-    built = _NAMED_SYSTEM.search(toplevel)
+    built = _NIXOS_SYSTEM_NAME_RE.search(toplevel)
     if built is None:
-        return Doubt(cause, evidence, RENAMED_GRACE)
+        return OtherSystemSuspicion(cause, evidence, RENAMED_SSH_GRACE_SECONDS)
     has_built_name = built[1].lower().startswith(short_host_name(prompt.host) + "-")
-    return None if has_built_name else Doubt(cause, evidence, GRACE)
+    return None if has_built_name else OtherSystemSuspicion(cause, evidence, SSH_GRACE_SECONDS)
 
 
-def _other_system(case: Case) -> Hit | None:
-    doubt = doubt_of(case)
-    if doubt is None:
+def _find_other_system(case: BootCase) -> RuleMatch | None:
+    suspicion = suspect_other_system(case)
+    if suspicion is None:
         return None
     # Later signals, such as a renewed lease, must not begin the wait anew.
-    heard_at = case.reading.facts.heard_at
-    age = case.waited + max(0.0, heard_at - (doubt.evidence[-1].wall or heard_at))
-    if age < doubt.grace and not case.at_end:
+    heard_at = case.stages.facts.last_received_at
+    age = case.idle_seconds + max(0.0, heard_at - (suspicion.evidence[-1].wall or heard_at))
+    if age < suspicion.grace_seconds and not case.is_final:
         return None
-    return Hit(doubt.cause, doubt.evidence)
+    return RuleMatch(suspicion.cause, suspicion.evidence)
 
 
-OTHER_SYSTEM_RULE: Final = Rule(OTHER_SYSTEM, Stage.FIRST_BOOT, _other_system, (K.LOGIN, K.SSH_UP, K.STAGE_FAILED))
+OTHER_SYSTEM_RULE: Final = DiagnosisRule(
+    OTHER_SYSTEM, Stage.FIRST_BOOT, _find_other_system, (SignalKind.LOGIN, SignalKind.SSH_UP, SignalKind.STAGE_FAILED)
+)

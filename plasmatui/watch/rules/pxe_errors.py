@@ -8,18 +8,21 @@ from __future__ import annotations
 
 import re
 
-from plasmatui.watch.facts import Mark
+from plasmatui.watch.facts import SignalGroup
 
-_OF_CARD = re.compile(r"0[01468]|2[04-8]|6[02-9]|8[12]|C\d")
+_NIC_FAULT_NUMBER_RE = re.compile(r"0[01468]|2[04-8]|6[02-9]|8[12]|C\d")
 """Numbers that only boot ROMs use, for faults of the card, the ROM itself or the BIOS."""
-_WORDS_OF_CARD = re.compile(r"EEPROM|adapter|PCI BIOS|UNDI|\bBIS\b", re.I)
+_NIC_FAULT_TEXT_RE = re.compile(r"EEPROM|adapter|PCI BIOS|UNDI|\bBIS\b", re.I)
 
 
-def number_of(mark: Mark) -> str:
+def pxe_error_number(error: SignalGroup) -> str:
     """Return `16` for `PXE-E16`, or "" if the error has no number."""
-    return mark.first.code.upper().removeprefix("PXE-E") if mark.first.code.upper().startswith("PXE-E") else ""
+    return error.first.code.upper().removeprefix("PXE-E") if error.first.code.upper().startswith("PXE-E") else ""
 
 
-def is_of_card(mark: Mark) -> bool:
-    """Whether the network card or its boot ROM failed before it sent any request."""
-    return _OF_CARD.fullmatch(number_of(mark)) is not None or _WORDS_OF_CARD.search(mark.first.text) is not None
+def is_nic_fault(error: SignalGroup) -> bool:
+    """Whether the NIC or its boot ROM failed before it sent any request."""
+    return (
+        _NIC_FAULT_NUMBER_RE.fullmatch(pxe_error_number(error)) is not None
+        or _NIC_FAULT_TEXT_RE.search(error.first.text) is not None
+    )

@@ -7,272 +7,345 @@ import re
 from plasmatui.base.hostnames import host_of_url
 from plasmatui.model.boot import Signal, SignalKind
 from plasmatui.model.words import Severity, Stage
-from plasmatui.watch.boot_file_names import Role, path_of
-from plasmatui.watch.facts import LOGS, STALLED, Mark, is_boot_client
+from plasmatui.watch.boot_file_names import BootFileRole, url_path_of
+from plasmatui.watch.facts import CODE_DOWNLOAD_STALLED, SERVER_LOG_KINDS, SignalGroup, is_boot_client
 from plasmatui.watch.rules import remedies
-from plasmatui.watch.rules.diagnosis import Case, Hit, file_of, ipxe_errors, last_file
-from plasmatui.watch.rules.ipxe_errors import (
-    UNREACHABLE,
-    certificate_fault,
-    errno_of,
-    http_answer,
-    is_certificate,
-    is_name_unknown,
-    name_fault,
-    san_device,
-    tls_fault,
+from plasmatui.watch.rules.diagnosis import (
+    BootCase,
+    RuleMatch,
+    file_of_failed_download,
+    last_file_before_error,
+    relevant_ipxe_errors,
 )
-from plasmatui.watch.stages import ORDER
+from plasmatui.watch.rules.ipxe_errors import (
+    UNREACHABLE_ERRNOS,
+    describe_certificate_fault,
+    describe_dns_fault,
+    describe_tls_fault,
+    errno_of,
+    http_status_class_of,
+    is_certificate_error,
+    is_dns_error,
+    match_sanboot_error,
+)
+from plasmatui.watch.stages import INDEX_BY_STAGE
 
-K = SignalKind
-_STAGE = {Role.SCRIPT: Stage.IPXE_SCRIPT, Role.KERNEL: Stage.HTTP_KERNEL, Role.INITRD: Stage.HTTP_INITRD}
-_UNPACKED = 1 << 32
+_STAGE_BY_ROLE = {
+    BootFileRole.SCRIPT: Stage.IPXE_SCRIPT,
+    BootFileRole.KERNEL: Stage.HTTP_KERNEL,
+    BootFileRole.INITRD: Stage.HTTP_INITRD,
+}
+_MAX_INITRD_BYTES = 1 << 32
 """Most bytes of a compressed RAM disk that Linux can unpack (zlib counts the remaining bytes in 32 bits)."""
-_ESSENTIAL = re.compile(
+_ESSENTIAL_FILE_RE = re.compile(
     r"^(?!.*\.(?:sig|asc|gpg|sha\w*|md5\w*)$).*(?:rootfs|squashfs|\.(?:iso|sfs|ign|ks|wim)$|modloop|install\.img$"
     r"|ignition|kickstart|ks\.cfg$|preseed|user-data$|answer)"
 )
 """Names of files without which an installer or a live system cannot go on."""
-_CUT = ("truncated", "prematurely closed", "timed out", "reset by peer", "Broken pipe")
-_WHAT = {Role.KERNEL: "the kernel", Role.INITRD: "the initial RAM disk"}
+_INTERRUPTION_PHRASES = ("truncated", "prematurely closed", "timed out", "reset by peer", "Broken pipe")
+_DESCRIPTION_BY_ROLE = {BootFileRole.KERNEL: "the kernel", BootFileRole.INITRD: "the initial RAM disk"}
 
 
-def stage_of(case: Case, mark: Mark) -> Stage:
+def stage_of_ipxe_error(case: BootCase, group: SignalGroup) -> Stage:
     """Return the stage in which an iPXE error stops a boot."""
-    return _STAGE.get(case.reading.role(last_file(case, mark)), Stage.IPXE_SCRIPT)
+    return _STAGE_BY_ROLE.get(case.stages.role_of_file(last_file_before_error(case, group)), Stage.IPXE_SCRIPT)
 
 
-def sent_of(case: Case, file: str) -> list[Mark]:
+def http_requests_for(case: BootCase, file: str) -> list[SignalGroup]:
     """Return the lines about a file in web servers' logs."""
-    path = path_of(file)
-    return [m for m in case.reading.facts.find(K.HTTP_REQUEST) if path_of(m.first.file) == path]
+    path = url_path_of(file)
+    return [m for m in case.stages.facts.groups_of(SignalKind.HTTP_REQUEST) if url_path_of(m.first.file) == path]
 
 
-def http_unreachable(case: Case) -> Hit | None:
-    reading = case.reading
-    for mark in ipxe_errors(case):
-        if san_device(mark) is not None:  # a disk's error, although it has the class of a download's
+def find_unreachable_http_server(case: BootCase) -> RuleMatch | None:
+    stages = case.stages
+    for group in relevant_ipxe_errors(case):
+        if match_sanboot_error(group) is not None:  # a disk's error, although it has the class of a download's
             continue
-        file = file_of(case, mark)
-        stage = _STAGE.get(reading.role(file), Stage.IPXE_SCRIPT)
-        if ("://" in file and not file.startswith(("http:", "https:"))) or not file or reading.overcome(mark, stage):
+        file = file_of_failed_download(case, group)
+        stage = _STAGE_BY_ROLE.get(stages.role_of_file(file), Stage.IPXE_SCRIPT)
+        if (
+            ("://" in file and not file.startswith(("http:", "https:")))
+            or not file
+            or stages.has_overcome(group, stage)
+        ):
             continue
-        untrusted = is_certificate(mark) and file.startswith("https:")
-        if errno_of(mark.first.code) in UNREACHABLE or untrusted or tls_fault(mark) or is_name_unknown(mark):
-            hit = _why(case, mark, file, untrusted=untrusted)
-            hit.stage = stage
-            return hit
-    for mark in reading.facts.find(K.HTTP_REQUEST):
-        status = mark.first.status
-        if status is not None and status >= 500 and is_boot_client(mark.first):
-            stage = _STAGE.get(reading.role(mark.first.file), Stage.IPXE_SCRIPT)
-            if not reading.overcome(mark, stage):
-                cause = f"The web server answers {status} (an error of its own) for {path_of(mark.first.file)}."
-                return Hit(cause, [mark.last], remedies.SERVER_FAILS, stage=stage)
-    return _standstill(case) or _firmware_http(case) or _kernel_cut(case)
+        is_untrusted = is_certificate_error(group) and file.startswith("https:")
+        if (
+            errno_of(group.first.code) in UNREACHABLE_ERRNOS
+            or is_untrusted
+            or describe_tls_fault(group)
+            or is_dns_error(group)
+        ):
+            match = _explain_failed_download(case, group, file, is_untrusted=is_untrusted)
+            match.stage = stage
+            return match
+    for group in stages.facts.groups_of(SignalKind.HTTP_REQUEST):
+        status = group.first.status
+        if status is not None and status >= 500 and is_boot_client(group.first):
+            stage = _STAGE_BY_ROLE.get(stages.role_of_file(group.first.file), Stage.IPXE_SCRIPT)
+            if not stages.has_overcome(group, stage):
+                cause = f"The web server answers {status} (an error of its own) for {url_path_of(group.first.file)}."
+                return RuleMatch(cause, [group.last], remedies.HTTP_SERVER_ERROR, stage=stage)
+    return _find_stalled_transfer(case) or _find_failed_uefi_http_boot(case) or _find_truncated_kernel(case)
 
 
-def _why(case: Case, mark: Mark, file: str, *, untrusted: bool) -> Hit:
+def _explain_failed_download(case: BootCase, group: SignalGroup, file: str, *, is_untrusted: bool) -> RuleMatch:
     """Return why iPXE did not get a file, and the remedy."""
-    sent, why, code = sent_of(case, file), mark.first.text or mark.first.code, mark.first.code
-    lines = [*(m.last for m in sent[:1]), mark.first]
-    if fault := tls_fault(mark):
-        return Hit(
+    sent, why, code = http_requests_for(case, file), group.first.text or group.first.code, group.first.code
+    lines = [*(m.last for m in sent[:1]), group.first]
+    if fault := describe_tls_fault(group):
+        return RuleMatch(
             f"iPXE and the server of {file} have no TLS version or cipher in common ({code}): {fault}.",
             lines,
-            remedies.TLS,
+            remedies.TLS_HANDSHAKE_FAILED,
         )
-    if untrusted:
-        fault = certificate_fault(mark) or "its certificate or the clock is wrong"
-        return Hit(f"iPXE does not trust the server of {file} ({code}): {fault}.", lines, remedies.CERTIFICATE)
-    if is_name_unknown(mark):
+    if is_untrusted:
+        fault = describe_certificate_fault(group) or "its certificate or the clock is wrong"
+        return RuleMatch(
+            f"iPXE does not trust the server of {file} ({code}): {fault}.", lines, remedies.UNTRUSTED_CERTIFICATE
+        )
+    if is_dns_error(group):
         host = host_of_url(file) or file
-        return Hit(f"iPXE cannot resolve the name {host} ({code}): {name_fault(mark)}.", lines, remedies.NAME)
+        return RuleMatch(
+            f"iPXE cannot resolve the name {host} ({code}): {describe_dns_fault(group)}.",
+            lines,
+            remedies.DNS_LOOKUP_FAILED,
+        )
     status = sent[-1].first.status or 0 if sent else 0
-    if status >= 500 or http_answer(mark):
-        cause = f"The web server answers {file} with an error ({status if status >= 400 else http_answer(mark)})."
-        return Hit(cause, lines, remedies.SERVER_FAILS)
+    if status >= 500 or http_status_class_of(group):
+        cause = (
+            f"The web server answers {file} with an error ({status if status >= 400 else http_status_class_of(group)})."
+        )
+        return RuleMatch(cause, lines, remedies.HTTP_SERVER_ERROR)
     if sent:
-        return Hit(
+        return RuleMatch(
             f"The transfer of {file} was interrupted ({why}), although the server's log shows the request.", lines
         )
-    if down := case.servers.down("http", case.reading.facts.begin):
+    if down := case.servers.stop_messages("http", case.stages.facts.began_at):
         reason = f": {down[0].text}" if down[0].text else ""
-        return Hit(
+        return RuleMatch(
             f"iPXE cannot reach {file}; the web server is not running{reason}.", [*down, *lines], remedies.SERVER_DOWN
         )
-    logged = "; the web server's log does not show the request" if case.servers.speaks("http") else ""
-    return Hit(f"iPXE cannot reach {file} ({why}){logged}.", lines)
+    logged = "; the web server's log does not show the request" if case.servers.has_log_of("http") else ""
+    return RuleMatch(f"iPXE cannot reach {file} ({why}){logged}.", lines)
 
 
-def _standstill(case: Case) -> Hit | None:
+def _find_stalled_transfer(case: BootCase) -> RuleMatch | None:
     """Find a transfer that neither fails nor continues: iPXE waits forever."""
-    fetches = case.reading.facts.find(K.IPXE_FETCH)
-    for mark in fetches:
-        if mark.first.code == STALLED and not case.reading.overcome(mark, stage_of(case, mark)):
-            return _stands(case, mark)
-    last = max((m for m in case.reading.facts.marks.values() if m.kind not in LOGS), key=_last_order, default=None)
-    if last is None or last.kind is not K.IPXE_FETCH or not case.at_end or last.last.percent is None:
+    fetches = case.stages.facts.groups_of(SignalKind.IPXE_FETCH)
+    for group in fetches:
+        if group.first.code == CODE_DOWNLOAD_STALLED and not case.stages.has_overcome(
+            group, stage_of_ipxe_error(case, group)
+        ):
+            return _describe_stalled_transfer(case, group)
+    last = max(
+        (m for m in case.stages.facts.signal_groups.values() if m.kind not in SERVER_LOG_KINDS),
+        key=_last_order,
+        default=None,
+    )
+    if last is None or last.kind is not SignalKind.IPXE_FETCH or not case.is_final or last.last.percent is None:
         return None
-    if last.last.percent >= 100 or case.reading.overcome(last, stage_of(case, last)):
+    if last.last.percent >= 100 or case.stages.has_overcome(last, stage_of_ipxe_error(case, last)):
         return None
-    hit = _stands(case, last)
-    if not sent_of(case, last.first.file):  # servers write their line only at the end of a transfer
-        hit.severity = Severity.WARNING
-    return hit
+    match = _describe_stalled_transfer(case, last)
+    if not http_requests_for(case, last.first.file):  # servers write their line only at the end of a transfer
+        match.severity = Severity.WARNING
+    return match
 
 
-def _stands(case: Case, mark: Mark) -> Hit:
-    file, stage = file_of(case, mark), stage_of(case, mark)
-    sent = [m.last for m in sent_of(case, file)]
-    if mark.last.percent is None and not sent:
+def _describe_stalled_transfer(case: BootCase, group: SignalGroup) -> RuleMatch:
+    file, stage = file_of_failed_download(case, group), stage_of_ipxe_error(case, group)
+    sent = [m.last for m in http_requests_for(case, file)]
+    if group.last.percent is None and not sent:
         cause = f"The transfer of {file} does not begin: the server sends no data."
-        return Hit(cause, [mark.last], stage=stage)
+        return RuleMatch(cause, [group.last], stage=stage)
     begun = f"The transfer of {file} does not begin"
-    if mark.last.percent is not None:
-        begun = f"The transfer of {file} stopped at {mark.last.percent:.0f} %"
-    return Hit(f"{begun}: the server's data do not arrive.", [*sent[:1], mark.last], remedies.STANDS, stage=stage)
+    if group.last.percent is not None:
+        begun = f"The transfer of {file} stopped at {group.last.percent:.0f} %"
+    return RuleMatch(
+        f"{begun}: the server's data do not arrive.", [*sent[:1], group.last], remedies.TRANSFER_STALLED, stage=stage
+    )
 
 
-def _last_order(mark: Mark) -> int:
-    return mark.last_order
+def _last_order(group: SignalGroup) -> int:
+    return group.last_order
 
 
-def _firmware_http(case: Case) -> Hit | None:
+def _find_failed_uefi_http_boot(case: BootCase) -> RuleMatch | None:
     """Find a UEFI HTTP boot that did not get its loader."""
-    reading = case.reading
-    for mark in reading.facts.find(K.HTTP_REQUEST):
-        status = mark.first.status
+    stages = case.stages
+    for group in stages.facts.groups_of(SignalKind.HTTP_REQUEST):
+        status = group.first.status
         if (
-            reading.role(mark.first.file) is Role.LOADER
+            stages.role_of_file(group.first.file) is BootFileRole.LOADER
             and status is not None
             and status >= 400
-            and not reading.overcome(mark, Stage.TFTP_LOADER)
+            and not stages.has_overcome(group, Stage.TFTP_LOADER)
         ):
-            errors = [m.first for m in reading.facts.find(K.PXE_ERROR)][-1:]
-            cause = f"The web server answers {status} for {path_of(mark.first.file)}, the loader of UEFI HTTP boot."
-            return Hit(cause, [mark.first, *errors], stage=Stage.TFTP_LOADER)
-    named = [m.first for m in reading.facts.find(K.PXE_FILE) if m.first.file.startswith("http")]
-    for mark in reading.facts.find(K.PXE_ERROR):
-        if named and not mark.first.code and not reading.overcome(mark, Stage.TFTP_LOADER):
-            return _by_firmware(named[-1], mark.first)
+            errors = [m.first for m in stages.facts.groups_of(SignalKind.PXE_ERROR)][-1:]
+            cause = (
+                f"The web server answers {status} for {url_path_of(group.first.file)}, the loader of UEFI HTTP boot."
+            )
+            return RuleMatch(cause, [group.first, *errors], stage=Stage.TFTP_LOADER)
+    named = [m.first for m in stages.facts.groups_of(SignalKind.PXE_FILE) if m.first.file.startswith("http")]
+    for group in stages.facts.groups_of(SignalKind.PXE_ERROR):
+        if named and not group.first.code and not stages.has_overcome(group, Stage.TFTP_LOADER):
+            return _explain_uefi_http_error(named[-1], group.first)
     return None
 
 
-def _by_firmware(named: Signal, error: Signal) -> Hit:
+def _explain_uefi_http_error(boot_file_signal: Signal, error: Signal) -> RuleMatch:
     """Explain a failed UEFI HTTP boot by its error text (EDK II `NetworkPkg/HttpBootDxe`)."""
-    said = error.text.rstrip(".")
+    error_text = error.text.rstrip(".")
     remedy = ""
-    if "DNS" in said:
-        remedy = remedies.NAME
-    elif "only HTTPS" in said:
-        remedy = remedies.HTTPS_ONLY
-    elif "TLS" in said or "HTTPS" in said:
-        remedy = remedies.FIRMWARE_CERTIFICATE
-    return Hit(f"The firmware cannot load {named.file}: {said}.", [named, error], remedy, stage=Stage.TFTP_LOADER)
+    if "DNS" in error_text:
+        remedy = remedies.DNS_LOOKUP_FAILED
+    elif "only HTTPS" in error_text:
+        remedy = remedies.FIRMWARE_REQUIRES_HTTPS
+    elif "TLS" in error_text or "HTTPS" in error_text:
+        remedy = remedies.FIRMWARE_DISTRUSTS_CERTIFICATE
+    return RuleMatch(
+        f"The firmware cannot load {boot_file_signal.file}: {error_text}.",
+        [boot_file_signal, error],
+        remedy,
+        stage=Stage.TFTP_LOADER,
+    )
 
 
-def _shortened(case: Case, role: Role) -> tuple[Mark, int] | None:
-    """Find a file of this role that was sent incompletely, and its full size, which the answer or other transfers
-    show."""
-    for mark in case.reading.facts.find(K.HTTP_REQUEST):
-        if case.reading.role(mark.first.file) is not role or mark.first.status not in (200, 206):
+def _find_incomplete_transfer(case: BootCase, role: BootFileRole) -> tuple[SignalGroup, int] | None:
+    """Find a file of this role that was sent incompletely, and its full size.
+
+    The answer or other transfers show that size.
+    """
+    for group in case.stages.facts.groups_of(SignalKind.HTTP_REQUEST):
+        if case.stages.role_of_file(group.first.file) is not role or group.first.status not in (200, 206):
             continue
-        whole = mark.last.total or case.servers.sizes.whole(mark.first.file, mark.bytes)
-        if whole and 0 < mark.bytes < whole and mark.first.code != "HEAD" and is_boot_client(mark.first):
-            return mark, whole
+        full_size = group.last.total or case.servers.file_sizes.full_size_if_larger(
+            group.first.file, group.transferred_bytes
+        )
+        if (
+            full_size
+            and 0 < group.transferred_bytes < full_size
+            and group.first.code != "HEAD"
+            and is_boot_client(group.first)
+        ):
+            return group, full_size
     return None
 
 
-def _kernel_cut(case: Case) -> Hit | None:
+def _find_truncated_kernel(case: BootCase) -> RuleMatch | None:
     """Find a kernel that was sent incompletely, after which the boot did not continue."""
-    short = _shortened(case, Role.KERNEL)
-    if short is None or case.reading.position() >= ORDER[Stage.HTTP_INITRD] or not stopped(case):
+    short = _find_incomplete_transfer(case, BootFileRole.KERNEL)
+    if (
+        short is None
+        or case.stages.reached_index() >= INDEX_BY_STAGE[Stage.HTTP_INITRD]
+        or not has_stopped_before_system(case)
+    ):
         return None
-    mark, whole = short
-    cause = f"The transfer of {path_of(mark.first.file)} was interrupted: {mark.bytes} of {whole} bytes were sent."
-    lines = [mark.last, *console_of(case, mark.first.file)]
-    return Hit(cause, lines, remedies.STANDS, stage=Stage.HTTP_KERNEL)
+    group, full_size = short
+    cause = (
+        f"The transfer of {url_path_of(group.first.file)} was interrupted: "
+        f"{group.transferred_bytes} of {full_size} bytes were sent."
+    )
+    lines = [group.last, *last_console_signal_for(case, group.first.file)]
+    return RuleMatch(cause, lines, remedies.TRANSFER_STALLED, stage=Stage.HTTP_KERNEL)
 
 
-def console_of(case: Case, file: str) -> list[Signal]:
+def last_console_signal_for(case: BootCase, file: str) -> list[Signal]:
     """Return the last console message about a file."""
-    path = path_of(file)
-    marks = case.reading.facts.find(K.IPXE_FETCHED, K.IPXE_FETCH)
-    return [m.last for m in marks if path_of(m.first.file) == path][-1:]
+    path = url_path_of(file)
+    groups = case.stages.facts.groups_of(SignalKind.IPXE_FETCHED, SignalKind.IPXE_FETCH)
+    return [m.last for m in groups if url_path_of(m.first.file) == path][-1:]
 
 
-def came_to_nothing(case: Case) -> bool:
-    return case.reading.position() < ORDER[Stage.INITRD_START]
+def has_not_reached_initrd(case: BootCase) -> bool:
+    return case.stages.reached_index() < INDEX_BY_STAGE[Stage.INITRD_START]
 
 
-def stopped(case: Case) -> bool:
+def has_stopped_before_system(case: BootCase) -> bool:
     """Whether the boot ended before its system ran."""
-    facts = case.reading.facts
-    return facts.has(K.PANIC, K.EMERGENCY, K.IPXE_ERROR) or (came_to_nothing(case) and case.at_end)
+    facts = case.stages.facts
+    return facts.has_any(SignalKind.PANIC, SignalKind.EMERGENCY, SignalKind.IPXE_ERROR) or (
+        has_not_reached_initrd(case) and case.is_final
+    )
 
 
-def too_large(case: Case) -> Hit | None:
+def find_oversized_initrd(case: BootCase) -> RuleMatch | None:
     """Find a compressed RAM disk that arrived complete, but is too large for the kernel to unpack."""
-    broken = [m.first for m in case.reading.facts.find(K.UNIT_FAILED) if m.first.code == "initrd"]
-    sent = [m.last for m in case.reading.facts.find(K.HTTP_REQUEST) if case.reading.role(m.first.file) is Role.INITRD]
+    broken = [m.first for m in case.stages.facts.groups_of(SignalKind.UNIT_FAILED) if m.first.code == "initrd"]
+    sent = [
+        m.last
+        for m in case.stages.facts.groups_of(SignalKind.HTTP_REQUEST)
+        if case.stages.role_of_file(m.first.file) is BootFileRole.INITRD
+    ]
     size = (sent[-1].bytes or 0) if sent else 0
-    if not broken or size <= _UNPACKED:
+    if not broken or size <= _MAX_INITRD_BYTES:
         return None
     cause = f"The initial RAM disk is complete ({size / 1e9:.1f} GB), but the kernel unpacks at most 4 GiB."
-    return Hit(cause, [sent[-1], broken[0]])
+    return RuleMatch(cause, [sent[-1], broken[0]])
 
 
-def truncated(case: Case) -> Hit | None:
+def find_truncated_initrd(case: BootCase) -> RuleMatch | None:
     """Find an initial RAM disk that arrived incomplete or damaged, or that the kernel cannot unpack."""
-    if case.reading.position() >= ORDER[Stage.INSTALLER_UP]:
+    if case.stages.reached_index() >= INDEX_BY_STAGE[Stage.INSTALLER_UP]:
         return None
-    panic = [m.first for m in case.reading.facts.find(K.PANIC)][:1]
-    short = _shortened(case, Role.INITRD)
-    if short is not None and stopped(case):
-        mark, whole = short
-        cause = f"{path_of(mark.first.file)} is incomplete: {mark.bytes} of {whole} bytes were sent."
-        return Hit(cause, [mark.last, *console_of(case, mark.first.file), *panic])
-    broken = [m.first for m in case.reading.facts.find(K.UNIT_FAILED) if m.first.code == "initrd"]
-    never_up = case.at_end and case.reading.facts.has(K.TROUBLE)
-    if broken and (stopped(case) or never_up) and "write error" not in broken[0].text.lower():
+    panic = [m.first for m in case.stages.facts.groups_of(SignalKind.PANIC)][:1]
+    short = _find_incomplete_transfer(case, BootFileRole.INITRD)
+    if short is not None and has_stopped_before_system(case):
+        group, full_size = short
+        cause = (
+            f"{url_path_of(group.first.file)} is incomplete: {group.transferred_bytes} of {full_size} bytes were sent."
+        )
+        return RuleMatch(cause, [group.last, *last_console_signal_for(case, group.first.file), *panic])
+    broken = [m.first for m in case.stages.facts.groups_of(SignalKind.UNIT_FAILED) if m.first.code == "initrd"]
+    never_up = case.is_final and case.stages.facts.has_any(SignalKind.TROUBLE)
+    if broken and (has_stopped_before_system(case) or never_up) and "write error" not in broken[0].text.lower():
         sent = [
-            m.last for m in case.reading.facts.find(K.HTTP_REQUEST) if case.reading.role(m.first.file) is Role.INITRD
+            m.last
+            for m in case.stages.facts.groups_of(SignalKind.HTTP_REQUEST)
+            if case.stages.role_of_file(m.first.file) is BootFileRole.INITRD
         ]
-        size = f" ({sent[-1].bytes} bytes of {path_of(sent[-1].file)} were sent)" if sent else ""
+        size = f" ({sent[-1].bytes} bytes of {url_path_of(sent[-1].file)} were sent)" if sent else ""
         cause = f"The kernel cannot unpack the initial RAM disk{size}: it is incomplete or damaged."
-        return Hit(cause, [*sent[-1:], broken[0], *panic])
-    return _broken_off(case)
+        return RuleMatch(cause, [*sent[-1:], broken[0], *panic])
+    return _find_interrupted_transfer(case)
 
 
-def _broken_off(case: Case) -> Hit | None:
+def _find_interrupted_transfer(case: BootCase) -> RuleMatch | None:
     """Find a file that the web server reports as sent incompletely."""
-    for mark in case.reading.facts.find(K.HTTP_ERROR):
-        role = case.reading.role(mark.first.file)
-        if role not in _WHAT or mark.first.code or not any(words in mark.first.text for words in _CUT):
+    for group in case.stages.facts.groups_of(SignalKind.HTTP_ERROR):
+        role = case.stages.role_of_file(group.first.file)
+        if (
+            role not in _DESCRIPTION_BY_ROLE
+            or group.first.code
+            or not any(words in group.first.text for words in _INTERRUPTION_PHRASES)
+        ):
             continue
-        if came_to_nothing(case) and case.at_end:
-            cause = f"{path_of(mark.first.file)} was not sent completely: {mark.first.text}."
-            sent = [m.last for m in sent_of(case, mark.first.file)]
-            return Hit(cause, [*sent[:1], mark.first], stage=_STAGE[role])
+        if has_not_reached_initrd(case) and case.is_final:
+            cause = f"{url_path_of(group.first.file)} was not sent completely: {group.first.text}."
+            sent = [m.last for m in http_requests_for(case, group.first.file)]
+            return RuleMatch(cause, [*sent[:1], group.first], stage=_STAGE_BY_ROLE[role])
     return None
 
 
-def system_lacks(case: Case) -> Hit | None:
-    """Find a root image or configuration that a system requests, does not get, and without which it cannot go on."""
-    reading = case.reading
-    asked = [m for m in reading.facts.find(K.HTTP_REQUEST) if not is_boot_client(m.last)]
+def find_missing_essential_file(case: BootCase) -> RuleMatch | None:
+    """Find a root image or configuration that a system requests, needs, and does not get."""
+    stages = case.stages
+    asked = [m for m in stages.facts.groups_of(SignalKind.HTTP_REQUEST) if not is_boot_client(m.last)]
     last = max(asked, key=_last_order, default=None)
     if (
         last is None
-        or not case.at_end
-        or reading.facts.has(K.TROUBLE)
-        or reading.position() > ORDER[Stage.INITRD_START]
+        or not case.is_final
+        or stages.facts.has_any(SignalKind.TROUBLE)
+        or stages.reached_index() > INDEX_BY_STAGE[Stage.INITRD_START]
     ):
         return None
-    status, file = last.last.status or 0, path_of(last.last.file)
-    if status < 400 or last.last_order < reading.facts.fetched_order or _ESSENTIAL.search(file) is None:
+    status, file = last.last.status or 0, url_path_of(last.last.file)
+    if status < 400 or last.last_order < stages.facts.last_fetch_order or _ESSENTIAL_FILE_RE.search(file) is None:
         return None
     cause = f"The web server answers {status} for {file}, which the started system needs."
     severity = None if last.count > 1 else Severity.WARNING  # it may have gone on without another request
-    return Hit(cause, [last.last], remedies.READABLE if status in (401, 403) else remedies.GONE, severity)
+    return RuleMatch(
+        cause, [last.last], remedies.FILE_NOT_READABLE if status in (401, 403) else remedies.FILE_NOT_FOUND, severity
+    )

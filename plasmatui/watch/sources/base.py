@@ -12,7 +12,7 @@ import msgspec
 from plasmatui.text import decode
 
 
-class LogLine(msgspec.Struct, frozen=True, gc=False):
+class RawLogLine(msgspec.Struct, frozen=True, gc=False):
     """One line, raw and untrusted.
 
     Attributes:
@@ -37,7 +37,7 @@ class LogLine(msgspec.Struct, frozen=True, gc=False):
         return decode(self.raw)
 
 
-class Mark(msgspec.Struct, frozen=True):
+class FileReadMark(msgspec.Struct, frozen=True):
     """How far one file was read.
 
     Attributes:
@@ -51,7 +51,7 @@ class Mark(msgspec.Struct, frozen=True):
     span: int = 0
 
 
-class Position(msgspec.Struct, frozen=True):
+class SourcePosition(msgspec.Struct, frozen=True):
     """Where to resume a source without losing or repeating lines. Stored as JSON or msgpack.
 
     Attributes:
@@ -63,11 +63,11 @@ class Position(msgspec.Struct, frozen=True):
 
     number: int = 0
     wall: float = 0.0
-    marks: tuple[Mark, ...] = ()
+    marks: tuple[FileReadMark, ...] = ()
     cursor: str = ""
 
 
-class Batch(msgspec.Struct, frozen=True):
+class LineBatch(msgspec.Struct, frozen=True):
     """Lines that are delivered together.
 
     Attributes:
@@ -77,8 +77,8 @@ class Batch(msgspec.Struct, frozen=True):
     """
 
     source: str
-    lines: tuple[LogLine, ...]
-    position: Position
+    lines: tuple[RawLogLine, ...]
+    position: SourcePosition
     arrived: float
     gap: str = ""
 
@@ -93,7 +93,7 @@ class SourceStatus(StrEnum):
     FAILED = "failed"
 
 
-class SourceState(msgspec.Struct, frozen=True):
+class LogSourceStatus(msgspec.Struct, frozen=True):
     """Current state of a source.
 
     Attributes:
@@ -114,42 +114,43 @@ class SourceState(msgspec.Struct, frozen=True):
     problem: str = ""
 
 
-class Start(StrEnum):
+class StartPoint(StrEnum):
     """Where to begin if there is no position to resume from."""
 
     BEGINNING = "beginning"
     END = "end"
 
 
-OnBatch = Callable[[Batch], None]
-OnState = Callable[[str, SourceState], None]
-Stamp = Callable[[bytes], float | None]
+BatchCallback = Callable[[LineBatch], None]
+SourceStateCallback = Callable[[str, LogSourceStatus], None]
+LineTimeParser = Callable[[bytes], float | None]
 """Returns the Unix seconds of a raw line, or None if it has no time."""
 
 
-class LogSource(Protocol):
+class LogLineSource(Protocol):
     """A source of lines. It passes batches to a callback, on the event loop.
 
     Attributes:
-        room: the source stops reading while this event is not set.
+        may_read: the source stops reading while this event is not set.
     """
 
-    room: asyncio.Event
+    may_read: asyncio.Event
 
     @property
     def name(self) -> str: ...
 
     @property
-    def state(self) -> SourceState:
+    def state(self) -> LogSourceStatus:
         """The current state."""
 
     @property
-    def position(self) -> Position:
+    def position(self) -> SourcePosition:
         """The position after the last delivered batch."""
 
-    async def recall(self, limit: int) -> tuple[LogLine, ...]:
-        """Return the last lines before the position, about `limit` bytes of them, as far as they still exist. An
-        earlier source delivered them. Call this before `start`; it delivers nothing.
+    async def read_earlier_lines(self, max_bytes: int) -> tuple[RawLogLine, ...]:
+        """Return the last lines before the position, about `max_bytes` bytes of them, as far as they still exist.
+
+        An earlier source delivered them. Call this before `start`; it delivers nothing.
 
         Raises:
             OSError, CommandError: they cannot be read.

@@ -7,7 +7,14 @@ from pathlib import Path
 
 from plasmatui.inventory.inventory import LogSource as LogEntry
 from plasmatui.model.command import Commands
-from plasmatui.watch.sources.base import LogSource, OnBatch, OnState, Position, Stamp, Start
+from plasmatui.watch.sources.base import (
+    BatchCallback,
+    LineTimeParser,
+    LogLineSource,
+    SourcePosition,
+    SourceStateCallback,
+    StartPoint,
+)
 from plasmatui.watch.sources.file import FileSource
 from plasmatui.watch.sources.journal import JournalSource
 from plasmatui.watch.sources.process import LocalCommands
@@ -22,14 +29,14 @@ def source_name(entry: LogEntry) -> str:
 
 def make_source(
     entry: LogEntry,
-    on_batch: OnBatch,
+    on_batch: BatchCallback,
     *,
     connect: Callable[[str], Commands],
-    on_state: OnState | None = None,
-    start: Start | float = Start.END,
-    position: Position | None = None,
-    stamp: Stamp | None = None,
-) -> LogSource:
+    on_state: SourceStateCallback | None = None,
+    start: StartPoint | float = StartPoint.END,
+    position: SourcePosition | None = None,
+    parse_line_time: LineTimeParser | None = None,
+) -> LogLineSource:
     """Make the source for an entry, without starting it.
 
     Args:
@@ -38,7 +45,7 @@ def make_source(
         start: where to begin if there is no position; a float is Unix seconds. A file on another host is then read
             from its beginning.
         position: as the last batch reported it.
-        stamp: returns a raw line's time, to start a local file at a time.
+        parse_line_time: returns a raw line's time, to start a local file at a time.
     """
     name = source_name(entry)
     if entry.journal:
@@ -47,4 +54,12 @@ def make_source(
     if entry.ssh:
         commands = connect(entry.ssh)
         return RemoteFileSource(name, entry.file, commands, on_batch, on_state=on_state, start=start, position=position)
-    return FileSource(name, Path(entry.file), on_batch, on_state=on_state, start=start, position=position, stamp=stamp)
+    return FileSource(
+        name,
+        Path(entry.file),
+        on_batch,
+        on_state=on_state,
+        start=start,
+        position=position,
+        parse_line_time=parse_line_time,
+    )

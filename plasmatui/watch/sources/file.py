@@ -8,122 +8,137 @@ from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 from typing import Final
 
-from plasmatui.watch.sources.base import LogLine, OnBatch, OnState, Position, SourceStatus, Stamp, Start
-from plasmatui.watch.sources.follower import Follower, OpenFile, last_before
-from plasmatui.watch.sources.splitter import Piece
-from plasmatui.watch.sources.supervised import Pauses, Supervised
+from plasmatui.watch.sources.base import (
+    BatchCallback,
+    LineTimeParser,
+    RawLogLine,
+    SourcePosition,
+    SourceStateCallback,
+    SourceStatus,
+    StartPoint,
+)
+from plasmatui.watch.sources.follower import LogFileFollower, OpenLogFile, read_lines_before_marks
+from plasmatui.watch.sources.splitter import RawLine
+from plasmatui.watch.sources.supervised import SourceBackoff, SupervisedSource
 
-TICK: Final = 0.05
+POLL_INTERVAL: Final = 0.05
 """Seconds between checks of the open files for new bytes."""
-QUIET_TICK: Final = 0.2
-QUIET: Final = 5.0
+IDLE_POLL_INTERVAL: Final = 0.2
+IDLE_AFTER_SECONDS: Final = 5.0
 """The same after so many seconds without new bytes."""
-LOOK: Final = 1.0
+ROTATION_CHECK_INTERVAL: Final = 1.0
 """Seconds between checks of the path for a new file."""
-PATIENCE: Final = 3.0
+PARTIAL_LINE_TIMEOUT: Final = 3.0
 """Seconds to wait for the end of an unfinished line."""
-BATCH: Final = 256
+MAX_BATCH_LINES: Final = 256
 """Most lines per batch."""
 
 
-class FileSource(Supervised):
-    """Follows a local file. A separate thread reads it, so that a slow disk does not block the event loop. Lines are
-    split and delivered on the loop in batches."""
+class FileSource(SupervisedSource):
+    """Follows a local file.
+
+    A separate thread reads it, so that a slow disk does not block the event loop. Lines are split and delivered on the
+    loop in batches.
+    """
 
     def __init__(
         self,
         name: str,
         path: Path,
-        on_batch: OnBatch,
+        on_batch: BatchCallback,
         *,
-        on_state: OnState | None = None,
-        start: Start | float = Start.END,
-        position: Position | None = None,
-        stamp: Stamp | None = None,
-        patience: float = PATIENCE,
-        look_every: float = LOOK,
-        pauses: Pauses | None = None,
+        on_state: SourceStateCallback | None = None,
+        start: StartPoint | float = StartPoint.END,
+        position: SourcePosition | None = None,
+        parse_line_time: LineTimeParser | None = None,
+        partial_line_timeout: float = PARTIAL_LINE_TIMEOUT,
+        rotation_check_interval: float = ROTATION_CHECK_INTERVAL,
+        backoff: SourceBackoff | None = None,
     ) -> None:
-        super().__init__(name, on_batch, on_state, position, pauses)
+        super().__init__(name, on_batch, on_state, position, backoff)
         self.path = path
-        self._start = start
-        self._stamp = stamp
-        self._patience = patience
-        self._look_every = look_every
+        self._start_point = start
+        self._parse_line_time = parse_line_time
+        self._partial_line_timeout = partial_line_timeout
+        self._rotation_check_interval = rotation_check_interval
 
-    async def recall(self, limit: int) -> tuple[LogLine, ...]:
-        read = await asyncio.to_thread(last_before, self.path, self.position.marks, limit)
-        return self._numbered([(piece.raw, piece.offset, None) for piece in read])
+    async def read_earlier_lines(self, max_bytes: int) -> tuple[RawLogLine, ...]:
+        read = await asyncio.to_thread(read_lines_before_marks, self.path, self.position.marks, max_bytes)
+        return self._number_earlier_lines([(piece.raw, piece.offset, None) for piece in read])
 
     async def _follow(self) -> None:
-        follower = Follower(self.path, self._stamp)
+        follower = LogFileFollower(self.path, self._parse_line_time)
         loop = asyncio.get_running_loop()
         thread = ThreadPoolExecutor(1, thread_name_prefix=f"log {self.name}")
         try:
-            await loop.run_in_executor(thread, follower.begin, self._start, self.position)
+            await loop.run_in_executor(thread, follower.open_at_start, self._start_point, self.position)
             # A file that appears after the first try is new, so read it from its beginning.
-            self._start = Start.BEGINNING
-            if follower.files and not self.position.marks:
-                self._pass(follower, [])
-            await self._drive(follower, thread)
+            self._start_point = StartPoint.BEGINNING
+            if follower.open_files and not self.position.marks:
+                self._deliver_raw_lines(follower, [])
+            await self._poll_files(follower, thread)
         finally:
             thread.submit(follower.close)  # runs after a read that may still be blocked
             thread.shutdown(wait=False)
 
-    async def _drive(self, follower: Follower, thread: ThreadPoolExecutor) -> None:
+    async def _poll_files(self, follower: LogFileFollower, thread: ThreadPoolExecutor) -> None:
         loop = asyncio.get_running_loop()
-        looked = -self._look_every
+        last_checked_at = -self._rotation_check_interval
         while True:
-            if time.monotonic() - looked >= self._look_every:
-                await loop.run_in_executor(thread, follower.look)
-                looked = time.monotonic()
-                self._tell(follower)
-            behind = follower.behind()
-            self._lag(abs(behind))
-            if behind:
+            if time.monotonic() - last_checked_at >= self._rotation_check_interval:
+                await loop.run_in_executor(thread, follower.check_rotation)
+                last_checked_at = time.monotonic()
+                self._report_file_status(follower)
+            unread_bytes = follower.unread_bytes()
+            self._record_lag(abs(unread_bytes))
+            if unread_bytes:
                 read = await loop.run_in_executor(thread, follower.read)
                 if read is not None:
-                    await self._hand_on(follower, *read)
+                    await self._split_and_deliver(follower, *read)
             else:
-                self._flush(follower)
-                if follower.gap:
-                    self._pass(follower, [])
+                self._flush_partial_lines(follower)
+                if follower.gap_reason:
+                    self._deliver_raw_lines(follower, [])
                 now = time.monotonic()
-                quiet = all(now - file.changed > QUIET for file in follower.files)
-                tick = QUIET_TICK if quiet else TICK
-                await asyncio.sleep(tick - now % tick)  # all files at the same moments: the engine wakes up once
+                is_idle = all(now - file.changed_at > IDLE_AFTER_SECONDS for file in follower.open_files)
+                interval = IDLE_POLL_INTERVAL if is_idle else POLL_INTERVAL
+                await asyncio.sleep(
+                    interval - now % interval
+                )  # all files at the same moments: the engine wakes up once
 
-    def _tell(self, follower: Follower) -> None:
-        if not follower.missing:
-            self._say(SourceStatus.RUNNING)
+    def _report_file_status(self, follower: LogFileFollower) -> None:
+        if not follower.open_error:
+            self._set_status(SourceStatus.RUNNING)
         else:
-            self._say(SourceStatus.FAILED if follower.denied else SourceStatus.WAITING, follower.missing)
+            self._set_status(
+                SourceStatus.FAILED if follower.is_access_denied else SourceStatus.WAITING, follower.open_error
+            )
 
-    async def _hand_on(self, follower: Follower, file: OpenFile, data: bytes) -> None:
+    async def _split_and_deliver(self, follower: LogFileFollower, file: OpenLogFile, data: bytes) -> None:
         # A slice may end within a line. If this is cancelled, the splitter keeps the bytes, and the position
         # counts only delivered lines.
         view = memoryview(data)
         for begin in range(0, len(data), 1 << 16):
             file.splitter.feed(bytes(view[begin : begin + (1 << 16)]))
             while True:
-                pieces = file.splitter.take(BATCH)
-                if pieces:
-                    self._pass(follower, pieces)
-                await self._breathe()
-                if len(pieces) < BATCH:
+                raw_lines = file.splitter.pop_lines(MAX_BATCH_LINES)
+                if raw_lines:
+                    self._deliver_raw_lines(follower, raw_lines)
+                await self._yield_between_batches()
+                if len(raw_lines) < MAX_BATCH_LINES:
                     break
 
-    def _flush(self, follower: Follower) -> None:
+    def _flush_partial_lines(self, follower: LogFileFollower) -> None:
         """Deliver unfinished lines whose end did not come in time."""
-        for file in follower.files:
-            if file.splitter.pending and time.monotonic() - file.changed > self._patience:
-                self._pass(follower, file.splitter.flush())
+        for file in follower.open_files:
+            if file.splitter.pending_bytes and time.monotonic() - file.changed_at > self._partial_line_timeout:
+                self._deliver_raw_lines(follower, file.splitter.flush())
 
-    def _pass(self, follower: Follower, pieces: list[Piece]) -> None:
+    def _deliver_raw_lines(self, follower: LogFileFollower, raw_lines: list[RawLine]) -> None:
         number = self.position.number
         lines = [
-            LogLine(self.name, count, raw, offset, None, cut)
-            for count, (raw, offset, cut) in enumerate(pieces, number + 1)
+            RawLogLine(self.name, count, raw, offset, None, cut)
+            for count, (raw, offset, cut) in enumerate(raw_lines, number + 1)
         ]
-        gap, follower.gap = follower.gap, ""
-        self._deliver(lines, Position(number + len(lines), follower.looked, follower.marks()), gap)
+        gap, follower.gap_reason = follower.gap_reason, ""
+        self._deliver(lines, SourcePosition(number + len(lines), follower.last_checked_at, follower.read_marks()), gap)

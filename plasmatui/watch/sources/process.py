@@ -10,31 +10,31 @@ from typing import Final
 from plasmatui.model.command import CommandError, Commands, CommandStream
 from plasmatui.text import decode
 
-_CHUNK: Final = 1 << 16
-_ERRORS: Final = 4096
-_GRACE: Final = 2.0
-RECALL_LIMIT: Final = 15.0
+_READ_CHUNK_BYTES: Final = 1 << 16
+_MAX_STDERR_BYTES: Final = 4096
+_EXIT_TIMEOUT: Final = 2.0
+EARLIER_LINES_TIMEOUT: Final = 15.0
 """Seconds that `recall` may take."""
 
 
-async def output_of(commands: Commands, argv: Sequence[str], limit: float) -> bytes:
+async def run_for_output(commands: Commands, argv: Sequence[str], timeout: float) -> bytes:
     """Run a short program and return all its output, whatever its exit status.
 
     Raises:
-        CommandError: it did not start, the connection broke, or it took longer than `limit` seconds.
+        CommandError: it did not start, the connection broke, or it took longer than `timeout` seconds.
     """
     try:
-        async with asyncio.timeout(limit):
+        async with asyncio.timeout(timeout):
             stream = await commands.run(argv)
             try:
-                said = bytearray()
+                output = bytearray()
                 while data := await stream.read():
-                    said += data
+                    output += data
             finally:
                 await stream.close()
     except TimeoutError:
-        raise CommandError("ssh-lost", f"{argv[0]} on {commands.name} does not end within {limit:g} s") from None
-    return bytes(said)
+        raise CommandError("ssh-lost", f"{argv[0]} on {commands.name} does not end within {timeout:g} s") from None
+    return bytes(output)
 
 
 class LocalCommands:
@@ -49,7 +49,7 @@ class LocalCommands:
                 stdin=asyncio.subprocess.DEVNULL,
                 stdout=asyncio.subprocess.PIPE,
                 stderr=asyncio.subprocess.PIPE,
-                limit=_CHUNK,
+                limit=_READ_CHUNK_BYTES,
             )
         except FileNotFoundError as error:
             raise CommandError(
@@ -65,20 +65,20 @@ class LocalCommands:
 class _LocalStream:
     def __init__(self, process: asyncio.subprocess.Process, program: str) -> None:
         self._process = process
-        self._errors = b""
-        self._reader = asyncio.create_task(self._read_errors(), name=f"errors of {program}")
+        self._stderr_tail = b""
+        self._stderr_task = asyncio.create_task(self._read_errors(), name=f"errors of {program}")
 
     async def read(self) -> bytes:
         assert self._process.stdout is not None
-        data = await self._process.stdout.read(_CHUNK)
+        data = await self._process.stdout.read(_READ_CHUNK_BYTES)
         if not data:
             await self._process.wait()
-            await asyncio.wait({self._reader}, timeout=_GRACE)
+            await asyncio.wait({self._stderr_task}, timeout=_EXIT_TIMEOUT)
         return data
 
     @property
     def errors(self) -> str:
-        return decode(self._errors)
+        return decode(self._stderr_tail)
 
     @property
     def status(self) -> int | None:
@@ -90,11 +90,11 @@ class _LocalStream:
                 with contextlib.suppress(ProcessLookupError):
                     end()
                 with contextlib.suppress(TimeoutError):
-                    await asyncio.wait_for(self._process.wait(), _GRACE)
-        self._reader.cancel()
-        await asyncio.wait({self._reader})
+                    await asyncio.wait_for(self._process.wait(), _EXIT_TIMEOUT)
+        self._stderr_task.cancel()
+        await asyncio.wait({self._stderr_task})
 
     async def _read_errors(self) -> None:
         assert self._process.stderr is not None
-        while data := await self._process.stderr.read(_CHUNK):
-            self._errors = (self._errors + data)[-_ERRORS:]
+        while data := await self._process.stderr.read(_READ_CHUNK_BYTES):
+            self._stderr_tail = (self._stderr_tail + data)[-_MAX_STDERR_BYTES:]

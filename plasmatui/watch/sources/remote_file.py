@@ -15,22 +15,36 @@ from typing import Final, NamedTuple
 
 from plasmatui.model.command import CommandError, Commands, CommandStream
 from plasmatui.text import decode
-from plasmatui.watch.sources.base import LogLine, Mark, OnBatch, OnState, Position, SourceStatus, Start
-from plasmatui.watch.sources.follower import LINGER, is_rotation_of
-from plasmatui.watch.sources.process import RECALL_LIMIT, output_of
-from plasmatui.watch.sources.splitter import SPAN, LineSplitter, Piece, digest, whole_lines
-from plasmatui.watch.sources.supervised import Pauses, SourceTroubleError, Supervised
+from plasmatui.watch.sources.base import (
+    BatchCallback,
+    FileReadMark,
+    RawLogLine,
+    SourcePosition,
+    SourceStateCallback,
+    SourceStatus,
+    StartPoint,
+)
+from plasmatui.watch.sources.follower import ROTATED_FILE_IDLE_TIMEOUT, is_rotation_of
+from plasmatui.watch.sources.process import EARLIER_LINES_TIMEOUT, run_for_output
+from plasmatui.watch.sources.splitter import (
+    CHECKSUM_SPAN_BYTES,
+    LineSplitter,
+    RawLine,
+    checksum_of,
+    split_complete_lines,
+)
+from plasmatui.watch.sources.supervised import SourceBackoff, SourceTroubleError, SupervisedSource
 
-LIST: Final = (
+LIST_FILES_SCRIPT: Final = (
     'stat -L -c "%i %s %Y %n" -- "$1" "$1".[0-9]* "$1"-[0-9]* "$1".old 2>/dev/null; [ -r "$1" ] || echo unreadable'
 )
-FETCH: Final = 'exec tail -c "+$1" -- "$2"'
-PART: Final = 'tail -c "+$1" -- "$2" | head -c "$3"'
-FOLLOW: Final = 'LC_ALL=C exec tail -c "+$1" -f -- "$2" 2>&1'
-_LOOK: Final = 2.0
-_PATIENCE: Final = 3.0
-_BATCH: Final = 256
-_ASK_LIMIT: Final = 30.0
+READ_FROM_OFFSET_SCRIPT: Final = 'exec tail -c "+$1" -- "$2"'
+READ_RANGE_SCRIPT: Final = 'tail -c "+$1" -- "$2" | head -c "$3"'
+FOLLOW_FILE_SCRIPT: Final = 'LC_ALL=C exec tail -c "+$1" -f -- "$2" 2>&1'
+_ROTATION_CHECK_INTERVAL: Final = 2.0
+_PARTIAL_LINE_TIMEOUT: Final = 3.0
+_MAX_BATCH_LINES: Final = 256
+_COMMAND_TIMEOUT: Final = 30.0
 
 
 class RemoteFile(NamedTuple):
@@ -41,36 +55,38 @@ class RemoteFile(NamedTuple):
 
 
 @dataclass
-class Track:
-    """A file that is read, with its splitter. `check` and `span` identify the bytes before the offset if an earlier
+class TrackedRemoteFile:
+    """A file that is read, with its splitter.
+
+    `checksum` and `checksum_bytes` identify the bytes before the offset if an earlier
     source read them."""
 
     inode: int
     splitter: LineSplitter
-    check: str = ""
-    span: int = 0
-    doubted: int = -1
-    changed: float = field(default_factory=time.monotonic)
+    checksum: str = ""
+    checksum_bytes: int = 0
+    truncation_notice_offset: int = -1
+    changed_at: float = field(default_factory=time.monotonic)
 
-    def mark(self) -> Mark:
-        before = self.splitter.before
-        if before or not self.span:
-            return Mark(self.inode, self.splitter.offset, digest(before), len(before))
-        return Mark(self.inode, self.splitter.offset, self.check, self.span)
+    def read_mark(self) -> FileReadMark:
+        before = self.splitter.consumed_tail
+        if before or not self.checksum_bytes:
+            return FileReadMark(self.inode, self.splitter.offset, checksum_of(before), len(before))
+        return FileReadMark(self.inode, self.splitter.offset, self.checksum, self.checksum_bytes)
 
-    def rewind(self) -> Mark:
+    def rewind(self) -> FileReadMark:
         """Discard bytes that were read but not delivered, and return the mark to read again from."""
-        mark = self.mark()
-        self.check, self.span = mark.check, mark.span
-        self.splitter = LineSplitter(mark.offset, self.splitter.before)
+        mark = self.read_mark()
+        self.checksum, self.checksum_bytes = mark.check, mark.span
+        self.splitter = LineSplitter(mark.offset, self.splitter.consumed_tail)
         return mark
 
 
-class _ReplacedError(Exception):
+class _FileReplacedError(Exception):
     """The file no longer has the contents that were read from it."""
 
 
-class RemoteFileSource(Supervised):
+class RemoteFileSource(SupervisedSource):
     """Follows a file on another host. `commands` starts programs there; see `model.command`."""
 
     def __init__(
@@ -78,247 +94,265 @@ class RemoteFileSource(Supervised):
         name: str,
         path: str,
         commands: Commands,
-        on_batch: OnBatch,
+        on_batch: BatchCallback,
         *,
-        on_state: OnState | None = None,
-        start: Start | float = Start.END,
-        position: Position | None = None,
-        look_every: float = _LOOK,
-        patience: float = _PATIENCE,
-        pauses: Pauses | None = None,
+        on_state: SourceStateCallback | None = None,
+        start: StartPoint | float = StartPoint.END,
+        position: SourcePosition | None = None,
+        rotation_check_interval: float = _ROTATION_CHECK_INTERVAL,
+        partial_line_timeout: float = _PARTIAL_LINE_TIMEOUT,
+        backoff: SourceBackoff | None = None,
     ) -> None:
-        super().__init__(name, on_batch, on_state, position, pauses)
+        super().__init__(name, on_batch, on_state, position, backoff)
         self.path = path
         self._commands = commands
-        self._start = start
-        self._look_every = look_every
-        self._patience = patience
-        self._gap = ""
-        self._seen: set[int] = set()
+        self._start_point = start
+        self._rotation_check_interval = rotation_check_interval
+        self._partial_line_timeout = partial_line_timeout
+        self._gap_reason = ""
+        self._listed_rotated_inodes: set[int] = set()
         """Inodes of rotated files in the last listing."""
-        self._tracks = [
-            Track(mark.inode, LineSplitter(mark.offset), mark.check, mark.span) for mark in self.position.marks
+        self._tracked_files = [
+            TrackedRemoteFile(mark.inode, LineSplitter(mark.offset), mark.check, mark.span)
+            for mark in self.position.marks
         ]
 
-    async def recall(self, limit: int) -> tuple[LogLine, ...]:
+    async def read_earlier_lines(self, max_bytes: int) -> tuple[RawLogLine, ...]:
         if not self.position.marks:
             return ()
-        listing = {file.inode: file for file in await self._list()}
-        pieces: list[Piece] = []
+        listing = {file.inode: file for file in await self._list_files()}
+        raw_lines: list[RawLine] = []
         for mark in reversed(self.position.marks):
             file = listing.get(mark.inode)
-            if file is None or file.size < mark.offset or limit <= 0:
+            if file is None or file.size < mark.offset or max_bytes <= 0:
                 continue
-            begin = max(0, mark.offset - max(limit, mark.span))
+            begin = max(0, mark.offset - max(max_bytes, mark.span))
             part = str(begin + 1), file.name, str(mark.offset - begin)
-            data = await output_of(self._commands, ["sh", "-c", PART, "sh", *part], RECALL_LIMIT)
-            if len(data) == mark.offset - begin and digest(data[len(data) - mark.span :]) == mark.check:
-                pieces[:0] = whole_lines(data, begin)
-            limit -= len(data)
-        return self._numbered([(piece.raw, piece.offset, None) for piece in pieces])
+            data = await run_for_output(
+                self._commands, ["sh", "-c", READ_RANGE_SCRIPT, "sh", *part], EARLIER_LINES_TIMEOUT
+            )
+            if len(data) == mark.offset - begin and checksum_of(data[len(data) - mark.span :]) == mark.check:
+                raw_lines[:0] = split_complete_lines(data, begin)
+            max_bytes -= len(data)
+        return self._number_earlier_lines([(piece.raw, piece.offset, None) for piece in raw_lines])
 
     async def _follow(self) -> None:
-        for track in self._tracks:
-            track.rewind()
+        for tracked_file in self._tracked_files:
+            tracked_file.rewind()
         while True:
-            listing = await self._list()
+            listing = await self._list_files()
             if listing and listing[0].name == self.path:
-                await self._arrange(listing)
-                self._say(SourceStatus.RUNNING)
-                await self._stream(self._tracks[-1])
+                await self._sync_with_listing(listing)
+                self._set_status(SourceStatus.RUNNING)
+                await self._follow_current_file(self._tracked_files[-1])
             else:
-                self._start = Start.BEGINNING
-                self._say(SourceStatus.WAITING, f"{self.path} on {self._commands.name} does not exist yet")
-                await asyncio.sleep(self._look_every)
+                self._start_point = StartPoint.BEGINNING
+                self._set_status(SourceStatus.WAITING, f"{self.path} on {self._commands.name} does not exist yet")
+                await asyncio.sleep(self._rotation_check_interval)
 
-    async def _list(self) -> list[RemoteFile]:
+    async def _list_files(self) -> list[RemoteFile]:
         """Return the current file, if it exists, then its rotated files, the oldest first."""
-        said = await self._ask("sh", "-c", LIST, "sh", self.path)
+        output = await self._run_for_output("sh", "-c", LIST_FILES_SCRIPT, "sh", self.path)
         files = []
-        for line in said.splitlines():
+        for line in output.splitlines():
             parts = line.split(" ", 3)
             if len(parts) == 4 and all(part.isdecimal() for part in parts[:3]):
                 files.append(RemoteFile(parts[3], int(parts[0]), int(parts[1]), int(parts[2])))
         current = [file for file in files if file.name == self.path]
-        if current and "unreadable" in said.splitlines():
+        if current and "unreadable" in output.splitlines():
             raise SourceTroubleError(
                 f"{self.path} on {self._commands.name}: permission denied; let the user of `ssh` in the inventory "
                 "read it, usually by adding that user to group adm there",
-                lasting=True,
+                is_permanent=True,
             )
         base = PurePosixPath(self.path).name
         older = [file for file in files if is_rotation_of(base, PurePosixPath(file.name).name)]
         return current + sorted(older, key=lambda file: file.mtime)
 
-    async def _ask(self, *argv: str) -> str:
+    async def _run_for_output(self, *argv: str) -> str:
         """Run a short program and return all its output."""
         try:
-            async with asyncio.timeout(_ASK_LIMIT):
+            async with asyncio.timeout(_COMMAND_TIMEOUT):
                 stream = await self._commands.run(argv)
                 try:
-                    said = b""
+                    output = b""
                     while data := await stream.read():
-                        said += data
+                        output += data
                 finally:
                     await stream.close()
         except TimeoutError as error:
             raise CommandError("ssh-lost", f"{self._commands.name} does not answer; it is tried again") from error
         if stream.status not in (0, None):
             raise SourceTroubleError(f"{argv[0]} on {self._commands.name} failed: {stream.errors.strip()[-200:]}")
-        return decode(said)
+        return decode(output)
 
-    async def _arrange(self, listing: list[RemoteFile]) -> None:
-        """Make the last track the current file, and read what is left in older files."""
+    async def _sync_with_listing(self, listing: list[RemoteFile]) -> None:
+        """Track the current file last, and read what is left in older files."""
         current, older = listing[0], listing[1:]
-        if not self._tracks:
-            offset = current.size if self._start is Start.END else 0
-            self._tracks.append(Track(current.inode, LineSplitter(offset)))
-            self._pass([])
+        if not self._tracked_files:
+            offset = current.size if self._start_point is StartPoint.END else 0
+            self._tracked_files.append(TrackedRemoteFile(current.inode, LineSplitter(offset)))
+            self._deliver_raw_lines([])
             return
-        last = self._tracks[-1]
+        last = self._tracked_files[-1]
         if last.inode == current.inode:
             if current.size < last.splitter.offset:
-                self._begin_again(last)
+                self._restart_truncated_file(last)
         else:
             old = next((file for file in older if file.inode == last.inode), None)
             if old is None:
-                self._gap = (
+                self._gap_reason = (
                     f"{self.path} on {self._commands.name} was replaced and its old file is gone: "
                     "lines before these may be missing"
                 )
-            held = {track.inode for track in self._tracks} | {current.inode}
-            between = [file for file in older if old and file.inode not in held and self._is_new(file, old)]
-            self._tracks += [Track(file.inode, LineSplitter()) for file in between]
-            self._tracks.append(Track(current.inode, LineSplitter()))
-        self._seen = {file.inode for file in older}
-        await self._read_older(older)
+            held = {tracked_file.inode for tracked_file in self._tracked_files} | {current.inode}
+            between = [file for file in older if old and file.inode not in held and self._is_newer_rotation(file, old)]
+            self._tracked_files += [TrackedRemoteFile(file.inode, LineSplitter()) for file in between]
+            self._tracked_files.append(TrackedRemoteFile(current.inode, LineSplitter()))
+        self._listed_rotated_inodes = {file.inode for file in older}
+        await self._read_rotated_files(older)
 
-    def _is_new(self, file: RemoteFile, old: RemoteFile) -> bool:
-        """Whether a rotated file is newer than `old`. Times are whole seconds, so equal ones are decided by the last
-        listing."""
-        return file.mtime > old.mtime or (file.mtime == old.mtime and bool(self._seen) and file.inode not in self._seen)
+    def _is_newer_rotation(self, file: RemoteFile, old: RemoteFile) -> bool:
+        """Whether a rotated file is newer than `old`.
 
-    def _begin_again(self, track: Track) -> None:
-        self._gap = f"{self.path} on {self._commands.name} was truncated: lines written shortly before may be missing"
-        track.splitter, track.check, track.span = LineSplitter(), "", 0
-        self._pass([])
+        Times are whole seconds, so equal ones are decided by the last listing.
+        """
+        return file.mtime > old.mtime or (
+            file.mtime == old.mtime
+            and bool(self._listed_rotated_inodes)
+            and file.inode not in self._listed_rotated_inodes
+        )
 
-    async def _read_older(self, older: list[RemoteFile]) -> None:
+    def _restart_truncated_file(self, tracked_file: TrackedRemoteFile) -> None:
+        self._gap_reason = (
+            f"{self.path} on {self._commands.name} was truncated: lines written shortly before may be missing"
+        )
+        tracked_file.splitter, tracked_file.checksum, tracked_file.checksum_bytes = LineSplitter(), "", 0
+        self._deliver_raw_lines([])
+
+    async def _read_rotated_files(self, older: list[RemoteFile]) -> None:
         by_inode = {file.inode: file for file in older}
-        for track in self._tracks[:-1]:
-            file = by_inode.get(track.inode)
-            if file is not None and file.size > track.splitter.offset:
-                track.rewind()
+        for tracked_file in self._tracked_files[:-1]:
+            file = by_inode.get(tracked_file.inode)
+            if file is not None and file.size > tracked_file.splitter.offset:
+                tracked_file.rewind()
                 try:
-                    await self._read(track, await self._open(FETCH, track, file.name), follow=False)
-                except _ReplacedError:
+                    await self._read_stream(
+                        tracked_file,
+                        await self._start_tail(READ_FROM_OFFSET_SCRIPT, tracked_file, file.name),
+                        follow=False,
+                    )
+                except _FileReplacedError:
                     file = None
-                track.changed = time.monotonic()
-            if file is None or time.monotonic() - track.changed > LINGER:
-                self._flush(track)
-                self._tracks.remove(track)
+                tracked_file.changed_at = time.monotonic()
+            if file is None or time.monotonic() - tracked_file.changed_at > ROTATED_FILE_IDLE_TIMEOUT:
+                self._flush_partial_line(tracked_file)
+                self._tracked_files.remove(tracked_file)
 
-    async def _open(self, script: str, track: Track, name: str) -> CommandStream:
-        mark = track.rewind()
+    async def _start_tail(self, script: str, tracked_file: TrackedRemoteFile, name: str) -> CommandStream:
+        mark = tracked_file.rewind()
         return await self._commands.run(["sh", "-c", script, "sh", str(mark.offset - mark.span + 1), name])
 
-    async def _stream(self, track: Track) -> None:
+    async def _follow_current_file(self, tracked_file: TrackedRemoteFile) -> None:
         """Follow the current file until it is rotated, truncated or replaced."""
         try:
-            await self._read(track, await self._open(FOLLOW, track, self.path), follow=True)
-        except _ReplacedError:
-            self._begin_again(track)
+            await self._read_stream(
+                tracked_file, await self._start_tail(FOLLOW_FILE_SCRIPT, tracked_file, self.path), follow=True
+            )
+        except _FileReplacedError:
+            self._restart_truncated_file(tracked_file)
 
-    async def _read(self, track: Track, stream: CommandStream, *, follow: bool) -> None:
-        head, mark, looked = b"", track.mark(), time.monotonic()
-        verified = mark.span == 0
+    async def _read_stream(self, tracked_file: TrackedRemoteFile, stream: CommandStream, *, follow: bool) -> None:
+        head, mark, last_checked_at = b"", tracked_file.read_mark(), time.monotonic()
+        is_verified = mark.span == 0
         try:
             while True:
                 try:
-                    data = await asyncio.wait_for(stream.read(), self._look_every if follow else _ASK_LIMIT)
+                    data = await asyncio.wait_for(
+                        stream.read(), self._rotation_check_interval if follow else _COMMAND_TIMEOUT
+                    )
                 except TimeoutError:
                     data = None
                 if data == b"":
-                    self._finish(stream, follow)
+                    self._raise_if_tail_failed(stream, follow)
                     return
                 if data:
-                    track.changed = time.monotonic()
-                    if not verified:
+                    tracked_file.changed_at = time.monotonic()
+                    if not is_verified:
                         head += data
                         if len(head) < mark.span:
                             continue
-                        if digest(head[: mark.span]) != mark.check:
-                            raise _ReplacedError
-                        track.splitter.before, data = head[: mark.span], head[mark.span :]
-                        verified = True
-                    if not await self._hand_on(track, data):
+                        if checksum_of(head[: mark.span]) != mark.check:
+                            raise _FileReplacedError
+                        tracked_file.splitter.consumed_tail, data = head[: mark.span], head[mark.span :]
+                        is_verified = True
+                    if not await self._split_and_deliver(tracked_file, data):
                         return
-                elif time.monotonic() - track.changed > self._patience:
-                    self._flush(track)
-                if follow and time.monotonic() - looked >= self._look_every:
-                    if await self._moved(track, quiet=data is None):
+                elif time.monotonic() - tracked_file.changed_at > self._partial_line_timeout:
+                    self._flush_partial_line(tracked_file)
+                if follow and time.monotonic() - last_checked_at >= self._rotation_check_interval:
+                    if await self._is_rotated_or_truncated(tracked_file, is_idle=data is None):
                         return
-                    looked = time.monotonic()
+                    last_checked_at = time.monotonic()
         finally:
             await stream.close()
 
-    def _finish(self, stream: CommandStream, follow: bool) -> None:
+    def _raise_if_tail_failed(self, stream: CommandStream, follow: bool) -> None:
         if follow or stream.status not in (0, None):
             raise SourceTroubleError(
                 f"tail on {self._commands.name} ended with status {stream.status}: {stream.errors.strip()[-200:]}"
             )
 
-    async def _moved(self, track: Track, *, quiet: bool) -> bool:
-        """Whether to stop following: the name belongs to another file now, or the file is shorter than what was
-        read."""
-        listing = await self._list()
+    async def _is_rotated_or_truncated(self, tracked_file: TrackedRemoteFile, *, is_idle: bool) -> bool:
+        """Whether the name belongs to another file now, or the file is shorter than what was read."""
+        listing = await self._list_files()
         if not listing or listing[0].name != self.path:
             return False  # renamed without a new file yet: the old one may still grow
         current, older = listing[0], listing[1:]
-        reached = track.splitter.offset + track.splitter.pending
-        self._lag(max(0, current.size - reached) if current.inode == track.inode else current.size)
-        if current.inode == track.inode:
-            self._seen = {file.inode for file in older}
-            if len(self._tracks) > 1:
-                await self._read_older(older)
+        reached = tracked_file.splitter.offset + tracked_file.splitter.pending_bytes
+        self._record_lag(max(0, current.size - reached) if current.inode == tracked_file.inode else current.size)
+        if current.inode == tracked_file.inode:
+            self._listed_rotated_inodes = {file.inode for file in older}
+            if len(self._tracked_files) > 1:
+                await self._read_rotated_files(older)
             return current.size < reached
-        return quiet or any(file.inode == track.inode for file in older)
+        return is_idle or any(file.inode == tracked_file.inode for file in older)
 
-    async def _hand_on(self, track: Track, data: bytes) -> bool:
+    async def _split_and_deliver(self, tracked_file: TrackedRemoteFile, data: bytes) -> bool:
         """Split the data and deliver lines. Return False if tail reports that the file was truncated."""
-        said = f"tail: {self.path}: file truncated".encode()
-        track.splitter.feed(data)
+        truncation_notice = f"tail: {self.path}: file truncated".encode()
+        tracked_file.splitter.feed(data)
         while True:
-            offset, before = track.splitter.offset, track.splitter.before
-            pieces = track.splitter.take(_BATCH)
-            for place, piece in enumerate(pieces):
-                if piece.raw.endswith(said) and track.doubted != piece.offset:
+            offset, before = tracked_file.splitter.offset, tracked_file.splitter.consumed_tail
+            raw_lines = tracked_file.splitter.pop_lines(_MAX_BATCH_LINES)
+            for index, piece in enumerate(raw_lines):
+                if piece.raw.endswith(truncation_notice) and tracked_file.truncation_notice_offset != piece.offset:
                     # This may be a line of the log itself: the next stream starts here and checks the bytes before it.
-                    track.doubted = piece.offset
-                    kept = b"".join(earlier.raw + b"\n" for earlier in pieces[:place])
+                    tracked_file.truncation_notice_offset = piece.offset
+                    kept = b"".join(earlier.raw + b"\n" for earlier in raw_lines[:index])
                     exact = len(kept) == piece.offset - offset  # no line ended in CR LF
-                    before = (before + kept)[-SPAN:] if exact else b""
-                    track.splitter = LineSplitter(piece.offset, before)
-                    track.check, track.span = digest(before), len(before)
-                    self._pass(pieces[:place])
+                    before = (before + kept)[-CHECKSUM_SPAN_BYTES:] if exact else b""
+                    tracked_file.splitter = LineSplitter(piece.offset, before)
+                    tracked_file.checksum, tracked_file.checksum_bytes = checksum_of(before), len(before)
+                    self._deliver_raw_lines(raw_lines[:index])
                     return False
-            if pieces:
-                self._pass(pieces)
-            await self._breathe()
-            if len(pieces) < _BATCH:
+            if raw_lines:
+                self._deliver_raw_lines(raw_lines)
+            await self._yield_between_batches()
+            if len(raw_lines) < _MAX_BATCH_LINES:
                 return True
 
-    def _flush(self, track: Track) -> None:
-        pieces = track.splitter.flush()
-        if pieces:
-            self._pass(pieces)
+    def _flush_partial_line(self, tracked_file: TrackedRemoteFile) -> None:
+        raw_lines = tracked_file.splitter.flush()
+        if raw_lines:
+            self._deliver_raw_lines(raw_lines)
 
-    def _pass(self, pieces: list[Piece]) -> None:
+    def _deliver_raw_lines(self, raw_lines: list[RawLine]) -> None:
         number = self.position.number
         lines = [
-            LogLine(self.name, count, raw, offset, None, cut)
-            for count, (raw, offset, cut) in enumerate(pieces, number + 1)
+            RawLogLine(self.name, count, raw, offset, None, cut)
+            for count, (raw, offset, cut) in enumerate(raw_lines, number + 1)
         ]
-        gap, self._gap = self._gap, ""
-        marks = tuple(track.mark() for track in self._tracks)
-        self._deliver(lines, Position(number + len(lines), time.time(), marks), gap)
+        gap, self._gap_reason = self._gap_reason, ""
+        marks = tuple(tracked_file.read_mark() for tracked_file in self._tracked_files)
+        self._deliver(lines, SourcePosition(number + len(lines), time.time(), marks), gap)

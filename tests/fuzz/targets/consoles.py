@@ -9,7 +9,7 @@ from typing import Final
 from rich.cells import cell_len
 
 from plasmatui.text import clean_text, decode, is_clean
-from plasmatui.ui.console.vt import Vt
+from plasmatui.ui.console.vt import TerminalEmulator
 from plasmatui.watch.console.reader import ConsoleReader
 from tests.fuzz.target import Target
 from tests.fuzz.targets import data
@@ -34,7 +34,7 @@ def screen(raw: bytes) -> None:
     """The emulated screen stays within its bounds, and holds nothing that a terminal would obey."""
     random = Random(len(raw))
     for columns, rows in _SIZES:
-        vt = Vt(columns, rows, scrollback=50)
+        vt = TerminalEmulator(columns, rows, scrollback=50)
         place = 0
         while place < len(raw):
             step = random.randint(1, 900)
@@ -45,7 +45,7 @@ def screen(raw: bytes) -> None:
         assert 0 <= x < width
         assert 0 <= y < height
         assert len(vt.history) <= 50
-        assert len(vt._pending) < 5000
+        assert len(vt._incomplete_sequence) < 5000
         for row in range(height):
             assert sum(max(0, cell_len(part)) for part, _ in vt.line(row)) == width
         for number in range(vt.first_line, vt.top_line + height):

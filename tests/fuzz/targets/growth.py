@@ -22,9 +22,9 @@ from plasmatui.nix.json_log import BuildLog
 from plasmatui.nix.nixos_anywhere_progress import NixosAnywhereParser
 from plasmatui.report.log_fields import colour_log_fields
 from plasmatui.text import clean_text, decode
-from plasmatui.ui.console.vt import Vt
+from plasmatui.ui.console.vt import TerminalEmulator
 from plasmatui.watch.console.reader import ConsoleReader
-from plasmatui.watch.parsers import FORMATS, make_parser
+from plasmatui.watch.parsers import PARSEABLE_LOG_FORMATS, make_parser
 from tests.fuzz.target import Target
 from tests.fuzz.targets import data, logs
 
@@ -79,10 +79,10 @@ def make(lines: Callable[[], list[bytes]], random: Random) -> bytes:
 
 
 def _log(name: str, raw: bytes) -> None:
-    parser = make_parser(name, "fuzzed", reference=1_700_000_000.0)
+    parser = make_parser(name, "fuzzed", reference_time=1_700_000_000.0)
     for number, line in enumerate(decode(raw).split("\n"), 1):
-        parser.repeats(line)
-        parser.aside(line)
+        parser.is_repeat_of_last_line(line)
+        parser.match_unrelated_download(line)
         parser.feed(line, number)
 
 
@@ -107,7 +107,7 @@ def _build(raw: bytes) -> None:
 
 
 def _screen(raw: bytes) -> None:
-    Vt(80, 25, 100).feed(raw)
+    TerminalEmulator(80, 25, 100).feed(raw)
 
 
 def _nodes(raw: bytes) -> None:
@@ -143,7 +143,7 @@ def _target(name: str, lines: Callable[[], list[bytes]], read: Callable[[bytes],
 
 
 TARGETS: Final = (
-    *(_target(f"log-{name}", partial(logs.corpus, name), partial(_log, name)) for name in FORMATS),
+    *(_target(f"log-{name}", partial(logs.corpus, name), partial(_log, name)) for name in PARSEABLE_LOG_FORMATS),
     _target("console", data.consoles, _console, 500),
     _target("screen", data.consoles, _screen),
     _target("text", data.consoles, lambda raw: clean_text(decode(raw), 200, 50)),

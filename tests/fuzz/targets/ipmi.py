@@ -17,10 +17,10 @@ from plasmatui.bmc.controller import BmcError, BmcTarget
 from plasmatui.bmc.ipmi import decoders as helper_module
 from plasmatui.bmc.ipmi.decoders import Helpers
 from plasmatui.bmc.ipmi.handshake import LoginHandshake
-from plasmatui.bmc.ipmi.session import Session as OurSession
+from plasmatui.bmc.ipmi.session import IpmiSession as OurSession
 from plasmatui.bmc.ipmi.sockets import Sockaddr, current_socket_pool
 from plasmatui.bmc.ipmi.sol import SolLink, Timer
-from plasmatui.bmc.ipmi.status_codes import LogonError, Reply, SessionLostError
+from plasmatui.bmc.ipmi.status_codes import IpmiReply, LogonError, SessionLostError
 from plasmatui.inventory.secrets import Secret
 from plasmatui.sim.bmc import rmcp
 from plasmatui.sim.bmc.session import Session, SessionTable, User
@@ -307,11 +307,11 @@ class _Liar:
 
     async def command(
         self, netfn: int, command: int, data: bytes = b"", *, timeout: float = 0, lun: int = 0, bridge: Any = None
-    ) -> Reply:
+    ) -> IpmiReply:
         self.asked += 1
         random = self._random
         if random.random() < 0.03:
-            return Reply(random.choice((0xC0, 0xC1, 0xC3, 0xC5, 0xC8, 0xC9, 0xCA, 0xCB, 0xD4, 0xFF)), b"")
+            return IpmiReply(random.choice((0xC0, 0xC1, 0xC3, 0xC5, 0xC8, 0xC9, 0xCA, 0xCB, 0xD4, 0xFF)), b"")
         said = self._say(netfn, command, data)
         if random.random() < 0.1:
             damaged = bytearray(said)
@@ -319,7 +319,7 @@ class _Liar:
                 if damaged:
                     damaged[random.randrange(len(damaged))] = random.choice((0, 0xFF, 0x7F, random.randrange(256)))
             said = bytes(damaged[: random.choice((len(damaged), random.randint(0, len(damaged))))])
-        return Reply(0, said)
+        return IpmiReply(0, said)
 
     def _say(self, netfn: int, command: int, data: bytes) -> bytes:
         random = self._random

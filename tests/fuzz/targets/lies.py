@@ -15,11 +15,11 @@ from plasmatui.model.boot import BootTimeline, Signal, SignalKind
 from plasmatui.model.words import Stage
 from plasmatui.text import is_clean
 from plasmatui.watch.console.reader import ConsoleReader
-from plasmatui.watch.facts import DHCP, EXCHANGES_KEPT, MARKS_KEPT
-from plasmatui.watch.file_sizes import FILES_KEPT
-from plasmatui.watch.identity import UNKNOWN_KEPT, NodeIdentity
-from plasmatui.watch.parsers import FORMATS, make_parser
-from plasmatui.watch.timeline import HISTORY_KEPT, Correlator
+from plasmatui.watch.facts import DHCP_KINDS, MAX_DHCP_EXCHANGES, MAX_SIGNAL_GROUPS
+from plasmatui.watch.file_sizes import MAX_FILES
+from plasmatui.watch.identity import MAX_UNKNOWN_CLIENTS, NodeIdentity
+from plasmatui.watch.parsers import PARSEABLE_LOG_FORMATS, make_parser
+from plasmatui.watch.timeline import MAX_PAST_BOOTS, BootTimelineBuilder
 from tests.fuzz.mutate import TOKENS
 from tests.fuzz.target import Target
 from tests.fuzz.targets import data
@@ -118,8 +118,8 @@ def _filled(text: str, random: Random) -> str:
 
 
 def boots(raw: bytes) -> None:
-    correlator = Correlator(NODES)
-    parsers = {name: make_parser(name, name, reference=NOW) for name in FORMATS}
+    correlator = BootTimelineBuilder(NODES)
+    parsers = {name: make_parser(name, name, reference_time=NOW) for name in PARSEABLE_LOG_FORMATS}
     readers = {node.name: ConsoleReader(node.name, f"console {node.name}") for node in NODES}
     told: dict[str, set[int]] = {}
     clock = NOW
@@ -138,25 +138,25 @@ def boots(raw: bytes) -> None:
             assert len(changed) <= 1
             if signal.node:
                 assert changed <= {signal.node}
-            elif signal.kind in DHCP and signal.mac in _OWNERS:  # other lines are whose address asks
+            elif signal.kind in DHCP_KINDS and signal.mac in _OWNERS:  # other lines are whose address asks
                 assert changed <= {_OWNERS[signal.mac]}
             told.setdefault(name, set()).add(signal.evidence.line)
-    correlator.tick(clock + 100.0)
+    correlator.check_idle_nodes(clock + 100.0)
     for node in NODES:
-        current = correlator.timeline(node.name, clock)
-        for boot in (*correlator.history(node.name), *((current,) if current is not None else ())):
+        current = correlator.current_timeline(node.name, clock)
+        for boot in (*correlator.past_timelines(node.name), *((current,) if current is not None else ())):
             sound(boot, node.name)
             for evidence in (each for span in boot.stages for each in span.evidence):
                 assert evidence.line in told[evidence.file]
                 assert not evidence.file.startswith("console") or evidence.file == f"console {node.name}"
-        track = correlator._tracks.get(node.name)
+        track = correlator._boots_by_node.get(node.name)
         if track is not None:
-            assert len(track.ended) <= HISTORY_KEPT
-            for facts in (track.current, *(each.facts for each in track.ended)):
-                assert len(facts.marks) <= MARKS_KEPT + len(SignalKind)
-                assert len(facts.exchanges) <= EXCHANGES_KEPT + 1
-    assert len(correlator.unknown_clients()) <= UNKNOWN_KEPT
-    assert len(correlator._servers.sizes._files) <= FILES_KEPT + 1
+            assert len(track.past_boots) <= MAX_PAST_BOOTS
+            for facts in (track.current, *(each.facts for each in track.past_boots)):
+                assert len(facts.signal_groups) <= MAX_SIGNAL_GROUPS + len(SignalKind)
+                assert len(facts.dhcp_exchanges) <= MAX_DHCP_EXCHANGES + 1
+    assert len(correlator.unknown_clients()) <= MAX_UNKNOWN_CLIENTS
+    assert len(correlator._servers.file_sizes._sizes_by_path) <= MAX_FILES + 1
 
 
 _OWNERS: Final = {mac: node.name for node in NODES for mac in node.macs}

@@ -8,8 +8,8 @@ from typing import Final
 
 from plasmatui.model.boot import Signal
 from plasmatui.watch.identity import NodeIdentity
-from plasmatui.watch.parsers import FORMATS, make_parser
-from plasmatui.watch.timeline import Correlator
+from plasmatui.watch.parsers import PARSEABLE_LOG_FORMATS, make_parser
+from plasmatui.watch.timeline import BootTimelineBuilder
 from tests.fuzz.target import Target
 from tests.fuzz.targets import data
 
@@ -24,16 +24,16 @@ def corpus(format_: str) -> list[bytes]:
 
 def feed(format_: str, raw: bytes) -> None:
     """Parse, correlate and diagnose. What is said of a boot is in order, and within its bounds."""
-    parser = make_parser(format_, "fuzzed", reference=1_700_000_000.0)
-    correlator = Correlator((NODE,))
+    parser = make_parser(format_, "fuzzed", reference_time=1_700_000_000.0)
+    correlator = BootTimelineBuilder((NODE,))
     for number, line in enumerate(raw.decode(errors="replace").split("\n"), 1):
-        parser.repeats(line)
-        parser.aside(line)
+        parser.is_repeat_of_last_line(line)
+        parser.match_unrelated_download(line)
         for signal in parser.feed(line, number):
             assert isinstance(signal, Signal)
             assert signal.evidence.line == number or signal.evidence.line < number
             correlator.feed(signal, time.time())
-    boot = correlator.timeline(NODE.name, time.time())
+    boot = correlator.current_timeline(NODE.name, time.time())
     if boot is None:
         return
     for span in boot.stages:
@@ -42,4 +42,6 @@ def feed(format_: str, raw: bytes) -> None:
         assert span.bytes is None or span.bytes >= 0, span
 
 
-TARGETS: Final = tuple(Target(f"log-{name}", partial(corpus, name), partial(feed, name)) for name in FORMATS)
+TARGETS: Final = tuple(
+    Target(f"log-{name}", partial(corpus, name), partial(feed, name)) for name in PARSEABLE_LOG_FORMATS
+)

@@ -24,8 +24,8 @@ from plasmatui.model.node import Node
 from plasmatui.text import is_clean
 from plasmatui.ui.commands.actions import ACTIONS
 from plasmatui.ui.commands.keymap import load_keymap
-from plasmatui.ui.themes import ThemeError, packaged_dir, read_theme
-from plasmatui.watch.bundle.bundle import FORMATS, BundleError, read_bundle
+from plasmatui.ui.themes import ThemeError, packaged_themes_dir, read_theme
+from plasmatui.watch.bundle.bundle import BUNDLE_FILE_FORMATS, BundleError, read_bundle
 from tests.fuzz.grammar import bomb, odd, yaml_text
 from tests.fuzz.target import Target
 
@@ -238,10 +238,21 @@ def make_bundle(random: Random) -> bytes:
     if random.random() < 0.2:
         return bomb(random).encode()
     keys = ("version", "nodes", "files", "mac", "ip", "uuid", "path", "format", "node", "timing", "n1")
-    values = ("1", '"52:54:00:12:34:56"', "10.0.0.1", "x.log", "../x", "/etc/passwd", "link", "n1", "[n1]", *FORMATS)
+    values = (
+        "1",
+        '"52:54:00:12:34:56"',
+        "10.0.0.1",
+        "x.log",
+        "../x",
+        "/etc/passwd",
+        "link",
+        "n1",
+        "[n1]",
+        *BUNDLE_FILE_FORMATS,
+    )
     paths = ("x.log", "link", ".", "../x", odd(random) or "x")
     files = "".join(
-        f"  - {{path: {random.choice(paths)}, format: {random.choice(FORMATS)}, node: n1, timing: x.log}}\n"
+        f"  - {{path: {random.choice(paths)}, format: {random.choice(BUNDLE_FILE_FORMATS)}, node: n1, timing: x.log}}\n"
         for _ in range(random.randint(0, 3))
     )
     head = f'version: 1\nnodes: {{n1: {{mac: "52:54:00:12:34:56"}}}}\nfiles:\n{files}'
@@ -308,7 +319,7 @@ def make_theme(random: Random) -> bytes:
 
 
 def _themes() -> list[bytes]:
-    return [path.read_bytes() for path in sorted(packaged_dir().glob("*.yaml"))]
+    return [path.read_bytes() for path in sorted(packaged_themes_dir().glob("*.yaml"))]
 
 
 def _manifests() -> list[bytes]:

@@ -23,11 +23,11 @@ from plasmatui.nix.nixos_anywhere_progress import NixosAnywhereParser
 from plasmatui.nix.switch_outcome import parse_switch_outcome
 from plasmatui.nix.tools import OutputError
 from plasmatui.text import is_clean
-from plasmatui.watch.sources.base import Batch, Start
-from plasmatui.watch.sources.base import Position as SourcePosition
-from plasmatui.watch.sources.follower import Follower
+from plasmatui.watch.sources.base import LineBatch, StartPoint
+from plasmatui.watch.sources.base import SourcePosition as SourcePosition
+from plasmatui.watch.sources.follower import LogFileFollower
 from plasmatui.watch.sources.journal import JournalSource
-from plasmatui.watch.sources.splitter import LINE_LIMIT, LineSplitter
+from plasmatui.watch.sources.splitter import MAX_LINE_BYTES, LineSplitter
 from tests.fuzz.grammar import odd
 from tests.fuzz.target import Target
 from tests.fuzz.targets import data
@@ -40,12 +40,12 @@ class _Host(Commands):
 
 def entries(raw: bytes) -> None:
     """Whatever `journalctl` prints gives lines, or is said to be left out."""
-    batches: list[Batch] = []
+    batches: list[LineBatch] = []
     source = JournalSource("journal", "x.service", _Host(), batches.append)
     for line in raw.split(b"\n"):
-        source._pass([line], 0)
+        source._deliver_entries([line], 0)
     for each in itertools.chain.from_iterable(batch.lines for batch in batches):
-        assert len(each.raw) <= LINE_LIMIT
+        assert len(each.raw) <= MAX_LINE_BYTES
         assert each.wall is None or 0 <= each.wall < 1e14
     assert msgspec.json.decode(msgspec.json.encode(source.position), type=SourcePosition) == source.position
 
@@ -88,8 +88,8 @@ def follow(raw: bytes) -> None:
     random = Random(raw)
     path = folder / "x.log"
     path.write_bytes(b"")
-    follower = Follower(path)
-    follower.begin(Start.BEGINNING, SourcePosition())
+    follower = LogFileFollower(path)
+    follower.open_at_start(StartPoint.BEGINNING, SourcePosition())
     written, told, lossless = bytearray(), bytearray(), True
     try:
         pieces = [raw[place : place + 300] for place in range(0, len(raw), 300)][:60]
@@ -119,13 +119,13 @@ def follow(raw: bytes) -> None:
         assert bytes(told) == bytes(written)
 
 
-def _told(follower: Follower) -> bytes:
-    follower.look()
+def _told(follower: LogFileFollower) -> bytes:
+    follower.check_rotation()
     found = b""
     while (read := follower.read()) is not None:
         file, piece = read
         file.splitter.feed(piece)
-        while len(file.splitter.take(256)) == 256:
+        while len(file.splitter.pop_lines(256)) == 256:
             pass
         found += piece
     return found
@@ -134,20 +134,20 @@ def _told(follower: Follower) -> bytes:
 def split(raw: bytes) -> None:
     """Lines and their places do not depend on where the bytes were cut, and nothing is lost."""
     random = Random(raw)
-    whole, pieces = LineSplitter(limit=50), LineSplitter(limit=50)
+    whole, pieces = LineSplitter(max_line_bytes=50), LineSplitter(max_line_bytes=50)
     whole.feed(raw)
-    first = whole.take(len(raw) + 1)
+    first = whole.pop_lines(len(raw) + 1)
     second = []
     place = 0
     while place < len(raw):
         step = random.randint(1, 60)
         pieces.feed(raw[place : place + step])
         place += step
-        second += pieces.take(random.randint(1, 3)) if random.random() < 0.5 else []
-    second += pieces.take(len(raw) + 1)
+        second += pieces.pop_lines(random.randint(1, 3)) if random.random() < 0.5 else []
+    second += pieces.pop_lines(len(raw) + 1)
     assert [each.raw for each in first] == [each.raw for each in second]
     assert [each.offset for each in first] == [each.offset for each in second]
-    assert whole.offset + whole.pending == len(raw)
+    assert whole.offset + whole.pending_bytes == len(raw)
 
 
 def tools(raw: bytes) -> None:

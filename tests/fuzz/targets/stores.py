@@ -17,22 +17,22 @@ from typing import Final
 
 import msgspec
 
-from plasmatui.backups.manifest import SUFFIXES, BackupError, Part, find_backups, read_backup
-from plasmatui.backups.verify import check_list, verify_part
+from plasmatui.backups.manifest import SUFFIX_BY_CODEC, BackupError, BackupPart, find_backups, read_backup
+from plasmatui.backups.verify import format_sha256sums, verify_part
 from plasmatui.journal.boots import BootJournal
-from plasmatui.journal.memory import Memory
-from plasmatui.journal.past import PastJournal
-from plasmatui.journal.schema import prepare
+from plasmatui.journal.memory import JournalKeyValueStore
+from plasmatui.journal.past import PastStateReader
+from plasmatui.journal.schema import prepare_schema
 from plasmatui.journal.sqlite import SqliteJournal
 from plasmatui.model.boot import Evidence, Signal, SignalKind
 from plasmatui.model.command import CommandError
 from plasmatui.model.event import Event, EventLine, PowerSeen
 from plasmatui.model.words import Power
 from plasmatui.nix.job import JOB_INFO_FILE, RESULT_FILE, Job
-from plasmatui.pxe.images.store import Activation, BuildRecord, Manifest, StoreError, read_record
-from plasmatui.pxe.service.boot_source import Terms
+from plasmatui.pxe.images.store import Activation, BuildRecord, ImageStoreError, Manifest, read_json_record
+from plasmatui.pxe.service.boot_source import ScriptOptions
 from plasmatui.pxe.service.bootcfg import BootcfgSource
-from plasmatui.pxe.service.install_once import BootStates, StateFileError
+from plasmatui.pxe.service.install_once import InstallStateStore, StateFileError
 from plasmatui.pxe.service.matchbox import MatchboxSource
 from plasmatui.pxe.service.payloads import PayloadError
 from plasmatui.pxe.service.query import make_query
@@ -58,12 +58,12 @@ def head(raw: bytes) -> None:
             assert "/" not in node
             for part in manifest.parts:
                 assert "/" not in part.file
-                assert part.file.endswith(tuple(SUFFIXES.values()))
+                assert part.file.endswith(tuple(SUFFIX_BY_CODEC.values()))
 
 
 @cache
 def _good() -> dict[str, bytes]:
-    part = Part("svc", "/var/lib/svc", "svc.service", "svc.tar.gz", 3, "0" * 64, 0, True, DAY, DAY)
+    part = BackupPart("svc", "/var/lib/svc", "svc.service", "svc.tar.gz", 3, "0" * 64, 0, True, DAY, DAY)
     manifest = {
         "cluster": "c", "node": "node01", "role": "w", "voter": True, "generation": "system-1-link", "operation": 1,
         "begin": DAY, "end": DAY, "secrets": False, "parts": [msgspec.to_builtins(part)],
@@ -147,7 +147,7 @@ def archive(raw: bytes) -> None:
     packed = raw if raw[:2] == b"\x1f\x8b" else gzip.compress(raw, 1)
     (folder / "svc.tar.gz").write_bytes(packed)
     digest = hashlib.sha256(packed).hexdigest()
-    part = Part("svc", "/var/lib/svc", "svc.service", "svc.tar.gz", len(packed), digest, 0, True, DAY, DAY)
+    part = BackupPart("svc", "/var/lib/svc", "svc.service", "svc.tar.gz", len(packed), digest, 0, True, DAY, DAY)
     try:
         found = verify_part(folder, part, lambda _: None)
     except BackupError as error:
@@ -159,8 +159,8 @@ def archive(raw: bytes) -> None:
         assert ".." not in parts
         assert not member.path.startswith("/")
         assert not any("/".join(parts[:count]) in links for count in range(1, len(parts)))
-    assert found.bytes <= 100 * len(raw) + 1000
-    for line in check_list(found, "/x").splitlines():
+    assert found.total_bytes <= 100 * len(raw) + 1000
+    for line in format_sha256sums(found, "/x").splitlines():
         assert b"  /x/" in line
 
 
@@ -173,7 +173,7 @@ def _journal() -> bytes:
     """A journal with something of everything in it."""
     path = scratch() / "made.db"
     with sqlite3.connect(path) as connection:
-        prepare(connection)
+        prepare_schema(connection)
         seen = msgspec.msgpack.encode(Event("node01", "ipmi", PowerSeen(Power.ON), 1.0, 1.0))
         signal = msgspec.msgpack.encode(Signal(kind=SignalKind.LOGIN, evidence=Evidence("x", 1)))
         for number in range(1, 20):
@@ -223,32 +223,32 @@ def journal(raw: bytes) -> None:
 
 
 async def _read_journal(path: Path) -> None:
-    kept = SqliteJournal(path, retry=0.01)
+    kept = SqliteJournal(path, retry_interval=0.01)
     await kept.open()
     try:
-        memory, past, boots = Memory(kept), PastJournal(kept), BootJournal(kept)
-        await memory.recall()
-        memory.under("lifecycle:")
-        await past.oldest()
-        await past.place(2.0)
-        await past.events(0, 100)
-        await past.operations(2.0, 10, summaries=False)
-        await past.operations(2.0, 10, summaries=True)
-        await past.neighbour(1.0, 1)
-        await boots.recall()
-        await boots.boots("node01", 5)
-        await kept.last_numbers()
-        await kept.events("node01", 0, 10)
-        await kept.audit(10, ("node01",))
-        await kept.operations(10)
-        await kept.unfinished()
+        memory, past, boots = JournalKeyValueStore(kept), PastStateReader(kept), BootJournal(kept)
+        await memory.load()
+        memory.get_by_prefix("lifecycle:")
+        await past.oldest_state_time()
+        await past.position_at(2.0)
+        await past.read_events(0, 100)
+        await past.operations_begun_by(2.0, 10, as_summaries=False)
+        await past.operations_begun_by(2.0, 10, as_summaries=True)
+        await past.adjacent_event_time(1.0, 1)
+        await boots.load()
+        await boots.read_boots("node01", 5)
+        await kept.read_last_numbers()
+        await kept.read_events("node01", 0, 10)
+        await kept.read_audit(10, ("node01",))
+        await kept.read_operations(10)
+        await kept.read_unfinished_operations()
         line = EventLine(1_000_000, 1.0, "node01", "ipmi", "power", "on")
         kept.add_event(line, Event("node01", "ipmi", PowerSeen(Power.ON), 1.0, 1.0))
-        assert await kept.flush() == (not kept.problem)
+        assert await kept.flush() == (not kept.write_problem)
     finally:
         await kept.close()
-    assert kept._thread is not None
-    assert not kept._thread.is_alive()
+    assert kept._writer_thread is not None
+    assert not kept._writer_thread.is_alive()
 
 
 _STORE: Final = (
@@ -279,11 +279,11 @@ def boot_store(raw: bytes) -> None:
         try:
             for problem in source.problems:
                 assert problem.line >= 0
-            source.script(query, Terms("h:80"))
-            source.choice(query)
-            source.macs("52:54:00:12:34:56")
+            source.script_for(query, ScriptOptions("h:80"))
+            source.explain_choice(query)
+            source.macs_of_machine("52:54:00:12:34:56")
             for endpoint in ("cloud", "ignition", "generic", "metadata"):
-                source.answer(endpoint, query)
+                source.config_for(endpoint, query)
         except PayloadError:
             continue
         finally:
@@ -301,14 +301,14 @@ def records(raw: bytes) -> None:
     (folder / "manifest.json").write_bytes(raw)
     for kind in (Manifest, BuildRecord, Activation):
         try:
-            read_record(folder / "manifest.json", kind)
-        except StoreError:
+            read_json_record(folder / "manifest.json", kind)
+        except ImageStoreError:
             continue
-    states = BootStates(folder / "states.json")
+    states = InstallStateStore(folder / "states.json")
     states.path.write_bytes(raw)
     try:
-        states.all()
-        states.token("52:54:00:12:34:56")
+        states.read_all()
+        states.make_token("52:54:00:12:34:56")
     except StateFileError:
         return
 

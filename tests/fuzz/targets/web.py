@@ -22,10 +22,10 @@ from plasmatui.bmc.redfish.tls import TlsContexts
 from plasmatui.cluster import clients, health
 from plasmatui.cluster.errors import ServiceError
 from plasmatui.inventory.secrets import Secret
-from plasmatui.pxe.service.files import Images
-from plasmatui.pxe.service.install_once import BootStates
-from plasmatui.pxe.service.server import BootService, listen
-from plasmatui.pxe.service.sources import open_directory
+from plasmatui.pxe.service.files import ServedDirectory
+from plasmatui.pxe.service.install_once import InstallStateStore
+from plasmatui.pxe.service.server import BootService, open_listening_socket
+from plasmatui.pxe.service.sources import open_data_directory
 from plasmatui.text import is_clean
 from tests.fuzz.target import Target
 from tests.fuzz.targets import hostile
@@ -76,12 +76,14 @@ def _boot() -> _Boot:
         (store / name).write_text(json.dumps(content))
     (store / "generic").mkdir()
     (store / "generic" / "g").write_text("{{.request.query.x}}")
-    states = BootStates(base / "states" / "s.json")
-    states.prepare()
+    states = InstallStateStore(base / "states" / "s.json")
+    states.ensure_file()
     world = hostile.world()
-    listener = listen("127.0.0.1", 0)
+    listener = open_listening_socket("127.0.0.1", 0)
     boot = _Boot(listener.getsockname()[1], base / "access.log")
-    service = BootService(open_directory(store), Images(images), states, listener, boot.told.append, boot.log)
+    service = BootService(
+        open_data_directory(store), ServedDirectory(images), states, listener, boot.told.append, boot.log
+    )
 
     async def begin() -> None:
         ready = asyncio.Event()
@@ -322,14 +324,14 @@ def service(data: bytes) -> None:
     """What a service says of its health, whatever it is: short clean text, or an error that names node and service."""
     for status in (200, 503):
         try:
-            body = clients._decoded(data, "n1", "iam", status, strict=True)
+            body = clients._decode_json_body(data, "n1", "iam", status, strict=True)
         except ServiceError as error:
             if error.node != "n1":
                 raise
             continue
-        answer = clients.Answer("n1", "iam", status, body, True, 0.1)
-        seen = health.said(answer)
-        told = (seen.message, *seen.details, *seen.details.values(), str(clients.refusal(answer, "GET /x")))
+        answer = clients.ServiceResponse("n1", "iam", status, body, True, 0.1)
+        seen = health.parse_health_answer(answer)
+        told = (seen.message, *seen.details, *seen.details.values(), str(clients.error_for_response(answer, "GET /x")))
         assert all(is_clean(text.replace("\n", " ")) and len(text) <= 2000 for text in told), told
         assert len(seen.details) <= 32
 

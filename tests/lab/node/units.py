@@ -2,9 +2,9 @@
 
 from __future__ import annotations
 
-from plasmatui.flake.node_networks import networkd
+from plasmatui.flake.node_networks import networkd_units
 from plasmatui.inventory.inventory import Inventory
-from plasmatui.pxe.addresses import own_address
+from plasmatui.pxe.addresses import static_address_of
 
 _SECTIONS = {"matchConfig": "Match", "linkConfig": "Link", "networkConfig": "Network", "dhcpV4Config": "DHCPv4"}
 _LISTS = {"address": "Address", "gateway": "Gateway", "dns": "DNS"}
@@ -12,7 +12,7 @@ _LISTS = {"address": "Address", "gateway": "Gateway", "dns": "DNS"}
 
 def provisioning_unit(inventory: Inventory, name: str) -> str:
     node = inventory.nodes[name]
-    unit = networkd(inventory, node, own_address(inventory, node))[1]["10-provisioning"]
+    unit = networkd_units(inventory, node, static_address_of(inventory, node))[1]["10-provisioning"]
     assert unit.keys() <= {*_SECTIONS, *_LISTS}
     lines = []
     for option, section in _SECTIONS.items():

@@ -7,7 +7,7 @@ import json
 import re
 
 from plasmatui.model.command import Completed
-from plasmatui.workloads.programs import Programs
+from plasmatui.workloads.programs import ClusterToolRunner
 
 
 class _Cluster:
@@ -16,7 +16,7 @@ class _Cluster:
     def __init__(self, site, patch):
         self._site = site
         self.sick = set()
-        patch.setattr(Programs, "run", lambda _, *argv, stdin=b"": self._run(argv))
+        patch.setattr(ClusterToolRunner, "run", lambda _, *argv, stdin=b"": self._run(argv))
 
     def _is_reached(self, node):
         return self._site.runs(node) and not self._site.machines[node].host.isolated

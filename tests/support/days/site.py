@@ -34,7 +34,7 @@ SERVICES = ("chainfire", "iam")
 WORKER_SERVICES = ("prismnet",)
 
 HOUSEKEEPING = (
-    (log_files, "QUIET_TICK"),
+    (log_files, "IDLE_POLL_INTERVAL"),
     (loop_meter, "SAMPLE_INTERVAL"),
     (suspension, "CHECK_INTERVAL"),
     (boot_watch, "JOURNAL_WRITE_INTERVAL"),
@@ -163,7 +163,7 @@ class Site:
         self.rack = quick.rack.rack
         self.machines = self.rack.machines
         self.story, self.alerts, self.crashes = [], [], []
-        patch.setattr(process, "failure_of", self._hook)
+        patch.setattr(process, "run_and_describe_failure", self._hook)
         handler = logging.Handler(logging.ERROR)
         handler.emit = lambda line: self._crashed(line.getMessage(), line.exc_info and line.exc_info[1])
         patch.setattr(logging.getLogger("plasmatui"), "handlers", [handler])

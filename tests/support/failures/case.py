@@ -99,8 +99,8 @@ class Case:
         self.texts["ops show"] = "\n".join(line for line in shown if line.startswith(("to fix", "Next: ")))
         screen = self._read_views([row.node for row in failed if row.node in self._causes] or [failed[0].node])
         for row in failed:
-            self._check_position(row, present_position(row, screen.context.store.state(row.node)), "later")
-            self._check_evidence(row, failed, screen.context.store.state(row.node))
+            self._check_position(row, present_position(row, screen.context.store.state_of(row.node)), "later")
+            self._check_evidence(row, failed, screen.context.store.state_of(row.node))
 
     def watch(self):
         site = self._site

@@ -10,10 +10,10 @@ from plasmatui.report.glyphs import Glyphs
 from plasmatui.ui.commands.keymap import load_keymap
 from plasmatui.ui.context import Context
 from plasmatui.ui.dialogs.problems import problem_lines
-from plasmatui.ui.nodes.fault_lines import dialog_lines
-from plasmatui.ui.nodes.remedies import step_for
-from plasmatui.ui.nodes.status_lines import status_lines
-from plasmatui.ui.state.store import Store
+from plasmatui.ui.nodes.fault_lines import fault_lines_for_dialog
+from plasmatui.ui.nodes.remedies import next_step_for_selection
+from plasmatui.ui.nodes.status_lines import status_tab_lines
+from plasmatui.ui.state.store import EngineStateStore
 from tests.support.operator import Operator
 
 PANE_SIZE = (200, 12)
@@ -29,8 +29,8 @@ class Screen:
 
     def __init__(self, site):
         self._operator = Operator(site.quick)
-        store = Store(time.time)
-        store.load(self._operator.ask(wire.Watch()))
+        store = EngineStateStore(time.time)
+        store.load_snapshot(self._operator.ask(wire.Watch()))
         self.context = Context(None, store, None, None, load_keymap()[0], Glyphs(False), store.now)
 
     def entries(self, node):
@@ -41,11 +41,11 @@ class Screen:
 
     def pane(self, node):
         self.context.current = node
-        return _text(status_lines(self.context, node, self._operator.boots(node), PANE_SIZE, False))
+        return _text(status_tab_lines(self.context, node, self._operator.boots(node), PANE_SIZE, False))
 
     def dialog(self, node):
         """Return the top of the dialog that `F` opens."""
         self.context.current = node
-        step = step_for(self.context, (node,))
+        step = next_step_for_selection(self.context, (node,))
         has_command = isinstance(step, Run) or (isinstance(step, ByHand) and step.then is not None)
-        return _text(dialog_lines(self.context, step)) if has_command else ""
+        return _text(fault_lines_for_dialog(self.context, step)) if has_command else ""

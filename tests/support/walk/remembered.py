@@ -9,7 +9,7 @@ from collections import defaultdict
 import msgspec
 
 from plasmatui.engine.state.store import Store
-from plasmatui.journal.memory import Memory
+from plasmatui.journal.memory import JournalKeyValueStore
 from plasmatui.model.step import Effect
 from plasmatui.model.words import OperationState, StepResult
 
@@ -39,7 +39,7 @@ class RememberedFacts:
     def __init__(self, patch, fail):
         self._fail, self._reacting_to = fail, None
         self._writes = defaultdict(dict)  # by operation and node: each key's first and last value
-        put, recall, update_row = Memory.put, Memory.recall, Store.update_row
+        put, recall, update_row = JournalKeyValueStore.put, JournalKeyValueStore.load, Store.update_row
 
         def noting_put(memory, key, value):
             if (writer := self._writer()) is not None and not key.startswith(OBSERVED + WRITTEN_AHEAD):
@@ -60,8 +60,8 @@ class RememberedFacts:
             self._writes.clear()  # a new engine: the rows need not show the steps that the last one had begun
             await recall(memory)
 
-        patch.setattr(Memory, "recall", forgetting_recall)
-        patch.setattr(Memory, "put", noting_put)
+        patch.setattr(JournalKeyValueStore, "load", forgetting_recall)
+        patch.setattr(JournalKeyValueStore, "put", noting_put)
         patch.setattr(Store, "update_row", judging_update_row)
 
     def forget(self, number, node):

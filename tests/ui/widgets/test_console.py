@@ -16,9 +16,9 @@ from textual.pilot import Pilot
 from textual.screen import Screen
 from textual.strip import Strip
 
-from plasmatui.ui.console.vt import Vt
+from plasmatui.ui.console.vt import TerminalEmulator
 from plasmatui.ui.widgets import backlog
-from plasmatui.ui.widgets.backlog import RAW_LIMIT
+from plasmatui.ui.widgets.backlog import MAX_BACKLOG_BYTES
 from plasmatui.ui.widgets.console import ConsoleView
 from tests.ui.conftest import send
 
@@ -27,7 +27,7 @@ class Watched(ConsoleView):
     """A pane that keeps book of what it draws."""
 
     def __init__(self, *args: object, **options: object) -> None:
-        super().__init__(*args, hz=1000, **options)  # type: ignore[arg-type]
+        super().__init__(*args, redraws_per_second=1000, **options)  # type: ignore[arg-type]
         self.lines_drawn = 0
         self.regions: list[Region] = []
 
@@ -67,13 +67,13 @@ def numbered(first: int, last: int) -> bytes:
 async def settle(pilot: Pilot[None]) -> None:
     """Until what was fed is drawn, or left for later."""
     await pilot.pause()
-    while any(view.flush.waiting for view in pilot.app.query(ConsoleView)):
+    while any(view.redraw_throttle.is_scheduled for view in pilot.app.query(ConsoleView)):
         await pilot.pause(0.002)
     await pilot.pause()
 
 
 async def test_a_tall_pane_shows_scrollback_above_the_screen() -> None:
-    view = Watched("n1", vt=Vt(40, 5))
+    view = Watched("n1", vt=TerminalEmulator(40, 5))
     app = ConsoleApp(view)
     async with app.run_test(size=(40, 10)) as pilot:
         view.feed(numbered(0, 20))
@@ -82,7 +82,7 @@ async def test_a_tall_pane_shows_scrollback_above_the_screen() -> None:
 
 
 async def test_a_small_pane_shows_the_part_with_the_cursor_and_wraps() -> None:
-    view = Watched("n1", vt=Vt(80, 25))
+    view = Watched("n1", vt=TerminalEmulator(80, 25))
     app = ConsoleApp(view)
     async with app.run_test(size=(20, 4)) as pilot:
         view.feed(b"\x1b[10;1Hshort\r\n" + b"0123456789" * 7 + b"\r\nend")
@@ -91,7 +91,7 @@ async def test_a_small_pane_shows_the_part_with_the_cursor_and_wraps() -> None:
 
 
 async def test_lines_wrap_between_words_unless_that_takes_another_row() -> None:
-    view = Watched("n1", vt=Vt(80, 25))
+    view = Watched("n1", vt=TerminalEmulator(80, 25))
     async with ConsoleApp(view).run_test(size=(20, 4)) as pilot:
         view.feed(b"worker/initrd... No such file\r\nfits in two rows-only-if-cut-in-a-word-")
         await settle(pilot)
@@ -99,7 +99,7 @@ async def test_lines_wrap_between_words_unless_that_takes_another_row() -> None:
 
 
 async def test_nothing_moves_under_a_reader_who_paged_back() -> None:
-    view = Watched("n1", vt=Vt(40, 10))
+    view = Watched("n1", vt=TerminalEmulator(40, 10))
     app = ConsoleApp(view)
     async with app.run_test(size=(40, 10)) as pilot:
         view.focus()
@@ -117,12 +117,12 @@ async def test_nothing_moves_under_a_reader_who_paged_back() -> None:
         assert {region.y for region in view.regions} == {9}
         await pilot.press("end")
         await settle(pilot)
-        assert view.following
+        assert view.is_following
         assert shown(view)[-1] == "line 129"
 
 
 async def test_one_typed_character_refreshes_its_cell_only() -> None:
-    view = Watched("n1", vt=Vt(40, 10))
+    view = Watched("n1", vt=TerminalEmulator(40, 10))
     app = ConsoleApp(view)
     async with app.run_test(size=(40, 10)) as pilot:
         view.feed(b"login: ")
@@ -134,7 +134,7 @@ async def test_one_typed_character_refreshes_its_cell_only() -> None:
 
 
 async def test_a_hidden_pane_neither_emulates_nor_draws_and_catches_up() -> None:
-    view, other = Watched("n1", vt=Vt(40, 10)), Watched("n2", vt=Vt(40, 10))
+    view, other = Watched("n1", vt=TerminalEmulator(40, 10)), Watched("n2", vt=TerminalEmulator(40, 10))
     app = ConsoleApp(view, other)
     async with app.run_test(size=(80, 10)) as pilot:
         view.display = False
@@ -145,10 +145,10 @@ async def test_a_hidden_pane_neither_emulates_nor_draws_and_catches_up() -> None
         view.feed(b" again")
         await settle(pilot)
         assert view.lines_drawn == 0
-        assert view.vt.text().strip() == ""
+        assert view.emulator.text().strip() == ""
         view.display = True
         await settle(pilot)
-        assert view.vt.text().strip() == "hello again"
+        assert view.emulator.text().strip() == "hello again"
         assert shown(view)[0] == "hello again"
         view.feed(b"!")
         await settle(pilot)
@@ -156,7 +156,7 @@ async def test_a_hidden_pane_neither_emulates_nor_draws_and_catches_up() -> None
 
 
 async def test_what_a_hidden_pane_keeps_is_bounded_and_the_loss_is_said() -> None:
-    view = Watched("n1", vt=Vt(60, 10))
+    view = Watched("n1", vt=TerminalEmulator(60, 10))
     app = ConsoleApp(view)
     async with app.run_test(size=(60, 10)) as pilot:
         view.display = False
@@ -165,18 +165,19 @@ async def test_what_a_hidden_pane_keeps_is_bounded_and_the_loss_is_said() -> Non
         for _ in range(40):
             view.feed(b"x" * 16_384)
         view.feed(b"\r\nlast")
-        assert sum(map(len, view.backlog.chunks)) <= RAW_LIMIT + 16_384
+        assert sum(map(len, view.backlog.chunks)) <= MAX_BACKLOG_BYTES + 16_384
         view.display = True
         await settle(pilot)
         history = [
-            "".join(text for text, _ in view.vt.absolute_line(n)) for n in range(view.vt.top_line + view.vt.rows)
+            "".join(text for text, _ in view.emulator.absolute_line(n))
+            for n in range(view.emulator.top_line + view.emulator.rows)
         ]
         assert any("bytes not shown here" in line for line in history)
-        assert "last" in view.vt.text()
+        assert "last" in view.emulator.text()
 
 
 async def test_hostile_bytes_reach_no_strip_and_no_title() -> None:
-    view = Watched("evil\x1b]0;x\x07[red]", vt=Vt(60, 10))
+    view = Watched("evil\x1b]0;x\x07[red]", vt=TerminalEmulator(60, 10))
     app = ConsoleApp(view)
     async with app.run_test(size=(60, 10)) as pilot:
         view.feed(
@@ -192,7 +193,7 @@ async def test_hostile_bytes_reach_no_strip_and_no_title() -> None:
 
 
 async def test_search_marks_hits_and_walks_through_them() -> None:
-    view = Watched("n1", vt=Vt(40, 10))
+    view = Watched("n1", vt=TerminalEmulator(40, 10))
     app = ConsoleApp(view)
     async with app.run_test(size=(40, 10)) as pilot:
         view.feed(numbered(0, 100) + b"\r\nERROR here" + numbered(100, 200) + b"\r\nan error")
@@ -200,7 +201,7 @@ async def test_search_marks_hits_and_walks_through_them() -> None:
         assert view.search("error") == 2
         assert view.search("ERROR") == 1
         assert "ERROR here" in shown(view)
-        assert not view.following
+        assert not view.is_following
         assert view.search("err[") == 0
         assert view.search("") == 0
         assert not view.search_next()
@@ -228,7 +229,7 @@ async def test_keys_go_to_the_owner_only_while_writing(data: bytes) -> None:
 
 
 async def test_typing_goes_back_to_the_newest_lines() -> None:
-    view = Watched("n1", vt=Vt(40, 10))
+    view = Watched("n1", vt=TerminalEmulator(40, 10))
     app = ConsoleApp(view)
     async with app.run_test(size=(40, 10)) as pilot:
         view.feed(numbered(0, 100))
@@ -238,11 +239,11 @@ async def test_typing_goes_back_to_the_newest_lines() -> None:
         view.scroll_to_line(3)
         assert shown(view)[0] == "line 2"
         await pilot.press("x")
-        assert view.following
+        assert view.is_following
 
 
 async def test_the_cursor_is_drawn_only_while_writing() -> None:
-    view = Watched("n1", vt=Vt(40, 10))
+    view = Watched("n1", vt=TerminalEmulator(40, 10))
     app = ConsoleApp(view)
     async with app.run_test(size=(40, 10)) as pilot:
         view.feed(b"login: ")
@@ -254,7 +255,7 @@ async def test_the_cursor_is_drawn_only_while_writing() -> None:
 
 
 async def test_a_preview_shows_the_last_lines_that_hold_text() -> None:
-    view = Watched("n1", vt=Vt(40, 25), preview=True)
+    view = Watched("n1", vt=TerminalEmulator(40, 25), preview=True)
     app = ConsoleApp(view)
     async with app.run_test(size=(40, 3)) as pilot:
         view.feed(b"one\r\n\r\ntwo\r\n\r\n\r\nthree\r\nfour\r\n\r\n")
@@ -263,7 +264,7 @@ async def test_a_preview_shows_the_last_lines_that_hold_text() -> None:
 
 
 async def test_what_came_before_the_first_screen_is_shown() -> None:
-    view = Watched("n1", vt=Vt(40, 10))
+    view = Watched("n1", vt=TerminalEmulator(40, 10))
     view.feed(b"early")
     async with ConsoleApp(view).run_test(size=(40, 10)) as pilot:
         await settle(pilot)
@@ -272,15 +273,15 @@ async def test_what_came_before_the_first_screen_is_shown() -> None:
 
 
 async def test_bytes_that_are_expensive_to_emulate_do_not_block_keys(monkeypatch: pytest.MonkeyPatch) -> None:
-    ticks = itertools.count(0, backlog._MOMENT / 2)  # work takes no simulated time
+    ticks = itertools.count(0, backlog._TIME_SLICE_SECONDS / 2)  # work takes no simulated time
     monkeypatch.setattr(backlog, "time", SimpleNamespace(monotonic=lambda: next(ticks)))
     view = Watched("n1")
     async with ConsoleApp(view).run_test(size=(80, 25)) as pilot:
         view.feed(b"\x1b[2Jx\x1b[9999T\x1b[9999S" * 1_000 + b"\r\nend")
-        view.catch_up()
-        assert "end" not in view.vt.text(), "the rest waits until keys have had their turn"
+        view.emulate_backlog()
+        assert "end" not in view.emulator.text(), "the rest waits until keys have had their turn"
         await settle(pilot)
-        assert "end" in view.vt.text()
+        assert "end" in view.emulator.text()
 
 
 async def test_the_border_speaks_plainly() -> None:
@@ -325,7 +326,7 @@ async def test_arrows_follow_the_mode_that_the_machine_set() -> None:
 
 
 async def test_colours_of_the_machine_and_of_the_theme() -> None:
-    view = Watched("n1", vt=Vt(40, 10))
+    view = Watched("n1", vt=TerminalEmulator(40, 10))
     app = ConsoleApp(view)
     async with app.run_test(size=(40, 10)) as pilot:
         view.feed(b"plain \x1b[31mred\x1b[0m \x1b[1;7mloud")
@@ -343,7 +344,7 @@ async def test_colours_of_the_machine_and_of_the_theme() -> None:
 
 
 async def test_a_pane_on_another_screen_waits_until_that_is_shown() -> None:
-    view = Watched("n1", vt=Vt(40, 10))
+    view = Watched("n1", vt=TerminalEmulator(40, 10))
     app = ConsoleApp(view)
     async with app.run_test(size=(40, 10)) as pilot:
         await app.push_screen(Screen())

@@ -11,14 +11,14 @@ from textual.pilot import Pilot
 from textual.strip import Strip
 
 from plasmatui.ui.widgets.grid import NodeGrid
-from plasmatui.ui.widgets.gridlayout import Cell, Column, Row
+from plasmatui.ui.widgets.gridlayout import Cell, GridColumn, GridRow
 
-COLUMNS = [Column("node", "NODE", 8), Column("power", "POWER", 6), Column("note", "NOTE", 10, flex=1)]
+COLUMNS = [GridColumn("node", "NODE", 8), GridColumn("power", "POWER", 6), GridColumn("note", "NOTE", 10, flex=1)]
 
 
 class Watched(NodeGrid):
     def __init__(self) -> None:
-        super().__init__(COLUMNS, hz=1000)
+        super().__init__(COLUMNS, redraws_per_second=1000)
         self.lines_drawn = 0
         self.regions: list[Region] = []
 
@@ -51,8 +51,10 @@ class GridApp(App[None]):
         self.seen.append(message)
 
 
-def rows(count: int) -> list[Row]:
-    return [Row(f"n{n:04}", {"node": Cell(f"n{n:04}", "bold"), "power": Cell("● on", "success")}) for n in range(count)]
+def rows(count: int) -> list[GridRow]:
+    return [
+        GridRow(f"n{n:04}", {"node": Cell(f"n{n:04}", "bold"), "power": Cell("● on", "success")}) for n in range(count)
+    ]
 
 
 def shown(grid: NodeGrid) -> list[str]:
@@ -62,7 +64,7 @@ def shown(grid: NodeGrid) -> list[str]:
 async def settle(pilot: Pilot[None], grid: NodeGrid) -> None:
     """Until what was changed is drawn."""
     await pilot.pause()
-    while grid.flush.waiting:
+    while grid.redraw_throttle.is_scheduled:
         await pilot.pause(0.002)
     await pilot.pause()
 
@@ -91,11 +93,11 @@ async def test_cursor_marks_and_view_stay_with_their_rows() -> None:
     async with app.run_test(size=(60, 11)) as pilot:
         app.grid.set_rows(rows(100))
         await pilot.pause()
-        app.grid.move_to("n0050")
+        app.grid.move_cursor_to("n0050")
         app.grid.toggle_mark()
         await pilot.pause()
         line = next(y for y, text in enumerate(shown(app.grid)) if "n0050" in text)
-        app.grid.set_order(sorted(app.grid.order, reverse=True))
+        app.grid.set_order(sorted(app.grid.displayed_keys, reverse=True))
         await pilot.pause()
         assert app.grid.cursor_key == "n0050"
         assert shown(app.grid)[line].startswith("* n0050")
@@ -108,13 +110,13 @@ async def test_a_filtered_row_hands_the_cursor_to_its_place_and_keeps_its_mark()
     app = GridApp()
     async with app.run_test(size=(60, 10)) as pilot:
         app.grid.set_rows(rows(5))
-        app.grid.move_to("n0002")
+        app.grid.move_cursor_to("n0002")
         app.grid.toggle_mark()
         app.grid.set_order(["n0000", "n0001", "n0003"])
         assert app.grid.cursor_key == "n0003"
-        assert app.grid.marks == {"n0002"}
+        assert app.grid.marked_keys == {"n0002"}
         app.grid.set_rows(rows(2))
-        assert app.grid.marks == frozenset()
+        assert app.grid.marked_keys == frozenset()
         assert app.grid.cursor_key == "n0001"
         app.grid.set_rows([])
         await pilot.pause()
@@ -145,9 +147,9 @@ async def test_the_same_rows_again_draw_only_what_differs() -> None:
         app.grid.regions.clear()
         app.grid.lines_drawn = 0
         again = rows(20)
-        again[4] = Row("n0004", {"node": Cell("n0004", "bold")})
+        again[4] = GridRow("n0004", {"node": Cell("n0004", "bold")})
         app.grid.set_rows(again)
-        app.grid.set_order(app.grid.order)
+        app.grid.set_order(app.grid.displayed_keys)
         await settle(pilot, app.grid)
         assert app.grid.regions == [Region(11, 5, 4, 1)]
         assert app.grid.lines_drawn == 1
@@ -174,7 +176,7 @@ async def test_a_hidden_grid_draws_nothing_and_is_right_when_shown() -> None:
 async def test_hostile_and_wide_text_keeps_its_cell() -> None:
     app = GridApp()
     async with app.run_test(size=(60, 10)) as pilot:
-        app.grid.set_rows([Row("a", {"node": Cell("\x1b]0;x\x07[/]\u202e漢字漢字漢字"), "power": Cell("[red]")})])
+        app.grid.set_rows([GridRow("a", {"node": Cell("\x1b]0;x\x07[/]\u202e漢字漢字漢字"), "power": Cell("[red]")})])
         await pilot.pause()
         text = app.grid.render_line(1).text
         assert not {c for c in text if unicodedata.category(c) in ("Cc", "Cf")}
@@ -241,7 +243,9 @@ async def test_focus_and_theme_change_what_was_drawn() -> None:
 async def test_a_style_that_the_theme_does_not_know_is_plain() -> None:
     app = GridApp()
     async with app.run_test(size=(60, 10)) as pilot:
-        app.grid.set_rows([Row("a"), Row("b", {"node": Cell("b", "no-such-variable bold"), "power": Cell("on")})])
+        app.grid.set_rows(
+            [GridRow("a"), GridRow("b", {"node": Cell("b", "no-such-variable bold"), "power": Cell("on")})]
+        )
         await pilot.pause()
         node, power = app.grid.render_line(2)._segments[1].style, app.grid.render_line(2)._segments[3].style
         assert node is not None

@@ -31,25 +31,25 @@ async def test_the_whole_line_of_the_cursor_stays_in_sight(words: int) -> None:
         def is_in_sight(number: int) -> bool:
             return f"<{number} " in app.shown() and f" {number}>" in app.shown()
 
-        pane.go_to(100)
-        pane.wrap = True
+        pane.go_to_line(100)
+        pane.wraps_lines = True
         assert is_in_sight(100)
         for number in (200, 207, 215, 50):
-            pane.go_to(number)
+            pane.go_to_line(number)
             assert is_in_sight(number)
-        pane.move(30)
+        pane.move_cursor(30)
         assert is_in_sight(80)
         await pilot.resize_terminal(60, 12)
         assert is_in_sight(80)
 
-        first, last = pane.sight
+        first, last = pane.visible_time_range
         assert f"<{first:.0f} " in app.shown()
         assert f"<{last + 1:.0f} " not in app.shown()
         assert f"<{last:.0f} " in app.shown()
 
         seen = app.shown()
         for _ in range(5):
-            pane.move(pane.lines_in(1))
+            pane.move_cursor(pane.lines_in_pages(1))
             seen += app.shown()
-        assert pane.current.seq >= 85
-        assert all(f"<{number} " in seen for number in range(80, pane.current.seq))
+        assert pane.cursor_line.seq >= 85
+        assert all(f"<{number} " in seen for number in range(80, pane.cursor_line.seq))

@@ -9,7 +9,7 @@ from textual.screen import ModalScreen
 from textual.strip import Strip
 from textual.widget import Widget
 
-from plasmatui.ui.terminal.pacing import PacedApp, PacedScreen, Pacer
+from plasmatui.ui.terminal.pacing import FramePacer, PacedApp, PacedScreen
 
 
 class Counter(Widget):
@@ -29,7 +29,7 @@ class Shown(PacedApp[None]):
     def __init__(self) -> None:
         super().__init__()
         self.now = 0.0
-        self._pacer = Pacer(lambda: self.now)
+        self._pacer = FramePacer(lambda: self.now)
 
     def compose(self) -> ComposeResult:
         yield Counter()
@@ -46,8 +46,8 @@ async def test_a_frame_waits_for_the_answer_and_changes_merge() -> None:
     app = Shown()
     async with app.run_test() as pilot:
         counter = app.query_one(Counter)
-        app.pacer.answered()
-        app.pacer.sent()
+        app.pacer.record_answer()
+        app.pacer.record_query_sent()
         await pilot.pause()
         counter.drawn = 0
         for _ in range(3):
@@ -63,8 +63,8 @@ async def test_a_frame_does_not_wait_for_ever() -> None:
     app = Shown()
     async with app.run_test() as pilot:
         counter = app.query_one(Counter)
-        app.pacer.answered()
-        app.pacer.sent()
+        app.pacer.record_answer()
+        app.pacer.record_query_sent()
         app.now = 0.9
         await pilot.pause()
         counter.drawn = 0
@@ -81,8 +81,8 @@ async def test_dialogs_wait_as_well() -> None:
     async with app.run_test() as pilot:
         await app.push_screen(Dialog())
         counter = app.screen.query_one(Counter)
-        app.pacer.answered()
-        app.pacer.sent()
+        app.pacer.record_answer()
+        app.pacer.record_query_sent()
         await pilot.pause()
         counter.drawn = 0
         counter.refresh()

@@ -15,20 +15,20 @@ import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
-from plasmatui.backups.choose import why_not
+from plasmatui.backups.choose import why_backup_is_unsuitable
 from plasmatui.backups.manifest import (
     Backup,
     BackupError,
-    Head,
+    BackupHeader,
+    BackupPart,
     NodeManifest,
-    Part,
-    RaftSeen,
+    RaftStateAtBackup,
     find_backups,
     read_backup,
     write_json,
 )
-from plasmatui.backups.verify import check_list, verify_part
-from plasmatui.backups.writer import begin
+from plasmatui.backups.verify import format_sha256sums, verify_part
+from plasmatui.backups.writer import prepare_node_directory
 from plasmatui.base.files import write_atomic
 from plasmatui.operations.backup.node_data import tar_create_argv, tar_extract_argv
 
@@ -36,17 +36,17 @@ CODECS = ["gzip", pytest.param("zstd", marks=pytest.mark.needs("zstd"))]
 WHEN = "2026-11-28T04:30:00+00:00"
 
 
-def part_of(path: Path, directory: str = "/var/lib/chainfire") -> Part:
+def part_of(path: Path, directory: str = "/var/lib/chainfire") -> BackupPart:
     data = path.read_bytes()
     digest = hashlib.sha256(data).hexdigest()
-    return Part("chainfire", directory, "chainfire.service", path.name, len(data), digest, 0, True, WHEN, WHEN)
+    return BackupPart("chainfire", directory, "chainfire.service", path.name, len(data), digest, 0, True, WHEN, WHEN)
 
 
 def quiet(_count: int) -> None:
     pass
 
 
-def archive(directory: Path, *members: tarfile.TarInfo) -> Part:
+def archive(directory: Path, *members: tarfile.TarInfo) -> BackupPart:
     """An archive of these members behind its directory."""
     path = directory / "chainfire.tar.gz"
     top = tarfile.TarInfo("chainfire")
@@ -78,19 +78,25 @@ def test_what_tar_makes_of_a_directory_comes_back_as_it_was(tmp_path: Path, code
     path = tmp_path / f"chainfire.tar.{'zst' if codec == 'zstd' else 'gz'}"
     path.write_bytes(made)
     contents = verify_part(tmp_path, part_of(path, str(data)), quiet)
-    assert (contents.top.path, contents.top.mode, contents.top.kind) == ("", 0o750, "directory")
+    assert (contents.top_directory.path, contents.top_directory.mode, contents.top_directory.kind) == (
+        "",
+        0o750,
+        "directory",
+    )
     assert {each.kind for each in contents.members} == {"file", "directory", "symlink", "link"}
     back = tmp_path / "back"
     back.mkdir()
     subprocess.run(tar_extract_argv(str(back), codec), input=made, check=True)
     checked = ("sha256sum", "--check", "--quiet", "--strict", "-")
-    assert subprocess.run(checked, input=check_list(contents, str(back)), check=False).returncode == 0
+    assert subprocess.run(checked, input=format_sha256sums(contents, str(back)), check=False).returncode == 0
     assert (back / "raft" / "log").stat().st_mode & 0o7777 == 0o600
     assert sorted(each.relative_to(back) for each in back.rglob("*")) == sorted(
         each.relative_to(data) for each in data.rglob("*")
     )
     (back / "raft" / "log").write_bytes(b"something else")
-    assert subprocess.run(checked, input=check_list(contents, str(back)), capture_output=True, check=False).returncode
+    assert subprocess.run(
+        checked, input=format_sha256sums(contents, str(back)), capture_output=True, check=False
+    ).returncode
 
 
 @pytest.mark.parametrize(
@@ -208,7 +214,7 @@ def test_damage_behind_the_last_member_is_found_whatever_the_sum_says(tmp_path: 
 def test_a_snapshot_of_consul_is_checked_by_its_gzip_trailer(tmp_path: Path) -> None:
     path, whole = tmp_path / "consul.snapshot", gzip.compress(b"state" * 1000)
     path.write_bytes(whole)
-    assert verify_part(tmp_path, part_of(path), quiet).bytes == len(whole)
+    assert verify_part(tmp_path, part_of(path), quiet).total_bytes == len(whole)
     path.write_bytes(whole[:-1])
     with pytest.raises(BackupError, match="not a complete archive"):
         verify_part(tmp_path, part_of(path), quiet)
@@ -226,12 +232,12 @@ def test_a_fifo_may_be_restored_but_no_sparse_file(tmp_path: Path) -> None:
 
 def backup(directory: Path, nodes: dict[str, tuple[str, ...]], *planned: str) -> Backup:
     """A backup of these nodes, whose chainfire told these voters."""
-    head = Head("prod", directory.name, WHEN, planned or tuple(nodes), False, False)
+    head = BackupHeader("prod", directory.name, WHEN, planned or tuple(nodes), False, False)
     for node, voters in nodes.items():
         (directory / node).mkdir(parents=True)
-        raft = RaftSeen(node, "follower", "node01", voters)
+        raft = RaftStateAtBackup(node, "follower", "node01", voters)
         path, unit, file = "/var/lib/chainfire", "chainfire.service", "chainfire.tar.gz"
-        part = Part("chainfire", path, unit, file, 1, "0" * 64, 1, True, WHEN, WHEN, raft)
+        part = BackupPart("chainfire", path, unit, file, 1, "0" * 64, 1, True, WHEN, WHEN, raft)
         manifest = NodeManifest("prod", node, "control-plane", True, "system-3-link", 1, WHEN, WHEN, False, (part,))
         write_json(directory / node / "manifest.json", manifest)
     directory.mkdir(exist_ok=True)
@@ -244,7 +250,7 @@ THREE = ("node01", "node02", "node03")
 
 def test_a_node_without_manifest_makes_a_backup_partial(tmp_path: Path) -> None:
     found = backup(tmp_path / "b", dict.fromkeys(THREE[:2], THREE), *THREE)
-    assert (found.whole, found.missing) == (False, ("node03",))
+    assert (found.is_complete, found.missing) == (False, ("node03",))
     assert find_backups(tmp_path) == (tmp_path / "b",)
 
 
@@ -319,9 +325,12 @@ def test_a_network_file_system_that_cannot_sync_directories_is_good_enough(
 def test_a_group_needs_the_archives_of_a_majority(
     tmp_path: Path, nodes: dict[str, tuple[str, ...]], taking: tuple[str, ...], said: str
 ) -> None:
-    found = why_not(backup(tmp_path / "b", nodes), "prod", taking, THREE)
+    found = why_backup_is_unsuitable(backup(tmp_path / "b", nodes), "prod", taking, THREE)
     assert (said in found) if said else found == ""
-    assert why_not(backup(tmp_path / "c", nodes), "lab", taking, THREE) == "it belongs to the cluster prod"
+    assert (
+        why_backup_is_unsuitable(backup(tmp_path / "c", nodes), "lab", taking, THREE)
+        == "it belongs to the cluster prod"
+    )
 
 
 def test_a_snapshot_is_known_by_the_sum_behind_it(tmp_path: Path) -> None:
@@ -334,17 +343,19 @@ def test_a_snapshot_is_known_by_the_sum_behind_it(tmp_path: Path) -> None:
     ):
         (tmp_path / "kv.snapshot").write_bytes(written)
         digest = hashlib.sha256(written).hexdigest()
-        part = Part("kv", "/var/lib/etcd", "etcd.service", "kv.snapshot", len(written), digest, 0, True, "", "")
+        part = BackupPart("kv", "/var/lib/etcd", "etcd.service", "kv.snapshot", len(written), digest, 0, True, "", "")
         if problem:
             with pytest.raises(BackupError, match=problem):
                 verify_part(tmp_path, part, lambda _: None)
         else:
-            assert verify_part(tmp_path, part, lambda _: None).bytes == len(whole)
+            assert verify_part(tmp_path, part, lambda _: None).total_bytes == len(whole)
 
 
 def test_every_new_directory_of_a_backup_is_private(tmp_path: Path) -> None:
-    place = begin(
-        tmp_path / "backups" / "monday", Head("test", "monday", WHEN, ("node01",), live=True, secrets=False), "node01"
+    place = prepare_node_directory(
+        tmp_path / "backups" / "monday",
+        BackupHeader("test", "monday", WHEN, ("node01",), live=True, secrets=False),
+        "node01",
     )
     made = (place, *place.parents[:2])
     assert [each.stat().st_mode & 0o777 for each in made] == [0o700] * 3

@@ -3,14 +3,14 @@
 import click
 import pytest
 
-from plasmatui.backups.choose import choose
+from plasmatui.backups.choose import choose_recovery_backup
 from plasmatui.backups.manifest import (
-    CONFIGURATION,
+    ETC_NIXOS_PART,
     BackupError,
-    Head,
+    BackupHeader,
+    BackupPart,
     NodeManifest,
-    Part,
-    RaftSeen,
+    RaftStateAtBackup,
     find_backups,
     write_json,
 )
@@ -24,8 +24,8 @@ THREE = ("node01", "node02", "node03")
 
 def part(service, voters=None, suffix=".tar.gz", end=WHEN):
     """Return an archive's entry. Without `voters`, its service has no raft group."""
-    raft = None if voters is None else RaftSeen(voters=voters)
-    return Part(service, f"/var/lib/{service}", "", service + suffix, 1, "0" * 64, 1, True, WHEN, end, raft)
+    raft = None if voters is None else RaftStateAtBackup(voters=voters)
+    return BackupPart(service, f"/var/lib/{service}", "", service + suffix, 1, "0" * 64, 1, True, WHEN, end, raft)
 
 
 def store(directory, begin=WHEN, cluster="prod", **nodes):
@@ -33,11 +33,11 @@ def store(directory, begin=WHEN, cluster="prod", **nodes):
         (directory / node).mkdir(parents=True)
         manifest = NodeManifest(cluster, node, "control-plane", True, "system-3-link", 1, WHEN, WHEN, False, parts)
         write_json(directory / node / "manifest.json", manifest)
-    write_json(directory / "backup.json", Head(cluster, directory.name, begin, tuple(nodes), False, False))
+    write_json(directory / "backup.json", BackupHeader(cluster, directory.name, begin, tuple(nodes), False, False))
 
 
 def chosen(directory):
-    return choose(directory, "prod", THREE, THREE)
+    return choose_recovery_backup(directory, "prod", THREE, THREE)
 
 
 ETCD = part("etcd", THREE)
@@ -76,7 +76,7 @@ def test_default_nodes_of_a_recovery_are_those_of_the_chosen_backup(tmp_path):
 
 @pytest.mark.parametrize(
     "other",
-    [part(CONFIGURATION), part(CONFIGURATION, THREE), part("files"), part("flaredb", ("node01",))],
+    [part(ETC_NIXOS_PART), part(ETC_NIXOS_PART, THREE), part("files"), part("flaredb", ("node01",))],
     ids=["configuration", "configuration with voters", "plain service", "smaller group"],
 )
 def test_other_archives_of_one_node_do_not_spoil_a_backup(tmp_path, other):
@@ -92,8 +92,8 @@ def test_archive_without_the_state_of_its_group_counts_for_the_majority(tmp_path
 @pytest.mark.parametrize(
     ("nodes", "reason"),
     [
-        (dict.fromkeys(THREE, (part(CONFIGURATION), part("files"))), "no data of a raft group"),
-        ({"node01": (ETCD,), "node02": (part(CONFIGURATION),)}, "etcd: it holds 1 of 3 voters"),
+        (dict.fromkeys(THREE, (part(ETC_NIXOS_PART), part("files"))), "no data of a raft group"),
+        ({"node01": (ETCD,), "node02": (part(ETC_NIXOS_PART),)}, "etcd: it holds 1 of 3 voters"),
         ({"node01": (ETCD, part("flaredb", THREE)), "node02": (ETCD,)}, "flaredb: it holds 1 of 3 voters"),
         ({"node01": (part("etcd", THREE[:2]),)}, "etcd: it holds 1 of 2 voters"),
     ],
@@ -112,8 +112,8 @@ def test_all_members_are_restored_from_the_newest_snapshot_of_their_service(tmp_
         node01=(part("consul", ("node01",), ".snapshot", late), newer),
         node02=(older,),
         node03=(part("etcd", THREE, end=late),),
-        node04=(part(CONFIGURATION),),
+        node04=(part(ETC_NIXOS_PART),),
     )
     backup = chosen(tmp_path)
-    assert backup.snapshot("etcd") == ("node01", newer)
-    assert backup.snapshot(CONFIGURATION) is None
+    assert backup.newest_snapshot("etcd") == ("node01", newer)
+    assert backup.newest_snapshot(ETC_NIXOS_PART) is None

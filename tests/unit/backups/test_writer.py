@@ -5,11 +5,17 @@ import shutil
 
 import pytest
 
-from plasmatui.backups.manifest import Head, Part, read_json, write_json
-from plasmatui.backups.writer import ArchiveWriter, begin, entry, free_bytes, remove_entries
+from plasmatui.backups.manifest import BackupHeader, BackupPart, read_json, write_json
+from plasmatui.backups.writer import (
+    ArchiveWriter,
+    free_bytes,
+    prepare_node_directory,
+    read_completed_part,
+    remove_part_entries,
+)
 
 WHEN = "2026-11-28T04:30:00+00:00"
-HEAD = Head("prod", "monday", WHEN, ("node01",), live=False, secrets=False)
+HEAD = BackupHeader("prod", "monday", WHEN, ("node01",), live=False, secrets=False)
 FILE = "etcd.tar.gz"
 
 
@@ -25,7 +31,7 @@ async def test_archive_gets_its_name_only_when_it_is_complete(tmp_path):
     writer.finish()
     writer.discard()
     assert contents(tmp_path) == {FILE: b"first, second"}
-    assert (writer.bytes, writer.sha256) == (13, hashlib.sha256(b"first, second").hexdigest())
+    assert (writer.written_bytes, writer.sha256) == (13, hashlib.sha256(b"first, second").hexdigest())
     assert (tmp_path / FILE).stat().st_mode & 0o777 == 0o600
 
 
@@ -40,12 +46,14 @@ async def test_failed_archive_leaves_the_directory_as_it_was(tmp_path, before):
 
 
 def test_resumed_backup_keeps_its_head_and_loses_only_incomplete_archives(tmp_path):
-    place = begin(tmp_path, HEAD, "node01")
+    place = prepare_node_directory(tmp_path, HEAD, "node01")
     (place / FILE).write_bytes(b"whole")
     (place / "flaredb.tar.gz.part").write_bytes(b"half")
-    begin(tmp_path, Head("prod", "monday", "2026-11-28T05:00:00+00:00", ("node01",), False, False), "node01")
+    prepare_node_directory(
+        tmp_path, BackupHeader("prod", "monday", "2026-11-28T05:00:00+00:00", ("node01",), False, False), "node01"
+    )
     assert contents(place) == {FILE: b"whole"}
-    assert read_json(tmp_path / "backup.json", Head) == HEAD
+    assert read_json(tmp_path / "backup.json", BackupHeader) == HEAD
 
 
 @pytest.mark.parametrize(
@@ -53,18 +61,18 @@ def test_resumed_backup_keeps_its_head_and_loses_only_incomplete_archives(tmp_pa
     [(True, b"whole", True), (True, b"who", False), (True, None, False), (False, b"whole", False)],
 )
 def test_resumed_backup_skips_a_service_only_if_its_archive_is_complete(tmp_path, has_entry, archive, is_complete):
-    part = Part("etcd", "/var/lib/etcd", "etcd.service", FILE, 5, "0" * 64, 0, True, WHEN, WHEN)
+    part = BackupPart("etcd", "/var/lib/etcd", "etcd.service", FILE, 5, "0" * 64, 0, True, WHEN, WHEN)
     if has_entry:
         write_json(tmp_path / "etcd.json", part)
     if archive:
         (tmp_path / FILE).write_bytes(archive)
-    assert entry(tmp_path, "etcd") == (part if is_complete else None)
+    assert read_completed_part(tmp_path, "etcd") == (part if is_complete else None)
 
 
 def test_manifest_and_archives_outlast_the_entries(tmp_path):
     for name in ("manifest.json", "etcd.json", FILE):
         (tmp_path / name).touch()
-    remove_entries(tmp_path)
+    remove_part_entries(tmp_path)
     assert contents(tmp_path).keys() == {"manifest.json", FILE}
 
 

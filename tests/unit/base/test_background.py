@@ -53,7 +53,7 @@ async def test_crashing_task_is_restarted_slowly_and_logged_once_an_hour(crash, 
     await asyncio.sleep(3700)
     delays = [round(after - before) for before, after in itertools.pairwise(starts)]
     assert (delays[:5], set(delays[5:])) == ([1, 2, 4, 8, 16], {30})
-    assert (logged, tracker.crashing) == ([kind, kind], {JOB: kind.__name__})
+    assert (logged, tracker.error_type_by_crashed_job) == ([kind, kind], {JOB: kind.__name__})
     task.cancel()
     await asyncio.wait({task})
     assert task.cancelled()
@@ -64,9 +64,9 @@ async def test_task_recovers_after_a_while_without_a_crash():
     rounds = iter((raises, asyncio.Event().wait))
     task = start_supervised(JOB, lambda: next(rounds)())
     await asyncio.sleep(background.RECOVERY_SECONDS - 1)
-    assert JOB in tracker.crashing
+    assert JOB in tracker.error_type_by_crashed_job
     await asyncio.sleep(2)
-    assert not tracker.crashing
+    assert not tracker.error_type_by_crashed_job
     assert not task.done()
     task.cancel()
 
@@ -90,7 +90,7 @@ async def test_cancellation_ends_a_task_whose_cleanup_crashes():
 async def test_task_that_returns_is_not_restarted():
     tracker, _ = tracked()
     await start_supervised(JOB, lambda: asyncio.sleep(1))
-    assert not tracker.crashing
+    assert not tracker.error_type_by_crashed_job
 
 
 async def test_one_bug_on_many_nodes_is_logged_once_and_another_bug_too():
@@ -100,7 +100,7 @@ async def test_one_bug_on_many_nodes_is_logged_once_and_another_bug_too():
             await raises()
     with CatchCrashes(JOB):
         raise KeyError
-    assert (len(tracker.crashing), logged) == (101, [KeyError, KeyError])
+    assert (len(tracker.error_type_by_crashed_job), logged) == (101, [KeyError, KeyError])
 
 
 async def test_crash_of_the_report_does_not_end_the_task():

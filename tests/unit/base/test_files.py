@@ -5,7 +5,7 @@ import os
 
 import pytest
 
-from plasmatui.base.files import link_atomic, staged, write_atomic
+from plasmatui.base.files import link_atomic, temporary_file_beside, write_atomic
 
 
 def test_full_disk_keeps_the_old_content_and_names_the_file(tmp_path):
@@ -23,7 +23,9 @@ def test_full_disk_keeps_the_old_content_and_names_the_file(tmp_path):
 
 def test_others_cannot_read_the_file_before_it_has_its_owner(tmp_path):
     modes = []
-    with staged(tmp_path / "file", b"key", 0o640, prepare=lambda fd: modes.append(os.fstat(fd).st_mode)) as new:
+    with temporary_file_beside(
+        tmp_path / "file", b"key", 0o640, prepare=lambda fd: modes.append(os.fstat(fd).st_mode)
+    ) as new:
         modes.append(new.stat().st_mode)
     assert [mode & 0o777 for mode in modes] == [0o600, 0o640]
     assert not list(tmp_path.iterdir())

@@ -6,11 +6,11 @@ import msgspec
 import pytest
 
 from plasmatui.base.hostnames import host_of_url, is_same_host
-from plasmatui.cluster.raft import node_of
+from plasmatui.cluster.raft import node_of_member
 from plasmatui.inventory.loader import load
 from plasmatui.inventory.renames import Machine, machines_of
 from plasmatui.model.boot import Evidence, Signal, SignalKind
-from plasmatui.watch.identity import Identity, NodeIdentity
+from plasmatui.watch.identity import NodeIdentity, NodeResolver
 
 
 def inventory(tmp_path: Path, nodes: str):
@@ -50,12 +50,12 @@ def test_invalid_url_has_no_host():
 )
 def test_raft_member_is_found_in_any_spelling(tmp_path, name, address, node):
     site = inventory(tmp_path, "Web1: {}, db1: {ssh: {address: VPN.example}}")
-    assert node_of(site, "7", name, address) == node
+    assert node_of_member(site, "7", name, address) == node
 
 
 def test_log_line_is_attributed_in_any_spelling():
     signal = Signal(kind=SignalKind.HTTP_REQUEST, evidence=Evidence("log", 1, ""), host="WEB1.lan")
-    assert Identity([NodeIdentity("Web1", (), ())]).node_of(signal) == "Web1"
+    assert NodeResolver([NodeIdentity("Web1", (), ())]).node_of(signal) == "Web1"
 
 
 @pytest.mark.parametrize(

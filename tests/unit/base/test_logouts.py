@@ -5,8 +5,8 @@ import os
 import pytest
 
 from plasmatui.base import logouts
-from plasmatui.base.logouts import EndsWith
-from plasmatui.base.users import provide_shell
+from plasmatui.base.logouts import LoginScope
+from plasmatui.base.users import ensure_usable_shell
 
 SESSION = "0::/user.slice/user-1000.slice/session-c3.scope\n"
 DESKTOP = "0::/user.slice/user-1000.slice/user@1000.service/app.slice/vte-spawn-1.scope\n"
@@ -16,15 +16,15 @@ SERVICE = "0::/system.slice/plasmatui.service\n"
 @pytest.mark.parametrize(
     ("cgroup", "user", "logind", "cause"),
     [
-        (DESKTOP, "anna", "b false\nas 0\nas 0", EndsWith.USER_MANAGER),
+        (DESKTOP, "anna", "b false\nas 0\nas 0", LoginScope.USER_MANAGER),
         (DESKTOP, "lingers", "b true\nas 0\nas 0", None),
         (SERVICE, "anna", "b true\nas 0\nas 0", None),
         (SESSION, "anna", "b false\nas 0\nas 0", None),
-        (SESSION, "lingers", "b true\nas 0\nas 0", EndsWith.SESSION),
+        (SESSION, "lingers", "b true\nas 0\nas 0", LoginScope.SESSION),
         (SESSION, "root", "b true\nas 0\nas 0", None),
-        (SESSION, "root", 'b true\nas 0\nas 1 "anna"', EndsWith.SESSION),
+        (SESSION, "root", 'b true\nas 0\nas 1 "anna"', LoginScope.SESSION),
         (SESSION, "anna", 'b true\nas 0\nas 2 "ben" "anna"', None),
-        (SESSION, "anna", 'b false\nas 1 "anna"\nas 0', EndsWith.SESSION),
+        (SESSION, "anna", 'b false\nas 1 "anna"\nas 0', LoginScope.SESSION),
         (SESSION, "anna", 'b true\nas 1 "ben"\nas 0', None),
         (SESSION, "anna", "", None),
     ],
@@ -32,12 +32,12 @@ SERVICE = "0::/system.slice/plasmatui.service\n"
 def test_what_ends_a_process_at_the_logout(tmp_path, monkeypatch, cgroup, user, logind, cause):
     (tmp_path / "cgroup").write_text(cgroup)
     (tmp_path / "lingers").touch()
-    monkeypatch.setattr(logouts, "CGROUP", tmp_path / "cgroup")
-    monkeypatch.setattr(logouts, "LOGIND", tmp_path)
-    monkeypatch.setattr(logouts, "LINGERING", tmp_path)
+    monkeypatch.setattr(logouts, "OWN_CGROUP_PATH", tmp_path / "cgroup")
+    monkeypatch.setattr(logouts, "LOGIND_SEATS_PATH", tmp_path)
+    monkeypatch.setattr(logouts, "LINGER_DIRECTORY", tmp_path)
     monkeypatch.setattr(logouts, "account_name", lambda: user)
-    monkeypatch.setattr(logouts, "_ASK_LOGIND", ("echo", logind))
-    assert logouts.ends_at_logout() is cause
+    monkeypatch.setattr(logouts, "_LOGIND_KILL_SETTINGS_ARGV", ("echo", logind))
+    assert logouts.scope_ended_at_logout() is cause
 
 
 @pytest.mark.parametrize(
@@ -45,5 +45,5 @@ def test_what_ends_a_process_at_the_logout(tmp_path, monkeypatch, cgroup, user, 
 )
 def test_only_a_shell_that_runs_no_command_is_replaced(monkeypatch, given, used):
     monkeypatch.setenv("SHELL", given)
-    provide_shell()
+    ensure_usable_shell()
     assert os.environ["SHELL"] == used

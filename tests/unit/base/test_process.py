@@ -5,12 +5,14 @@ from pathlib import Path
 
 import pytest
 
-from plasmatui.base.process import Finished, run
+from plasmatui.base.process import FinishedProcess, run
 
 
 async def test_output_beyond_the_limit_is_dropped_and_does_not_block():
     script = "cat; head -c 3000000 /dev/zero; echo oops >&2; exit 3"
-    assert await run(("sh", "-c", script), timeout=60, stdin=b"input", max_bytes=5) == Finished(3, b"input", b"oops\n")
+    assert await run(("sh", "-c", script), timeout=60, stdin=b"input", max_bytes=5) == FinishedProcess(
+        3, b"input", b"oops\n"
+    )
 
 
 async def test_timeout_is_raised():
@@ -20,7 +22,7 @@ async def test_timeout_is_raised():
 
 async def test_cancel_stops_what_the_program_left_in_the_background():
     child = asyncio.get_running_loop().create_future()
-    task = asyncio.create_task(run(("sh", "-c", "sleep 60 & echo $! >&2"), timeout=60, on_err=child.set_result))
+    task = asyncio.create_task(run(("sh", "-c", "sleep 60 & echo $! >&2"), timeout=60, on_stderr=child.set_result))
     status = Path(f"/proc/{int(await child)}/status")
     task.cancel()
     with pytest.raises(asyncio.CancelledError):

@@ -6,14 +6,14 @@ from pathlib import Path
 import pytest
 
 from plasmatui import knowledge
-from plasmatui.base.manual_pages import Page, find_page, search
+from plasmatui.base.manual_pages import ManualPage, find_page, search_manual
 from plasmatui.base.synonyms import SYNONYMS
 
 
 def headings_found(folder: Path, text: str, query: str) -> list[str]:
     path = folder / "page.md"
     path.write_text(f"# Page\n\n{text}\n")
-    return [hit.section.heading for hit in search(query, [Page("page", "tasks", path)])]
+    return [hit.section.heading for hit in search_manual(query, [ManualPage("page", "tasks", path)])]
 
 
 @pytest.mark.parametrize(
@@ -65,14 +65,14 @@ def test_only_the_first_ten_hits_may_lack_a_word(tmp_path: Path) -> None:
 def test_a_hit_shows_the_whole_sentence_or_row(tmp_path: Path) -> None:
     path = tmp_path / "page.md"
     path.write_text("# Page\n\nFirst. Replace [the\nfan](other.md) now. Last.\n\n| a | b |\n| disk | One. Two. |\n")
-    pages = [Page("page", "tasks", path)]
-    assert search("fan", pages)[0].line == "Replace the fan now."
-    assert search("disk", pages)[0].line == "| disk | One. Two. |"
+    pages = [ManualPage("page", "tasks", path)]
+    assert search_manual("fan", pages)[0].best_sentence == "Replace the fan now."
+    assert search_manual("disk", pages)[0].best_sentence == "| disk | One. Two. |"
 
 
 def test_each_topic_belongs_to_a_section() -> None:
-    places = [(page, anchor) for page, anchors in knowledge.load("topics").items() for anchor in anchors]
-    assert [(page, anchor) for page, anchor in places if find_page(page).section(anchor) is None] == []
+    places = [(page, anchor) for page, anchors in knowledge.read_yaml_file("topics").items() for anchor in anchors]
+    assert [(page, anchor) for page, anchor in places if find_page(page).find_section(anchor) is None] == []
 
 
 def test_synonyms_have_one_or_two_words() -> None:
@@ -107,8 +107,10 @@ def test_synonyms_have_one_or_two_words() -> None:
     ],
 )
 def test_the_answer_is_among_the_first_three_hits(query: str, answer: str) -> None:
-    sections = [hit.section for hit in search(query)[:3]]
-    assert any(re.search(answer, section.own_text) for section in sections), [each.heading for each in sections]
+    sections = [hit.section for hit in search_manual(query)[:3]]
+    assert any(re.search(answer, section.text_without_subsections) for section in sections), [
+        each.heading for each in sections
+    ]
 
 
 @pytest.mark.parametrize(
@@ -119,8 +121,8 @@ def test_the_answer_is_among_the_first_three_hits(query: str, answer: str) -> No
     ],
 )
 def test_excerpt_is_the_row_that_answers_without_its_bars(query, excerpt):
-    assert excerpt in [hit.excerpt for hit in search(query)[:3]]
+    assert excerpt in [hit.excerpt for hit in search_manual(query)[:3]]
 
 
 def test_excerpts_have_no_fences():
-    assert not [hit.excerpt for hit in search("No space left on /boot") if "```" in hit.excerpt]
+    assert not [hit.excerpt for hit in search_manual("No space left on /boot") if "```" in hit.excerpt]

@@ -15,21 +15,32 @@ from plasmatui.cli.verbose import run_traced
 from plasmatui.inventory.loader import load
 from plasmatui.inventory.secrets import Secret
 from plasmatui.model.bmc import FruField
-from plasmatui.offline.discovery import MOST, REFUSALS, Found, NetworkError, addresses, described, log_on, search
+from plasmatui.offline.discovery import (
+    MAX_LOGIN_REFUSALS,
+    MAX_SEARCH_ADDRESSES,
+    DiscoveredBmc,
+    SearchTargetError,
+    expand_networks,
+    read_bmcs_with_login,
+    search_for_bmcs,
+    with_hardware_inventory,
+)
 from plasmatui.sim.rack import Rack, RackOptions
 from plasmatui.trace import unexpected_answers
 
 
 def test_networks_ranges_and_addresses() -> None:
-    assert addresses(["10.0.10.0/30", "10.0.10.2-4", "10.0.10.9"]) == tuple(f"10.0.10.{n}" for n in (1, 2, 3, 4, 9))
-    assert addresses(["10.0.10.254-10.0.11.1"])[-1] == "10.0.11.1"
-    assert len(addresses(["10.0.0.0/20"])) == MOST - 2
+    assert expand_networks(["10.0.10.0/30", "10.0.10.2-4", "10.0.10.9"]) == tuple(
+        f"10.0.10.{n}" for n in (1, 2, 3, 4, 9)
+    )
+    assert expand_networks(["10.0.10.254-10.0.11.1"])[-1] == "10.0.11.1"
+    assert len(expand_networks(["10.0.0.0/20"])) == MAX_SEARCH_ADDRESSES - 2
 
 
 @pytest.mark.parametrize("network", ["10.0.0.0/16", "10.0.10.9-3", "rack", "10.0.10.300", "10.0.10.1-", "::/64"])
 def test_what_is_no_network_or_too_large_is_refused(network: str) -> None:
-    with pytest.raises(NetworkError, match=network):
-        addresses([network])
+    with pytest.raises(SearchTargetError, match=network):
+        expand_networks([network])
 
 
 async def test_a_rack_is_found() -> None:
@@ -39,10 +50,10 @@ async def test_a_rack_is_found() -> None:
         heard: list[int] = []
         hosts = [each.address for each in entries]
         silent = hosts[0].rpartition(".")[0] + ".200"
-        found = await search([*hosts, silent], 100, lambda done, _: heard.append(done), ports)
+        found = await search_for_bmcs([*hosts, silent], 100, lambda done, _: heard.append(done), ports)
     assert [each.address for each in found] == hosts
-    assert [(each.ipmi, each.redfish is not None) for each in found][2][1]
-    assert found[0].ipmi
+    assert [(each.has_ipmi, each.redfish is not None) for each in found][2][1]
+    assert found[0].has_ipmi
     assert heard == [1, 2, 3, 4]
 
 
@@ -92,10 +103,10 @@ def test_error_before_there_is_an_inventory_does_not_ask_for_a_bundle() -> None:
 
 
 def test_bmc_without_tls_is_named(monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]) -> None:
-    async def found(*_: object) -> tuple[Found, ...]:
-        return (Found("127.0.0.1", False, RedfishService("tls: false"), 8000),)
+    async def found(*_: object) -> tuple[DiscoveredBmc, ...]:
+        return (DiscoveredBmc("127.0.0.1", False, RedfishService("tls: false"), 8000),)
 
-    monkeypatch.setattr("plasmatui.offline.discovery.search", found)
+    monkeypatch.setattr("plasmatui.offline.discovery.search_for_bmcs", found)
     assert run(["discover", "127.0.0.1"]) == 0
     assert "sent unencrypted: 127.0.0.1" in capsys.readouterr().err
 
@@ -103,7 +114,7 @@ def test_bmc_without_tls_is_named(monkeypatch: pytest.MonkeyPatch, capsys: pytes
 def test_addresses_of_the_internet_are_not_asked(
     monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]
 ) -> None:
-    monkeypatch.setattr("plasmatui.offline.discovery.search", None)  # whatever happens, nothing is sent
+    monkeypatch.setattr("plasmatui.offline.discovery.search_for_bmcs", None)  # whatever happens, nothing is sent
     assert run(["discover", "4000::1"]) == 2  # of a range that is given to nobody (RFC 4291, section 2.4)
     assert "is a public address" in capsys.readouterr().err
 
@@ -128,7 +139,7 @@ async def test_ssdp_names_another_port(monkeypatch: pytest.MonkeyPatch) -> None:
     made = asyncio.get_running_loop().create_datagram_endpoint(Announces, local_addr=("127.0.0.1", 0))
     transport, _ = await made
     port = transport.get_extra_info("sockname")[1]
-    (found,) = await search(["127.0.0.1"], 100, lambda *_: None, {"ipmi": 1, "redfish": 443, "ssdp": port})
+    (found,) = await search_for_bmcs(["127.0.0.1"], 100, lambda *_: None, {"ipmi": 1, "redfish": 443, "ssdp": port})
     transport.close()
     assert (found.port, asked) == (8443, [443, 8443])
 
@@ -141,7 +152,7 @@ def test_a_machine_is_described_by_its_hardware_inventory() -> None:
         FruField("NIC 1", "MAC address", "52:54:00:00:00:01"),
         FruField("Manager 1", "Model", "BMC"),
     )
-    found = described(Found("10.0.10.1", False, RedfishService(""), serial="S1"), fields)
+    found = with_hardware_inventory(DiscoveredBmc("10.0.10.1", False, RedfishService(""), serial="S1"), fields)
     assert (found.maker, found.model, found.serial) == ("Example", "E1", "S1")
     assert (found.host, found.macs) == ("web1.example.org", ("52:54:00:00:00:01",))
 
@@ -149,9 +160,9 @@ def test_a_machine_is_described_by_its_hardware_inventory() -> None:
 async def test_wrong_passwords_are_tried_on_few_machines() -> None:
     async with Rack(RackOptions(nodes=6)) as rack:
         entries = [node.entry for node in rack.nodes.values()]
-        found = [Found(each.address, True, None, each.port or 0) for each in entries]
+        found = [DiscoveredBmc(each.address, True, None, each.port or 0) for each in entries]
         told: list[str] = []
-        after = await log_on(found, "admin", Secret(literal="wrong"), told.append)
+        after = await read_bmcs_with_login(found, "admin", Secret(literal="wrong"), told.append)
         assert [each.address for each in after] == [each.address for each in found]
-        assert [each.refused for each in after].count(True) == len(told)
-    assert REFUSALS <= len(told) < len(found), "those on their way are not called back"
+        assert [each.was_login_refused for each in after].count(True) == len(told)
+    assert MAX_LOGIN_REFUSALS <= len(told) < len(found), "those on their way are not called back"

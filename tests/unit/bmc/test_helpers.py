@@ -14,7 +14,7 @@ import pytest
 from plasmatui.bmc.controller import BmcError, BmcTarget
 from plasmatui.bmc.ipmi import decoders
 from plasmatui.bmc.ipmi.decoders import Helpers
-from plasmatui.bmc.ipmi.status_codes import Reply
+from plasmatui.bmc.ipmi.status_codes import IpmiReply
 from plasmatui.engine.health.part_faults import NodeParts
 from plasmatui.engine.health.sensor_faults import SensorSample
 from plasmatui.inventory.secrets import Secret
@@ -44,34 +44,36 @@ class BadBmc:
     def __init__(self) -> None:
         self.records = [sensor(1), sensor(2), part(1, b"PSU 1"), part(2, b"PSU 2")]
         self.events: list[bytes] = []
-        self.table: dict[tuple[int, int], Callable[[bytes], Reply]] = {
-            (6, 0x01): lambda _: Reply(0, bytes([0x20, 1, 1, 0, 2, 0x9F, 0x91, 0x12, 0, 2, 0x0F])),
-            (6, 0x37): lambda _: Reply(0xC1, b""),
-            (10, 0x20): lambda _: Reply(0, bytes([0x51]) + struct.pack("<HHII", len(self.records), 99, 0, 0) + b"\x22"),
-            (10, 0x22): lambda _: Reply(0, b"\x01\x00"),
+        self.table: dict[tuple[int, int], Callable[[bytes], IpmiReply]] = {
+            (6, 0x01): lambda _: IpmiReply(0, bytes([0x20, 1, 1, 0, 2, 0x9F, 0x91, 0x12, 0, 2, 0x0F])),
+            (6, 0x37): lambda _: IpmiReply(0xC1, b""),
+            (10, 0x20): lambda _: IpmiReply(
+                0, bytes([0x51]) + struct.pack("<HHII", len(self.records), 99, 0, 0) + b"\x22"
+            ),
+            (10, 0x22): lambda _: IpmiReply(0, b"\x01\x00"),
             (10, 0x23): self._record,
-            (4, 0x2D): lambda data: Reply(0xD5, b"") if data[0] == 1 else Reply(0, bytes([40, 0xC0, 0xC0])),
-            (10, 0x10): lambda data: Reply(0xFF, b"") if data[0] == 1 else Reply(0, b"\x10\x00\x00"),
-            (10, 0x11): lambda _: Reply(0, b"\x10" + b"\x01\x00\x01\x01\x01\x00\x00\xfc" + b"\xff" * 8),
-            (10, 0x40): lambda _: Reply(0, b"\x51" + struct.pack("<HHII", len(self.events), 0, 0, 0) + b"\x02"),
+            (4, 0x2D): lambda data: IpmiReply(0xD5, b"") if data[0] == 1 else IpmiReply(0, bytes([40, 0xC0, 0xC0])),
+            (10, 0x10): lambda data: IpmiReply(0xFF, b"") if data[0] == 1 else IpmiReply(0, b"\x10\x00\x00"),
+            (10, 0x11): lambda _: IpmiReply(0, b"\x10" + b"\x01\x00\x01\x01\x01\x00\x00\xfc" + b"\xff" * 8),
+            (10, 0x40): lambda _: IpmiReply(0, b"\x51" + struct.pack("<HHII", len(self.events), 0, 0, 0) + b"\x02"),
             (10, 0x43): self._event,
-            (10, 0x48): lambda _: Reply(0, struct.pack("<I", 1_700_000_000)),
+            (10, 0x48): lambda _: IpmiReply(0, struct.pack("<I", 1_700_000_000)),
         }
 
-    def _record(self, data: bytes) -> Reply:
+    def _record(self, data: bytes) -> IpmiReply:
         number, offset, size = struct.unpack_from("<HBB", data, 2)
         known = [struct.unpack_from("<H", record)[0] for record in self.records]
         index = known.index(number) if number else 0
         following = known[index + 1] if index + 1 < len(known) else 0xFFFF
         size = 255 if size == 0xFF else size
-        return Reply(0, struct.pack("<H", following) + self.records[index][offset : offset + size])
+        return IpmiReply(0, struct.pack("<H", following) + self.records[index][offset : offset + size])
 
-    def _event(self, data: bytes) -> Reply:
+    def _event(self, data: bytes) -> IpmiReply:
         index = max(struct.unpack_from("<H", data, 2)[0] - 1, 0)
         if index >= len(self.events):
-            return Reply(0xCB, b"")
+            return IpmiReply(0xCB, b"")
         following = index + 2 if index + 1 < len(self.events) else 0xFFFF
-        return Reply(0, struct.pack("<H", following) + self.events[index])
+        return IpmiReply(0, struct.pack("<H", following) + self.events[index])
 
     async def command(
         self,
@@ -82,9 +84,9 @@ class BadBmc:
         timeout: float = 0,
         lun: int = 0,
         bridge: dict[str, int] | None = None,
-    ) -> Reply:
+    ) -> IpmiReply:
         answer = self.table.get((netfn, command))
-        return Reply(0xC1, b"") if answer is None else answer(data)
+        return IpmiReply(0xC1, b"") if answer is None else answer(data)
 
     def error(self, id: str, what: str) -> BmcError:  # noqa: A002
         return BmcError(id, f"bad: {what}")
@@ -116,10 +118,10 @@ async def test_time_stamps_before_the_clock_was_set_are_unknown() -> None:
     assert [entry.record for entry in entries] == [1, 2, 3]
 
 
-def endless_log() -> Callable[[bytes], Reply]:
+def endless_log() -> Callable[[bytes], IpmiReply]:
     """Return a handler of Get SEL Entry that always has a new record."""
     times = itertools.count(1_700_000_000)
-    return lambda _: Reply(0, struct.pack("<H", 1) + event(1, next(times)))
+    return lambda _: IpmiReply(0, struct.pack("<H", 1) + event(1, next(times)))
 
 
 async def test_a_log_that_never_ends_is_cut(monkeypatch: pytest.MonkeyPatch) -> None:
@@ -134,11 +136,11 @@ async def test_a_repository_that_goes_in_a_circle_is_given_up(monkeypatch: pytes
     bmc = BadBmc()
     asked = 0
 
-    def circle(data: bytes) -> Reply:
+    def circle(data: bytes) -> IpmiReply:
         nonlocal asked
         asked += 1
         number = 1 + asked % 2
-        return Reply(0, struct.pack("<H", 3 - number) + sensor(number)[data[4] :])
+        return IpmiReply(0, struct.pack("<H", 3 - number) + sensor(number)[data[4] :])
 
     bmc.table[10, 0x23] = circle
     with pytest.raises(BmcError, match="never reports the end of its sensors"):
@@ -173,7 +175,7 @@ async def test_a_bmc_does_not_describe_the_sensors_of_another() -> None:
 
 async def test_nonsense_is_an_error_with_a_reason() -> None:
     bmc = BadBmc()
-    bmc.table[10, 0x20] = lambda _data: Reply(0, b"\x51")
+    bmc.table[10, 0x20] = lambda _data: IpmiReply(0, b"\x51")
     with pytest.raises(BmcError) as caught:
         await Helpers(bmc).sensors()
     assert caught.value.id == "rejected"
@@ -183,7 +185,7 @@ async def test_nonsense_is_an_error_with_a_reason() -> None:
 async def test_a_bmc_without_the_command_says_so() -> None:
     """pyghmi's own BMC has neither sensors nor a log."""
     bmc = BadBmc()
-    bmc.table[10, 0x20] = lambda _data: Reply(0xC1, b"")
+    bmc.table[10, 0x20] = lambda _data: IpmiReply(0xC1, b"")
     with pytest.raises(BmcError, match="has no sensors") as caught:
         await Helpers(bmc).sensors()
     assert caught.value.id == "unsupported"
@@ -192,7 +194,7 @@ async def test_a_bmc_without_the_command_says_so() -> None:
 async def test_a_bmc_that_goes_away_is_named_as_such() -> None:
     bmc = BadBmc()
 
-    def gone(_data: bytes) -> Reply:
+    def gone(_data: bytes) -> IpmiReply:
         raise BmcError("bmc-unreachable", "bad: gone")
 
     bmc.table[4, 0x2D] = gone
@@ -240,6 +242,6 @@ async def test_discrete_sensors_that_show_a_fault(name, kind, reading_type, bits
     body += bytes([0xC0 | len(name)]) + name.encode()
     bmc = BadBmc()
     bmc.records = [struct.pack("<HBBB", 1, 0x51, 2, len(body)) + body]  # a compact record, table 43-2
-    bmc.table[4, 0x2D] = lambda _: Reply(0, bytes([0, 0xC0, bits, 0]))
+    bmc.table[4, 0x2D] = lambda _: IpmiReply(0, bytes([0, 0xC0, bits, 0]))
     faults = SensorSample(await Helpers(bmc).sensors(), NodeParts()).to_reading().faults
     assert [fault.part.name for fault in faults] == ([name] if is_fault else [])

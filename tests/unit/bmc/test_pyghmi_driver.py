@@ -67,7 +67,9 @@ main()
 
 
 async def test_an_answer_that_comes_before_pyghmi_waits_for_it_is_seen(monkeypatch):
-    monkeypatch.setattr("plasmatui.bmc.ipmi.pyghmi_driver.own_command", lambda _: (sys.executable, "-c", LATE_WORKER))
+    monkeypatch.setattr(
+        "plasmatui.bmc.ipmi.pyghmi_driver.python_module_argv", lambda _: (sys.executable, "-c", LATE_WORKER)
+    )
     async with LabRack(ONE) as rack, watched_rack(rack, driver="pyghmi") as node:
         orders = done(rack, CONTROL)
         async with asyncio.timeout(30):
@@ -76,7 +78,7 @@ async def test_an_answer_that_comes_before_pyghmi_waits_for_it_is_seen(monkeypat
 
 
 async def test_a_request_that_is_under_way_at_the_logout_fails_and_does_not_cancel_its_caller(monkeypatch):
-    monkeypatch.setattr("plasmatui.bmc.ipmi.pyghmi_driver.own_command", lambda _: ("sh", "-c", "cat >/dev/null"))
+    monkeypatch.setattr("plasmatui.bmc.ipmi.pyghmi_driver.python_module_argv", lambda _: ("sh", "-c", "cat >/dev/null"))
     monkeypatch.setenv("BMC_PASSWORD", "made-up")
     bmc = PyghmiController(BmcTarget("n1", "pyghmi", "127.0.0.1", None, "admin", Secret(env="BMC_PASSWORD")))
     asking = asyncio.create_task(bmc.connect())

@@ -8,7 +8,7 @@ import pytest
 
 from plasmatui.bmc.controller import BmcError
 from plasmatui.bmc.ipmi import session
-from plasmatui.bmc.ipmi.status_codes import Reply
+from plasmatui.bmc.ipmi.status_codes import IpmiReply
 from plasmatui.inventory.secrets import Secret
 from plasmatui.model.bmc import BootDevice, Device
 from plasmatui.model.words import Power, PowerAction
@@ -100,8 +100,8 @@ async def test_a_bmc_that_is_silent_at_user_level() -> None:
         assert await bmc.power() is Power.ON
 
 
-@pytest.mark.parametrize(("refusal", "answer"), [(0, Reply(0, b"\x2a")), (0x83, Reply(0x83, b""))])
-async def test_a_command_for_a_controller_behind_the_bmc(refusal: int, answer: Reply) -> None:
+@pytest.mark.parametrize(("refusal", "answer"), [(0, IpmiReply(0, b"\x2a")), (0x83, IpmiReply(0x83, b""))])
+async def test_a_command_for_a_controller_behind_the_bmc(refusal: int, answer: IpmiReply) -> None:
     """The BMC says first whether it passes the command on (IPMI 2.0, section 6.13)."""
     async with LabRack(OPTIONS) as rack:
         ipmi = rack.nodes["node01"].ipmi

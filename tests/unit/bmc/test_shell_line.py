@@ -112,7 +112,7 @@ async def test_refused_line_of_the_inventory_stays_out_of_a_bug_report() -> None
     bmc = Bmc("ts# ", {"connect 7 hunter2": "no such port\r\nts# "})
     with pytest.raises(BmcError, match="hunter2: no such port") as caught:
         await opened(bmc, enter=("connect 7 hunter2",))
-    assert "hunter2" not in private.withhold(caught.value.message)
+    assert "hunter2" not in private.withhold_private_text(caught.value.message)
 
 
 async def test_a_console_that_somebody_has_is_freed_only_when_asked() -> None:

@@ -17,10 +17,23 @@ from hypothesis import strategies as st
 
 from plasmatui.certs import rotate
 from plasmatui.certs.authorized import has_key, with_key, without_key
-from plasmatui.certs.files import in_secrets
-from plasmatui.certs.issue import IssueError, Plan, issue, make_plan, names
-from plasmatui.certs.read import CertificateError, key_fits, missing_names, parse_der, parse_pem, read_file
-from plasmatui.certs.sshkeys import KeyFileError, make_key, next_path, public_line, read_key, rotation
+from plasmatui.certs.files import list_local_certificates
+from plasmatui.certs.issue import (
+    CertificateIssueError,
+    IssuePlan,
+    certificate_names,
+    issue_certificates,
+    plan_certificates,
+)
+from plasmatui.certs.read import CertificateError, key_matches, missing_names, parse_der, parse_pem, read_certificates
+from plasmatui.certs.sshkeys import (
+    KeyFileError,
+    create_key_if_missing,
+    manual_rotation_steps,
+    next_key_path,
+    public_key_line,
+    read_provisioning_key,
+)
 from plasmatui.cli.main import run
 from plasmatui.inventory.inventory import Inventory
 from plasmatui.inventory.loader import load
@@ -44,9 +57,9 @@ def inventory(tmp_path: Path) -> Inventory:
 
 def issued(
     inventory: Inventory, nodes: tuple[str, ...] = NODES, *, renew: bool = False, secret: Secret | None = None
-) -> Plan:
-    plan = make_plan(inventory, nodes, renew=renew)
-    issue(inventory, plan, secret or Secret())
+) -> IssuePlan:
+    plan = plan_certificates(inventory, nodes, renew=renew)
+    issue_certificates(inventory, plan, secret or Secret())
     return plan
 
 
@@ -79,19 +92,25 @@ def handshake(directory: Path, node: str, asked: str) -> None:
 
 def test_what_is_issued_is_trusted_under_every_name(inventory: Inventory) -> None:
     plan = issued(inventory)
-    assert [item.what for item in plan.items] == ["make", "make", "make"]
+    assert [item.action for item in plan.items] == ["make", "make", "make"]
     directory = Path(inventory.secrets)
-    assert names(inventory, "node02") == ("node02.example.com", "node02", "localhost", "10.0.200.11", "127.0.0.1")
-    for name in names(inventory, "node02"):
+    assert certificate_names(inventory, "node02") == (
+        "node02.example.com",
+        "node02",
+        "localhost",
+        "10.0.200.11",
+        "127.0.0.1",
+    )
+    for name in certificate_names(inventory, "node02"):
         handshake(directory, "node02", name)
     with pytest.raises(ssl.SSLCertVerificationError):
         handshake(directory, "node02", "node01.example.com")
-    found = read_file(directory / "node01/node01-cert.pem")[0]
-    assert key_fits(found, (directory / "node01/node01-key.pem").read_bytes())
-    assert not key_fits(found, (directory / "node02/node02-key.pem").read_bytes())
-    assert found.issued_by(read_file(directory / "_ca/ca-cert.pem")[0])
-    assert not found.issued_by(found)
-    assert found.days_left(found.begin) == 365
+    found = read_certificates(directory / "node01/node01-cert.pem")[0]
+    assert key_matches(found, (directory / "node01/node01-key.pem").read_bytes())
+    assert not key_matches(found, (directory / "node02/node02-key.pem").read_bytes())
+    assert found.is_issued_by(read_certificates(directory / "_ca/ca-cert.pem")[0])
+    assert not found.is_issued_by(found)
+    assert found.days_left(found.valid_from) == 365
 
 
 def test_modes_and_places(inventory: Inventory) -> None:
@@ -110,10 +129,10 @@ def test_nothing_is_replaced_unless_asked_and_then_the_old_one_is_kept(inventory
     directory = Path(inventory.secrets)
     before = {path: path.read_bytes() for path in directory.rglob("*.pem")}
     again = issued(inventory)
-    assert [item.what for item in again.items] == ["keep", "keep", "keep"]
+    assert [item.action for item in again.items] == ["keep", "keep", "keep"]
     assert {path: path.read_bytes() for path in directory.rglob("*.pem")} == before
     renewed = issued(inventory, ("node01",), renew=True)
-    assert [item.what for item in renewed.items] == ["keep", "renew"]
+    assert [item.action for item in renewed.items] == ["keep", "renew"]
     for name in ("node01-cert.pem", "node01-key.pem"):
         old = next((directory / "_old/node01").glob(f"*/{name}"))
         assert old.read_bytes() == before[directory / "node01" / name] != (directory / "node01" / name).read_bytes()
@@ -131,7 +150,7 @@ def test_a_certificate_without_its_key_is_named_in_the_plan(inventory: Inventory
     key.unlink()
     if replacement:
         key.write_bytes((directory / replacement).read_bytes())
-    _, damaged, sound = make_plan(inventory, NODES, renew=False).items
+    _, damaged, sound = plan_certificates(inventory, NODES, renew=False).items
     assert damaged.text.endswith("without its node01-key.pem; --renew issues another")
     assert "--renew" not in sound.text
 
@@ -140,7 +159,7 @@ def test_a_node_certificate_in_the_place_of_the_ca_signs_nothing(inventory: Inve
     directory = issued(inventory).directory
     for part in ("cert", "key"):
         (directory / f"_ca/ca-{part}.pem").write_bytes((directory / f"node01/node01-{part}.pem").read_bytes())
-    with pytest.raises(IssueError, match="is not a CA"):
+    with pytest.raises(CertificateIssueError, match="is not a CA"):
         issued(inventory, renew=True)
 
 
@@ -148,10 +167,10 @@ def test_a_passphrase_guards_the_ca(inventory: Inventory, monkeypatch: pytest.Mo
     monkeypatch.setenv("CA_WORD", "hunter2")
     issued(inventory, ("node01",), secret=Secret(env="CA_WORD"))
     assert b"ENCRYPTED" in (Path(inventory.secrets) / "_ca/ca-key.pem").read_bytes()
-    with pytest.raises(IssueError, match="needs a passphrase"):
+    with pytest.raises(CertificateIssueError, match="needs a passphrase"):
         issued(inventory, ("node02",))
     monkeypatch.setenv("CA_WORD", "wrong")
-    with pytest.raises(IssueError, match="wrong passphrase") as raised:
+    with pytest.raises(CertificateIssueError, match="wrong passphrase") as raised:
         issued(inventory, ("node02",), secret=Secret(env="CA_WORD"))
     assert "hunter2" not in str(raised.value)
     monkeypatch.setenv("CA_WORD", "hunter2")
@@ -161,39 +180,39 @@ def test_a_passphrase_guards_the_ca(inventory: Inventory, monkeypatch: pytest.Mo
 def test_a_ca_that_is_there_is_not_made_again(inventory: Inventory, tmp_path: Path) -> None:
     ca = tmp_path / "ca.pem"
     ca.write_text("a CA of somebody")
-    with pytest.raises(IssueError, match="there is already a CA"):
-        make_plan(replace(inventory, ca=str(ca)), NODES, renew=False)
+    with pytest.raises(CertificateIssueError, match="there is already a CA"):
+        plan_certificates(replace(inventory, ca=str(ca)), NODES, renew=False)
     issued(inventory)
     place = Path(inventory.secrets) / "_ca"
     (place / "ca-key.pem").rename(place / "elsewhere")
-    with pytest.raises(IssueError, match=r"is missing\. Put the key"):
-        make_plan(inventory, NODES, renew=True)
+    with pytest.raises(CertificateIssueError, match=r"is missing\. Put the key"):
+        plan_certificates(inventory, NODES, renew=True)
     (place / "ca-key.pem").write_bytes((Path(inventory.secrets) / "node01/node01-key.pem").read_bytes())
     (place / "ca-key.pem").chmod(0o600)
-    with pytest.raises(IssueError, match="is not the key of"):
+    with pytest.raises(CertificateIssueError, match="is not the key of"):
         issued(inventory, NODES, renew=True)
     (place / "ca-key.pem").chmod(0o644)
-    with pytest.raises(IssueError, match="chmod 600"):
+    with pytest.raises(CertificateIssueError, match="chmod 600"):
         issued(inventory, NODES, renew=True)
 
 
 def test_secrets_where_others_could_read_them_are_refused(inventory: Inventory) -> None:
     Path(inventory.secrets).mkdir(mode=0o755)
-    with pytest.raises(IssueError, match="chmod 700"):
-        make_plan(inventory, NODES, renew=False)
+    with pytest.raises(CertificateIssueError, match="chmod 700"):
+        plan_certificates(inventory, NODES, renew=False)
     inside = replace(inventory, flake=str(inventory.path.parent))
     Path(inventory.secrets).chmod(0o700)
-    with pytest.raises(IssueError, match="is inside the flake"):
-        make_plan(inside, NODES, renew=False)
-    with pytest.raises(IssueError, match="add `secrets"):
-        make_plan(replace(inventory, secrets=""), NODES, renew=False)
+    with pytest.raises(CertificateIssueError, match="is inside the flake"):
+        plan_certificates(inside, NODES, renew=False)
+    with pytest.raises(CertificateIssueError, match="add `secrets"):
+        plan_certificates(replace(inventory, secrets=""), NODES, renew=False)
 
 
 def test_the_list_of_files_names_what_cannot_be_read(inventory: Inventory) -> None:
     issued(inventory)
     odd = Path(inventory.secrets) / "node01/other.crt"
     odd.write_text("-----BEGIN CERTIFICATE-----\n\x1b]0;owned\x07\n-----END CERTIFICATE-----\n")
-    seen = {Path(each.place).name: each for each in in_secrets(inventory, NODES)}
+    seen = {Path(each.place).name: each for each in list_local_certificates(inventory, NODES)}
     assert set(seen) == {"ca-cert.pem", "node01-cert.pem", "node02-cert.pem", "other.crt"}
     assert "no certificate that can be read" in seen["other.crt"].problem
     assert "\x1b" not in seen["other.crt"].problem
@@ -209,7 +228,7 @@ def test_no_bytes_upset_the_reader_of_certificates(data: bytes) -> None:
 
 def test_wildcards_cover_one_label(inventory: Inventory) -> None:
     issued(inventory, ("node01",))
-    found = replace(read_file(Path(inventory.secrets) / "node01/node01-cert.pem")[0], names=("*.example.com",))
+    found = replace(read_certificates(Path(inventory.secrets) / "node01/node01-cert.pem")[0], names=("*.example.com",))
     assert missing_names(found, ("NODE01.example.com",)) == ()
     assert missing_names(found, ("a.b.example.com", "example.com")) == ("a.b.example.com", "example.com")
 
@@ -232,21 +251,21 @@ def test_command_shows_the_plan_and_wants_a_word(inventory: Inventory, capsys: p
 
 
 def test_provisioning_key(inventory: Inventory, tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> None:
-    assert read_key(str(tmp_path / "none")).problem == "No such file or directory"
+    assert read_provisioning_key(str(tmp_path / "none")).problem == "No such file or directory"
     key = tmp_path / "key"
     key.write_text("no key")
     key.chmod(0o600)
-    assert "cannot be read" in read_key(str(key)).problem
+    assert "cannot be read" in read_provisioning_key(str(key)).problem
     blob = "AAAAC3NzaC1lZDI1NTE5AAAAIFHCvo7jGBF7AzTuGDkZEVmXh1EQmXIzTHl6FhfTzWvX"
     key.with_name("key.pub").write_text(f"ssh-ed25519 {blob} ops\x1b[2J")
-    found = read_key(str(key))
+    found = read_provisioning_key(str(key))
     assert (found.kind, found.problem) == ("ssh-ed25519", "")
     assert found.fingerprint.startswith("SHA256:")
     assert found.comment.startswith("ops")
     assert "\x1b" not in found.comment
     key.chmod(0o640)
-    assert "chmod 600" in read_key(str(key)).problem
-    steps = rotation(inventory, NODES, "node[01-02]")
+    assert "chmod 600" in read_provisioning_key(str(key)).problem
+    steps = manual_rotation_steps(inventory, NODES, "node[01-02]")
     assert any("Permission denied" in step.proof for step in steps)
     assert run(["-i", str(inventory.path), "sshkeys", "plan", "node01"]) == 0
     assert "10.0.200.10" in capsys.readouterr().out
@@ -263,57 +282,57 @@ def trusted(inventory: Inventory) -> Inventory:
 def test_a_next_pair_lies_apart_until_it_is_adopted(inventory: Inventory) -> None:
     inventory = trusted(inventory)
     directory = Path(inventory.secrets)
-    assert rotate.why_not(inventory, Secret()) == ""
+    assert rotate.why_cannot_rotate(inventory, Secret()) == ""
     before = (directory / "node01/node01-cert.pem").read_bytes()
-    pair = rotate.stage(inventory, "node01", Secret())
+    pair = rotate.issue_next_pair(inventory, "node01", Secret())
     assert (directory / "node01/node01-cert.pem").read_bytes() == before
     assert modes(directory / "_new") == {
         "node01": "0700", "node01/ca-cert.pem": "0644",
         "node01/node01-cert.pem": "0644", "node01/node01-key.pem": "0400",
     }  # fmt: skip
-    assert rotate.staged(inventory, "node01") == pair
-    assert rotate.staged(inventory, "node02") is None
+    assert rotate.read_next_pair(inventory, "node01") == pair
+    assert rotate.read_next_pair(inventory, "node02") is None
     assert b"PRIVATE" not in repr(pair).encode()
     for _ in range(2):  # as after an engine's end in the middle
-        rotate.adopt(inventory, "node01")
+        rotate.adopt_next_pair(inventory, "node01")
     assert (directory / "node01/node01-cert.pem").read_bytes() == pair.certificate
     handshake(directory, "node01", "node01.example.com")
     kept = list((directory / "_old/node01").rglob("node01-cert.pem"))
     assert [path.read_bytes() for path in kept] == [before]
-    rotate.discard(inventory, "node01")
-    assert rotate.staged(inventory, "node01") is None
-    with pytest.raises(IssueError, match="both a key and a certificate"):
-        rotate.adopt(inventory, "node01")
+    rotate.discard_next_pair(inventory, "node01")
+    assert rotate.read_next_pair(inventory, "node01") is None
+    with pytest.raises(CertificateIssueError, match="both a key and a certificate"):
+        rotate.adopt_next_pair(inventory, "node01")
 
 
 def test_a_pair_that_does_not_fit_is_none(inventory: Inventory) -> None:
     inventory = trusted(inventory)
-    pair = rotate.stage(inventory, "node01", Secret())
-    other = rotate.stage(inventory, "node02", Secret())
-    assert rotate.faults(inventory, "node01", pair) == ()
-    assert rotate.faults(inventory, "node01", replace(pair, key=other.key)) == (
+    pair = rotate.issue_next_pair(inventory, "node01", Secret())
+    other = rotate.issue_next_pair(inventory, "node02", Secret())
+    assert rotate.pair_problems(inventory, "node01", pair) == ()
+    assert rotate.pair_problems(inventory, "node01", replace(pair, key=other.key)) == (
         "the key does not match the certificate",
     )
-    assert "does not name node02.example.com" in rotate.faults(inventory, "node02", pair)[0]
-    assert "was not issued by" in rotate.faults(inventory, "node01", replace(pair, ca=other.certificate))[0]
-    assert rotate.faults(inventory, "node01", replace(pair, certificate=b"nothing")) != ()
-    key = rotate.staged_at(inventory, "node01") / "node01-key.pem"
+    assert "does not name node02.example.com" in rotate.pair_problems(inventory, "node02", pair)[0]
+    assert "was not issued by" in rotate.pair_problems(inventory, "node01", replace(pair, ca=other.certificate))[0]
+    assert rotate.pair_problems(inventory, "node01", replace(pair, certificate=b"nothing")) != ()
+    key = rotate.next_pair_directory(inventory, "node01") / "node01-key.pem"
     key.unlink()
-    assert rotate.staged(inventory, "node01") is None
+    assert rotate.read_next_pair(inventory, "node01") is None
     key.write_bytes(other.key)
-    assert rotate.staged(inventory, "node01") is None
+    assert rotate.read_next_pair(inventory, "node01") is None
 
 
 def test_a_ca_that_clients_do_not_trust_issues_nothing_to_rotate(inventory: Inventory, tmp_path: Path) -> None:
-    assert "run `plasmatui certs issue`" in rotate.why_not(inventory, Secret())
+    assert "run `plasmatui certs issue`" in rotate.why_cannot_rotate(inventory, Secret())
     inventory = trusted(inventory)
-    assert "cluster.ca is missing" in rotate.why_not(replace(inventory, ca=""), Secret())
+    assert "cluster.ca is missing" in rotate.why_cannot_rotate(replace(inventory, ca=""), Secret())
     stranger = tmp_path / "other.pem"
     stranger.write_bytes((Path(inventory.secrets) / "node01/node01-cert.pem").read_bytes())
-    assert "clients would not trust it" in rotate.why_not(replace(inventory, ca=str(stranger)), Secret())
+    assert "clients would not trust it" in rotate.why_cannot_rotate(replace(inventory, ca=str(stranger)), Secret())
     both = tmp_path / "both.pem"
     both.write_bytes(stranger.read_bytes() + Path(inventory.ca).read_bytes())
-    assert rotate.why_not(replace(inventory, ca=str(both)), Secret()) == ""
+    assert rotate.why_cannot_rotate(replace(inventory, ca=str(both)), Secret()) == ""
 
 
 @pytest.mark.parametrize(
@@ -367,8 +386,8 @@ def test_a_key_that_many_make_at_once_is_one_and_never_seen_half_written(tmp_pat
     key = str(tmp_path / "id")
 
     def make(_: int) -> str:
-        make_key(key, "")
-        return public_line(key)
+        create_key_if_missing(key, "")
+        return public_key_line(key)
 
     with ThreadPoolExecutor(16) as pool:
         assert len(set(pool.map(make, range(64)))) == 1
@@ -377,25 +396,25 @@ def test_a_key_that_many_make_at_once_is_one_and_never_seen_half_written(tmp_pat
 
 def test_a_key_is_made_once_and_privately(tmp_path: Path) -> None:
     key = tmp_path / "id-20260101"
-    assert next_path(str(key), "20261128") == str(tmp_path / "id-20261128")
-    make_key(str(key), "provisioning")
+    assert next_key_path(str(key), "20261128") == str(tmp_path / "id-20261128")
+    create_key_if_missing(str(key), "provisioning")
     (tmp_path / "id-20261128").touch()
-    assert next_path(str(key), "20261128") == str(tmp_path / "id-20261128-2")
+    assert next_key_path(str(key), "20261128") == str(tmp_path / "id-20261128-2")
     private = key.read_bytes()
-    make_key(str(key), "provisioning")
+    create_key_if_missing(str(key), "provisioning")
     assert key.read_bytes() == private
     assert modes(tmp_path)["id-20260101"] == "0600"
-    assert (tmp_path / "id-20260101.pub").read_text() == public_line(str(key), "provisioning") + "\n"
+    assert (tmp_path / "id-20260101.pub").read_text() == public_key_line(str(key), "provisioning") + "\n"
     key.chmod(0o644)
     with pytest.raises(KeyFileError, match="chmod 600"):
-        public_line(str(key))
+        public_key_line(str(key))
     with pytest.raises(KeyFileError, match="No such file"):
-        make_key(str(tmp_path / "nowhere/key"), "")
+        create_key_if_missing(str(tmp_path / "nowhere/key"), "")
 
 
 def test_empty_passphrase_makes_no_unprotected_ca(inventory: Inventory, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setenv("CA_PASSPHRASE", "")
-    plan = make_plan(inventory, inventory.nodes, renew=False)
-    with pytest.raises(IssueError, match="passphrase is empty"):
-        issue(inventory, plan, Secret(env="CA_PASSPHRASE"))
+    plan = plan_certificates(inventory, inventory.nodes, renew=False)
+    with pytest.raises(CertificateIssueError, match="passphrase is empty"):
+        issue_certificates(inventory, plan, Secret(env="CA_PASSPHRASE"))
     assert not list(plan.directory.rglob("*.pem"))

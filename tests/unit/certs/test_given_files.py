@@ -16,11 +16,11 @@ from cryptography.hazmat.primitives.asymmetric import ec, ed25519, rsa
 
 from plasmatui.certs import issue as issuing
 from plasmatui.certs import rotate
-from plasmatui.certs.files import in_secrets
-from plasmatui.certs.issue import IssueError, issue, make_plan
-from plasmatui.certs.read import CertificateError, leads_to, parse_pem, read_file
-from plasmatui.certs.sshkeys import public_line, read_key
-from plasmatui.checks.result import FAILED, OK, CheckResult
+from plasmatui.certs.files import list_local_certificates
+from plasmatui.certs.issue import CertificateIssueError, issue_certificates, plan_certificates
+from plasmatui.certs.read import CertificateError, is_chain_trusted, parse_pem, read_certificates
+from plasmatui.certs.sshkeys import public_key_line, read_provisioning_key
+from plasmatui.checks.result import FAILED, OK, SiteCheckResult
 from plasmatui.checks.secrets import _check_node_certificates
 from plasmatui.inventory.inventory import Inventory
 from plasmatui.inventory.loader import load
@@ -46,7 +46,7 @@ def inventory(tmp_path: Path) -> Inventory:
 
 @pytest.fixture
 def secrets(inventory: Inventory) -> Path:
-    issue(inventory, make_plan(inventory, ("node01",), renew=False), Secret())
+    issue_certificates(inventory, plan_certificates(inventory, ("node01",), renew=False), Secret())
     return Path(inventory.secrets)
 
 
@@ -107,13 +107,16 @@ def test_a_certificate_with_odd_parts_is_listed_with_the_reason(
 ) -> None:
     odd = secrets / "node01/odd.crt"
     odd.write_text(ssl.DER_cert_to_PEM_cert(data))
-    seen = {Path(each.place).name: each for each in in_secrets(inventory, ("node01",))}
+    seen = {Path(each.place).name: each for each in list_local_certificates(inventory, ("node01",))}
     assert why in seen["odd.crt"].problem
     assert seen["node01-cert.pem"].problem == ""
 
 
 def test_a_service_with_an_odd_certificate_has_one_of_its_own(secrets: Path) -> None:
-    current, ca = read_file(secrets / "node01/node01-cert.pem")[0], read_file(secrets / "_ca/ca-cert.pem")
+    current, ca = (
+        read_certificates(secrets / "node01/node01-cert.pem")[0],
+        read_certificates(secrets / "_ca/ca-cert.pem"),
+    )
     odd = certificate("a", None, None, _names(_X400)).public_bytes(DER)
     assert _is_foreign_certificate(odd, current, ca)
     assert not _is_foreign_certificate(current.parsed.public_bytes(DER), current, ca)
@@ -139,18 +142,18 @@ def test_another_form_is_named(tmp_path: Path) -> None:
         parse_pem(certificate("a").public_bytes(DER))
     large = tmp_path / "all.pem"
     large.write_bytes(certificate("first").public_bytes(PEM) + b"#" * 300_000 + certificate("last").public_bytes(PEM))
-    assert [each.subject for each in read_file(large)] == ["first", "last"]
+    assert [each.subject for each in read_certificates(large)] == ["first", "last"]
 
 
 # --- the check of a node's secrets -----------------------------------------------------------------------------------
 
 
-def checked(inventory: Inventory, secrets: Path) -> CheckResult:
+def checked(inventory: Inventory, secrets: Path) -> SiteCheckResult:
     return _check_node_certificates(secrets / "node01", "node01", inventory)
 
 
 def test_a_ca_file_that_cannot_be_read_is_a_finding(inventory: Inventory, secrets: Path, tmp_path: Path) -> None:
-    assert checked(inventory, secrets) == CheckResult(OK)
+    assert checked(inventory, secrets) == SiteCheckResult(OK)
     ca = tmp_path / "ca.pem"
     ca.write_text("nothing")
     found = checked(replace(inventory, ca=str(ca)), secrets)
@@ -166,7 +169,7 @@ def test_two_cas_in_one_file_are_both_trusted(inventory: Inventory, secrets: Pat
     assert "ca-cert.pem is not" in checked(both, secrets).reason
     ca.write_bytes(other + own)
     (secrets / "node01/ca-cert.pem").write_bytes(other + own)
-    assert checked(both, secrets) == CheckResult(OK)
+    assert checked(both, secrets) == SiteCheckResult(OK)
 
 
 def test_a_chain_is_followed_and_its_order_checked(inventory: Inventory, secrets: Path) -> None:
@@ -181,13 +184,13 @@ def test_a_chain_is_followed_and_its_order_checked(inventory: Inventory, secrets
     (place / "node01-key.pem").unlink()
     (place / "node01-key.pem").write_bytes(private(leaf, serialization.PrivateFormat.TraditionalOpenSSL))
     (place / "node01-cert.pem").write_bytes(b"".join(chain))
-    assert checked(inventory, secrets) == CheckResult(OK)
+    assert checked(inventory, secrets) == SiteCheckResult(OK)
     (place / "node01-cert.pem").write_bytes(b"".join(reversed(chain)))
     assert "must begin with the node's own certificate" in checked(inventory, secrets).reason
     (place / "node01-cert.pem").write_bytes(chain[0])
     assert "did not sign" in checked(inventory, secrets).reason
     circle = parse_pem(chain[1]) * 2
-    assert not leads_to(circle, parse_pem(chain[0]))
+    assert not is_chain_trusted(circle, parse_pem(chain[0]))
 
 
 # --- the CA ----------------------------------------------------------------------------------------------------------
@@ -198,39 +201,41 @@ def test_a_ca_whose_making_was_interrupted_is_completed(inventory: Inventory, se
     key = (place / "ca-key.pem").read_bytes()
     (place / "ca-cert.pem").unlink()
     shutil.rmtree(secrets / "node01")
-    plan = make_plan(inventory, ("node01",), renew=False)
+    plan = plan_certificates(inventory, ("node01",), renew=False)
     assert "with the key that is there" in plan.items[0].text
-    issue(inventory, plan, Secret())
+    issue_certificates(inventory, plan, Secret())
     assert (place / "ca-key.pem").read_bytes() == key
-    assert read_file(place.parent / "node01/node01-cert.pem")[0].issued_by(read_file(place / "ca-cert.pem")[0])
+    assert read_certificates(place.parent / "node01/node01-cert.pem")[0].is_issued_by(
+        read_certificates(place / "ca-cert.pem")[0]
+    )
     (place / "ca-cert.pem").rename(place.parent / "ca.pem")  # the key of a CA that is in use gets no other certificate
-    with pytest.raises(IssueError, match="put the CA's certificate there"):
-        make_plan(replace(inventory, ca=str(place.parent / "ca.pem")), ("node01",), renew=True)
+    with pytest.raises(CertificateIssueError, match="put the CA's certificate there"):
+        plan_certificates(replace(inventory, ca=str(place.parent / "ca.pem")), ("node01",), renew=True)
 
 
 def test_a_node_whose_files_were_interrupted_is_completed(inventory: Inventory, secrets: Path) -> None:
     place = secrets / "node01"
     key = (place / "node01-key.pem").read_bytes()
     (place / "node01-cert.pem").unlink()
-    plan = make_plan(inventory, ("node01",), renew=False)
+    plan = plan_certificates(inventory, ("node01",), renew=False)
     assert plan.items[1].text.endswith("127.0.0.1, with the key that is there")
-    issue(inventory, plan, Secret())
+    issue_certificates(inventory, plan, Secret())
     assert (place / "node01-key.pem").read_bytes() == key
-    assert checked(inventory, secrets) == CheckResult(OK)
+    assert checked(inventory, secrets) == SiteCheckResult(OK)
     (place / "node01-key.pem").unlink()
     (place / "node01-key.pem").write_bytes(
         private(ed25519.Ed25519PrivateKey.generate(), serialization.PrivateFormat.PKCS8)
     )
     (place / "ca-cert.pem").unlink()
-    kept = make_plan(inventory, ("node01",), renew=False).items[1]
-    assert kept.what == "keep"
+    kept = plan_certificates(inventory, ("node01",), renew=False).items[1]
+    assert kept.action == "keep"
     assert "days, without its node01-key.pem and ca-cert.pem; --renew issues another" in kept.text
     (place / "node01-cert.pem").unlink()
     (place / "node01-key.pem").write_bytes(b"no key")
-    with pytest.raises(IssueError, match="has a passphrase or is not a usual key in PEM; --renew"):
-        issue(inventory, make_plan(inventory, ("node01",), renew=False), Secret())
-    issue(inventory, make_plan(inventory, ("node01",), renew=True), Secret())
-    assert checked(inventory, secrets) == CheckResult(OK)
+    with pytest.raises(CertificateIssueError, match="has a passphrase or is not a usual key in PEM; --renew"):
+        issue_certificates(inventory, plan_certificates(inventory, ("node01",), renew=False), Secret())
+    issue_certificates(inventory, plan_certificates(inventory, ("node01",), renew=True), Secret())
+    assert checked(inventory, secrets) == SiteCheckResult(OK)
 
 
 def test_a_new_file_is_whole_or_not_there(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
@@ -239,7 +244,7 @@ def test_a_new_file_is_whole_or_not_there(tmp_path: Path, monkeypatch: pytest.Mo
 
     monkeypatch.setattr("os.fsync", full)
     with pytest.raises(OSError, match=r"No space left on device: '.*/key'"):
-        issuing.write_new(tmp_path / "key", b"half", 0o600)
+        issuing.write_without_overwriting(tmp_path / "key", b"half", 0o600)
     assert list(tmp_path.iterdir()) == []
 
 
@@ -260,8 +265,8 @@ def test_a_ca_of_ones_own_can_have_any_usual_key(
     (place / "ca-key.pem").write_bytes(b"Key Attributes\r\n" + private(key, form).replace(b"\n", b"\r\n"))
     (place / "ca-key.pem").chmod(0o600)
     (place / "ca-cert.pem").write_bytes(certificate("Müller CA", key).public_bytes(PEM))
-    issue(inventory, make_plan(inventory, ("node01",), renew=False), Secret())
-    assert checked(inventory, place.parent) == CheckResult(OK)
+    issue_certificates(inventory, plan_certificates(inventory, ("node01",), renew=False), Secret())
+    assert checked(inventory, place.parent) == SiteCheckResult(OK)
 
 
 def test_nodes_get_the_cas_above_their_issuer_too(inventory: Inventory) -> None:
@@ -274,19 +279,19 @@ def test_nodes_get_the_cas_above_their_issuer_too(inventory: Inventory) -> None:
     chain = [certificate("lab", own, ("company", root)), certificate("company", root)]
     (place / "ca-cert.pem").write_bytes(b"# ours\n" + b"".join(each.public_bytes(PEM) for each in chain))
     inventory = replace(inventory, domain=f"{'a' * 60}.{'b' * 60}.example.com")
-    issue(inventory, make_plan(inventory, ("node01",), renew=False), Secret())
-    assert [each.subject for each in read_file(place.parent / "node01/ca-cert.pem")] == ["lab", "company"]
-    assert checked(inventory, place.parent) == CheckResult(OK)
+    issue_certificates(inventory, plan_certificates(inventory, ("node01",), renew=False), Secret())
+    assert [each.subject for each in read_certificates(place.parent / "node01/ca-cert.pem")] == ["lab", "company"]
+    assert checked(inventory, place.parent) == SiteCheckResult(OK)
 
 
 def test_a_ca_that_has_ended_is_told_in_the_plan(inventory: Inventory, secrets: Path) -> None:
     key = serialization.load_pem_private_key((secrets / "_ca/ca-key.pem").read_bytes(), None)
     assert isinstance(key, ec.EllipticCurvePrivateKey)
     (secrets / "_ca/ca-cert.pem").write_bytes(certificate("lab CA", key, days=-1).public_bytes(PEM))
-    assert not make_plan(inventory, ("node01",), renew=False).changes
-    with pytest.raises(IssueError, match="the CA has expired"):
-        make_plan(inventory, ("node01",), renew=True)
-    assert "the CA has expired" in rotate.why_not(inventory, Secret())
+    assert not plan_certificates(inventory, ("node01",), renew=False).changes
+    with pytest.raises(CertificateIssueError, match="the CA has expired"):
+        plan_certificates(inventory, ("node01",), renew=True)
+    assert "the CA has expired" in rotate.why_cannot_rotate(inventory, Secret())
 
 
 @pytest.mark.parametrize(
@@ -301,8 +306,11 @@ def test_provisioning_keys_of_every_form_are_read(tmp_path: Path, form: serializ
     path = tmp_path / "id_ecdsa"
     path.write_bytes(private(ec.generate_private_key(ec.SECP256R1()), form))
     path.chmod(0o600)
-    assert (read_key(str(path)).kind, read_key(str(path)).problem) == ("ecdsa-sha2-nistp256", "")
-    assert public_line(str(path), "ops").endswith(" ops")
+    assert (read_provisioning_key(str(path)).kind, read_provisioning_key(str(path)).problem) == (
+        "ecdsa-sha2-nistp256",
+        "",
+    )
+    assert public_key_line(str(path), "ops").endswith(" ops")
 
 
 def test_new_files_need_no_hard_links(tmp_path, monkeypatch):
@@ -310,7 +318,7 @@ def test_new_files_need_no_hard_links(tmp_path, monkeypatch):
         raise PermissionError(errno.EPERM, "Operation not permitted")
 
     monkeypatch.setattr(issuing.os, "link", refuse)
-    issuing.write_new(tmp_path / "key", b"first", 0o400)
+    issuing.write_without_overwriting(tmp_path / "key", b"first", 0o400)
     with pytest.raises(FileExistsError):
-        issuing.write_new(tmp_path / "key", b"second", 0o400)
+        issuing.write_without_overwriting(tmp_path / "key", b"second", 0o400)
     assert [path.read_bytes() for path in tmp_path.iterdir()] == [b"first"]

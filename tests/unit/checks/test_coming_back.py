@@ -17,7 +17,7 @@ from plasmatui.checks.automatic_restart import (
     summarize_verdicts,
 )
 from plasmatui.checks.automatic_restart import check_after_panic as check_after_panic
-from plasmatui.cli.site.online import exit_code
+from plasmatui.cli.site.online import exit_code_of_checks
 from plasmatui.model.command import Completed
 from plasmatui.remote.panic_watchdog_settings import parse_auto_reboot_settings
 from plasmatui.storage import unlock_method
@@ -120,7 +120,7 @@ async def test_check_that_gets_no_answer_leaves_the_exit_code(monkeypatch):
     monkeypatch.setitem(checklist.CHECK_FUNCTIONS, "after-hang", lambda _: asyncio.sleep(3600))
     await checklist.run_checklist(context, ("after-hang",), tell)
     assert "did not finish" in answers[0].reason
-    assert exit_code(answers) == 0
+    assert exit_code_of_checks(answers) == 0
 
 
 # Lines of `cryptsetup luksDump`, with those of systemd's cryptsetup-token-systemd-tpm2.c.

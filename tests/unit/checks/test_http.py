@@ -13,7 +13,7 @@ import pytest
 
 from plasmatui.checks import http_boot_files, http_client, tftp
 from plasmatui.checks.context import CheckContext
-from plasmatui.checks.result import FAILED, OK, SKIPPED, UNKNOWN, WARNING, CheckResult, combine_results
+from plasmatui.checks.result import FAILED, OK, SKIPPED, UNKNOWN, WARNING, SiteCheckResult, combine_results
 from plasmatui.inventory.loader import load
 from tests.unit.checks.servers import BIOS, KERNEL, NETBOOT, Tftp, pe, serve_files
 
@@ -183,18 +183,18 @@ async def test_an_ipxe_that_hangs_as_it_exits_is_named(tmp_path: Path, name: str
 
 def test_findings_of_many_are_one_line_with_the_worst_first() -> None:
     found = {
-        "node01": CheckResult(WARNING, "node01 is slow", "wait"),
-        "node02": CheckResult(FAILED, "node02 is dead", "revive node02"),
-        "node03": CheckResult(FAILED, "node03 is dead", "revive node03"),
-        "node04": CheckResult(OK),
-        "node05": CheckResult(SKIPPED, "nothing there"),
+        "node01": SiteCheckResult(WARNING, "node01 is slow", "wait"),
+        "node02": SiteCheckResult(FAILED, "node02 is dead", "revive node02"),
+        "node03": SiteCheckResult(FAILED, "node03 is dead", "revive node03"),
+        "node04": SiteCheckResult(OK),
+        "node05": SiteCheckResult(SKIPPED, "nothing there"),
     }
     made = combine_results(found, "{} nodes", "")
     assert made.state is FAILED
     assert made.reason == "node[02-03]: the node is dead; node01: node01 is slow"
     assert made.fix == "revive node02"
     assert made.nodes == ("node01", "node02", "node03")
-    assert combine_results({"a": CheckResult(OK), "b": CheckResult(OK)}, "{} nodes", "").reason == "2 nodes"
+    assert combine_results({"a": SiteCheckResult(OK), "b": SiteCheckResult(OK)}, "{} nodes", "").reason == "2 nodes"
     assert combine_results({}, "", "no node").state is SKIPPED
-    unknown = combine_results({"a": CheckResult(UNKNOWN, "x"), "b": CheckResult(WARNING, "y")}, "", "")
+    unknown = combine_results({"a": SiteCheckResult(UNKNOWN, "x"), "b": SiteCheckResult(WARNING, "y")}, "", "")
     assert unknown.state is UNKNOWN

@@ -11,7 +11,7 @@ from plasmatui.cli.main import run
 from plasmatui.cli.site import online
 from plasmatui.model.checks import CHECKS, CheckAnswer, CheckState
 from plasmatui.pxe.preflight import dhcp
-from plasmatui.pxe.preflight.dhcp import IPv4Address, Offer
+from plasmatui.pxe.preflight.dhcp import DhcpOffer, IPv4Address
 from plasmatui.report.checks import checklist_lines
 from plasmatui.report.glyphs import PLAIN_GLYPHS
 from plasmatui.report.lines import to_plain_text
@@ -40,7 +40,7 @@ def answer(index: int, state: CheckState, reason: str = "", fix: str = "") -> Ch
     ],
 )  # fmt: skip
 def test_exit_code(states: tuple[CheckState, ...], code: int) -> None:
-    assert online.exit_code([answer(index, state) for index, state in enumerate(states)]) == code
+    assert online.exit_code_of_checks([answer(index, state) for index, state in enumerate(states)]) == code
 
 
 def test_groups_with_failures_come_first_and_texts_are_clean() -> None:
@@ -86,13 +86,13 @@ def test_dhcp_servers_are_named_without_an_engine(
     state: str,
     told: str,
 ) -> None:
-    async def probe(interface: str) -> tuple[Offer, ...]:
+    async def probe(interface: str) -> tuple[DhcpOffer, ...]:
         assert interface == "eth0"
         address = IPv4Address("10.0.100.120")
-        return tuple(Offer(IPv4Address(each), address, address, "ipxe.efi") for each in offers)
+        return tuple(DhcpOffer(IPv4Address(each), address, address, "ipxe.efi") for each in offers)
 
-    monkeypatch.setattr(dhcp, "probe", probe)
-    monkeypatch.setattr(online, "engine", None)  # it is not asked
+    monkeypatch.setattr(dhcp, "probe_dhcp_servers", probe)
+    monkeypatch.setattr(online, "engine_connection", None)  # it is not asked
     code = run([*inventory, "--online", "--only", "dhcp-servers", "--dhcp-probe", "eth0", "--json"])
     found = json.loads(capsys.readouterr().out)["results"]
     assert [each["state"] for each in found] == [state]
@@ -104,9 +104,9 @@ def test_dhcp_servers_are_named_without_an_engine(
 def test_without_root_it_says_so(
     inventory: list[str], capsys: pytest.CaptureFixture[str], monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    async def probe(_: str) -> tuple[Offer, ...]:
+    async def probe(_: str) -> tuple[DhcpOffer, ...]:
         raise PermissionError(1, "Operation not permitted")
 
-    monkeypatch.setattr(dhcp, "probe", probe)
+    monkeypatch.setattr(dhcp, "probe_dhcp_servers", probe)
     assert run([*inventory, "--online", "--only", "dhcp-servers", "--dhcp-probe", "eth0"]) == 1
     assert "sudo $(command -v plasmatui)" in capsys.readouterr().out

@@ -13,12 +13,12 @@ import pytest
 from plasmatui.checks import certificates, cluster, http_boot_files, management_host, nodes_over_ssh
 from plasmatui.checks.context import CheckContext
 from plasmatui.checks.result import FAILED, OK, SKIPPED, WARNING
-from plasmatui.cluster.clients import Answer, ClusterClients, refusal
+from plasmatui.cluster.clients import ClusterClients, ServiceResponse, error_for_response
 from plasmatui.cluster.errors import ServiceError
-from plasmatui.cluster.etcd.membership import peer_url
+from plasmatui.cluster.etcd.membership import peer_url_of
 from plasmatui.cluster.raft import RaftGroup
 from plasmatui.inventory.loader import load
-from plasmatui.pxe.service.boot_source import BOOTSTRAP
+from plasmatui.pxe.service.boot_source import BOOTSTRAP_SCRIPT
 from plasmatui.remote.target import NoAddressError
 from tests.unit.checks.servers import serve_files
 from tests.unit.checks.test_http import context as http_context
@@ -57,7 +57,7 @@ async def context(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> AsyncItera
 async def test_services_are_reached_at_the_provisioning_address_without_another(context: CheckContext) -> None:
     clients = context.cluster()
     assert clients.etcd_url("node01", "kv") == "http://127.0.0.11:1"
-    assert peer_url(clients, RaftGroup("kv"), "node01") == "http://127.0.0.11:2380"
+    assert peer_url_of(clients, RaftGroup("kv"), "node01") == "http://127.0.0.11:2380"
 
 
 async def test_services_without_tls_need_no_certificate_and_no_ca(context: CheckContext) -> None:
@@ -82,7 +82,10 @@ async def test_advice_names_the_unit_and_not_the_service(context: CheckContext) 
     for check in (cluster.check_members, cluster.check_quorum_margin):
         assert "`systemctl status etcd.service`" in (await check(context)).fix
     log = context.inventory.services["kv"].hint("journalctl -u")
-    assert "`journalctl -u etcd.service`" in refusal(Answer("node01", "kv", 500, None, True, 0, log=log), "GET").remedy
+    assert (
+        "`journalctl -u etcd.service`"
+        in error_for_response(ServiceResponse("node01", "kv", 500, None, True, 0, log_hint=log), "GET").remedy
+    )
 
 
 async def test_advice_for_a_service_without_unit_names_none(context: CheckContext) -> None:
@@ -101,7 +104,7 @@ async def test_advice_names_serve_where_it_is_the_http_server(context: CheckCont
 async def test_script_of_the_boot_service_needs_no_mac_addresses(tmp_path: Path) -> None:
     script = tmp_path / "www/boot/ipxe/boot.ipxe"
     script.parent.mkdir(parents=True)
-    script.write_text(BOOTSTRAP)
+    script.write_text(BOOTSTRAP_SCRIPT)
     server = serve_files(tmp_path / "www", "127.0.0.1")
     try:
         assert (await http_boot_files.check_boot_script(http_context(tmp_path, server.server_port))).state is OK

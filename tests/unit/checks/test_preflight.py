@@ -19,8 +19,8 @@ BIG = bytes(range(256)) * 3000
 async def test_beginning_and_size_of_a_file_and_the_rest_is_not_asked_for() -> None:
     server = await Tftp({"ipxe.efi": BIG}).start()
     got = await tftp.fetch("127.0.0.1", "ipxe.efi", port=server.port)
-    assert (got.size, got.told, got.block_size) == (len(BIG), True, tftp.BLOCK_SIZE)
-    assert tftp.ENOUGH <= len(got.data) < tftp.ENOUGH + tftp.BLOCK_SIZE
+    assert (got.size, got.was_size_announced, got.block_size) == (len(BIG), True, tftp.REQUESTED_BLOCK_BYTES)
+    assert tftp.SAMPLE_BYTES <= len(got.data) < tftp.SAMPLE_BYTES + tftp.REQUESTED_BLOCK_BYTES
     assert got.data == BIG[: len(got.data)]
     server.stop()
 
@@ -29,13 +29,13 @@ async def test_beginning_and_size_of_a_file_and_the_rest_is_not_asked_for() -> N
 async def test_server_without_options_is_read_to_the_end(length: int) -> None:
     server = await Tftp({"undionly.kpxe": BIG[:length]}, options=False).start()
     got = await tftp.fetch("127.0.0.1", "undionly.kpxe", port=server.port)
-    assert (got.data, got.size, got.told, got.block_size) == (BIG[:length], length, False, 512)
+    assert (got.data, got.size, got.was_size_announced, got.block_size) == (BIG[:length], length, False, 512)
     server.stop()
 
 
 async def test_lost_packets_are_sent_again() -> None:
     server = await Tftp({"a": b"x" * 2000}, lose=2).start()
-    got = await tftp.fetch("127.0.0.1", "a", port=server.port, resend=0.02)
+    got = await tftp.fetch("127.0.0.1", "a", port=server.port, resend_interval=0.02)
     assert got.size == 2000
     server.stop()
 
@@ -51,7 +51,7 @@ async def test_missing_file_is_the_servers_own_words() -> None:
 async def test_silence_ends_in_time() -> None:
     _, port = await datagrams(lambda _: [])
     with pytest.raises(TimeoutError):
-        await tftp.fetch("127.0.0.1", "a", port=port, limit=0.1, resend=0.03)
+        await tftp.fetch("127.0.0.1", "a", port=port, timeout=0.1, resend_interval=0.03)
 
 
 async def test_a_flood_does_not_keep_the_loop(monkeypatch: pytest.MonkeyPatch) -> None:
@@ -60,7 +60,7 @@ async def test_a_flood_does_not_keep_the_loop(monkeypatch: pytest.MonkeyPatch) -
 
     monkeypatch.setattr(asyncio.get_running_loop(), "sock_recvfrom", recvfrom)
     with pytest.raises(TimeoutError):
-        await tftp.fetch("127.0.0.1", "a", port=9, limit=0.2)
+        await tftp.fetch("127.0.0.1", "a", port=9, timeout=0.2)
 
 
 @pytest.mark.parametrize(
@@ -77,7 +77,7 @@ async def test_a_flood_does_not_keep_the_loop(monkeypatch: pytest.MonkeyPatch) -
 async def test_server_that_breaks_the_protocol_is_named(answer: bytes, told: str) -> None:
     _, port = await datagrams(lambda _: [answer])
     with pytest.raises(tftp.TftpError) as raised:
-        await tftp.fetch("127.0.0.1", "a", port=port, limit=60.0)
+        await tftp.fetch("127.0.0.1", "a", port=port, timeout=60.0)
     assert told in str(raised.value)
     assert "\x1b" not in str(raised.value)
 
@@ -85,7 +85,7 @@ async def test_server_that_breaks_the_protocol_is_named(answer: bytes, told: str
 async def test_strangers_and_wrong_blocks_are_not_taken_for_the_file() -> None:
     answers = [b"", b"\0\4\0\1", b"\0\3\0\x07wrong", b"\0\3\0\0wrong", b"\0\3\0\1right"]
     _, port = await datagrams(lambda data: answers if data[1] == 1 else [])
-    got = await tftp.fetch("127.0.0.1", "a", port=port, limit=60.0)
+    got = await tftp.fetch("127.0.0.1", "a", port=port, timeout=60.0)
     assert got.data == b"right"
 
 
@@ -114,7 +114,7 @@ async def test_names_that_cannot_be_asked_for() -> None:
     ],
 )
 def test_architecture_of_boot_loaders(data: bytes, made_for: str, told: str) -> None:
-    found, words = loader.architecture(data)
+    found, words = loader.detect_architecture(data)
     assert found == made_for
     assert told in words
 
@@ -133,13 +133,13 @@ def test_architecture_of_boot_loaders(data: bytes, made_for: str, told: str) -> 
 )
 def test_real_loaders(file: str, made_for: str) -> None:
     """Of Debian's package ipxe."""
-    assert loader.architecture(Path(file).read_bytes()[: tftp.ENOUGH])[0] == made_for
+    assert loader.detect_architecture(Path(file).read_bytes()[: tftp.SAMPLE_BYTES])[0] == made_for
 
 
 @given(st.binary(max_size=400))
 def test_no_bytes_upset_the_reader_of_headers(data: bytes) -> None:
     for each in (data, b"MZ" + data, pe(0x8664)[: len(data)]):
-        assert loader.architecture(each)[1]
+        assert loader.detect_architecture(each)[1]
         loader.is_kernel(each)
 
 
@@ -147,7 +147,7 @@ MAC = bytes([2, 1, 2, 3, 4, 5])
 
 
 def offer(transaction: int, options: bytes, file: bytes = b"") -> bytes:
-    packet = bytearray(dhcp.discover(MAC, transaction)[:236])
+    packet = bytearray(dhcp.encode_discover(MAC, transaction)[:236])
     packet[0] = 2
     packet[16:20] = IPv4Address("10.0.100.120").packed
     packet[20:24] = IPv4Address("10.0.100.10").packed
@@ -157,19 +157,19 @@ def offer(transaction: int, options: bytes, file: bytes = b"") -> bytes:
 
 def test_offers_are_read_and_others_conversations_are_not() -> None:
     said = b"\x35\x01\x02\x36\x04\x0a\x00\x64\x0a\x00\x43\x08ipxe.efi\xff"
-    found = dhcp.read_offer(offer(7, said), MAC, 7)
+    found = dhcp.parse_offer(offer(7, said), MAC, 7)
     assert found is not None
     assert (str(found.server), str(found.address), found.boot_file) == ("10.0.100.10", "10.0.100.120", "ipxe.efi")
-    assert dhcp.read_offer(offer(8, said), MAC, 7) is None
-    assert dhcp.read_offer(offer(7, said), bytes(6), 7) is None
-    assert dhcp.read_offer(offer(7, said.replace(b"\x35\x01\x02", b"\x35\x01\x05")), MAC, 7) is None
-    in_header = dhcp.read_offer(offer(7, said[:9] + b"\xff", b"undionly.kpxe"), MAC, 7)
+    assert dhcp.parse_offer(offer(8, said), MAC, 7) is None
+    assert dhcp.parse_offer(offer(7, said), bytes(6), 7) is None
+    assert dhcp.parse_offer(offer(7, said.replace(b"\x35\x01\x02", b"\x35\x01\x05")), MAC, 7) is None
+    in_header = dhcp.parse_offer(offer(7, said[:9] + b"\xff", b"undionly.kpxe"), MAC, 7)
     assert in_header is not None
     assert in_header.boot_file == "undionly.kpxe"
 
 
 def test_a_discover_is_as_firmware_sends_it() -> None:
-    packet = dhcp.discover(MAC, 0x01020304)
+    packet = dhcp.encode_discover(MAC, 0x01020304)
     assert packet[:8] == b"\x01\x01\x06\x00\x01\x02\x03\x04"
     assert packet[10:12] == b"\x80\x00"
     assert packet[28:34] == MAC
@@ -179,5 +179,5 @@ def test_a_discover_is_as_firmware_sends_it() -> None:
 
 @given(st.binary(max_size=600))
 def test_no_offer_upsets_us(data: bytes) -> None:
-    dhcp.read_offer(data, MAC, 7)
-    dhcp.read_offer(offer(7, data), MAC, 7)
+    dhcp.parse_offer(data, MAC, 7)
+    dhcp.parse_offer(offer(7, data), MAC, 7)

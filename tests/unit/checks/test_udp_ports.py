@@ -3,7 +3,7 @@
 from pathlib import Path
 
 from plasmatui.checks.management_host import is_udp_port_in_use
-from plasmatui.pxe.service.neighbours import servers_here
+from plasmatui.pxe.service.neighbours import local_boot_server_states
 
 TITLES = "   sl  local_address rem_address   st\n"
 TFTP = "  69: 00000000:0045 00000000:0000 07\n"
@@ -19,4 +19,4 @@ def test_a_socket_that_one_reading_skips_is_still_found(monkeypatch):
     skipping_once()
     assert not is_udp_port_in_use(67)
     skipping_once()
-    assert servers_here() == {"dhcp": "not here", "tftp": "running"}
+    assert local_boot_server_states() == {"dhcp": "not here", "tftp": "running"}

@@ -11,7 +11,7 @@ from pathlib import Path
 import pytest
 from msgspec.structs import replace
 
-from plasmatui.base.times import moment
+from plasmatui.base.times import parse_user_time
 from plasmatui.model import wire
 from plasmatui.model.boot import BootTimeline, Evidence, LogFilter, LogLine, StageSpan
 from plasmatui.model.node import Finding, NodeState, PowerState, StageState
@@ -143,13 +143,13 @@ def test_logs_follow_prints_each_line_once_and_says_what_was_left_out(inventory:
 def test_moments() -> None:
     now = 1_700_000_000.0
     for text, seconds in (("90s", 90), ("-10m", 600), ("1.5h", 5400), ("3d", 259200)):
-        assert moment(text, now) == now - seconds
-    assert time.localtime(moment("2026-11-20T14:30:05", now))[:6] == (2026, 11, 20, 14, 30, 5)
-    assert time.localtime(moment("2026-11-20", now))[:6] == (2026, 11, 20, 0, 0, 0)
-    assert time.localtime(moment("14:30", now))[2:6] == (time.localtime(now).tm_mday, 14, 30, 0)
+        assert parse_user_time(text, now) == now - seconds
+    assert time.localtime(parse_user_time("2026-11-20T14:30:05", now))[:6] == (2026, 11, 20, 14, 30, 5)
+    assert time.localtime(parse_user_time("2026-11-20", now))[:6] == (2026, 11, 20, 0, 0, 0)
+    assert time.localtime(parse_user_time("14:30", now))[2:6] == (time.localtime(now).tm_mday, 14, 30, 0)
     for text in ("", "now", "25:00", "10x", "2026-13-01", "99999999999d9"):
         with pytest.raises(ValueError, match="is not a time; write"):
-            moment(text, now)
+            parse_user_time(text, now)
 
 
 def test_nodes_and_boots_of_a_moment(cli: Cli, engine: Served, now: float) -> None:

@@ -10,7 +10,7 @@ from pathlib import Path
 
 import pytest
 
-from plasmatui.cli.output import collated
+from plasmatui.cli.output import collate_results
 from plasmatui.model import wire
 from plasmatui.model.bmc import BootDevice, Device, FruField, SelEntry, SensorReading
 from plasmatui.model.findings import FINDINGS
@@ -120,7 +120,7 @@ def test_power_status_is_collated(cli: Cli, engine: Served) -> None:
 def test_results_that_differ_in_the_nodes_own_address_are_one_line() -> None:
     silent = {f"node{n:02}": f"failed: BMC 10.0.0.{n}:623 no answer" for n in range(1, 4)}
     server = dict.fromkeys(("web01", "web02"), "failed: 10.0.0.9 has no image")
-    assert collated({**silent, **server}).splitlines() == [
+    assert collate_results({**silent, **server}).splitlines() == [
         "node[01-03]: failed: BMC ADDRESS:623 no answer",
         "web[01-02]: failed: 10.0.0.9 has no image",
     ]

@@ -93,7 +93,7 @@ def test_engine_that_dies_while_a_command_waits(cli: Cli, engine: Served) -> Non
 def test_an_operation_is_followed_in_the_next_engine(
     cli: Cli, engine: Served, monkeypatch: pytest.MonkeyPatch, most: int, goodbye: str
 ) -> None:
-    monkeypatch.setattr(order, "MOST_ENDS", most)
+    monkeypatch.setattr(order, "MAX_ENGINE_RESTARTS", most)
     engine.stall()
 
     def crash() -> None:
@@ -188,7 +188,7 @@ def test_unexpected_error_leaves_a_private_redacted_file(
         password = "hunter2"
         raise RuntimeError(f"the password is {password}")
 
-    monkeypatch.setattr("plasmatui.cli.show.nodes.pick", explode)
+    monkeypatch.setattr("plasmatui.cli.show.nodes.select_nodes", explode)
     outcome = cli("nodes")
     assert outcome.code == 1
     assert len(outcome.err.splitlines()) == 2

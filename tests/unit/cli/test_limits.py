@@ -12,7 +12,7 @@ import pytest
 
 from plasmatui.base import textfile
 from plasmatui.cli.main import run
-from plasmatui.cli.sets import plain_names
+from plasmatui.cli.sets import expand_plain_names
 from plasmatui.inventory import loader, ranges
 from plasmatui.inventory.nodesets import NodeSetError, resolve
 from plasmatui.model.node import Node
@@ -25,8 +25,8 @@ HEAD = "version: 1\ncluster: {name: lab}\nnodes:\n"
 @pytest.fixture
 def expanded(monkeypatch):
     """The number of names in each range that was expanded."""
-    counts, numbers = [], ranges._numbers
-    monkeypatch.setattr(ranges, "_numbers", lambda body: counts.append(len(found := numbers(body))) or found)
+    counts, numbers = [], ranges._expand_range
+    monkeypatch.setattr(ranges, "_expand_range", lambda body: counts.append(len(found := numbers(body))) or found)
     return counts
 
 
@@ -53,7 +53,7 @@ def test_inventory_past_a_sum_is_refused_unexpanded(tmp_path, capsys, expanded, 
     ids=["nodes", "values"],
 )
 def test_inventory_past_a_sum_is_refused_unparsed(tmp_path, capsys, monkeypatch, nodes, message):
-    monkeypatch.setattr("plasmatui.inventory.text.tree._Builder", None)
+    monkeypatch.setattr("plasmatui.inventory.text.tree._TreeBuilder", None)
     (tmp_path / "i.yaml").write_text(HEAD + nodes)
     assert run(["-i", str(tmp_path / "i.yaml"), "check"]) == 2
     assert message in capsys.readouterr().out
@@ -76,37 +76,37 @@ def test_inventory_with_the_most_nodes_is_not_refused():
     ],
 )
 def test_import_past_a_sum_is_refused_unparsed(tmp_path, capsys, monkeypatch, head, piece, times, message):
-    monkeypatch.setattr("plasmatui.importing.formats.machines_in", None)
+    monkeypatch.setattr("plasmatui.importing.formats.read_machines", None)
     (tmp_path / "list").write_text(head + piece * times)
     assert run(["import", str(tmp_path / "list")]) == 2
     assert message in capsys.readouterr().err
 
 
 def test_log_that_unpacks_to_too_much_is_refused_before_its_lines_are_parsed(tmp_path, monkeypatch):
-    monkeypatch.setattr(textfile, "FREE_SIZE", 1 << 20)
+    monkeypatch.setattr(textfile, "ALWAYS_ALLOWED_UNPACKED_BYTES", 1 << 20)
     (tmp_path / "log.gz").write_bytes(gzip.compress(b"line\n" * 1_000_000))
     with pytest.raises(BundleError, match="unpacks to more than 300 times"):
-        input_files.gather([tmp_path / "log.gz"], tmp_path / "a", io.BytesIO())
+        input_files.collect_input_files([tmp_path / "log.gz"], tmp_path / "a", io.BytesIO())
 
 
 @pytest.mark.parametrize("named", ["logs/log.gz", "logs"])
 def test_gzip_that_declares_too_much_is_refused_without_unpacking_it_all(named, tmp_path, monkeypatch):
-    monkeypatch.setattr(textfile, "FREE_SIZE", 1 << 20)
+    monkeypatch.setattr(textfile, "ALWAYS_ALLOWED_UNPACKED_BYTES", 1 << 20)
     (tmp_path / "logs").mkdir()
     packed = gzip.compress(bytes(3 << 20))
     (tmp_path / "logs/log.gz").write_bytes(
         packed + b"damaged, but never reached" * 4000 + gzip.compress(b"")[:-1] + b"\x7f"
     )
     with pytest.raises(BundleError, match=r"log\.gz: it unpacks to more than 300 times"):
-        input_files.gather([tmp_path / named], tmp_path / "a", io.BytesIO())
+        input_files.collect_input_files([tmp_path / named], tmp_path / "a", io.BytesIO())
 
 
 def test_archive_is_refused_by_the_size_that_it_declares(tmp_path):
     huge = tarfile.TarInfo("log")
-    huge.size = input_files.UNPACKED_LIMIT + 1
+    huge.size = input_files.MAX_UNPACKED_BYTES + 1
     (tmp_path / "logs.tar").write_bytes(huge.tobuf())
     with pytest.raises(BundleError, match="archives of more than 8 GiB"):
-        input_files.gather([tmp_path / "logs.tar"], tmp_path / "a", io.BytesIO())
+        input_files.collect_input_files([tmp_path / "logs.tar"], tmp_path / "a", io.BytesIO())
 
 
 def test_check_says_when_one_engine_is_too_few(tmp_path, capsys):
@@ -130,7 +130,7 @@ def test_check_says_when_one_engine_is_too_few(tmp_path, capsys):
     ],
 )
 def test_import_past_a_limit_is_refused_with_its_place(tmp_path, capsys, monkeypatch, expanded, name, text, message):
-    monkeypatch.setattr("plasmatui.importing.ranges.MOST_EXPANDED", 40_000)
+    monkeypatch.setattr("plasmatui.importing.ranges.MAX_EXPANDED_NAMES", 40_000)
     (tmp_path / name).write_text(text)
     assert run(["import", str(tmp_path / name)]) == 2
     assert message in capsys.readouterr().err
@@ -142,32 +142,32 @@ def test_node_set_past_a_sum_is_refused(expanded):
         resolve("*[1-10000]", [Node(f"n{i}") for i in range(1000)])
     with pytest.raises(NodeSetError, match="at most 500000 names"):
         resolve(",".join(["n[1-1000]"] * 501), [Node("n1")])
-    assert plain_names(",".join(["n[1-10000]"] * 3)) == ()
+    assert expand_plain_names(",".join(["n[1-10000]"] * 3)) == ()
     assert not expanded
-    assert plain_names("a, n[1,3],b") == ("a", "n1", "n3", "b")
+    assert expand_plain_names("a, n[1,3],b") == ("a", "n1", "n3", "b")
 
 
 def test_pipe_is_limited_and_a_redirected_file_is_not(tmp_path, monkeypatch):
-    monkeypatch.setattr(input_files, "STDIN_LIMIT", 1000)
+    monkeypatch.setattr(input_files, "MAX_STDIN_BYTES", 1000)
     with pytest.raises(BundleError, match="standard input has more than"):
-        input_files.gather(["-"], tmp_path / "a", io.BytesIO(b"x" * 1001))
+        input_files.collect_input_files(["-"], tmp_path / "a", io.BytesIO(b"x" * 1001))
     (tmp_path / "log").write_bytes(b"x" * 1001)
     with (tmp_path / "log").open("rb") as file:
-        ((_, path),) = input_files.gather(["-"], tmp_path / "b", file).files
+        ((_, path),) = input_files.collect_input_files(["-"], tmp_path / "b", file).files
         assert path.read_bytes() == b"x" * 1001
 
 
 def test_archives_share_one_limit(tmp_path, monkeypatch):
-    monkeypatch.setattr(input_files, "UNPACKED_LIMIT", 15_000)
+    monkeypatch.setattr(input_files, "MAX_UNPACKED_BYTES", 15_000)
     with zipfile.ZipFile(tmp_path / "logs.zip", "w") as archive:
         archive.writestr("log", "x" * 10_000)
-    assert input_files.gather([tmp_path / "logs.zip"], tmp_path / "a", io.BytesIO()).files
+    assert input_files.collect_input_files([tmp_path / "logs.zip"], tmp_path / "a", io.BytesIO()).files
     with pytest.raises(BundleError, match="archives of more than"):
-        input_files.gather([tmp_path / "logs.zip"] * 2, tmp_path / "b", io.BytesIO())
+        input_files.collect_input_files([tmp_path / "logs.zip"] * 2, tmp_path / "b", io.BytesIO())
 
 
 def test_end_of_a_huge_console_is_read_with_its_line_numbers(tmp_path, monkeypatch, capsys):
-    monkeypatch.setattr(recordings, "CONSOLE_LIMIT", 2000)
+    monkeypatch.setattr(recordings, "MAX_CONSOLE_BYTES", 2000)
     panic = "[    2.1] Kernel panic - not syncing: VFS: Unable to mount root fs on unknown-block(0,0)\n"
     (tmp_path / "console").write_text("[    0.000000] Linux version 6.6.1\n" + "x" * 50_000 + "\ny\n" + panic)
     run(["replay", "--no-cache", str(tmp_path / "console")])

@@ -35,7 +35,7 @@ def cli(capfd, monkeypatch):
     async def call(line: str, typed: str | None = None) -> Outcome:
         with monkeypatch.context() as patch, printing():
             if typed is not None:
-                patch.setattr(plans, "_terminal", lambda: True)
+                patch.setattr(plans, "_has_terminal", lambda: True)
                 patch.setattr("sys.stdin", io.StringIO(typed))
             code = await in_thread(run, shlex.split(line))
         return Outcome(code, *capfd.readouterr())
@@ -193,7 +193,7 @@ async def test_a_question_is_shown_and_a_retry_takes_the_phrase_until_the_wipe(r
         assert (await cli("ops retry 1 --yes")).code == 4, "it has not ended"
 
         shown = []
-        monkeypatch.setattr(following, "progress", lambda record: shown.append(record) or "")
+        monkeypatch.setattr(following, "progress_line", lambda record: shown.append(record) or "")
         follower = asyncio.create_task(cli("ops follow 1"))
         await until(lambda: shown)
         world.engines.answer(1, "node01", "stop")

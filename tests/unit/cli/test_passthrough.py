@@ -9,7 +9,7 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from plasmatui.cli.console.passthrough import MAX_STRING, ConsoleFilter
+from plasmatui.cli.console.passthrough import MAX_CONTROL_STRING_CHARS, ConsoleFilter
 from tests.unit.cli.corpus import HOSTILE, forbidden
 
 FRAGMENTS = st.lists(
@@ -117,7 +117,7 @@ def test_dropped_as_a_whole(data: bytes) -> None:
 
 def test_string_without_end_swallows_no_more_than_its_line_or_limit() -> None:
     assert filtered(b"\x1b]0;never ends\r\nlogin: ") == b"\r\nlogin: "
-    assert filtered(b"\x1b]" + b"x" * MAX_STRING + b"login: ") == b"login: "
+    assert filtered(b"\x1b]" + b"x" * MAX_CONTROL_STRING_CHARS + b"login: ") == b"login: "
 
 
 def test_control_characters_inside_a_sequence_act_and_a_new_sequence_wins() -> None:
@@ -137,7 +137,7 @@ def test_line_drawing_is_translated_until_a_reset() -> None:
 
 
 def test_a_pipe_gets_no_modes_because_nothing_would_reset_them() -> None:
-    assert ConsoleFilter(modes=False).feed(b"\x1b[1;5r\x1b[4h\x1b[?1h\x1bc") == b""
+    assert ConsoleFilter(allow_modes=False).feed(b"\x1b[1;5r\x1b[4h\x1b[?1h\x1bc") == b""
 
 
 def test_terminal_without_utf8_gets_ascii() -> None:

@@ -11,8 +11,8 @@ from pathlib import Path
 import msgspec
 import pytest
 
-from plasmatui.cli.show.people import _later
-from plasmatui.journal.memory import Memory
+from plasmatui.cli.show.people import _parse_future_time
+from plasmatui.journal.memory import JournalKeyValueStore
 from plasmatui.journal.sqlite import SqliteJournal
 from plasmatui.model import wire
 from plasmatui.model.event import AuditLine
@@ -83,7 +83,9 @@ def test_what_was_done_is_read_without_an_engine(cli: Cli, inventory: Path) -> N
         journal.put_operation(
             OperationRecord(3, order, "anna", "off", 1.0, OperationState.DONE, nodes, Pace(), end=2.0)
         )
-        Memory(journal).put("notes:node01", msgspec.msgpack.encode((NodeNote("anna", 10.0, "fan 3 is loud"),)))
+        JournalKeyValueStore(journal).put(
+            "notes:node01", msgspec.msgpack.encode((NodeNote("anna", 10.0, "fan 3 is loud"),))
+        )
         await journal.close()
 
     asyncio.run(write())
@@ -128,7 +130,7 @@ def test_lock_and_unlock(cli: Cli, engine: Served, now: float) -> None:
 
 def test_a_time_of_day_that_is_over_is_tomorrows(now: float) -> None:
     over = time.strftime("%H:%M:%S", time.localtime(now - 5))
-    assert now + 80000 < _later(over) < now + 90001
+    assert now + 80000 < _parse_future_time(over) < now + 90001
 
 
 def test_verbose_without_the_role_still_runs_the_command(cli: Cli, engine: Served) -> None:

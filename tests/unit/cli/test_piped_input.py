@@ -8,7 +8,7 @@ import subprocess
 import pytest
 
 from plasmatui.cli.console import socket_buffer
-from plasmatui.cli.console.piped_input import LEFT_IN_PIPE, PipedInput
+from plasmatui.cli.console.piped_input import MAX_PIPE_BYTES, PipedInput
 from tests.support.processes import Program
 
 
@@ -20,7 +20,7 @@ def whole(piped, *, takes=True):
     data = b""
     while (piece := piped.read()) != b"":
         if piece is None and piped.is_full and takes:
-            piped.take()
+            piped.consume()
         data += piece or b""
     return data
 
@@ -62,8 +62,8 @@ def test_file_is_read_from_its_position_which_stays(tmp_path):
 
 
 def test_a_mebibyte_stays_in_its_pipe():
-    with Program(["head", "-c", str(LEFT_IN_PIPE), "/dev/zero"], stdout=subprocess.PIPE) as writer:
-        assert whole(PipedInput(writer.stdout.fileno()), takes=False) == writer.stdout.read() == bytes(LEFT_IN_PIPE)
+    with Program(["head", "-c", str(MAX_PIPE_BYTES), "/dev/zero"], stdout=subprocess.PIPE) as writer:
+        assert whole(PipedInput(writer.stdout.fileno()), takes=False) == writer.stdout.read() == bytes(MAX_PIPE_BYTES)
 
 
 @pytest.mark.parametrize("block", [2100, 65536], ids=["half-filled pages", "full pages"])
@@ -72,7 +72,7 @@ def test_input_that_overfills_the_pipe_arrives_whole(tmp_path, block):
     (tmp_path / "data").write_bytes(data)
     with Program(["dd", f"if={tmp_path}/data", f"bs={block}", "status=none"], stdout=subprocess.PIPE) as writer:
         piped = PipedInput(writer.stdout.fileno())
-        assert (whole(piped) == data, piped.is_taken) == (True, True)
+        assert (whole(piped) == data, piped.is_consumed) == (True, True)
 
 
 @pytest.mark.parametrize("mode", ["rb", "wb"], ids=["redirected", "nohup"])

@@ -4,7 +4,7 @@ import pytest
 from msgspec.structs import replace
 
 from plasmatui.cli.orders.options import OrderOptions
-from plasmatui.cli.orders.plans import SCREEN, _asked, plan_lines
+from plasmatui.cli.orders.plans import MAX_FULL_PLAN_LINES, _confirmation_lines, plan_lines
 from plasmatui.inventory.ranges import fold
 from plasmatui.model.consequences import Change, Consequences, GuardVerdict, Reboot, SharedDetail, WayBack
 from plasmatui.model.operation import NodePlan, Pace, Plan, PowerOrder, Step, Summary, UpdateOrder
@@ -38,14 +38,14 @@ def shown(plan, **options):
 
 def test_what_changes_on_200_nodes_fits_on_a_screen():
     lines = shown(update_of(200))
-    assert len(lines) <= SCREEN
+    assert len(lines) <= MAX_FULL_PLAN_LINES
     assert max(map(len, lines)) < 120
     assert {"Details linux 6.12.41 -> 6.12.58", "node[001-002] k8shost 25.05 -> 25.12"} <= set(lines)
     assert "--steps" in lines[-1]
 
 
 def test_steps_are_listed_once_for_alike_nodes_with_all_details():
-    lines = shown(update_of(200), steps=True)
+    lines = shown(update_of(200), with_steps=True)
     assert "Steps of node[001-200], with the commands for node001:" in lines
     assert [line for line in lines if line.endswith("part35")] == ["ssh node001 part35"]
     assert {"node200 VM vm-199 goes to spare", "node200 serial S199"} <= set(lines)
@@ -64,7 +64,7 @@ def test_shortened_plan_names_every_disk_that_is_erased():
 
 @pytest.mark.parametrize("steps", [False, True])
 def test_plan_says_nothing_twice(steps):
-    text = "\n".join(shown(update_of(1), steps=steps))
+    text = "\n".join(shown(update_of(1), with_steps=steps))
     assert [text.count(words) for words in ("It will reboot", "will roll back to generation 1", "linux 6.12.41")] == [
         1,
         1,
@@ -90,7 +90,9 @@ def test_every_power_plan_begins_with_a_verb():
 def test_question_says_whether_the_guard_refuses_or_is_overridden(override, verdict):
     reasons = ("That leaves 1 of 3 voters, and quorum needs 2.", "To force it, add --override-quorum.")
     plan = replace(update_of(1), refused=" ".join(reasons), verdict=GuardVerdict(lines=reasons))
-    text = "\n".join(text for line in _asked(plan, OrderOptions(override_quorum=override)) for text, _ in line.parts)
+    text = "\n".join(
+        text for line in _confirmation_lines(plan, OrderOptions(override_quorum=override)) for text, _ in line.parts
+    )
     assert f"Quorum guard {verdict}: {reasons[0]}" in text
     assert (reasons[1] in text) == (not override)
 

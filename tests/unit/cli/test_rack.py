@@ -16,7 +16,7 @@ import pytest
 from plasmatui.cli import spellings
 from plasmatui.cli.main import cli as program
 from plasmatui.cli.main import run
-from plasmatui.cli.rack.rack import is_served, rack_directory
+from plasmatui.cli.rack.rack import is_rack_running, rack_directory
 from tests.unit.cli.program import command, environment
 
 
@@ -36,9 +36,9 @@ def end_rack(size: int) -> None:
     directory = rack_directory(size)
     os.kill(int((directory / "rack.lock").read_text()), signal.SIGTERM)
     deadline = time.monotonic() + 20
-    while is_served(directory) and time.monotonic() < deadline:
+    while is_rack_running(directory) and time.monotonic() < deadline:
         time.sleep(0.02)
-    assert not is_served(directory)
+    assert not is_rack_running(directory)
 
 
 @pytest.mark.parametrize(
@@ -52,7 +52,7 @@ def end_rack(size: int) -> None:
     ],
 )
 def test_number_of_sim_is_optional(given: list[str], meant: list[str]) -> None:
-    assert spellings.usual(program, click.Context(program), given) == meant
+    assert spellings.normalise_arguments(program, click.Context(program), given) == meant
 
 
 @pytest.mark.slow

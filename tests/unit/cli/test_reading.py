@@ -50,7 +50,7 @@ def test_help_shows_what_was_asked_for(typed, line, beginning):
 
 
 def test_the_changelog_is_found_after_the_manual():
-    names = [hit.section.page.name for hit in manual_pages.search("added")]
+    names = [hit.section.page.name for hit in manual_pages.search_manual("added")]
     assert names.index("changelog") > names.index("update")
 
 
@@ -90,7 +90,7 @@ def test_every_listed_name_shows_its_page(typed):
 
 
 def test_a_command_names_the_page_that_has_its_name(typed):
-    assert {name for names in help_.PAGES.values() for name in names} <= set(command_names())
+    assert {name for names in help_.COMMANDS_BY_MANUAL_PAGE.values() for name in names} <= set(command_names())
     for page in filter(None, map(manual_pages.find_page, command_names())):
         assert f"plasmatui help {page.folder}/{page.name}\n" in typed(f"help {page.name}")
 
@@ -130,7 +130,7 @@ def test_prose_and_tables_are_fitted_and_commands_stay_whole():
 @pytest.mark.parametrize("about", [about for about in ORDERS.values() if about.level == 3], ids=lambda each: each.words)
 def test_the_summary_of_a_destructive_order_says_what_is_lost(typed, about):
     assert re.search("disks|data", about.loss)
-    assert re.search(rf"(?m)^  {about.words}  .* {about.loss}$", help_.text())
+    assert re.search(rf"(?m)^  {about.words}  .* {about.loss}$", help_.main_help_text())
     summary = typed(f"help {about.words}").split("\n\n")[1]
     assert " ".join(summary.split()).endswith(about.loss)
 

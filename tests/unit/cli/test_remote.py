@@ -84,9 +84,9 @@ async def test_a_lost_link_is_not_called_the_end_of_the_engine(monkeypatch, caps
     def lost(*_, **__):
         raise EngineUnreachableError("gone")
 
-    for name in ("follow", "engine"):
+    for name in ("follow_operation", "engine_connection"):
         monkeypatch.setattr(order, name, lost)
     watcher = SimpleNamespace(client=SimpleNamespace(dismissed=False))
     with pytest.raises(EngineUnreachableError):
-        await order.follow_on(SimpleNamespace(remote=remote), watcher, SimpleNamespace(number=1))
+        await order.follow_across_restarts(SimpleNamespace(remote=remote), watcher, SimpleNamespace(number=1))
     assert text in capsys.readouterr().err

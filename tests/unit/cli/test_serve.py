@@ -156,7 +156,9 @@ def test_the_program_serves_until_it_is_told_to_end(store: Path) -> None:
 
 def test_assets_of_a_data_directory_are_served_without_an_option(cli, store, monkeypatch) -> None:
     served = []
-    monkeypatch.setattr("plasmatui.cli.images.serve._serve", lambda store, *_: served.append(store.images) or 0)
+    monkeypatch.setattr(
+        "plasmatui.cli.images.serve._run_boot_servers", lambda store, *_: served.append(store.images_path) or 0
+    )
     (store / "data/assets").mkdir()
     cli("serve", "--data-path", str(store / "data"))
     cli("serve", "--data-path", str(store / "data"), "--assets-path", str(store / "images"))

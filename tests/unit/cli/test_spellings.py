@@ -11,16 +11,16 @@ import click
 import pytest
 
 from plasmatui import units
-from plasmatui.base.times import moment
+from plasmatui.base.times import parse_user_time
 from plasmatui.cli import help as help_
 from plasmatui.cli import quick_completion, spellings
 from plasmatui.cli.commands import command_names
 from plasmatui.cli.failure import Failure
 from plasmatui.cli.main import cli as program
 from plasmatui.cli.main import run
-from plasmatui.cli.sets import BETWEEN, pick
+from plasmatui.cli.sets import NODE_SET_SEPARATOR, select_nodes
 from plasmatui.cli.settings import NoInventoryError, Settings
-from plasmatui.cli.show.people import _later
+from plasmatui.cli.show.people import _parse_future_time
 from plasmatui.inventory import values
 from plasmatui.inventory.near import close_to
 from plasmatui.model.node import Node
@@ -55,14 +55,16 @@ ROOT = Path(__file__).parents[3]
     ],
 )  # fmt: skip
 def test_spelling_becomes_the_usual_one(typed, usual):
-    assert spellings.usual(program, click.Context(program), typed.split()) == usual.split()
+    assert spellings.normalise_arguments(program, click.Context(program), typed.split()) == usual.split()
 
 
 def test_help_has_groups_of_existing_commands_and_fits_80_columns(capsys):
-    assert {name for group in help_.GROUPS.values() for name in group} <= set(command_names())
-    assert [name for group in help_.groups().values() for name, summary in group.items() if not summary] == []
+    assert {name for group in help_.COMMAND_SUMMARIES_BY_GROUP.values() for name in group} <= set(command_names())
+    assert [
+        name for group in help_.grouped_command_summaries().values() for name, summary in group.items() if not summary
+    ] == []
     assert {flag for each in program.params for flag in each.opts} <= set(
-        re.findall(r"-[\w-]+", " ".join(help_.OPTIONS))
+        re.findall(r"-[\w-]+", " ".join(help_.GLOBAL_OPTION_HELP))
     )
     assert run(["help"]) == 0
     out = capsys.readouterr().out
@@ -73,22 +75,22 @@ def test_help_has_groups_of_existing_commands_and_fits_80_columns(capsys):
 
 
 def test_help_shows_a_command_that_no_group_lists(monkeypatch):
-    monkeypatch.setattr(help_, "GROUPS", {})
-    assert "  drain             Take SET out of service." in help_.text()
+    monkeypatch.setattr(help_, "COMMAND_SUMMARIES_BY_GROUP", {})
+    assert "  drain             Take SET out of service." in help_.main_help_text()
 
 
-@pytest.mark.parametrize("word", spellings.MEANT)
+@pytest.mark.parametrize("word", spellings.SUGGESTION_BY_FOREIGN_WORD)
 def test_word_of_another_tool_is_suggested_and_not_run(word, capsys):
     assert run([word]) == 2
-    assert f"Did you mean {spellings.MEANT[word]!r}" in capsys.readouterr().err
-    assert run([*spellings.MEANT[word].split(), "--help"]) == 0
+    assert f"Did you mean {spellings.SUGGESTION_BY_FOREIGN_WORD[word]!r}" in capsys.readouterr().err
+    assert run([*spellings.SUGGESTION_BY_FOREIGN_WORD[word].split(), "--help"]) == 0
 
 
 def test_several_sets_are_resolved_one_by_one():
     nodes = [Node("a", rack="r1"), Node("b", rack="r2"), Node("c", rack="r2")]
-    assert pick(BETWEEN.join(("a", "@all&@rack:r2!c")), nodes) == ("a", "b")
+    assert select_nodes(NODE_SET_SEPARATOR.join(("a", "@all&@rack:r2!c")), nodes) == ("a", "b")
     with pytest.raises(Failure, match="found no node set"):
-        pick(BETWEEN.join(("a", "")), nodes)
+        select_nodes(NODE_SET_SEPARATOR.join(("a", "")), nodes)
 
 
 def test_command_takes_several_sets(cli, engine):
@@ -106,11 +108,11 @@ def test_name_without_its_zeros_suggests_the_right_node(typed):
     ("text", "seconds"), [("500ms", 0.5), ("1min", 60), ("1.5m", 90), ("1h30m", 5400), ("2d", 172800)]
 )
 def test_every_duration_is_read_alike(text, seconds):
-    assert values.duration(text) == -moment(text, 0.0) == seconds
+    assert values.duration(text) == -parse_user_time(text, 0.0) == seconds
 
 
 def test_time_with_a_zone_is_no_duration():
-    assert _later("2099-01-01 00:00Z") == 4070908800
+    assert _parse_future_time("2099-01-01 00:00Z") == 4070908800
     assert [units.parse_duration(text) for text in ("", "5", "m", "1h 30", "-1s", "1e3s")] == [None] * 6
 
 
@@ -120,29 +122,29 @@ def test_example_of_a_clone_starts_no_engine_unless_it_is_named(tmp_path, monkey
     example = Path(shutil.copy(ROOT / "inventory.yaml", tmp_path))
     monkeypatch.chdir(tmp_path)
     with pytest.raises(NoInventoryError, match="is the example"):
-        Settings().engine_inventory()
+        Settings().inventory_path_for_engine()
     assert run(["check"]) == 0
-    assert Settings(Path("inventory.yaml")).engine_inventory() == example
+    assert Settings(Path("inventory.yaml")).inventory_path_for_engine() == example
     config_dir().mkdir()
     (config_dir() / "inventory.yaml").touch()
-    assert Settings().engine_inventory() == config_dir() / "inventory.yaml"
+    assert Settings().inventory_path_for_engine() == config_dir() / "inventory.yaml"
     example.write_text(example.read_text().replace("example.com", "site.test"))
-    assert Settings().engine_inventory() == example, "it was made into a real one"
+    assert Settings().inventory_path_for_engine() == example, "it was made into a real one"
 
 
 @pytest.mark.parametrize("shell", ["bash", "zsh", "fish"])
 def test_kept_completions_are_clicks_until_the_inventory_changes(shell, tmp_path, monkeypatch, capsys):
     path = tmp_path / "i.yaml"
     path.write_text("version: 1\ncluster: {name: lab}\nnodes: {a1: {}, a2: {}, b: {}}\n")
-    monkeypatch.setenv(quick_completion.VARIABLE, f"{shell}_complete")
+    monkeypatch.setenv(quick_completion.COMPLETION_VARIABLE, f"{shell}_complete")
     monkeypatch.setenv("COMP_WORDS", f"plasmatui -i {path} power on b b,a")
     monkeypatch.setenv("COMP_CWORD", "b,a" if shell == "fish" else "6")
-    assert not quick_completion.answer()
+    assert not quick_completion.try_print_completions()
     with pytest.raises(SystemExit):
         run([])
     slow = capsys.readouterr().out
     assert "b,a2" in slow
-    assert quick_completion.answer()
+    assert quick_completion.try_print_completions()
     assert capsys.readouterr().out == slow
     path.write_text(path.read_text().replace("a2", "a33"))
-    assert not quick_completion.answer()
+    assert not quick_completion.try_print_completions()

@@ -17,10 +17,17 @@ from hypothesis import strategies as st
 
 from plasmatui.cluster import clients as module
 from plasmatui.cluster import service_connections
-from plasmatui.cluster.clients import ClusterClients, clock_skew
-from plasmatui.cluster.endpoint import Route
+from plasmatui.cluster.clients import ClusterClients, clock_skew_from_date
+from plasmatui.cluster.endpoint import ServiceRoute
 from plasmatui.cluster.errors import ServiceError
-from plasmatui.cluster.untrusted_json import Altered, cleaned, flat, mapping, records, usable_id
+from plasmatui.cluster.untrusted_json import (
+    AlteredText,
+    as_object,
+    clean_json,
+    fields_as_text,
+    is_url_safe_id,
+    list_of_objects,
+)
 from plasmatui.inventory.secrets import Secret
 from plasmatui.text import is_clean
 from tests.unit.cluster.stub import DOMAIN, Asked, Issuer, Reply, Server, inventory, rig, serving
@@ -32,7 +39,7 @@ HEALTHY = Reply(200, {"status": "healthy"})
 
 async def failure(clients: ClusterClients, path: str = "/health", **more: object) -> ServiceError:
     with pytest.raises(ServiceError) as caught:
-        await clients.call("GET", "node01", "iam", path, **more)  # type: ignore[arg-type]
+        await clients.request_or_raise("GET", "node01", "iam", path, **more)  # type: ignore[arg-type]
     return caught.value
 
 
@@ -41,8 +48,8 @@ async def test_it_goes_to_the_address_while_names_are_the_nodes(issuer: Issuer) 
         it.answer("iam", "GET /health", HEALTHY)
         answer = await it.clients.get("node02", "iam", "/health")
         asked = it.servers["node02", "iam"].asked[0]
-    assert (answer.status, answer.body, answer.verified) == (200, {"status": "healthy"}, True)
-    assert answer.ends == pytest.approx(issuer.certificate.not_valid_after_utc.timestamp(), abs=3600)
+    assert (answer.status, answer.body, answer.is_tls_verified) == (200, {"status": "healthy"}, True)
+    assert answer.certificate_expires_at == pytest.approx(issuer.certificate.not_valid_after_utc.timestamp(), abs=3600)
     assert asked.sni == f"node02.{DOMAIN}"
     assert asked.headers["host"] == f"node02.{DOMAIN}:{it.inventory.services['iam'].port}"
     assert "authorization" not in asked.headers
@@ -59,21 +66,25 @@ async def test_a_connection_is_kept_and_nodes_have_clients_of_their_own(issuer: 
 
 
 async def test_reads_need_no_library(issuer: Issuer, monkeypatch: pytest.MonkeyPatch) -> None:
-    exchange, by_library = service_connections._exchange, []
-    monkeypatch.setattr(service_connections, "_exchange", lambda *given: by_library.append(given) or exchange(*given))
+    exchange, by_library = service_connections._send_with_httpx, []
+    monkeypatch.setattr(
+        service_connections, "_send_with_httpx", lambda *given: by_library.append(given) or exchange(*given)
+    )
     async with rig(issuer, ("iam",)) as it:
         it.answer("iam", "GET /health", HEALTHY)
         answers = [await it.clients.get("node01", "iam", "/health") for _ in range(4)]
         assert it.servers["node01", "iam"].connections == 1
     assert not by_library
-    assert {(answer.status, answer.ends, answer.verified) for answer in answers} == {(200, answers[0].ends, True)}
+    assert {(answer.status, answer.certificate_expires_at, answer.is_tls_verified) for answer in answers} == {
+        (200, answers[0].certificate_expires_at, True)
+    }
 
 
 @pytest.mark.parametrize(
     "reply",
     [
         Reply(200, raw=b"<html>"),
-        Reply(200, raw=b"x" * (module.BODY_LIMIT + 1)),
+        Reply(200, raw=b"x" * (module.MAX_BODY_BYTES + 1)),
         Reply(200, raw=gzip.compress(b"{}"), headers={"Content-Encoding": "gzip"}),
         Reply(503, {"error": "no leader"}),
         Reply(drop=True),
@@ -83,12 +94,12 @@ async def test_errors_are_the_same_on_a_kept_connection(issuer: Issuer, reply: R
     async with rig(issuer, ("iam",)) as it:
         it.answer("iam", "GET /bad", reply)
         fresh = await failure(it.clients, "/bad")
-        it.clients.renew()
+        it.clients.expire_connections()
         it.answer("iam", "GET /health", HEALTHY)
         for _ in range(2):
             await it.clients.get("node01", "iam", "/health")
         kept = await failure(it.clients, "/bad")
-        assert (kept.id, kept.message, kept.status) == (fresh.id, fresh.message, fresh.status)
+        assert (kept.id, kept.message, kept.http_status) == (fresh.id, fresh.message, fresh.http_status)
         assert (await it.clients.get("node01", "iam", "/health")).status == 200
 
 
@@ -96,7 +107,7 @@ async def test_a_new_handshake_now_and_then_shows_what_the_certificate_is_now(is
     async with rig(issuer, ("iam",)) as it:
         it.answer("iam", "GET /health", HEALTHY)
         await it.clients.get("node01", "iam", "/health")
-        it.clients.renew()
+        it.clients.expire_connections()
         for _ in range(3):
             await it.clients.get("node01", "iam", "/health")
         assert it.servers["node01", "iam"].connections == 2
@@ -107,7 +118,7 @@ async def test_a_certificate_with_its_name_in_the_subject_only_is_taken(issuer: 
     server = Server(answers={"GET /health": HEALTHY})
     async with serving(server, issuer.context(f"node01.{DOMAIN}", alternative=False)):
         clients = ClusterClients(inventory({"node01": "127.0.0.1"}, {"iam": server.port}, issuer.file))
-        assert (await clients.get("node01", "iam", "/health")).verified
+        assert (await clients.get("node01", "iam", "/health")).is_tls_verified
         await clients.close()
 
 
@@ -156,7 +167,7 @@ async def test_not_verified_is_said_and_a_service_may_have_its_own_ca_or_pin(iss
             clients = ClusterClients(
                 inventory({"node01": "127.0.0.1"}, {"iam": server.port}, issuer.file, verify=verify)
             )
-            assert (await clients.get("node01", "iam", "/health")).verified is verified
+            assert (await clients.get("node01", "iam", "/health")).is_tls_verified is verified
             await clients.close()
         wrong = "sha256:" + "0" * 64
         clients = ClusterClients(inventory({"node01": "127.0.0.1"}, {"iam": server.port}, issuer.file, verify=wrong))
@@ -182,8 +193,8 @@ async def test_an_unusable_ca_is_an_error_of_each_request_not_of_the_start(tmp_p
 async def test_dead_slow_and_dropping_servers_are_silent(issuer: Issuer) -> None:
     async with rig(issuer, ("iam",), ("node01",)) as it:
         it.answer("iam", "GET /health", Reply(hang=True))
-        slow = await failure(it.clients, limit=0.05)
-        assert (slow.id, slow.uncertain) == ("service-silent", False)
+        slow = await failure(it.clients, timeout=0.05)
+        assert (slow.id, slow.may_have_taken_effect) == ("service-silent", False)
         it.answer("iam", "GET /health", Reply(drop=True))
         dropped = await failure(it.clients)
         assert dropped.id == "service-silent"
@@ -192,11 +203,11 @@ async def test_dead_slow_and_dropping_servers_are_silent(issuer: Issuer) -> None
         dead = await failure(it.clients)
         assert dead.id == "service-silent"
         assert "Connection refused" in dead.cause
-        assert not dead.unreached  # the host is there
+        assert not dead.is_unreachable  # the host is there
         assert "systemctl status iam.service" in dead.remedy
     with socket.create_server(("127.0.0.1", 0)) as deaf:  # takes connections and says nothing
         away = ClusterClients(inventory({"node01": "127.0.0.1"}, {"iam": deaf.getsockname()[1]}, issuer.file))
-        found = await failure(away, limit=0.2)
+        found = await failure(away, timeout=0.2)
         assert found.id == "service-silent"
         await away.close()
 
@@ -204,24 +215,28 @@ async def test_dead_slow_and_dropping_servers_are_silent(issuer: Issuer) -> None
 async def test_a_change_that_was_cut_off_is_uncertain_and_not_repeated(issuer: Issuer) -> None:
     async with rig(issuer, ("iam",), ("node01",)) as it:
         it.answer("iam", "POST /api/x", Reply(200))
-        await it.clients.call("POST", "node01", "iam", "/api/x", {"a": 1})  # the handshake takes long on a busy machine
+        await it.clients.request_or_raise(
+            "POST", "node01", "iam", "/api/x", {"a": 1}
+        )  # the handshake takes long on a busy machine
         for reply in (Reply(hang=True), Reply(drop=True), Reply(200, raw=b"x" * 70_000), Reply(500)):
             it.answer("iam", "POST /api/x", reply)
             with pytest.raises(ServiceError) as caught:
-                await it.clients.call("POST", "node01", "iam", "/api/x", {"a": 1}, limit=0.2 if reply.hang else 5.0)
-            assert caught.value.uncertain, reply
+                await it.clients.request_or_raise(
+                    "POST", "node01", "iam", "/api/x", {"a": 1}, timeout=0.2 if reply.hang else 5.0
+                )
+            assert caught.value.may_have_taken_effect, reply
         assert len(it.asked("node01", "iam")) == 5
         await it.kill("node01")
         with pytest.raises(ServiceError) as caught:
-            await it.clients.call("POST", "node01", "iam", "/api/x", {"a": 1})
-        assert not caught.value.uncertain  # it was not sent
+            await it.clients.request_or_raise("POST", "node01", "iam", "/api/x", {"a": 1})
+        assert not caught.value.may_have_taken_effect  # it was not sent
 
 
 async def test_refusals_keep_the_services_words_without_its_escapes(issuer: Issuer) -> None:
     async with rig(issuer, ("iam",), ("node01",)) as it:
         it.answer("iam", "GET /api/users", Reply(403, {"error": "no\x1b]0;pwned\x07 way"}))
         error = await failure(it.clients, "/api/users")
-    assert (error.id, error.status) == ("rejected", 403)
+    assert (error.id, error.http_status) == ("rejected", 403)
     assert error.cause == "GET /api/users: HTTP 403: no way"
     assert "cluster.token" in error.remedy
 
@@ -230,11 +245,11 @@ async def test_the_token_goes_with_what_asks_for_it_only(issuer: Issuer) -> None
     async with rig(issuer, ("iam",), ("node01",), token=Secret(literal="t0ken")) as it:
         it.answer("iam", "GET /api/users", {"users": []})
         await it.clients.get("node01", "iam", "/api/users")
-        await it.clients.call("GET", "node01", "iam", "/api/users", authorised=True)
+        await it.clients.request_or_raise("GET", "node01", "iam", "/api/users", with_token=True)
         asked = it.servers["node01", "iam"].asked
         assert [each.headers.get("authorization") for each in asked] == [None, "Bearer t0ken"]
     bare = ClusterClients(inventory({"node01": "127.0.0.1"}, {"iam": 1}, issuer.file))
-    assert "no token" in (await failure(bare, authorised=True)).cause
+    assert "no token" in (await failure(bare, with_token=True)).cause
 
 
 @pytest.mark.parametrize(
@@ -268,21 +283,21 @@ async def test_it_follows_the_inventory_and_lets_requests_under_way_end(issuer: 
         under_way = asyncio.create_task(it.clients.get("node01", "iam", "/health"))
         await arrived.wait()
         moved = msgspec.structs.replace(it.inventory.nodes["node01"], production_ip="127.88.7.2")
-        await it.clients.retarget(replace(it.inventory, nodes={**it.inventory.nodes, "node01": moved}))
+        await it.clients.update_inventory(replace(it.inventory, nodes={**it.inventory.nodes, "node01": moved}))
         go_on.set()
         assert (await under_way).status == 200
         error = await failure(it.clients)  # node02 answers there, and cannot show node01's name
         assert error.id == "certificate-untrusted"
-        await it.clients.retarget(replace(it.inventory, nodes={}))
+        await it.clients.update_inventory(replace(it.inventory, nodes={}))
         assert it.clients.nodes_of("iam") == ()
 
 
 def test_addresses_and_names() -> None:
     found = inventory({"node01": "10.0.0.1", "node02": ""}, {"iam": 8080}, "")
     clients = ClusterClients(found)
-    assert clients.address("node01") == "10.0.0.1"
-    assert clients.address("node02") == f"node02.{DOMAIN}"
-    assert ClusterClients(replace(found, domain="")).address("node02") == "node02"
+    assert clients.address_of("node01") == "10.0.0.1"
+    assert clients.address_of("node02") == f"node02.{DOMAIN}"
+    assert ClusterClients(replace(found, domain="")).address_of("node02") == "node02"
     assert [service.name for service in clients.services_of("node01")] == ["iam"]
     assert clients.services_of("nobody") == ()
 
@@ -311,20 +326,20 @@ def texts(value: object) -> list[str]:
 
 @given(json_values)
 def test_any_json_becomes_clean(value: object) -> None:
-    found = cleaned(value)
+    found = clean_json(value)
     assert all(is_clean(text) for text in texts(found))
     json.dumps(found, allow_nan=False)
-    assert all(is_clean(text) for text in texts(flat(mapping(found))))
-    records(found, "members")
+    assert all(is_clean(text) for text in texts(fields_as_text(as_object(found))))
+    list_of_objects(found, "members")
 
 
 def test_what_cleaning_changed_is_never_sent_back() -> None:
-    told = mapping(cleaned({"a": "vm-1", "b": "vm\x1b[31m-1"}))
+    told = as_object(clean_json({"a": "vm-1", "b": "vm\x1b[31m-1"}))
     assert told == {"a": "vm-1", "b": "vm-1"}
-    assert usable_id(str.__str__(told["a"]))  # type: ignore[arg-type]
-    assert isinstance(told["b"], Altered)
-    assert not usable_id(told["b"])
-    assert [usable_id(id_) for id_ in ("", "..", "a/b", "a b", "a?b", "x" * 201, "vm-001", "7f:a.b_c")] == [
+    assert is_url_safe_id(str.__str__(told["a"]))  # type: ignore[arg-type]
+    assert isinstance(told["b"], AlteredText)
+    assert not is_url_safe_id(told["b"])
+    assert [is_url_safe_id(id_) for id_ in ("", "..", "a/b", "a b", "a?b", "x" * 201, "vm-001", "7f:a.b_c")] == [
         False, False, False, False, False, False, True, True,
     ]  # fmt: skip
 
@@ -341,20 +356,22 @@ def test_what_cleaning_changed_is_never_sent_back() -> None:
     ],
 )
 def test_clock_skew(date: str, skew: float | None) -> None:
-    assert clock_skew(date, 1_700_000_000.0, 0.2) == skew
+    assert clock_skew_from_date(date, 1_700_000_000.0, 0.2) == skew
 
 
 @given(st.text(max_size=60))
 def test_any_date_is_a_skew_or_none(date: str) -> None:
-    assert clock_skew(date, 1_700_000_000.0, 0.2) is None or isinstance(clock_skew(date, 0.0, 0.2), float)
+    assert clock_skew_from_date(date, 1_700_000_000.0, 0.2) is None or isinstance(
+        clock_skew_from_date(date, 0.0, 0.2), float
+    )
 
 
 async def test_reconnect_gives_up_tunnels_and_established_connections(issuer: Issuer) -> None:
     async with rig(issuer, ("iam",)) as it:
         it.answer("iam", "GET /health", HEALTHY)
         await it.clients.get("node01", "iam", "/health")
-        endpoint = it.clients.endpoint("node01", "iam", it.clients.inventory.services["iam"].port)
-        endpoint.route = Route(endpoint.address, Mock(socket_path="/nonexistent"))
+        endpoint = it.clients.endpoint_of("node01", "iam", it.clients.inventory.services["iam"].port)
+        endpoint.route = ServiceRoute(endpoint.address, Mock(socket_path="/nonexistent"))
         it.clients.reconnect("node01")
         await it.clients.get("node01", "iam", "/health")
         assert it.servers["node01", "iam"].connections == 2

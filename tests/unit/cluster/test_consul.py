@@ -2,9 +2,9 @@
 
 from __future__ import annotations
 
-from plasmatui.cluster.health import HealthChecks
-from plasmatui.cluster.members import read_group, remove_member
-from plasmatui.cluster.quorum import verdict
+from plasmatui.cluster.health import ServiceHealthChecker
+from plasmatui.cluster.members import read_raft_group, remove_member
+from plasmatui.cluster.quorum import check_quorum
 from plasmatui.cluster.replication import check_replication
 from plasmatui.model.words import Health
 from tests.unit.cluster.stub import Asked, Issuer, Reply, Rig, rig
@@ -41,12 +41,12 @@ def answers(it: Rig, ill: str = "") -> None:
 async def test_the_guard_works_from_consuls_servers(issuer: Issuer) -> None:
     async with rig(issuer, ("consul",), NODES) as it:
         answers(it)
-        group = await read_group(it.clients, "consul")
-        assert (group.leader, [member.healthy for member in group.voters]) == ("node01", [True] * 3)
-        assert verdict((group,), frozenset(("node02",)), frozenset()).allowed
+        group = await read_raft_group(it.clients, "consul")
+        assert (group.leader, [member.is_healthy for member in group.voters]) == ("node01", [True] * 3)
+        assert check_quorum((group,), frozenset(("node02",)), frozenset()).is_allowed
         answers(it, ill="node03")
-        refused = verdict((await read_group(it.clients, "consul"),), frozenset(("node02",)), frozenset())
-        assert not refused.allowed
+        refused = check_quorum((await read_raft_group(it.clients, "consul"),), frozenset(("node02",)), frozenset())
+        assert not refused.is_allowed
         assert "node03 not healthy: failed, last contact 12.5s ago" in refused.reason
 
 
@@ -54,8 +54,8 @@ async def test_server_that_is_cut_off_counts_as_lost_before_the_autopilot_misses
     async with rig(issuer, ("consul",), NODES) as it:
         answers(it)
         it.answer("consul", HEALTH, Reply(500, raw=b"rpc error making call: i/o timeout"), "node03")
-        refused = verdict((await read_group(it.clients, "consul"),), frozenset(("node02",)), frozenset())
-        assert not refused.allowed
+        refused = check_quorum((await read_raft_group(it.clients, "consul"),), frozenset(("node02",)), frozenset())
+        assert not refused.is_allowed
         assert "node03 not healthy, because it cannot reach the leader" in refused.reason
 
 
@@ -64,16 +64,16 @@ async def test_without_a_leader_nothing_is_healthy(issuer: Issuer) -> None:
         answers(it)
         it.answer("consul", LEADER, "")
         it.answer("consul", HEALTH, Reply(500, raw=b"No cluster leader"))
-        group = await read_group(it.clients, "consul")
-        assert (group.leader, [member.healthy for member in group.voters]) == ("", [False] * 3)
-        seen = await HealthChecks(it.clients).check("node01", "consul")
+        group = await read_raft_group(it.clients, "consul")
+        assert (group.leader, [member.is_healthy for member in group.voters]) == ("", [False] * 3)
+        seen = await ServiceHealthChecker(it.clients).check_service("node01", "consul")
         assert (seen.status, seen.message) == (Health.FAILED, "it knows no leader")
 
 
 async def test_a_server_is_removed_by_its_id(issuer: Issuer) -> None:
     async with rig(issuer, ("consul",), NODES) as it:
         answers(it)
-        group = await read_group(it.clients, "consul")
+        group = await read_raft_group(it.clients, "consul")
         request = "/v1/operator/raft/peer?id=3a33cb61-fa08-40ef-b5b1-f0d1d8b2a9b3"
         it.answer("consul", f"DELETE {request}", Reply(200))
         assert await remove_member(it.clients, group, "node03") == "node01"
@@ -101,9 +101,9 @@ async def test_a_health_url_is_judged_by_its_status_and_its_word(issuer: Issuer)
         it.answer("http", "GET /health", Reply(200, raw=b"ok"), "node01")
         it.answer("http", "GET /health", Reply(503, raw=b"not ready"), "node02")
         it.answer("http", "GET /health", {"status": "degraded"}, "node03")
-        checks = HealthChecks(it.clients)
-        found = [(await checks.check(node, "http")).status for node in NODES]
+        checks = ServiceHealthChecker(it.clients)
+        found = [(await checks.check_service(node, "http")).status for node in NODES]
         assert found == [Health.OK, Health.FAILED, Health.DEGRADED]
         for status, health in ((200, Health.OK), (503, Health.FAILED)):
             it.answer("http", "GET /health", Reply(status, raw=b"x" * 100_000), "node01")
-            assert (await checks.check("node01", "http")).status is health
+            assert (await checks.check_service("node01", "http")).status is health

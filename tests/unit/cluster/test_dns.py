@@ -30,10 +30,10 @@ async def test_addresses_of_a_name_and_names_of_an_address() -> None:
         return [answer(asked, A, b"\x0a\x00\xc8\x0a")]
 
     _, port = await datagrams(reply)
-    assert await dns.ask("127.0.0.1", port, NAME) == dns.Answer("NOERROR", ("10.0.200.10",))
+    assert await dns.query_dns("127.0.0.1", port, NAME) == dns.DnsAnswer("NOERROR", ("10.0.200.10",))
     reverse = dns.reverse_name("10.0.200.10")
     assert reverse == "10.200.0.10.in-addr.arpa"
-    assert (await dns.ask("127.0.0.1", port, reverse, "PTR")).values == (NAME,)
+    assert (await dns.query_dns("127.0.0.1", port, reverse, "PTR")).values == (NAME,)
 
 
 async def test_other_answers_are_not_taken() -> None:
@@ -46,7 +46,7 @@ async def test_other_answers_are_not_taken() -> None:
         ]  # fmt: skip
 
     _, port = await datagrams(reply)
-    assert await dns.ask("127.0.0.1", port, NAME, limit=10) == dns.Answer("NXDOMAIN")
+    assert await dns.query_dns("127.0.0.1", port, NAME, timeout=10) == dns.DnsAnswer("NXDOMAIN")
 
 
 async def test_a_lost_question_is_sent_again() -> None:
@@ -57,16 +57,16 @@ async def test_a_lost_question_is_sent_again() -> None:
         return [answer(data, A, b"\x0a\x00\xc8\x0a")] if len(asked) == 2 else []
 
     _, port = await datagrams(reply)
-    assert (await dns.ask("127.0.0.1", port, NAME, limit=10, resend=0.03)).values == ("10.0.200.10",)
+    assert (await dns.query_dns("127.0.0.1", port, NAME, timeout=10, resend_interval=0.03)).values == ("10.0.200.10",)
 
 
 async def test_silence_and_odd_names() -> None:
     _, port = await datagrams(lambda _: [])
     with pytest.raises(TimeoutError):
-        await dns.ask("127.0.0.1", port, NAME, limit=0.1, resend=0.03)
+        await dns.query_dns("127.0.0.1", port, NAME, timeout=0.1, resend_interval=0.03)
     for name in ("a..b", "a" * 64):
         with pytest.raises(ValueError, match="is not a DNS name"):
-            await dns.ask("127.0.0.1", port, name)
+            await dns.query_dns("127.0.0.1", port, name)
 
 
 @given(st.binary(max_size=60))
@@ -77,4 +77,4 @@ async def test_any_records_are_survived(record: bytes) -> None:
         return [answer(asked, A)[:6] + b"\x00\x01" + answer(asked, A)[8:] + record]
 
     _, port = await datagrams(reply)
-    assert (await dns.ask("127.0.0.1", port, NAME, limit=10)).code == "NOERROR"
+    assert (await dns.query_dns("127.0.0.1", port, NAME, timeout=10)).response_code == "NOERROR"

@@ -9,11 +9,11 @@ import pytest
 
 from plasmatui.cluster.clients import ClusterClients
 from plasmatui.cluster.etcd.client import EtcdClient, EtcdError
-from plasmatui.cluster.etcd.encoding import encoded
-from plasmatui.cluster.etcd.group import Status, together
-from plasmatui.cluster.health import HealthChecks
-from plasmatui.cluster.members import read_group
-from plasmatui.cluster.quorum import verdict
+from plasmatui.cluster.etcd.encoding import encode_for_etcd
+from plasmatui.cluster.etcd.group import EtcdMemberStatus, combine_statuses
+from plasmatui.cluster.health import ServiceHealthChecker
+from plasmatui.cluster.members import read_raft_group
+from plasmatui.cluster.quorum import check_quorum
 from plasmatui.cluster.raft import RaftGroup
 from plasmatui.cluster.replication import check_replication
 from plasmatui.inventory.inventory import Inventory
@@ -52,8 +52,8 @@ async def clients(servers: EtcdServers, tmp_path: Path) -> AsyncIterator[Cluster
 
 
 def refusal(group: RaftGroup, *targets: str) -> str:
-    found = verdict((group,), frozenset(targets), frozenset(), voters=frozenset(("n1", "n2", "n3")))
-    return "" if found.allowed else found.reason
+    found = check_quorum((group,), frozenset(targets), frozenset(), inventory_voters=frozenset(("n1", "n2", "n3")))
+    return "" if found.is_allowed else found.reason
 
 
 async def test_an_answer_of_another_form_costs_only_its_member(clients: ClusterClients, monkeypatch) -> None:
@@ -64,19 +64,22 @@ async def test_an_answer_of_another_form_costs_only_its_member(clients: ClusterC
         return {**answer, "header": None} if "127.0.0.3" in named.get("endpoint", "") else answer
 
     monkeypatch.setattr(EtcdClient, "call", odd)
-    group = await read_group(clients, "store")
-    assert {member.node: member.healthy for member in group.members} == {"n1": True, "n2": True, "n3": False}
+    group = await read_raft_group(clients, "store")
+    assert {member.node: member.is_healthy for member in group.members} == {"n1": True, "n2": True, "n3": False}
     assert refusal(group, "n1")
 
 
 async def test_members_are_told_with_their_leader_and_database(clients: ClusterClients) -> None:
-    group = await read_group(clients, "store")
-    assert {(member.id, member.node, member.healthy, member.voter) for member in group.members} == {
+    group = await read_raft_group(clients, "store")
+    assert {(member.id, member.node, member.is_healthy, member.is_voter) for member in group.members} == {
         (name, name, True, True) for name in ("n1", "n2", "n3")
     }
     assert sorted(member.role for member in group.members) == ["follower", "follower", "leader"]
     assert group.leader == next(member.id for member in group.members if member.role == "leader")
-    assert all(member.database and member.lag is not None and member.version[0] == "3" for member in group.members)
+    assert all(
+        member.database_bytes and member.lag_entries is not None and member.version[0] == "3"
+        for member in group.members
+    )
     assert (group.fault, group.disagreement, refusal(group, "n1")) == ("", "", "")
     assert "Taking n1 and n2 out leaves 1, and quorum needs 2" in refusal(group, "n1", "n2")
 
@@ -92,7 +95,7 @@ async def test_a_member_that_was_killed_makes_the_others_indispensable(
 ) -> None:
     servers.kill("n2")
     try:
-        group = await read_group(clients, "store")
+        group = await read_raft_group(clients, "store")
         assert "n2 no connection to port" in refusal(group, "n1")
         assert "quorum needs 2" in refusal(group, "n1")
         assert refusal(group, "n2") == ""
@@ -105,10 +108,10 @@ async def test_members_that_stand_still_are_lost(clients: ClusterClients, server
     servers.pause("n2")
     servers.pause("n3")
     try:
-        group = await read_group(clients, "store")
+        group = await read_raft_group(clients, "store")
         assert "Quorum needs 2, so it is already lost" in refusal(group, "n1")
-        seen = await HealthChecks(clients).node("n2")
-        assert (seen[0].status, seen[0].finding) == (Health.UNKNOWN, "service-silent")
+        seen = await ServiceHealthChecker(clients).check_node("n2")
+        assert (seen[0].status, seen[0].finding_id) == (Health.UNKNOWN, "service-silent")
     finally:
         servers.resume("n2")
         servers.resume("n3")
@@ -118,9 +121,9 @@ async def test_members_that_stand_still_are_lost(clients: ClusterClients, server
 def test_a_member_that_never_started_counts_for_the_majority() -> None:
     members = {str(n): {"ID": str(n), "name": f"n{n}", "peerURLs": [f"http://127.0.0.{n}:2380"]} for n in (1, 2, 3)}
     members["4"] = {"ID": "4", "peerURLs": ["http://127.0.0.4:2380"]}
-    told = [Status(f"n{n}", str(n), "1", members=members) for n in (1, 2, 3)]
-    group = together(Inventory(Path(), "", "", "", {}, {}), "store", told, {}, {})
-    assert [(member.id, member.condition) for member in group.voters if not member.healthy] == [
+    told = [EtcdMemberStatus(f"n{n}", str(n), "1", members=members) for n in (1, 2, 3)]
+    group = combine_statuses(Inventory(Path(), "", "", "", {}, {}), "store", told, {}, {})
+    assert [(member.id, member.condition_text) for member in group.voters if not member.is_healthy] == [
         ("unnamed 4", "never started")
     ]
     assert "Taking n1 out leaves 2, and quorum needs 3" in refusal(group, "n1")
@@ -132,10 +135,10 @@ def told_by(answering: int, extra: dict[str, object] | None = None, silent: str 
     members = {str(n): {"ID": str(n), "name": f"n{n}", "peerURLs": [f"http://127.0.0.{n}:2380"]} for n in (1, 2, 3)}
     if extra is not None:
         members[str(extra["ID"])] = extra  # type: ignore[assignment]
-    told = [Status(f"n{n}", str(n), "1", members=members) for n in range(1, answering + 1)]
+    told = [EtcdMemberStatus(f"n{n}", str(n), "1", members=members) for n in range(1, answering + 1)]
     nodes = {f"n{n}": Node(f"n{n}", profile="", production_ip=f"127.0.0.{n}") for n in (1, 2, 3)}
     unknown = {silent: "no answer"} if answering < 3 else {}
-    return together(Inventory(Path(), "", "", "", nodes, {}), "store", told, unknown, {})
+    return combine_statuses(Inventory(Path(), "", "", "", nodes, {}), "store", told, unknown, {})
 
 
 def test_a_silent_member_is_lost_whatever_it_is_called() -> None:
@@ -152,9 +155,9 @@ def test_a_voter_outside_the_inventory_is_named_unless_a_silent_node_may_run_it(
 
 def test_a_member_that_was_never_removed_counts_as_lost_though_its_node_has_a_new_one() -> None:
     group = told_by(3, {"ID": "9", "name": "n3", "peerURLs": ["http://127.0.0.3:2380"]})
-    member = group.member("n3")
+    member = group.member_on_node("n3")
     assert member is not None
-    assert (member.key, member.healthy) == ("3", True)
+    assert (member.api_id, member.is_healthy) == ("3", True)
     assert "Taking n1 out leaves 2, and quorum needs 3" in refusal(group, "n1")
 
 
@@ -162,14 +165,14 @@ async def test_a_full_database_refuses_every_voter(clients: ClusterClients, serv
     async with EtcdClient(servers.endpoints) as etcd:
         with pytest.raises(EtcdError, match="database space exceeded") as caught:
             await _fill(etcd)
-        assert (caught.value.status, caught.value.uncertain) == (429, False)
-    group = await read_group(clients, "store")
+        assert (caught.value.http_status, caught.value.may_have_taken_effect) == (429, False)
+    group = await read_raft_group(clients, "store")
     assert refusal(group, "n1").startswith("store: its database is full (alarm NOSPACE)")
-    seen = await HealthChecks(clients).node("n1")
+    seen = await ServiceHealthChecker(clients).check_node("n1")
     assert seen[0].status is Health.FAILED
     assert "NOSPACE" in seen[0].message
 
 
 async def _fill(etcd: EtcdClient) -> None:
     for number in range(20):
-        await etcd.call("kv/put", {"key": encoded(f"big/{number}"), "value": encoded("x" * 300_000)})
+        await etcd.call("kv/put", {"key": encode_for_etcd(f"big/{number}"), "value": encode_for_etcd("x" * 300_000)})

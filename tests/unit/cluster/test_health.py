@@ -9,11 +9,11 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from plasmatui.cluster import dns, health
-from plasmatui.cluster.clients import Answer, ClusterClients
+from plasmatui.cluster.clients import ClusterClients, ServiceResponse
 from plasmatui.cluster.errors import ServiceError
-from plasmatui.cluster.health import HealthChecks, node_health, said
+from plasmatui.cluster.health import ServiceHealthChecker, node_health, parse_health_answer
 from plasmatui.cluster.service_health import ServiceHealth
-from plasmatui.cluster.untrusted_json import cleaned
+from plasmatui.cluster.untrusted_json import clean_json
 from plasmatui.model.words import Health
 from plasmatui.text import is_clean
 from tests.unit.cluster.stub import Issuer, Reply, inventory, rig
@@ -21,8 +21,8 @@ from tests.unit.cluster.stub import Issuer, Reply, inventory, rig
 OK, DEGRADED, FAILED, UNKNOWN = Health.OK, Health.DEGRADED, Health.FAILED, Health.UNKNOWN
 
 
-def answer(body: object, status: int = 200, service: str = "chainfire") -> Answer:
-    return Answer("node01", service, status, cleaned(body), verified=True, latency=0.01)
+def answer(body: object, status: int = 200, service: str = "chainfire") -> ServiceResponse:
+    return ServiceResponse("node01", service, status, clean_json(body), is_tls_verified=True, latency_seconds=0.01)
 
 
 @pytest.mark.parametrize(
@@ -49,10 +49,10 @@ def answer(body: object, status: int = 200, service: str = "chainfire") -> Answe
     ],
 )  # fmt: skip
 def test_what_answers_say(body: object, status: int, expected: Health, message: str) -> None:
-    found = said(answer(body, status))
+    found = parse_health_answer(answer(body, status))
     assert (found.status, found.message) == (expected, message)
-    assert found.verified
-    assert found.latency == 0.01
+    assert found.is_tls_verified
+    assert found.latency_seconds == 0.01
 
 
 @given(
@@ -67,7 +67,7 @@ def test_what_answers_say(body: object, status: int, expected: Health, message: 
     st.integers(200, 599),
 )
 def test_any_answer_is_something_and_ok_only_by_its_own_word(body: object, status: int) -> None:
-    found = said(answer(body, status))
+    found = parse_health_answer(answer(body, status))
     assert is_clean(found.message)
     assert all(is_clean(text) for pair in found.details.items() for text in pair)
     if found.status is OK:
@@ -76,7 +76,7 @@ def test_any_answer_is_something_and_ok_only_by_its_own_word(body: object, statu
 
 
 def seen(*statuses: Health, askable: bool = True) -> list[ServiceHealth]:
-    return [ServiceHealth("n", f"s{i}", status, askable=askable) for i, status in enumerate(statuses)]
+    return [ServiceHealth("n", f"s{i}", status, can_be_checked=askable) for i, status in enumerate(statuses)]
 
 
 @pytest.mark.parametrize(
@@ -99,52 +99,52 @@ def test_a_nodes_health(found: list[ServiceHealth], expected: Health) -> None:
 async def test_a_cycle_tells_each_service_of_each_node_and_since_when(issuer: Issuer) -> None:
     clock = iter(range(100, 1000))
     async with rig(issuer, ("chainfire", "iam")) as it:
-        checks = HealthChecks(it.clients, now=lambda: float(next(clock)))
+        checks = ServiceHealthChecker(it.clients, now=lambda: float(next(clock)))
         it.answer("chainfire", "GET /health", {"status": "healthy", "raft": "leader"})
         it.answer("iam", "GET /health", Reply(503, {"status": "unhealthy", "database": "down"}))
         await it.kill("node03")
         heard: list[ServiceHealth] = []
-        first = await checks.cycle(on_health=heard.append)
+        first = await checks.check_nodes(on_health=heard.append)
         assert {node: [each.status for each in found] for node, found in first.items()} == {
             "node01": [OK, FAILED], "node02": [OK, FAILED], "node03": [UNKNOWN, UNKNOWN],
         }  # fmt: skip
         assert len(heard) == 6
         dead = first["node03"][0]
-        assert (dead.finding, dead.latency, dead.verified) == ("service-silent", None, None)
+        assert (dead.finding_id, dead.latency_seconds, dead.is_tls_verified) == ("service-silent", None, None)
         assert "Connection refused" in dead.message
         assert "node03" in dead.remedy
         it.answer("iam", "GET /health", {"status": "healthy", "database": "connected"}, "node01")
-        second = await checks.cycle(["node01", "nobody"])
+        second = await checks.check_nodes(["node01", "nobody"])
         assert list(second) == ["node01"]
         before, after = first["node01"], second["node01"]
-        assert after[0].since == before[0].since < after[0].at
-        assert after[1].since == after[1].at > before[1].since
-        assert (await checks.check("node02", "iam")).status is FAILED
+        assert after[0].since == before[0].since < after[0].checked_at
+        assert after[1].since == after[1].checked_at > before[1].since
+        assert (await checks.check_service("node02", "iam")).status is FAILED
 
 
 async def test_dead_nodes_do_not_delay_the_others(issuer: Issuer, monkeypatch: pytest.MonkeyPatch) -> None:
     """Nodes that give no connection hold their gate; those that are there are told meanwhile."""
-    monkeypatch.setattr(health, "AT_ONCE", 2)
-    monkeypatch.setattr(health, "AT_ONCE_SILENT", 2)
+    monkeypatch.setattr(health, "MAX_CONCURRENT_CHECKS", 2)
+    monkeypatch.setattr(health, "MAX_CONCURRENT_UNREACHABLE_CHECKS", 2)
     names = tuple(f"node{n:02}" for n in range(1, 9))
     async with rig(issuer, ("chainfire", "iam"), names) as it:
         for service in ("chainfire", "iam"):
             it.answer(service, "GET /health", {"status": "healthy"})
-        checks = HealthChecks(it.clients)
+        checks = ServiceHealthChecker(it.clients)
         dead = set(names[:4])
         release = asyncio.Event()
-        real = it.clients.ask
+        real = it.clients.request
 
-        async def ask(method: str, node: str, service: str, path: str, **more: object) -> Answer:
+        async def ask(method: str, node: str, service: str, path: str, **more: object) -> ServiceResponse:
             if node in dead:
                 if node in known_dead:
                     await release.wait()
-                raise ServiceError("service-silent", node, service, "no connection", unreached=True)
+                raise ServiceError("service-silent", node, service, "no connection", is_unreachable=True)
             return await real(method, node, service, path, **more)  # type: ignore[arg-type]
 
         known_dead: set[str] = set()
-        monkeypatch.setattr(it.clients, "ask", ask)
-        await checks.cycle()
+        monkeypatch.setattr(it.clients, "request", ask)
+        await checks.check_nodes()
         known_dead |= dead
         heard: list[str] = []
         told = asyncio.Event()
@@ -154,14 +154,14 @@ async def test_dead_nodes_do_not_delay_the_others(issuer: Issuer, monkeypatch: p
             if len(heard) == 8:
                 told.set()
 
-        cycle = asyncio.create_task(checks.cycle(on_health=hear))
+        cycle = asyncio.create_task(checks.check_nodes(on_health=hear))
         await told.wait()  # all four living nodes, while the dead ones still wait
         assert not dead & set(heard)
         release.set()
         found = await cycle
-        assert all(each.finding == "service-silent" for node in dead for each in found[node])
+        assert all(each.finding_id == "service-silent" for node in dead for each in found[node])
         dead.clear()
-        assert node_health((await checks.cycle())["node01"]) is OK  # it came back
+        assert node_health((await checks.check_nodes())["node01"]) is OK  # it came back
 
 
 async def test_the_services_of_a_node_that_was_away_are_asked_at_once(monkeypatch: pytest.MonkeyPatch) -> None:
@@ -171,49 +171,49 @@ async def test_the_services_of_a_node_that_was_away_are_asked_at_once(monkeypatc
     asked: list[str] = []
     at_once = asyncio.Event()
 
-    async def away(_: str, node: str, service: str, *__: object, **___: object) -> Answer:
+    async def away(_: str, node: str, service: str, *__: object, **___: object) -> ServiceResponse:
         asked.append(service)
         if len(asked) == 5:
             at_once.set()
         if len(asked) > 3:  # in the first check, the first service is asked twice
             await at_once.wait()
-        raise ServiceError("service-silent", node, service, "no connection", unreached=True)
+        raise ServiceError("service-silent", node, service, "no connection", is_unreachable=True)
 
-    monkeypatch.setattr(clients, "ask", away)
-    checks = HealthChecks(clients)
+    monkeypatch.setattr(clients, "request", away)
+    checks = ServiceHealthChecker(clients)
     async with asyncio.timeout(20):
         for _ in range(2):
-            assert [each.finding for each in await checks.node("node01")] == ["service-silent"] * 2
+            assert [each.finding_id for each in await checks.check_node("node01")] == ["service-silent"] * 2
 
 
 async def test_what_cannot_be_asked_from_here_says_how(issuer: Issuer) -> None:
     async with rig(issuer, ("k8shost",), ("node01",)) as it:
-        found = await HealthChecks(it.clients).check("node01", "k8shost")
-        assert (found.status, found.askable) == (UNKNOWN, False)
+        found = await ServiceHealthChecker(it.clients).check_service("node01", "k8shost")
+        assert (found.status, found.can_be_checked) == (UNKNOWN, False)
         assert "kubectl get nodes" in found.message
-        assert not (await HealthChecks(it.clients).check("node01", "nothing")).askable
+        assert not (await ServiceHealthChecker(it.clients).check_service("node01", "nothing")).can_be_checked
 
 
 async def test_a_dns_service_must_be_well_and_answer(issuer: Issuer, monkeypatch: pytest.MonkeyPatch) -> None:
-    answers: list[dns.Answer | Exception] = [
-        dns.Answer("NOERROR", ("10.0.200.10",)),
-        dns.Answer("NXDOMAIN"),
+    answers: list[dns.DnsAnswer | Exception] = [
+        dns.DnsAnswer("NOERROR", ("10.0.200.10",)),
+        dns.DnsAnswer("NXDOMAIN"),
         TimeoutError(),
         TimeoutError(),
         ConnectionRefusedError(111, "Connection refused"),
     ]
 
-    async def ask(*_: object, **__: object) -> dns.Answer:
+    async def ask(*_: object, **__: object) -> dns.DnsAnswer:
         found = answers.pop(0)
         if isinstance(found, Exception):
             raise found
         return found
 
-    monkeypatch.setattr(dns, "ask", ask)
+    monkeypatch.setattr(dns, "query_dns", ask)
     async with rig(issuer, ("flashdns",), ("node01",)) as it:
         it.answer("flashdns", "GET /health", {"status": "healthy"})
-        checks = HealthChecks(it.clients)
-        found = [await checks.check("node01", "flashdns") for _ in range(4)]
+        checks = ServiceHealthChecker(it.clients)
+        found = [await checks.check_service("node01", "flashdns") for _ in range(4)]
     assert [each.status for each in found] == [OK, DEGRADED, DEGRADED, DEGRADED]
     assert found[1].message == "DNS answers NXDOMAIN without an address for example.com; healthy"
     assert "does not answer" in found[2].message

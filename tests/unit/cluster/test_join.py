@@ -8,8 +8,16 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from plasmatui.cluster.join import JoinLine, JoinProgress, JoinState, confirmed, follow, parse_line, progress
-from plasmatui.cluster.raft import Member, RaftGroup
+from plasmatui.cluster.join import (
+    JoinLine,
+    JoinProgress,
+    JoinState,
+    apply_join_line,
+    confirm_with_member_list,
+    join_progress_from_lines,
+    parse_join_line,
+)
+from plasmatui.cluster.raft import RaftGroup, RaftGroupMember
 from plasmatui.text import is_clean
 
 
@@ -32,11 +40,11 @@ BOOTSTRAP = (
 
 
 def test_the_runbooks_lines_step_by_step() -> None:
-    states = [progress("chainfire", BOOTSTRAP[:count]) for count in range(5)]
+    states = [join_progress_from_lines("chainfire", BOOTSTRAP[:count]) for count in range(5)]
     assert [each.state for each in states] == [
         JoinState.UNKNOWN, JoinState.WAITING, JoinState.JOINING, JoinState.JOINING, JoinState.JOINED,
     ]  # fmt: skip
-    assert [each.bootstrap for each in states] == [False, False, False, True, True]
+    assert [each.is_bootstrap_node for each in states] == [False, False, False, True, True]
     assert states[4].message == "Cluster join complete"
 
 
@@ -52,16 +60,19 @@ def test_the_runbooks_lines_step_by_step() -> None:
     ],
 )  # fmt: skip
 def test_failures_say_why_and_what_to_do(message: str, finding: str, reason: str) -> None:
-    found = progress("flaredb", [line("Waiting for local flaredb service..."), line(message, "ERROR")])
-    assert (found.state, found.finding, found.reason, found.message) == (JoinState.REFUSED, finding, reason, message)
+    found = join_progress_from_lines("flaredb", [line("Waiting for local flaredb service..."), line(message, "ERROR")])
+    assert (found.state, found.finding_id, found.reason, found.message) == (JoinState.REFUSED, finding, reason, message)
     assert "{" not in found.remedy
-    again = follow(found, JoinLine("Waiting for local flaredb service...", "info"))
-    assert (again.state, again.finding, again.reason) == (JoinState.WAITING, "", "")
+    again = apply_join_line(found, JoinLine("Waiting for local flaredb service...", "info"))
+    assert (again.state, again.finding_id, again.reason) == (JoinState.WAITING, "", "")
 
 
 def test_words_of_failures_in_lines_that_are_none_do_not_refuse() -> None:
-    assert progress("chainfire", [line("TLS certificate loaded")]).state is JoinState.JOINING
-    assert progress("chainfire", [line("Join request failed: connection refused", "WARN")]).state is JoinState.REFUSED
+    assert join_progress_from_lines("chainfire", [line("TLS certificate loaded")]).state is JoinState.JOINING
+    assert (
+        join_progress_from_lines("chainfire", [line("Join request failed: connection refused", "WARN")]).state
+        is JoinState.REFUSED
+    )
 
 
 @pytest.mark.parametrize(
@@ -78,25 +89,25 @@ def test_words_of_failures_in_lines_that_are_none_do_not_refuse() -> None:
     ],
 )
 def test_each_way_that_a_journal_is_read(text: str) -> None:
-    assert progress("chainfire", [text]).state is JoinState.JOINED
+    assert join_progress_from_lines("chainfire", [text]).state is JoinState.JOINED
 
 
 def test_a_journals_time_and_unit_are_kept_and_other_units_passed_over() -> None:
-    assert parse_line(journal(line("Local flaredb healthy"), "flaredb-cluster-join.service")) == JoinLine(
+    assert parse_join_line(journal(line("Local flaredb healthy"), "flaredb-cluster-join.service")) == JoinLine(
         "Local flaredb healthy", "info", "flaredb", 1764000000.25
     )
-    assert parse_line(journal(line("Cluster join complete"), "sshd.service")) is None
-    assert parse_line("Nov 27 node01 sshd[1]: " + line("Cluster join complete")) is None
+    assert parse_join_line(journal(line("Cluster join complete"), "sshd.service")) is None
+    assert parse_join_line("Nov 27 node01 sshd[1]: " + line("Cluster join complete")) is None
     both = [
         journal(line("Cluster join complete")),
         journal(line("Local flaredb healthy"), "flaredb-cluster-join.service"),
     ]
-    assert progress("flaredb", both).state is JoinState.JOINING
-    assert progress("chainfire", both).state is JoinState.JOINED
+    assert join_progress_from_lines("flaredb", both).state is JoinState.JOINING
+    assert join_progress_from_lines("chainfire", both).state is JoinState.JOINED
 
 
 def test_hostile_lines() -> None:
-    found = parse_line(line("\x1b]0;x\x07Cluster join complete\x1b[2J"))
+    found = parse_join_line(line("\x1b]0;x\x07Cluster join complete\x1b[2J"))
     assert found is not None
     assert found.message == "Cluster join complete"
     for text in (
@@ -110,7 +121,7 @@ def test_hostile_lines() -> None:
         '{"MESSAGE": null}',
         journal(""),
     ):
-        assert parse_line(text) is None
+        assert parse_join_line(text) is None
 
 
 journal_values = st.recursive(
@@ -121,29 +132,31 @@ journal_keys = st.sampled_from(["message", "level", "MESSAGE", "UNIT", "__REALTI
 
 @given(st.text() | st.dictionaries(journal_keys, journal_values).map(json.dumps))
 def test_any_line_is_one_or_none(text: str) -> None:
-    found = parse_line(text)
+    found = parse_join_line(text)
     if found is not None:
         assert is_clean(found.message)
         assert found.message
-        follow(JoinProgress("flaredb"), found)
+        apply_join_line(JoinProgress("flaredb"), found)
 
 
-def group(*members: Member, leader: str = "node01") -> RaftGroup:
-    return RaftGroup("chainfire", members, leader=leader, asked=("node01",))
+def group(*members: RaftGroupMember, leader: str = "node01") -> RaftGroup:
+    return RaftGroup("chainfire", members, leader=leader, answering_nodes=("node01",))
 
 
 def test_only_members_make_a_voter() -> None:
-    here = Member("node02", "node02", status="healthy")
-    told = progress("chainfire", BOOTSTRAP)
-    assert confirmed(told, group(here), "node02").state is JoinState.VOTER
-    learner = Member("node02", "node02", status="healthy", voter=False)
-    assert confirmed(told, group(learner), "node02").state is JoinState.JOINED
-    absent = confirmed(told, group(), "node02")
+    here = RaftGroupMember("node02", "node02", status="healthy")
+    told = join_progress_from_lines("chainfire", BOOTSTRAP)
+    assert confirm_with_member_list(told, group(here), "node02").state is JoinState.VOTER
+    learner = RaftGroupMember("node02", "node02", status="healthy", is_voter=False)
+    assert confirm_with_member_list(told, group(learner), "node02").state is JoinState.JOINED
+    absent = confirm_with_member_list(told, group(), "node02")
     assert (absent.state, absent.message) == (JoinState.JOINING, "chainfire: node02 is not among its 0 members")
-    lagging = Member("node02", "node02", status="lagging")
-    assert confirmed(told, group(lagging), "node02").state is JoinState.JOINING
-    assert confirmed(told, RaftGroup("chainfire"), "node02").state is JoinState.JOINED  # nobody says otherwise
-    refused = progress("chainfire", [line("Configuration file not found", "ERROR")])
-    assert confirmed(refused, group(), "node02") == refused
-    healed = confirmed(refused, group(here), "node02")
-    assert (healed.state, healed.finding) == (JoinState.VOTER, "")
+    lagging = RaftGroupMember("node02", "node02", status="lagging")
+    assert confirm_with_member_list(told, group(lagging), "node02").state is JoinState.JOINING
+    assert (
+        confirm_with_member_list(told, RaftGroup("chainfire"), "node02").state is JoinState.JOINED
+    )  # nobody says otherwise
+    refused = join_progress_from_lines("chainfire", [line("Configuration file not found", "ERROR")])
+    assert confirm_with_member_list(refused, group(), "node02") == refused
+    healed = confirm_with_member_list(refused, group(here), "node02")
+    assert (healed.state, healed.finding_id) == (JoinState.VOTER, "")

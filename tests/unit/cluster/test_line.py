@@ -10,9 +10,9 @@ import httpx
 import pytest
 
 from plasmatui.cluster import keepalive_connection as module
-from plasmatui.cluster.connect_limiter import Connecting
-from plasmatui.cluster.keepalive_connection import Line, Reply
-from plasmatui.cluster.service_connections import Held
+from plasmatui.cluster.connect_limiter import ConnectLimiter
+from plasmatui.cluster.keepalive_connection import HttpReply, KeepAliveConnection
+from plasmatui.cluster.service_connections import ServiceConnections
 
 OK = b"HTTP/1.1 200 OK\r\nContent-Length: 2\r\nDate: now\r\n\r\n{}"
 
@@ -43,9 +43,9 @@ class Service:
 
 
 @contextlib.asynccontextmanager
-async def asking(service: Service, address: str = "127.0.0.1") -> AsyncIterator[tuple[Line, int]]:
+async def asking(service: Service, address: str = "127.0.0.1") -> AsyncIterator[tuple[KeepAliveConnection, int]]:
     server = await asyncio.start_server(service, "127.0.0.1", 0)
-    line = Line(address, "n1.example.com", None, Connecting(), 3.0)
+    line = KeepAliveConnection(address, "n1.example.com", None, ConnectLimiter(), 3.0)
     async with asyncio.timeout(20):
         yield line, server.sockets[0].getsockname()[1]
     line.close()
@@ -57,7 +57,7 @@ async def test_one_connection_for_many_requests(address: str) -> None:
     service = Service(OK, OK, OK, piece=7)
     async with asking(service, address) as (line, port):
         found = [await line.get(port, "/health", "Accept: x\r\n", 100) for _ in range(3)]
-    assert found == [Reply(200, "now", b"{}", 0.0)] * 3
+    assert found == [HttpReply(200, "now", b"{}", 0.0)] * 3
     assert service.connections == 1
     assert set(service.asked) == {f"GET /health HTTP/1.1\r\nHost: n1.example.com:{port}\r\nAccept: x\r\n\r\n".encode()}
 
@@ -65,9 +65,11 @@ async def test_one_connection_for_many_requests(address: str) -> None:
 async def test_health_and_api_have_a_connection_each() -> None:
     health, api = Service(*[OK] * 4), Service(*[OK] * 4)
     async with asking(health) as (_, first), asking(api) as (_, second):
-        held = Held("127.0.0.1", "n1", None, None, Connecting(), tls=False)  # type: ignore[arg-type]
+        held = ServiceConnections("127.0.0.1", "n1", None, None, ConnectLimiter(), uses_tls=False)  # type: ignore[arg-type]
         for _ in range(2):
-            assert None not in await asyncio.gather(held.read(first, "/", 100), held.read(second, "/", 100))
+            assert None not in await asyncio.gather(
+                held.try_plain_get(first, "/", 100), held.try_plain_get(second, "/", 100)
+            )
         await held.close()
     assert (health.connections, api.connections) == (1, 1)
 
@@ -112,18 +114,18 @@ async def test_an_answer_that_breaks_off_is_an_error(answer: bytes) -> None:
 
 
 async def test_a_service_that_keeps_talking_fills_no_memory(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(module, "_UNREAD", 100_000)
+    monkeypatch.setattr(module, "_MAX_UNREAD_BYTES", 100_000)
     service = Service(OK + b"x" * 30_000_000)
     async with asking(service) as (line, port):
         assert await line.get(port, "/health", "", 100) is not None
         assert line._stream is None  # what came after the answer belongs to nobody
-    stream = module._Stream(None, "n1")
+    stream = module._TlsStream(None, "n1")
     server = await asyncio.start_server(Service(b"x" * 30_000_000), "127.0.0.1", 0)
     await asyncio.get_running_loop().create_connection(lambda: stream, *server.sockets[0].getsockname())
     stream.write(b"\r\n\r\n")
     async with asyncio.timeout(60):
         while stream._transport is None or stream._transport.is_reading():  # noqa: ASYNC110
             await asyncio.sleep(0.01)
-    assert 0 < len(stream._data) < 1_000_000
+    assert 0 < len(stream._unread_data) < 1_000_000
     stream.close()
     server.close()

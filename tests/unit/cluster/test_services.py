@@ -6,13 +6,13 @@ from pathlib import Path
 
 import pytest
 
-from plasmatui.cluster.balancer import set_backend
-from plasmatui.cluster.health import HealthChecks
-from plasmatui.cluster.raft import Member, RaftGroup
+from plasmatui.cluster.balancer import set_backend_state
+from plasmatui.cluster.health import ServiceHealthChecker
+from plasmatui.cluster.raft import RaftGroup, RaftGroupMember
 from plasmatui.cluster.services import (
-    joined,
-    shown_started,
-    shown_stopped,
+    check_node_has_joined,
+    confirm_service_started,
+    confirm_service_stopped,
     start_steps,
     stop_steps,
 )
@@ -58,8 +58,11 @@ async def test_a_drain_reaches_every_balancer_and_is_read_back(issuer: Issuer) -
         it.answer("fiberlb", "POST /api/backend/node02", Reply(404, {}), "node04")
         it.answer("fiberlb", "POST /api/backend/node02", Reply(drop=True), "node05")
         await it.kill("node06")
-        found = await set_backend(it.clients, "node02", "drain")
-        assert [(each.instance, each.accepted, each.confirmed, each.done, each.uncertain) for each in found] == [
+        found = await set_backend_state(it.clients, "node02", "drain")
+        assert [
+            (each.balancer_node, each.is_accepted, each.is_confirmed, each.has_succeeded, each.is_uncertain)
+            for each in found
+        ] == [
             ("node01", True, True, True, False),
             ("node02", True, False, False, False),
             ("node03", True, None, True, False),
@@ -70,27 +73,27 @@ async def test_a_drain_reaches_every_balancer_and_is_read_back(issuer: Issuer) -
         assert it.servers["node01", "fiberlb"].asked[0].body == {"status": "drain"}
         assert found[1].message == "FiberLB on node02: node02 is active"
         assert "Connection refused" in found[5].message
-        active = await set_backend(it.clients, "node02", "active")
-        assert (active[3].done, active[3].has_backend, active[5].done) == (True, False, False)
-        assert (active[0].confirmed, active[1].confirmed) == (False, True)
+        active = await set_backend_state(it.clients, "node02", "active")
+        assert (active[3].has_succeeded, active[3].has_backend, active[5].has_succeeded) == (True, False, False)
+        assert (active[0].is_confirmed, active[1].is_confirmed) == (False, True)
 
 
 async def test_what_was_stopped_must_be_silent_and_the_group_led(issuer: Issuer) -> None:
     async with rig(issuer, ("chainfire", "iam")) as it:
         it.answer("chainfire", "GET /health", {"status": "healthy"})
         it.answer("chainfire", "GET /admin/cluster/members", members("node01", node02="unhealthy"))
-        still = await shown_stopped(it.clients, "node02", "chainfire")
-        assert (still.ok, still.message) == (False, "chainfire on node02 still answers (HTTP 200)")
+        still = await confirm_service_stopped(it.clients, "node02", "chainfire")
+        assert (still.is_confirmed, still.message) == (False, "chainfire on node02 still answers (HTTP 200)")
         await it.kill("node02")
-        gone = await shown_stopped(it.clients, "node02", "chainfire")
-        assert gone.ok
+        gone = await confirm_service_stopped(it.clients, "node02", "chainfire")
+        assert gone.is_confirmed
         assert gone.message == "chainfire on node02 is stopped; node01 leads, 2 of 3 voters healthy"
-        assert (await shown_stopped(it.clients, "node02", "iam")).ok
+        assert (await confirm_service_stopped(it.clients, "node02", "iam")).is_confirmed
         it.answer("chainfire", "GET /admin/cluster/members", members("node02"))
-        assert (await shown_stopped(it.clients, "node02", "chainfire")).ok is False  # no leader yet
+        assert (await confirm_service_stopped(it.clients, "node02", "chainfire")).is_confirmed is False  # no leader yet
         await it.kill("node01")
         await it.kill("node03")
-        assert (await shown_stopped(it.clients, "node02", "chainfire")).ok is None
+        assert (await confirm_service_stopped(it.clients, "node02", "chainfire")).is_confirmed is None
 
 
 async def test_vms_that_are_left_show(issuer: Issuer) -> None:
@@ -98,42 +101,55 @@ async def test_vms_that_are_left_show(issuer: Issuer) -> None:
         left = {"vms": [{"id": "vm-9", "node": "node02", "status": "running"}]}
         it.answer("plasmavmc", "GET /api/vms", left)
         await it.kill("node02")
-        found = await shown_stopped(it.clients, "node02", "plasmavmc")
-        assert (found.ok, found.message) == (False, "VMs are left on node02: vm-9")
+        found = await confirm_service_stopped(it.clients, "node02", "plasmavmc")
+        assert (found.is_confirmed, found.message) == (False, "VMs are left on node02: vm-9")
         it.answer("plasmavmc", "GET /api/vms", {"vms": []})
-        assert (await shown_stopped(it.clients, "node02", "plasmavmc")).ok
+        assert (await confirm_service_stopped(it.clients, "node02", "plasmavmc")).is_confirmed
 
 
 async def test_what_was_started_must_be_healthy_and_back_in_its_group(issuer: Issuer) -> None:
     async with rig(issuer, ("chainfire", "iam")) as it:
-        checks = HealthChecks(it.clients)
+        checks = ServiceHealthChecker(it.clients)
         it.answer("iam", "GET /health", {"status": "healthy"})
         it.answer("chainfire", "GET /health", {"status": "starting"})
         it.answer("chainfire", "GET /admin/cluster/members", members("node01", node02="lagging"))
-        assert (await shown_started(it.clients, checks, "node02", "iam")).ok
-        assert (await shown_started(it.clients, checks, "node02", "chainfire")).ok is False
+        assert (await confirm_service_started(it.clients, checks, "node02", "iam")).is_confirmed
+        assert (await confirm_service_started(it.clients, checks, "node02", "chainfire")).is_confirmed is False
         it.answer("chainfire", "GET /health", {"status": "healthy"})
-        late = await shown_started(it.clients, checks, "node02", "chainfire")
-        assert (late.ok, late.message) == (False, "chainfire: node02 lagging")
+        late = await confirm_service_started(it.clients, checks, "node02", "chainfire")
+        assert (late.is_confirmed, late.message) == (False, "chainfire: node02 lagging")
         it.answer("chainfire", "GET /admin/cluster/members", members("node01"))
-        back = await shown_started(it.clients, checks, "node02", "chainfire")
-        assert (back.ok, back.message) == (True, "chainfire: node02 is a healthy voter, node01 leads 3 members")
+        back = await confirm_service_started(it.clients, checks, "node02", "chainfire")
+        assert (back.is_confirmed, back.message) == (
+            True,
+            "chainfire: node02 is a healthy voter, node01 leads 3 members",
+        )
 
 
 @pytest.mark.parametrize(
     ("group", "ok", "words"),
     [
         (RaftGroup("chainfire"), None, "no member reports"),
-        (RaftGroup("chainfire", (Member("a", "node01", status="ok"),), "a", asked=("x",)), False, "not among its 1"),
-        (RaftGroup("chainfire", (Member("b", "node02", status="ok"),), "", asked=("x",)), False, "no leader"),
         (
-            RaftGroup("chainfire", (Member("b", "node02", status="ok", voter=False),), "b", asked=("x",)),
+            RaftGroup("chainfire", (RaftGroupMember("a", "node01", status="ok"),), "a", answering_nodes=("x",)),
+            False,
+            "not among its 1",
+        ),
+        (
+            RaftGroup("chainfire", (RaftGroupMember("b", "node02", status="ok"),), "", answering_nodes=("x",)),
+            False,
+            "no leader",
+        ),
+        (
+            RaftGroup(
+                "chainfire", (RaftGroupMember("b", "node02", status="ok", is_voter=False),), "b", answering_nodes=("x",)
+            ),
             True,
             "without a vote",
         ),
     ],
 )
 def test_joined(group: RaftGroup, ok: bool | None, words: str) -> None:
-    shown = joined(group, "node02")
-    assert shown.ok is ok
+    shown = check_node_has_joined(group, "node02")
+    assert shown.is_confirmed is ok
     assert words in shown.message

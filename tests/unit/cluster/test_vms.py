@@ -7,19 +7,19 @@ from hypothesis import given, settings
 from hypothesis import strategies as st
 
 from plasmatui.cluster.errors import ServiceError
-from plasmatui.cluster.untrusted_json import Altered, cleaned
+from plasmatui.cluster.untrusted_json import AlteredText, clean_json
 from plasmatui.cluster.vms import (
-    Capacity,
-    Migration,
+    MigrationStatus,
+    NodeVmCapacity,
     Vm,
-    choose_targets,
-    judge_migration,
+    choose_migration_targets,
     list_vms,
-    merged,
-    migrate,
-    migration,
+    merge_vm_lists,
+    migration_state_from,
     parse_vms,
     read_capacities,
+    read_migration_state,
+    request_migration,
 )
 from tests.unit.cluster.stub import Issuer, Reply, inventory, rig
 
@@ -35,73 +35,84 @@ INVENTORY = inventory({"node01": "10.0.0.1", "node02": "10.0.0.2", "node03": "10
     ],
 )
 def test_lists_of_any_shape(body: object) -> None:
-    found = parse_vms(cleaned(body), INVENTORY)
+    found = parse_vms(clean_json(body), INVENTORY)
     assert found is not None
     vm = found[0]
-    assert (vm.id, vm.node, vm.status, vm.memory, vm.cores, vm.present) == ("vm-1", "node02", "running", 2048, 2, True)
+    assert (vm.id, vm.node, vm.status, vm.memory_mib, vm.cores, vm.uses_resources) == (
+        "vm-1",
+        "node02",
+        "running",
+        2048,
+        2,
+        True,
+    )
 
 
 def test_fields_may_miss_and_what_has_no_id_cannot_be_named() -> None:
-    found = parse_vms(cleaned({"vms": [{"id": "vm-1"}, {"status": "running"}, 7]}), INVENTORY)
+    found = parse_vms(clean_json({"vms": [{"id": "vm-1"}, {"status": "running"}, 7]}), INVENTORY)
     assert found is not None
-    assert [(vm.id, vm.node, vm.memory) for vm in found] == [("vm-1", "", None)]
-    assert parse_vms(cleaned({"error": "x"}), INVENTORY) is None
+    assert [(vm.id, vm.node, vm.memory_mib) for vm in found] == [("vm-1", "", None)]
+    assert parse_vms(clean_json({"error": "x"}), INVENTORY) is None
 
 
 def test_a_list_of_one_node_places_its_vms_and_one_of_the_cluster_does_not() -> None:
     a, b = Vm("a"), Vm("b")
-    own = merged({"node01": [a], "node02": [b]}, {})
+    own = merge_vm_lists({"node01": [a], "node02": [b]}, {})
     assert {vm.id: vm.node for vm in own.vms} == {"a": "node01", "b": "node02"}
-    assert [vm.id for vm in own.on("node01")] == ["a"]
-    whole = merged({"node01": [a, b], "node02": [a, b]}, {})
+    assert [vm.id for vm in own.running_on("node01")] == ["a"]
+    whole = merge_vm_lists({"node01": [a, b], "node02": [a, b]}, {})
     assert [vm.node for vm in whole.vms] == ["", ""]
 
 
 def test_a_vm_that_lists_place_differently_may_be_on_either() -> None:
-    told = merged({"node01": [Vm("a", "node01")], "node02": [Vm("a", "node02")]}, {})
-    assert [vm.id for vm in told.on("node01")] == [vm.id for vm in told.on("node02")] == ["a"]
-    assert judge_migration(told, "a", "node01", "node02").state is Migration.RUNNING
+    told = merge_vm_lists({"node01": [Vm("a", "node01")], "node02": [Vm("a", "node02")]}, {})
+    assert [vm.id for vm in told.running_on("node01")] == [vm.id for vm in told.running_on("node02")] == ["a"]
+    assert migration_state_from(told, "a", "node01", "node02").state is MigrationStatus.RUNNING
 
 
 def test_the_largest_first_each_to_the_most_room() -> None:
-    vms = [Vm("s", "node01", memory=1000), Vm("l", "node01", memory=8000), Vm("m", "node01", memory=3000)]
-    room = [Capacity("node01", 64000), Capacity("node02", 9000), Capacity("node03", 10000)]
-    placed = choose_targets(vms, room, vms, {"node01"})
-    assert [(move.vm.id, move.target) for move in placed.moves] == [("l", "node03"), ("m", "node02"), ("s", "node02")]
-    assert placed.homeless == ()
+    vms = [Vm("s", "node01", memory_mib=1000), Vm("l", "node01", memory_mib=8000), Vm("m", "node01", memory_mib=3000)]
+    room = [NodeVmCapacity("node01", 64000), NodeVmCapacity("node02", 9000), NodeVmCapacity("node03", 10000)]
+    placed = choose_migration_targets(vms, room, vms, {"node01"})
+    assert [(move.vm.id, move.target_node) for move in placed.moves] == [
+        ("l", "node03"),
+        ("m", "node02"),
+        ("s", "node02"),
+    ]
+    assert placed.unplaced == ()
 
 
 def test_without_figures_they_spread_by_number() -> None:
     vms = [Vm(f"vm-{i}", "node01") for i in range(4)]
     existing = [*vms, Vm("x", "node02")]
-    placed = choose_targets(vms, [Capacity("node02"), Capacity("node03")], existing, {"node01"})
-    assert [move.target for move in placed.moves] == ["node03", "node02", "node03", "node02"]
+    placed = choose_migration_targets(vms, [NodeVmCapacity("node02"), NodeVmCapacity("node03")], existing, {"node01"})
+    assert [move.target_node for move in placed.moves] == ["node03", "node02", "node03", "node02"]
 
 
 def test_who_has_no_place_is_named_with_why() -> None:
-    vms = [Vm("big", "node01", memory=9000, cores=2), Vm("wide", "node01", memory=1, cores=16)]
-    room = [Capacity("node02", 8000, 8), Capacity("node03", 90000, 90)]
-    placed = choose_targets(vms, room, vms, {"node01", "node03"})
+    vms = [Vm("big", "node01", memory_mib=9000, cores=2), Vm("wide", "node01", memory_mib=1, cores=16)]
+    room = [NodeVmCapacity("node02", 8000, 8), NodeVmCapacity("node03", 90000, 90)]
+    placed = choose_migration_targets(vms, room, vms, {"node01", "node03"})
     assert placed.moves == ()
-    assert {vm.id: why for vm, why in placed.homeless} == {
+    assert {vm.id: why for vm, why in placed.unplaced} == {
         "big": "it needs 9000 MiB and 2 cores, but node02 has 8000 MiB left",
         "wide": "it needs 1 MiB and 16 cores, but node02 has 8 cores left",
     }
-    alone = choose_targets(vms, room, vms, {"node01", "node02", "node03"})
-    assert {why for _, why in alone.homeless} == {"no other node can take VMs"}
+    alone = choose_migration_targets(vms, room, vms, {"node01", "node02", "node03"})
+    assert {why for _, why in alone.unplaced} == {"no other node can take VMs"}
 
 
 def test_room_that_others_take_or_are_on_their_way_to_take_is_not_there() -> None:
-    vm = Vm("a", "node01", memory=4000)
-    there = [Vm("b", "node02", memory=3000), Vm("c", "node01", target="node02", memory=2000)]
-    gone = [Vm("d", "node02", status="stopped", memory=8000)]
-    assert choose_targets([vm], [Capacity("node02", 8000)], [vm, *there], set()).moves == ()
-    assert choose_targets([vm], [Capacity("node02", 8000)], [vm, there[0], *gone], set()).moves != ()
+    vm = Vm("a", "node01", memory_mib=4000)
+    there = [Vm("b", "node02", memory_mib=3000), Vm("c", "node01", migration_target="node02", memory_mib=2000)]
+    gone = [Vm("d", "node02", status="stopped", memory_mib=8000)]
+    assert choose_migration_targets([vm], [NodeVmCapacity("node02", 8000)], [vm, *there], set()).moves == ()
+    assert choose_migration_targets([vm], [NodeVmCapacity("node02", 8000)], [vm, there[0], *gone], set()).moves != ()
 
 
 def test_an_id_that_was_altered_is_not_moved() -> None:
-    vm = Vm(Altered("vm-1"), "node01")
-    assert choose_targets([vm], [Capacity("node02")], [vm], set()).homeless == (
+    vm = Vm(AlteredText("vm-1"), "node01")
+    assert choose_migration_targets([vm], [NodeVmCapacity("node02")], [vm], set()).unplaced == (
         (vm, "its id has characters that are not allowed in a URL"),
     )
 
@@ -113,7 +124,9 @@ vms_ = st.lists(
     unique_by=lambda vm: vm.id,
 )
 rooms = st.lists(
-    st.builds(Capacity, node=st.sampled_from(["node01", "node02", "node03", "node04"]), memory=sizes, cores=sizes),
+    st.builds(
+        NodeVmCapacity, node=st.sampled_from(["node01", "node02", "node03", "node04"]), memory=sizes, cores=sizes
+    ),
     max_size=4,
     unique_by=lambda each: each.node,
 )
@@ -122,45 +135,50 @@ rooms = st.lists(
 @settings(max_examples=100)
 @given(vms_, rooms, st.frozensets(st.sampled_from(["node01", "node02", "node03"])))
 def test_every_vm_is_placed_where_it_fits_or_named(
-    vms: list[Vm], capacities: list[Capacity], unavailable: frozenset[str]
+    vms: list[Vm], capacities: list[NodeVmCapacity], unavailable: frozenset[str]
 ) -> None:
-    placed = choose_targets(vms, capacities, vms, unavailable)
-    assert sorted([m.vm.id for m in placed.moves] + [vm.id for vm, _ in placed.homeless]) == sorted(v.id for v in vms)
+    placed = choose_migration_targets(vms, capacities, vms, unavailable)
+    assert sorted([m.vm.id for m in placed.moves] + [vm.id for vm, _ in placed.unplaced]) == sorted(v.id for v in vms)
     by_node = {each.node: each for each in capacities}
     for move in placed.moves:
-        assert move.target not in unavailable
-        assert move.target != move.vm.node
-        room = by_node[move.target]
-        arriving = [m.vm for m in placed.moves if m.target == move.target]
-        staying = [vm for vm in vms if vm.node == move.target]
-        if room.memory is not None and move.vm.memory:
-            assert sum(vm.memory or 0 for vm in arriving) <= room.memory - sum(v.memory or 0 for v in staying)
-    assert choose_targets(list(reversed(vms)), list(reversed(capacities)), vms, unavailable) == placed
+        assert move.target_node not in unavailable
+        assert move.target_node != move.vm.node
+        room = by_node[move.target_node]
+        arriving = [m.vm for m in placed.moves if m.target_node == move.target_node]
+        staying = [vm for vm in vms if vm.node == move.target_node]
+        if room.memory_mib is not None and move.vm.memory_mib:
+            assert sum(vm.memory_mib or 0 for vm in arriving) <= room.memory_mib - sum(
+                v.memory_mib or 0 for v in staying
+            )
+    assert choose_migration_targets(list(reversed(vms)), list(reversed(capacities)), vms, unavailable) == placed
 
 
 @pytest.mark.parametrize(
     ("vm", "state"),
     [
-        (Vm("a", "node02", status="running"), Migration.DONE),
-        (Vm("a", "node02", status=""), Migration.DONE),
-        (Vm("a", "node01", status="migrating", target="node02"), Migration.RUNNING),
-        (Vm("a", "node01", status="running"), Migration.RUNNING),
-        (Vm("a", "node02", status="migrating"), Migration.RUNNING),
-        (Vm("a", "node01", status="running", error="did not converge"), Migration.FAILED),
-        (Vm("a", "node03", status="running"), Migration.FAILED),
-        (Vm("a", "node02", status="stopped"), Migration.FAILED),
-        (Vm("a", "node02", status="error"), Migration.FAILED),
-        (Vm("a", "", status="running"), Migration.UNKNOWN),
-        (Vm("b", "node02", status="running"), Migration.UNKNOWN),
+        (Vm("a", "node02", status="running"), MigrationStatus.DONE),
+        (Vm("a", "node02", status=""), MigrationStatus.DONE),
+        (Vm("a", "node01", status="migrating", migration_target="node02"), MigrationStatus.RUNNING),
+        (Vm("a", "node01", status="running"), MigrationStatus.RUNNING),
+        (Vm("a", "node02", status="migrating"), MigrationStatus.RUNNING),
+        (Vm("a", "node01", status="running", migration_error="did not converge"), MigrationStatus.FAILED),
+        (Vm("a", "node03", status="running"), MigrationStatus.FAILED),
+        (Vm("a", "node02", status="stopped"), MigrationStatus.FAILED),
+        (Vm("a", "node02", status="error"), MigrationStatus.FAILED),
+        (Vm("a", "", status="running"), MigrationStatus.UNKNOWN),
+        (Vm("b", "node02", status="running"), MigrationStatus.UNKNOWN),
     ],
 )
-def test_a_migration_is_done_only_when_the_target_runs_it(vm: Vm, state: Migration) -> None:
-    told = merged({"node03": [vm], "node01": [vm]}, {})
-    assert judge_migration(told, "a", "node01", "node02").state is state
+def test_a_migration_is_done_only_when_the_target_runs_it(vm: Vm, state: MigrationStatus) -> None:
+    told = merge_vm_lists({"node03": [vm], "node01": [vm]}, {})
+    assert migration_state_from(told, "a", "node01", "node02").state is state
 
 
 def test_silence_is_no_success() -> None:
-    assert judge_migration(merged({}, {"node01": "gone"}), "a", "node01", "node02").state is Migration.UNKNOWN
+    assert (
+        migration_state_from(merge_vm_lists({}, {"node01": "gone"}), "a", "node01", "node02").state
+        is MigrationStatus.UNKNOWN
+    )
 
 
 async def test_over_the_api(issuer: Issuer) -> None:
@@ -172,18 +190,20 @@ async def test_over_the_api(issuer: Issuer) -> None:
         it.answer("plasmavmc", "GET /health", Reply(503, {"status": "unhealthy"}), "node03")
         await it.kill("node01")
         told = await list_vms(it.clients, ("node01",))
-        assert [vm.id for vm in told.on("node01")] == ["vm-1"]
-        assert list(told.unknown) == ["node01"]
-        assert await read_capacities(it.clients, ("node01", "node02", "node03")) == (Capacity("node02", 65536, 16, 1),)
-        answer = await migrate(it.clients, "vm-1", "node02", ("node01", "node02", "node03"))
+        assert [vm.id for vm in told.running_on("node01")] == ["vm-1"]
+        assert list(told.error_by_node) == ["node01"]
+        assert await read_capacities(it.clients, ("node01", "node02", "node03")) == (
+            NodeVmCapacity("node02", 65536, 16, 1),
+        )
+        answer = await request_migration(it.clients, "vm-1", "node02", ("node01", "node02", "node03"))
         assert (answer.node, answer.status) == ("node02", 202)
         assert it.servers["node02", "plasmavmc"].asked[-1].body == {"target_node": "node02"}
-        assert (await migration(it.clients, "vm-1", "node01", "node02")).state is Migration.RUNNING
+        assert (await read_migration_state(it.clients, "vm-1", "node01", "node02")).state is MigrationStatus.RUNNING
         place["node"] = "node02"
-        assert (await migration(it.clients, "vm-1", "node01", "node02")).state is Migration.DONE
+        assert (await read_migration_state(it.clients, "vm-1", "node01", "node02")).state is MigrationStatus.DONE
         it.answer("plasmavmc", "POST /api/vms/vm-1/migrate", Reply(409, {"error": "not enough memory"}))
         with pytest.raises(ServiceError, match="HTTP 409: not enough memory"):
-            await migrate(it.clients, "vm-1", "node03", ("node02", "node03"))
+            await request_migration(it.clients, "vm-1", "node03", ("node02", "node03"))
         assert "POST /api/vms/vm-1/migrate" not in it.asked("node03", "plasmavmc")
         with pytest.raises(ValueError):
-            await migrate(it.clients, "../admin", "node03", ("node02",))
+            await request_migration(it.clients, "../admin", "node03", ("node02",))

@@ -11,7 +11,7 @@ from collections.abc import Mapping
 from typing import Any
 
 from plasmatui.cluster.etcd.client import EtcdClient, EtcdError
-from plasmatui.cluster.etcd.encoding import decoded
+from plasmatui.cluster.etcd.encoding import decode_from_etcd
 
 JUDGES = {"EQUAL": operator.eq, "LESS": operator.lt, "GREATER": operator.gt}
 
@@ -56,7 +56,7 @@ class MemoryStore:
             del self.keys[key]
 
     def _found(self, asked: Mapping[str, Any]) -> list[dict[str, Any]]:
-        key, end = decoded(asked["key"]), decoded(asked.get("range_end", ""))
+        key, end = decode_from_etcd(asked["key"]), decode_from_etcd(asked.get("range_end", ""))
         least = int(asked.get("min_mod_revision", 0))
         kvs = [kv for name, kv in sorted(self.keys.items()) if (key <= name < end if end else name == key)]
         return [dict(kv) for kv in kvs if int(kv["mod_revision"]) >= least][: int(asked.get("limit", 0)) or None]
@@ -85,14 +85,14 @@ class MemoryStore:
             return {"response_range": {"kvs": self._found(request["requestRange"])}}
         if "requestDeleteRange" in request:
             for kv in self._found(request["requestDeleteRange"]):
-                del self.keys[decoded(kv["key"])]
+                del self.keys[decode_from_etcd(kv["key"])]
             return {}
         put = request["requestPut"]
         if put.get("lease", "0") not in {"0", *self.leases}:
-            raise EtcdError("etcdserver: requested lease not found", status=404)
+            raise EtcdError("etcdserver: requested lease not found", http_status=404)
         now = str(self.revision)
-        created = self.keys.get(decoded(put["key"]), {}).get("create_revision", now)
-        self.keys[decoded(put["key"])] = {
+        created = self.keys.get(decode_from_etcd(put["key"]), {}).get("create_revision", now)
+        self.keys[decode_from_etcd(put["key"])] = {
             "key": put["key"], "value": put["value"], "lease": put.get("lease", "0"),
             "create_revision": created, "mod_revision": now,
         }  # fmt: skip
@@ -126,7 +126,7 @@ class BadWay(EtcdClient):
                 late.add_done_callback(self._late.discard)
             await asyncio.sleep(options.get("limit") or 8)
             await self.stand_still()
-            raise EtcdError("no answer", uncertain=True)
+            raise EtcdError("no answer", may_have_taken_effect=True)
         await self.stand_still()
         answer = self._store.call(path, request)
         await asyncio.sleep(dice.uniform(0, 0.02))

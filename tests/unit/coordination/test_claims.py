@@ -55,7 +55,7 @@ async def ended(engine: Engine) -> None:
     """The engine's operations end, and it gives back what they had."""
     engine.working.clear()
     engine.away.clear()
-    engine.coordinator.released()
+    engine.coordinator.release_unlocked_nodes()
     for _ in range(20):
         await asyncio.sleep(0)
 
@@ -70,7 +70,7 @@ async def test_a_claim_is_kept_when_the_next_operation_takes_the_voter_while_it_
     way.before["requestDeleteRange"] = next_operation
     await ended(a)
     assert a.away == {"node01"}
-    assert await a.coordinator.confirm("node01", 2, destroys=False) == ""
+    assert await a.coordinator.confirm_reservation("node01", 2, destroys_data=False) == ""
     assert "node01 is away" in await b.take_away("node02", 3)
 
 
@@ -80,13 +80,17 @@ async def test_a_step_is_refused_when_its_claim_is_gone(engines: Start) -> None:
     store = way._store
     (key,) = [key for key in store.keys if b"/claims/" in key]
     del store.keys[key]
-    assert await a.coordinator.confirm("node01", 1, destroys=False)
-    a.coordinator.released()  # it tells the others that the voter is away, which allows nothing
+    assert await a.coordinator.confirm_reservation("node01", 1, destroys_data=False)
+    a.coordinator.release_unlocked_nodes()  # it tells the others that the voter is away, which allows nothing
     for _ in range(20):
         await asyncio.sleep(0)
     assert key in store.keys
-    assert await a.coordinator.confirm("node01", 1, destroys=False)
-    assert await a.take_away("node01", 1) == await a.coordinator.confirm("node01", 1, destroys=False) == ""
+    assert await a.coordinator.confirm_reservation("node01", 1, destroys_data=False)
+    assert (
+        await a.take_away("node01", 1)
+        == await a.coordinator.confirm_reservation("node01", 1, destroys_data=False)
+        == ""
+    )
 
 
 async def test_the_guard_is_asked_again_when_another_voter_came_and_went_meanwhile(engines: Start) -> None:
@@ -102,7 +106,7 @@ async def test_the_guard_is_asked_again_when_another_voter_came_and_went_meanwhi
             await ended(b)
         return f"{found} are off" if found else None
 
-    assert await a.coordinator.claim("node01", 1, judge)
+    assert await a.coordinator.claim_voter("node01", 1, judge)
 
 
 async def test_a_step_waits_for_a_lease_that_ran_out_with_its_answer(
@@ -110,8 +114,8 @@ async def test_a_step_waits_for_a_lease_that_ran_out_with_its_answer(
 ) -> None:
     (a, way), (b, _) = await engines("a"), await engines("b")
     assert await a.take("node01", 1) == await a.take_away("node01", 1) == ""
-    now, real = 0.0, etcdsession._clock
-    monkeypatch.setattr(etcdsession, "_clock", lambda: real() + now)
+    now, real = 0.0, etcdsession._boot_time_clock
+    monkeypatch.setattr(etcdsession, "_boot_time_clock", lambda: real() + now)
 
     async def stand_still() -> None:
         nonlocal now
@@ -121,13 +125,13 @@ async def test_a_step_waits_for_a_lease_that_ran_out_with_its_answer(
     async def give_up() -> None:
         store = way._store
         store._end_lease(next(kv["lease"] for key, kv in store.keys.items() if key.endswith(b"/engines/a")))
-        assert await b.coordinator.give_up("node01", refuse_older)
+        assert await b.coordinator.break_reservation("node01", refuse_older)
 
     async def refuse_older(token: int) -> None:
-        assert token > a.coordinator.token("node01")
+        assert token > a.coordinator.fencing_token("node01")
 
     way.before["'target': 'LEASE'"] = stand_still
-    assert "another engine took over" in await a.coordinator.confirm("node01", 1, destroys=False)
+    assert "another engine took over" in await a.coordinator.confirm_reservation("node01", 1, destroys_data=False)
 
 
 async def test_the_audit_is_shared_for_months(engines: Start, monkeypatch: pytest.MonkeyPatch) -> None:
@@ -135,11 +139,11 @@ async def test_the_audit_is_shared_for_months(engines: Start, monkeypatch: pytes
     store, real, problems = way._store, time.monotonic, []
 
     async def share(number: int) -> bool:
-        a.coordinator.facts.audit(AuditLine(number, 0.0, "anna", "node01", "order"))
-        a.coordinator.released()
+        a.coordinator.facts.queue_audit_line(AuditLine(number, 0.0, "anna", "node01", "order"))
+        a.coordinator.release_unlocked_nodes()
         for _ in range(20):
             await asyncio.sleep(0)
-            problems.append(a.coordinator.problem)
+            problems.append(a.coordinator.store_problem)
         return any(key.endswith(f"{number:012d}".encode()) for key in store.keys)
 
     assert await share(1)
@@ -152,16 +156,16 @@ async def test_the_audit_is_shared_for_months(engines: Start, monkeypatch: pytes
     store.leases.clear()  # the store was restored from a backup
     await share(4)
     assert await share(5)
-    assert not a.coordinator.problem
+    assert not a.coordinator.store_problem
 
 
 async def test_claim_that_outlasts_its_operation_lapses_without_its_engine(engines: Start, monkeypatch) -> None:
     (a, _), (b, _) = await engines("a"), await engines("b")
     assert await a.take("node01", 1) == await a.take_away("node01", 1) == ""
     until = time.time() + 120
-    a.coordinator._out_until = lambda node: until  # the reset was accepted, and the voter was not seen down yet
+    a.coordinator._claim_lapses_at = lambda node: until  # the reset was accepted, and the voter was not seen down yet
     a.working.clear()
-    a.coordinator.released()
+    a.coordinator.release_unlocked_nodes()
     for _ in range(40):
         await asyncio.sleep(0)
     assert "node01 is away" in await b.take_away("node02", 2)

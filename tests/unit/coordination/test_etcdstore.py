@@ -11,7 +11,7 @@ import pytest
 from plasmatui.cluster.etcd.client import EtcdClient
 from plasmatui.coordination.coordinator import CoordinationError
 from plasmatui.coordination.etcdstore import EtcdCoordinator
-from plasmatui.coordination.facts import Listener
+from plasmatui.coordination.facts import FactListener
 from plasmatui.model.answers import EngineInfo
 from plasmatui.model.event import AuditLine
 from plasmatui.model.operation import OperationRecord, Pace, PowerOrder
@@ -36,7 +36,7 @@ class Engine:
         name: str,
         cluster: str,
         client: EtcdClient | None = None,
-        listener: Listener | None = None,
+        listener: FactListener | None = None,
         lease: int = 2,
     ) -> None:
         self.working: dict[str, int] = {}
@@ -50,7 +50,7 @@ class Engine:
             lambda: self.working,
             lambda: frozenset(self.away),
             listener=listener,
-            lease=lease,
+            lease_seconds=lease,
         )
 
     async def take(self, node: str, number: int, *, resumed: bool = False) -> str:
@@ -59,16 +59,16 @@ class Engine:
         order = PowerOrder(PowerAction.OFF)
         cli = f"plasmatui power off {node}"
         record = OperationRecord(number, order, "anna", cli, 0.0, OperationState.RUNNING, (), Pace())
-        return await self.coordinator.hold(node, record, resumed=resumed)
+        return await self.coordinator.reserve_node(node, record, resumed=resumed)
 
     async def take_away(self, node: str, number: int, out: Set[str] = frozenset()) -> str:
         """Take a voter away as the guard does, when no other is away. `out`: those that do not answer."""
 
         async def judge() -> str | None:
-            away = (self.away | out | self.coordinator.away().keys()) - {node}
+            away = (self.away | out | self.coordinator.voters_out_of_service().keys()) - {node}
             return f"{', '.join(away)} is away" if away else None
 
-        refused = await self.coordinator.claim(node, number, judge)
+        refused = await self.coordinator.claim_voter(node, number, judge)
         if refused is None:
             self.away.add(node)
         return refused or ""
@@ -99,7 +99,7 @@ async def test_a_node_has_one_operation(servers: EtcdServers) -> None:
         a.working = {"node01": 7}  # the next one of the same engine
         assert await a.take("node01", 7) == ""
         a.working.clear()
-        a.coordinator.released()
+        a.coordinator.release_unlocked_nodes()
         async with asyncio.timeout(60):
             while await b.take("node01", 6):  # noqa: ASYNC110 - the store tells nobody
                 await asyncio.sleep(0.01)
@@ -113,19 +113,19 @@ async def test_of_two_at_once_one_takes_a_voter(servers: EtcdServers) -> None:
         first = found[told.index("")]
         (node,) = first.away
         assert all(node in refused for refused in told if refused)
-        assert first.coordinator.token(node)
-        assert await first.coordinator.confirm(node, first.working[node], destroys=False) == ""
+        assert first.coordinator.fencing_token(node)
+        assert await first.coordinator.confirm_reservation(node, first.working[node], destroys_data=False) == ""
 
 
 async def test_a_claim_outlives_its_engine_and_the_next_one_gives_it_back(servers: EtcdServers) -> None:
     async with engines(servers, "ab", "dead") as (a, b):
-        assert [info.host for info in b.coordinator.engines] == ["host-a"]
+        assert [info.host for info in b.coordinator.other_engines] == ["host-a"]
         assert await a.take("node01", 3) == ""
         assert await a.take_away("node01", 3) == ""
         async with engines(servers, "c", "dead"):
             pass
     async with engines(servers, "b", "dead") as (b,):
-        assert not b.coordinator.engines
+        assert not b.coordinator.other_engines
         assert "node01 is away" in await b.take_away("node02", 4)
         assert "whose engine does not answer" in await b.take("node01", 4)
         with pytest.raises(
@@ -139,9 +139,11 @@ async def test_a_claim_outlives_its_engine_and_the_next_one_gives_it_back(server
 
 async def test_operations_have_numbers_that_no_other_has(servers: EtcdServers) -> None:
     async with engines(servers, "ab", "numbers") as (a, b):
-        numbers = await asyncio.gather(*(each.coordinator.number(4) for each in (a, b) for _ in range(10)))
+        numbers = await asyncio.gather(
+            *(each.coordinator.allocate_operation_number(4) for each in (a, b) for _ in range(10))
+        )
         assert sorted(numbers) == list(range(5, 25))
-        assert await a.coordinator.number(40) == 41
+        assert await a.coordinator.allocate_operation_number(40) == 41
 
 
 async def test_without_the_store_no_voter_is_taken_and_nothing_is_deleted() -> None:
@@ -152,15 +154,17 @@ async def test_without_the_store_no_voter_is_taken_and_nothing_is_deleted() -> N
             with pytest.raises(CoordinationError, match="shared store cannot be used"):
                 await a.take_away("node02", 2)
             assert await a.take("node07", 3) == ""
-            assert await a.coordinator.confirm("node07", 3, destroys=False) == ""
-            assert "No data is deleted until" in await a.coordinator.confirm("node07", 3, destroys=True)
-            assert await a.coordinator.number(7) == 0
+            assert await a.coordinator.confirm_reservation("node07", 3, destroys_data=False) == ""
+            assert "No data is deleted until" in await a.coordinator.confirm_reservation(
+                "node07", 3, destroys_data=True
+            )
+            assert await a.coordinator.allocate_operation_number(7) == 0
             servers.start("n1")
             servers.wait_healthy()
             async with asyncio.timeout(60):
-                while a.coordinator.problem:  # noqa: ASYNC110
+                while a.coordinator.store_problem:  # noqa: ASYNC110
                     await asyncio.sleep(0.05)
-            assert await a.coordinator.confirm("node07", 3, destroys=True) == ""
+            assert await a.coordinator.confirm_reservation("node07", 3, destroys_data=True) == ""
 
 
 async def test_an_engine_that_slept_is_refused_by_the_node(servers: EtcdServers) -> None:
@@ -174,22 +178,22 @@ async def test_an_engine_that_slept_is_refused_by_the_node(servers: EtcdServers)
         assert await a.take("node01", 3) == ""
         assert await a.take_away("node01", 3) == ""
         with pytest.raises(CoordinationError, match="whose engine is running"):
-            await b.coordinator.give_up("node01", refuse_older)
+            await b.coordinator.break_reservation("node01", refuse_older)
         async with asyncio.timeout(60):
-            while b.coordinator.engines:  # noqa: ASYNC110
+            while b.coordinator.other_engines:  # noqa: ASYNC110
                 await asyncio.sleep(0.05)
-        assert "operation 3 of anna" in await b.coordinator.give_up("node01", refuse_older)
-        assert a.coordinator.token("node01") < fence[0]
+        assert "operation 3 of anna" in await b.coordinator.break_reservation("node01", refuse_older)
+        assert a.coordinator.fencing_token("node01") < fence[0]
         assert await b.take_away("node02", 4) == ""
-        assert b.coordinator.token("node02") >= fence[0]
-        assert "another engine took over" in await a.coordinator.confirm("node01", 3, destroys=False)
+        assert b.coordinator.fencing_token("node02") >= fence[0]
+        assert "another engine took over" in await a.coordinator.confirm_reservation("node01", 3, destroys_data=False)
         await a.coordinator.close()
 
 
 async def test_facts_reach_every_engine_once(servers: EtcdServers) -> None:
     told: list[tuple[str, ...]] = []
 
-    class Heard(Listener):
+    class Heard(FactListener):
         last = 0
 
         def fact(self, kind: str, node: str, host: str, value: bytes) -> None:
@@ -205,17 +209,17 @@ async def test_facts_reach_every_engine_once(servers: EtcdServers) -> None:
     async with engines(servers, "a", "facts") as (a,):
         b = Engine(servers, "b", "facts", listener=Heard())
         await b.coordinator.refresh()
-        assert await a.coordinator.facts.put("lock/node01", b"anna")
-        assert not await b.coordinator.facts.put("lock/node01", b"ben")  # it has not heard of it
-        a.coordinator.facts.tell("lifecycle/node01", b"drained")
+        assert await a.coordinator.facts.put_if_unchanged("lock/node01", b"anna")
+        assert not await b.coordinator.facts.put_if_unchanged("lock/node01", b"ben")  # it has not heard of it
+        a.coordinator.facts.queue_fact("lifecycle/node01", b"drained")
         for number in range(3, 250, 2):
-            a.coordinator.facts.audit(AuditLine(number, 0.0, "anna", "node01", f"order {number}"))
-        a.coordinator.released()  # wakes the task that writes them
+            a.coordinator.facts.queue_audit_line(AuditLine(number, 0.0, "anna", "node01", f"order {number}"))
+        a.coordinator.release_unlocked_nodes()  # wakes the task that writes them
         async with asyncio.timeout(60):
             while len(told) < 126:
                 await b.coordinator.refresh()
         await b.coordinator.refresh()
         assert told[:2] == [("lock", "node01", "anna"), ("lifecycle", "node01", "drained")]
         assert told[2:] == [("audit", f"order {number}") for number in range(3, 250, 2)]
-        assert await b.coordinator.facts.put("lock/node01", b"ben")
+        assert await b.coordinator.facts.put_if_unchanged("lock/node01", b"ben")
         await b.coordinator.close()

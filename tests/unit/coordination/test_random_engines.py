@@ -83,7 +83,7 @@ class Life:
         engine, coordinator = self.engine, self.engine.coordinator
         engine.working = dict(self.journal)  # operations that the former engine left
         engine.away = {node for node in self.truth.out if self.truth.at_work.get(node) == self.name}
-        while coordinator.problem:
+        while coordinator.store_problem:
             try:
                 await coordinator.refresh()
             except CoordinationError:
@@ -108,11 +108,11 @@ class Life:
             self.truth.broken.add(node)
 
         with contextlib.suppress(CoordinationError):
-            self.truth.given_up += bool(await self.engine.coordinator.give_up(node, refuse_older))
+            self.truth.given_up += bool(await self.engine.coordinator.break_reservation(node, refuse_older))
 
     async def operate(self, node: str, number: int, *, resumed: bool = False) -> None:
         refused = await self.engine.take(node, number, resumed=resumed)
-        if refused or self.engine.coordinator.problem:  # without the store others do not see it
+        if refused or self.engine.coordinator.store_problem:  # without the store others do not see it
             self.give_back(node)
             return
         self.journal[node] = number
@@ -129,21 +129,23 @@ class Life:
         async def judge() -> str | None:
             out = set(truth.out)
             await self.pause(3)  # the groups answer one after the other
-            return "others are out" if (engine.away | out | coordinator.away().keys()) - {node} else None
+            return (
+                "others are out" if (engine.away | out | coordinator.voters_out_of_service().keys()) - {node} else None
+            )
 
         try:
-            if node in VOTERS and await coordinator.claim(node, number, judge):
+            if node in VOTERS and await coordinator.claim_voter(node, number, judge):
                 return False
         except CoordinationError:
             return False
         if node in VOTERS:
             engine.away.add(node)
-        if await coordinator.confirm(node, number, destroys=True):
+        if await coordinator.confirm_reservation(node, number, destroys_data=True):
             return False
         if node in VOTERS:
             assert self.store.keys.get(f"plasmatui/1/random/claims/{node}".encode()), f"no claim on {node}"
             await self.pause(0.1)
-            if not truth.stop(self.name, node, coordinator.token(node)):
+            if not truth.stop(self.name, node, coordinator.fencing_token(node)):
                 return False
         if node not in truth.broken:
             assert truth.at_work.get(node, self.name) == self.name, f"{node} has {truth.at_work[node]} and {self.name}"
@@ -160,7 +162,7 @@ class Life:
         self.journal.pop(node, None)
         self.engine.away.discard(node)
         self.engine.working.pop(node, None)
-        self.engine.coordinator.released()
+        self.engine.coordinator.release_unlocked_nodes()
 
 
 async def trouble(seed: int) -> Truth:
@@ -191,7 +193,7 @@ async def trouble(seed: int) -> Truth:
 
 
 def test_no_majority_is_lost_and_no_node_has_two_operations(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(etcdsession, "_clock", lambda: time.monotonic())
+    monkeypatch.setattr(etcdsession, "_boot_time_clock", lambda: time.monotonic())
     given_up = 0
     for seed in range(3):
         loop = QuickLoop()

@@ -1,39 +1,39 @@
 """A shared fact reaches its machine, whatever that is called on the host that reads it."""
 
-from plasmatui.coordination.facts import Listener, SharedFacts
+from plasmatui.coordination.facts import EtcdFactSharing, FactListener
 from plasmatui.inventory.renames import Machine, identify
 
 
-class Host(Listener):
+class Host(FactListener):
     def __init__(self, id_, store, **macs):
         async def put(_, entry):
             store.append({**entry, "mod_revision": len(store) + 1})
             return {"header": {"revision": len(store)}}
 
         self.machines = {name: Machine(frozenset({f"mac={mac}"})) for name, mac in macs.items()}
-        self.facts = SharedFacts(put, "lab/", id_, id_, self)
+        self.facts = EtcdFactSharing(put, "lab/", id_, id_, self)
         self.locks = {}
 
     def marks_of(self, node):
         return self.machines[node].marks
 
-    def name_here(self, node, marks):
+    def local_name_of(self, node, marks):
         return identify({node: Machine(marks)}, self.machines).renamed.get(node, node)
 
-    def fact(self, kind, node, host, value):
+    def on_fact(self, kind, node, host, value):
         self.locks[node] = value
 
 
 async def test_a_lock_follows_a_rename_and_does_not_come_back_once_it_is_removed():
     store = []
     first = Host("first", store, a=1)
-    first.facts.tell("lock/a", b"locked")
+    first.facts.queue_fact("lock/a", b"locked")
     await first.facts.flush()
     second = Host("second", store, x=1, a=2)
-    await second.facts.take(store, len(store))
+    await second.facts.apply_answer(store, len(store))
     assert second.locks == {"x": b"locked"}
-    second.facts.tell("lock/x", b"free")
+    second.facts.queue_fact("lock/x", b"free")
     await second.facts.flush()
     restarted = Host("second", store, x=1, a=2)
-    await restarted.facts.take(store, len(store))
+    await restarted.facts.apply_answer(store, len(store))
     assert restarted.locks == {}

@@ -10,10 +10,10 @@ import re
 from pathlib import Path
 
 import plasmatui
-from plasmatui.base.manual_pages import LINK, all_pages, docs_dir, find_page, help_command
+from plasmatui.base.manual_pages import MARKDOWN_LINK_RE, all_pages, docs_dir, find_page, help_command
 from plasmatui.cli.commands import command_names
 from plasmatui.cli.main import run
-from plasmatui.cli.page_text import topic_of
+from plasmatui.cli.page_text import help_topic_of
 from plasmatui.model.catalogue import entries
 
 PACKAGE = Path(plasmatui.__file__).parent
@@ -58,9 +58,9 @@ def broken_pointers():
                 broken += [f"{path} names {file}" for text in found for file in FILE_OF_A_PAGE.findall(text)]
     for page in all_pages():
         texts.append(page.text())
-        for _, target in LINK.findall(page.text()):
+        for _, target in MARKDOWN_LINK_RE.findall(page.text()):
             if linked := page.linked_page(target):
-                texts.append(help_command(topic_of(linked), target.partition("#")[2]))
+                texts.append(help_command(help_topic_of(linked), target.partition("#")[2]))
             elif ":" not in target and not page.linked_file(target).exists():
                 broken.append(f"{page.name} links to {target}")
 

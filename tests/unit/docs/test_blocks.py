@@ -10,7 +10,7 @@ from markdown_it import MarkdownIt
 
 from plasmatui.base.manual_pages import all_pages
 from plasmatui.cli.main import cli
-from plasmatui.cli.sets import BETWEEN
+from plasmatui.cli.sets import NODE_SET_SEPARATOR
 
 SHELL_LANGUAGES = {"", "sh", "bash", "shell", "console"}
 HERE_DOCUMENT = re.compile(r"""(?ms)<<-? ?['"]?(\w+)['"]?([^\n]*)\n.*?^\1$""")
@@ -92,7 +92,7 @@ def check_arguments(arguments):
 @pytest.fixture(autouse=True)
 def only_parse(monkeypatch):
     def check_nodes(_command, context):
-        for word in filter(None, (context.params.get("node_set") or "").split(BETWEEN)):
+        for word in filter(None, (context.params.get("node_set") or "").split(NODE_SET_SEPARATOR)):
             if not NODE_SET.fullmatch(word):
                 raise BadBlockError(f"{word} would be taken for a node")
 

@@ -12,7 +12,7 @@ import pytest
 
 from plasmatui.base.manual_pages import all_pages, find_page
 from plasmatui.cli.main import cli
-from plasmatui.cli.manual import DOCUMENTS
+from plasmatui.cli.manual import GENERATOR_BY_DOCUMENT
 from plasmatui.model.words import Lifecycle
 
 ROOT = Path(__file__).parents[3]
@@ -93,9 +93,9 @@ def test_modules_exist(name: str) -> None:
         assert found or bare, f"{name}: {path}"
 
 
-@pytest.mark.parametrize("name", sorted(DOCUMENTS))
+@pytest.mark.parametrize("name", sorted(GENERATOR_BY_DOCUMENT))
 def test_generated_pages_are_current(name: str) -> None:
-    assert (ROOT / "docs" / name).read_text() == DOCUMENTS[name](), "run: python -m plasmatui.cli.manual"
+    assert (ROOT / "docs" / name).read_text() == GENERATOR_BY_DOCUMENT[name](), "run: python -m plasmatui.cli.manual"
 
 
 def test_every_lifecycle_is_explained() -> None:

@@ -9,7 +9,7 @@ import msgspec
 import pytest
 import yaml
 
-from plasmatui.flake.ignored_keys import KEYS
+from plasmatui.flake.ignored_keys import IGNORED_KEYS_CHECK
 from plasmatui.inventory.loader import load
 from plasmatui.inventory.report import check
 from plasmatui.model.catalogue import Entry
@@ -58,7 +58,7 @@ def test_example_loads(place, tmp_path):
     else:
         file.write_text(text + "".join(f"{key}: {value}\n" for key, value in REST.items() if key not in data))
         assert bool(load(file).nodes) is (data.get("nodes") != {})
-        report = check(file, [KEYS])
+        report = check(file, [IGNORED_KEYS_CHECK])
         assert "built-in-profiles" not in [result.id for result in report.results]
         without_effect = re.compile("no effect|no node has")
         assert [each.message for each in report.warnings if without_effect.search(each.message)] == []

@@ -18,13 +18,13 @@ def test_every_released_heading_is_found():
         f"{page}#{anchor}"
         for page, anchors in RELEASED.items()
         for anchor in anchors
-        if find_page(page).section(anchor) is None
+        if find_page(page).find_section(anchor) is None
     ]
     assert lost == [], "add these to plasmatui/knowledge/moved_sections.yaml"
 
 
 def test_every_redirect_has_a_target():
-    for page, targets in knowledge.load("moved_sections").items():
+    for page, targets in knowledge.read_yaml_file("moved_sections").items():
         assert find_page(page).moved_sections().keys() == targets.keys()
 
 

@@ -4,10 +4,10 @@ from __future__ import annotations
 
 import pytest
 
-from plasmatui.importing.files import Source
-from plasmatui.importing.tables.html import read_html
+from plasmatui.importing.files import SourceFile
+from plasmatui.importing.tables.html import read_html_tables
 from plasmatui.importing.tables.ods import read_ods
-from plasmatui.importing.tables.text_tables import Row, read_table
+from plasmatui.importing.tables.text_tables import SheetRow, read_table
 from plasmatui.importing.tables.xlsx import read_xlsx
 from tests.unit.importing.sheets import ods, ods_row, with_part, xlsx
 
@@ -20,17 +20,17 @@ ODS_STYLES = "".join(
 HTML_STYLES = "<style>.xl65\n\t{color:red;\n\ttext-decoration:line-through;}</style>"
 
 
-def of_xlsx(cell: str, shared: str = "") -> Row:
+def of_xlsx(cell: str, shared: str = "") -> SheetRow:
     book = with_part(xlsx("a"), SHEET, f"<worksheet><sheetData><row>{cell}</row></sheetData></worksheet>")
-    return next(read_xlsx(Source("x", with_part(book, "xl/sharedStrings.xml", f"<sst>{shared}</sst>")))).rows[0]
+    return next(read_xlsx(SourceFile("x", with_part(book, "xl/sharedStrings.xml", f"<sst>{shared}</sst>")))).rows[0]
 
 
-def of_ods(*rows: str) -> tuple[Row, ...]:
-    return next(read_ods(Source("x", ods(ODS_STYLES, *rows)))).rows
+def of_ods(*rows: str) -> tuple[SheetRow, ...]:
+    return next(read_ods(SourceFile("x", ods(ODS_STYLES, *rows)))).rows
 
 
-def of_html(*rows: str) -> tuple[Row, ...]:
-    return read_html(Source("x", b"", f"<html>{HTML_STYLES}<table>{''.join(rows)}</table>"))[0].rows
+def of_html(*rows: str) -> tuple[SheetRow, ...]:
+    return read_html_tables(SourceFile("x", b"", f"<html>{HTML_STYLES}<table>{''.join(rows)}</table>"))[0].rows
 
 
 READERS = {
@@ -41,8 +41,8 @@ READERS = {
         0
     ],
     "html": lambda cell, _: of_html(f"<tr>{cell}</tr>")[0],
-    "csv": lambda cell, _: read_table(Source("x", b"", f"a,b,c\n{cell},b,c\n")).rows[1],
-    "markdown": lambda cell, _: read_table(Source("x", b"", f"a | b\n--- | ---\n{cell} | b\n")).rows[2],
+    "csv": lambda cell, _: read_table(SourceFile("x", b"", f"a,b,c\n{cell},b,c\n")).rows[1],
+    "markdown": lambda cell, _: read_table(SourceFile("x", b"", f"a | b\n--- | ---\n{cell} | b\n")).rows[2],
 }
 
 CELLS = {
@@ -144,7 +144,7 @@ def test_each_reader_gives_the_same_cell(name: str) -> None:
     for form, written in spellings:
         for reader in ("shared", "inline") if form.endswith("text") else (form,):
             row = READERS[reader](written, int(form == "struck text"))
-            found = "~" * (0 in row.struck) + "?" * (0 in row.uncalculated) + row.cells[0]
+            found = "~" * (0 in row.struck_through_columns) + "?" * (0 in row.uncalculated_columns) + row.cells[0]
             assert (reader, written, found) == (reader, written, expected)
 
 
@@ -152,14 +152,14 @@ def test_each_reader_fills_merged_cells_and_marks_hidden_rows() -> None:
     tall, covered = '<table-cell number-rows-spanned="2"><p>%s</p></table-cell>', "<covered-table-cell/>"
     hidden = ods_row("r2", "n3", "c").replace("<table:table-row ", '<table:table-row visibility="collapse" ')
     forms = (
-        next(read_xlsx(Source("x", xlsx("r1 | n1 | a\n^ | n2 | ^\nr2 | n3 | c | (hidden)")))).rows,
+        next(read_xlsx(SourceFile("x", xlsx("r1 | n1 | a\n^ | n2 | ^\nr2 | n3 | c | (hidden)")))).rows,
         of_ods(ods_row(tall % "r1", "n1", tall % "a"), ods_row(covered, "n2", covered), hidden),
         of_html(
             "<tr><td rowspan=2>r1<td>n1<td rowspan=2>a", "<tr><td>n2", "<tr style='display:none'><td>r2<td>n3<td>c"
         ),
     )
     for rows in forms:
-        assert [(*row.cells, row.hidden) for row in rows] == [
+        assert [(*row.cells, row.is_hidden) for row in rows] == [
             ("r1", "n1", "a", False), ("r1", "n2", "a", False), ("r2", "n3", "c", True),
         ]  # fmt: skip
 
@@ -167,4 +167,4 @@ def test_each_reader_fills_merged_cells_and_marks_hidden_rows() -> None:
 def test_a_column_of_libreoffice_gives_its_style_to_cells_without_one() -> None:
     columns = '<table-column/><table-column default-cell-style-name="struck" number-columns-repeated="2"/>'
     (row,) = of_ods(columns, ods_row("a", "b", '<table-cell style-name="Default"><p>c</p></table-cell>'))
-    assert row.struck == {1}
+    assert row.struck_through_columns == {1}

@@ -3,9 +3,9 @@
 import pytest
 import yaml
 
-from plasmatui.importing.formats import machines_of_files
-from plasmatui.importing.machine import Bmc, Machine, Notes, UnreadableError
-from plasmatui.importing.write import inventory
+from plasmatui.importing.formats import read_machines_of_files
+from plasmatui.importing.machine import ImportNotes, ListedBmc, ListedMachine, UnreadableListError
+from plasmatui.importing.write import render_inventory
 from plasmatui.inventory.report import check
 
 HELPER = 'let mkHost = host: { deployment = { targetHost = host; }; }; in { meta = { }; web1 = mkHost "web1"; }'
@@ -18,7 +18,7 @@ def read_without_nix(tmp_path, monkeypatch):
 
     def read(text):
         (tmp_path / "hive.nix").write_text(text)
-        return {machine.name: machine.ip for machine in machines_of_files([tmp_path / "hive.nix"], Notes())}
+        return {machine.name: machine.ip for machine in read_machines_of_files([tmp_path / "hive.nix"], ImportNotes())}
 
     return read
 
@@ -31,14 +31,17 @@ def test_plain_hive_is_read_without_nix(read_without_nix):
 
 @pytest.mark.parametrize("text", [HELPER, MAPPED])
 def test_function_is_never_taken_for_a_node(read_without_nix, text):
-    with pytest.raises(UnreadableError, match="nix is not in PATH"):
+    with pytest.raises(UnreadableListError, match="nix is not in PATH"):
         read_without_nix(text)
 
 
 def test_only_ipmi_nodes_get_a_firmware_mode_and_check_misses_it(tmp_path):
-    machines = [Machine("a", "", bmc=Bmc("192.0.2.1")), Machine("b", "", bmc=Bmc("192.0.2.2", "redfish"))]
-    assert yaml.safe_load(inventory(machines[:1], "", "a list"))["bmc_defaults"]["firmware"] == "uefi"
-    text, path = inventory(machines, "", "a list"), tmp_path / "inventory.yaml"
+    machines = [
+        ListedMachine("a", "", bmc=ListedBmc("192.0.2.1")),
+        ListedMachine("b", "", bmc=ListedBmc("192.0.2.2", "redfish")),
+    ]
+    assert yaml.safe_load(render_inventory(machines[:1], "", "a list"))["bmc_defaults"]["firmware"] == "uefi"
+    text, path = render_inventory(machines, "", "a list"), tmp_path / "inventory.yaml"
     assert [node.get("firmware") for node in yaml.safe_load(text)["nodes"].values()] == ["uefi", None]
     for written, warned in ((text, []), (text.replace(", firmware: uefi", ""), ["a"])):
         path.write_text(written)

@@ -10,10 +10,10 @@ from pathlib import Path
 import pytest
 
 from plasmatui.importing.files import read_source
-from plasmatui.importing.formats import form_of, machines_in, machines_of_files
-from plasmatui.importing.join import domain_of, join
-from plasmatui.importing.machine import Notes, UnreadableError
-from plasmatui.importing.write import inventory
+from plasmatui.importing.formats import detect_format, read_machines, read_machines_of_files
+from plasmatui.importing.join import common_domain_of, join_entries
+from plasmatui.importing.machine import ImportNotes, UnreadableListError
+from plasmatui.importing.write import render_inventory
 from plasmatui.inventory.loader import load
 from tests.unit.importing.sheets import xlsx
 from tests.unit.importing.test_lists import LISTS, sections
@@ -55,23 +55,23 @@ def bomb() -> bytes:
 def test_refused_with_a_reason(data: bytes, said: str, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.chdir(tmp_path)
     Path("x").write_bytes(data)
-    with pytest.raises(UnreadableError, match=said):
-        machines_in(read_source(Path("x")), Notes())
-    form_of(Path("x"))  # raises nothing
+    with pytest.raises(UnreadableListError, match=said):
+        read_machines(read_source(Path("x")), ImportNotes())
+    detect_format(Path("x"))  # raises nothing
 
 
 @pytest.mark.parametrize("line", ["192.0.2.1 node1{}x", "{}x", "node1,02:00:00:00:00:01{}x"])
 def test_a_line_with_a_million_blanks(line: str, tmp_path: Path) -> None:
     """Time that grows with their square would be half an hour."""
     (tmp_path / "x").write_text(line.format(" " * 1_000_000) + "\n")
-    form_of(tmp_path / "x")
+    detect_format(tmp_path / "x")
 
 
 @pytest.mark.filterwarnings("ignore:Duplicate name")
 def test_a_workbook_that_unpacks_to_too_much(tmp_path: Path) -> None:
     (tmp_path / "x").write_bytes(bomb())
-    with pytest.raises(UnreadableError, match="unpacks to more than 64 MiB"):
-        machines_in(read_source(tmp_path / "x"), Notes())
+    with pytest.raises(UnreadableListError, match="unpacks to more than 64 MiB"):
+        read_machines(read_source(tmp_path / "x"), ImportNotes())
 
 
 def damaged(data: bytearray, rng: random.Random) -> bytes:
@@ -107,12 +107,12 @@ def test_whatever_is_damaged_is_refused_or_gives_an_inventory(tmp_path: Path) ->
     read = 0
     for text in rng.sample(texts * 2, 80):
         (tmp_path / "x").write_bytes(damaged(bytearray(text.encode()), rng))
-        notes = Notes()
+        notes = ImportNotes()
         try:
-            found = machines_of_files([tmp_path / "x"], notes)
-        except UnreadableError:
+            found = read_machines_of_files([tmp_path / "x"], notes)
+        except UnreadableListError:
             continue
-        (tmp_path / "new.yaml").write_text(inventory(join(found, notes), domain_of(found), "x"))
+        (tmp_path / "new.yaml").write_text(render_inventory(join_entries(found, notes), common_domain_of(found), "x"))
         load(tmp_path / "new.yaml")
         read += 1
     assert read > 40

@@ -7,10 +7,10 @@ from pathlib import Path
 
 import pytest
 
-from plasmatui.importing.formats import machines_of_files
-from plasmatui.importing.join import domain_of, join
-from plasmatui.importing.machine import Notes
-from plasmatui.importing.write import inventory
+from plasmatui.importing.formats import read_machines_of_files
+from plasmatui.importing.join import common_domain_of, join_entries
+from plasmatui.importing.machine import ImportNotes
+from plasmatui.importing.write import render_inventory
 from plasmatui.inventory.inventory import Inventory
 from plasmatui.inventory.loader import load
 from plasmatui.inventory.sections.bmcs import bmc_label
@@ -46,7 +46,7 @@ def test_list(case: Path, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> No
     monkeypatch.chdir(tmp_path)
     parts = sections(case.read_text())
     files: list[Path] = []
-    notes = Notes()
+    notes = ImportNotes()
     for kind, rest, text in parts:
         if kind == "FILE":
             name, _, encoding = rest.partition(" ")
@@ -54,16 +54,16 @@ def test_list(case: Path, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> No
             files[-1].write_bytes(xlsx(text) if name.endswith(".xlsx") else text.encode(encoding or "utf-8"))
         elif kind == "COLUMN":
             role, _, title = rest.partition("=")
-            notes.chosen[role] = title
-    found = machines_of_files(files, notes)
-    text = inventory(join(found, notes), domain_of(found), "test")
+            notes.chosen_column_by_role[role] = title
+    found = read_machines_of_files(files, notes)
+    text = render_inventory(join_entries(found, notes), common_domain_of(found), "test")
     Path("inventory.yaml").write_text(text)
 
     loaded = load(Path("inventory.yaml"))
     wanted = {kind: body.splitlines() for kind, _, body in parts if kind in ("RIGHT", "OPEN", "SECRET")}
     assert [said_of(loaded, name) for name in loaded.nodes] == wanted["RIGHT"]
-    assert len(notes.open) == len(wanted.get("OPEN", [])), notes.open
+    assert len(notes.open_questions) == len(wanted.get("OPEN", [])), notes.open_questions
     for line in wanted.get("OPEN", []):
-        assert any(line in message for message in notes.open), notes.open
+        assert any(line in message for message in notes.open_questions), notes.open_questions
     for secret in wanted.get("SECRET", []):
-        assert secret not in "\n".join([text, *notes.taken, *notes.open])
+        assert secret not in "\n".join([text, *notes.remarks, *notes.open_questions])

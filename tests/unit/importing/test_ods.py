@@ -6,9 +6,9 @@ from pathlib import Path
 
 import pytest
 
-from plasmatui.importing.files import Source, read_source
-from plasmatui.importing.formats import machines_in
-from plasmatui.importing.machine import Notes, UnreadableError
+from plasmatui.importing.files import SourceFile, read_source
+from plasmatui.importing.formats import read_machines
+from plasmatui.importing.machine import ImportNotes, UnreadableListError
 from plasmatui.importing.tables.ods import read_ods
 from tests.unit.importing.sheets import ods, ods_row
 
@@ -34,7 +34,7 @@ def test_a_sheet_as_people_keep_it(tmp_path: Path) -> None:
             ods_row(EMPTY, rows=1_048_576),
         )
     )
-    first, second = machines_in(read_source(path), Notes())
+    first, second = read_machines(read_source(path), ImportNotes())
     assert (first.name, first.rack, first.unit) == ("s1", "R7", 12)
     assert first.macs == ("02:00:00:00:00:01", "02:00:00:00:00:02")
     assert (second.name, second.rack, second.macs) == ("s2", "R7", ("52:54:00:00:00:03",))
@@ -42,14 +42,14 @@ def test_a_sheet_as_people_keep_it(tmp_path: Path) -> None:
 
 
 def test_a_damaged_one() -> None:
-    with pytest.raises(UnreadableError, match=r"x\.ods: is a damaged"):
-        list(read_ods(Source("x.ods", ods(ods_row("a"))[:200])))
+    with pytest.raises(UnreadableListError, match=r"x\.ods: is a damaged"):
+        list(read_ods(SourceFile("x.ods", ods(ods_row("a"))[:200])))
 
 
 def test_a_row_that_repeats_without_end() -> None:
     data = ods(*[ods_row("a", "b", "c", rows=99_999_999)] * 100)
-    with pytest.raises(UnreadableError, match="more cells"):
-        list(read_ods(Source("x.ods", data)))
+    with pytest.raises(UnreadableListError, match="more cells"):
+        list(read_ods(SourceFile("x.ods", data)))
 
 
 def test_struck_and_hidden_rows(tmp_path: Path) -> None:
@@ -58,7 +58,7 @@ def test_struck_and_hidden_rows(tmp_path: Path) -> None:
     hidden = ods_row("n2", "192.0.2.2").replace("<table:table-row ", '<table:table-row table:visibility="collapse" ')
     rows = ods_row("Host", "BMC"), ods_row("n1", "192.0.2.1"), hidden, ods_row(struck, "192.0.2.9")
     (tmp_path / "x.ods").write_bytes(ods(style, *rows))
-    notes = Notes()
-    assert [machine.name for machine in machines_in(read_source(tmp_path / "x.ods"), notes)] == ["n1", "n2"]
-    assert any("old9 is skipped: it is struck out" in note for note in notes.taken)
-    assert any("hidden rows" in note for note in notes.open)
+    notes = ImportNotes()
+    assert [machine.name for machine in read_machines(read_source(tmp_path / "x.ods"), notes)] == ["n1", "n2"]
+    assert any("old9 is skipped: it is struck out" in note for note in notes.remarks)
+    assert any("hidden rows" in note for note in notes.open_questions)

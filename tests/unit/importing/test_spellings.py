@@ -12,10 +12,10 @@ from random import Random
 import pytest
 import yaml
 
-from plasmatui.importing.documents import Fields, Items, read_documents
-from plasmatui.importing.files import Source, read_source
-from plasmatui.importing.formats import machines_in, machines_of_files
-from plasmatui.importing.machine import Notes, UnreadableError
+from plasmatui.importing.documents import ListValue, MappingValue, read_documents
+from plasmatui.importing.files import SourceFile, read_source
+from plasmatui.importing.formats import read_machines, read_machines_of_files
+from plasmatui.importing.machine import ImportNotes, UnreadableListError
 from plasmatui.importing.tools.nixfiles import flake_at
 from tests.support.yaml_spellings import Speller
 from tests.unit.importing.test_lists import LISTS, sections
@@ -42,9 +42,9 @@ SPELLINGS = {
 
 
 def plain(item):
-    if isinstance(item, Fields):
+    if isinstance(item, MappingValue):
         return {str(key): plain(value) for key, value in item.items()}
-    return [plain(each) for each in item] if isinstance(item, Items) else str(item)
+    return [plain(each) for each in item] if isinstance(item, ListValue) else str(item)
 
 
 def documents_of_lists() -> dict[str, object]:
@@ -53,7 +53,7 @@ def documents_of_lists() -> dict[str, object]:
     for case in LISTS:
         for kind, name, text in sections(case.read_text()):
             if kind == "FILE" and re.search(r"\.(json|ya?ml)$|^kea", name):
-                documents = Source(name, b"", text).documents
+                documents = SourceFile(name, b"", text).documents
                 found |= {f"{case.stem}/{name}": plain(documents[0])} if len(documents) == 1 else {}
     return found
 
@@ -63,8 +63,8 @@ DOCUMENTS = documents_of_lists()
 
 def machines_of(text: str, folder: Path):
     (folder / "list").write_bytes(text.encode())
-    found = machines_in(read_source(folder / "list"), notes := Notes())
-    return [replace(machine, place="") for machine in found], notes.taken[0]
+    found = read_machines(read_source(folder / "list"), notes := ImportNotes())
+    return [replace(machine, place="") for machine in found], notes.remarks[0]
 
 
 @pytest.mark.parametrize("name", DOCUMENTS)
@@ -125,19 +125,19 @@ DHCPD = "host n1 { hardware ethernet 52:54:00:00:00:01; }"
 def test_an_included_file_is_skipped_and_named(text: str, tmp_path: Path) -> None:
     (path := tmp_path / "main.conf").write_text(text)
     (more := tmp_path / "more.conf").write_text(DHCPD)
-    notes = Notes()
-    assert [machine.name for machine in machines_of_files([path], notes)] == ["n1"]
-    assert [note.split(": ")[1] for note in notes.taken if " included " in note] == [
+    notes = ImportNotes()
+    assert [machine.name for machine in read_machines_of_files([path], notes)] == ["n1"]
+    assert [note.split(": ")[1] for note in notes.remarks if " included " in note] == [
         "the included /etc/more.conf was not read; if it lists machines, import it too"
     ]
-    machines_of_files([path, more], notes := Notes())
-    assert not any(" included " in note for note in notes.taken)
+    read_machines_of_files([path, more], notes := ImportNotes())
+    assert not any(" included " in note for note in notes.remarks)
 
 
 def test_a_file_with_only_includes_is_refused_with_their_names(tmp_path: Path) -> None:
     (path := tmp_path / "dhcpd.conf").write_text('authoritative;\ninclude "/etc/hosts.conf";\n')
-    with pytest.raises(UnreadableError, match=r"dhcpd.conf:2: the included /etc/hosts.conf"):
-        machines_of_files([path], Notes())
+    with pytest.raises(UnreadableListError, match=r"dhcpd.conf:2: the included /etc/hosts.conf"):
+        read_machines_of_files([path], ImportNotes())
 
 
 def test_a_directory_is_a_flake_also_with_an_attribute_or_a_query(tmp_path: Path) -> None:

@@ -4,9 +4,9 @@ from __future__ import annotations
 
 import pytest
 
-from plasmatui.importing.tools.xcat import _sum
+from plasmatui.importing.tools.xcat import _evaluate_arithmetic
 
 
 @pytest.mark.parametrize(("text", "made"), [("1+2*3", "7"), ("7 - 2", "5"), ("9/0", "0"), ("1--2", "1--2"), ("+", "+")])
 def test_a_sum_is_calculated_and_anything_else_stays(text: str, made: str) -> None:
-    assert _sum(text) == made
+    assert _evaluate_arithmetic(text) == made

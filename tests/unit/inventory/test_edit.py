@@ -311,7 +311,7 @@ def test_an_edit_that_loses_another_line_is_refused(
     inventory: Path, monkeypatch: pytest.MonkeyPatch, name: str, lost: str
 ) -> None:
     inventory.write_text(TEXT.replace("  last: ", "  spare:\n    ignore_sensors: FAN1\n  last: "))
-    for module, function in ((document, "_run"), (edit, "_with_range_split")):
+    for module, function in ((document, "_apply_changes"), (edit, "_with_range_split")):
         real = getattr(module, function)
         monkeypatch.setattr(module, function, lambda *a, real=real, **k: real(*a, **k).replace(lost, ""))
     editor = Editor(inventory)

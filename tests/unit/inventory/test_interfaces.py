@@ -4,8 +4,8 @@ import re
 
 import pytest
 
-from plasmatui.flake.node_configs import flake
-from plasmatui.flake.node_networks import networkd
+from plasmatui.flake.node_configs import render_flake
+from plasmatui.flake.node_networks import networkd_units
 from plasmatui.inventory.inventory import InventoryError
 from plasmatui.inventory.loader import load
 from plasmatui.inventory.sections.interfaces import as_value
@@ -34,7 +34,7 @@ def inventory_of(tmp_path):
 
 
 def units_of(inventory):
-    return networkd(inventory, inventory.nodes["n1"])
+    return networkd_units(inventory, inventory.nodes["n1"])
 
 
 def test_rented_server_gets_only_its_interfaces_and_needs_no_boot_server(inventory_of):
@@ -51,7 +51,7 @@ def test_rented_server_gets_only_its_interfaces_and_needs_no_boot_server(invento
             "dns": ["198.51.100.53"],
         }
     }
-    configuration = flake(inventory)["nodes/n1/configuration.nix"]
+    configuration = render_flake(inventory)["nodes/n1/configuration.nix"]
     assert "ports = lib.mkDefault [ 2222 ]" in configuration
     assert "KbdInteractiveAuthentication = preference false" in configuration
 

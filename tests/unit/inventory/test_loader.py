@@ -585,7 +585,9 @@ def test_a_shared_store_names_members_of_etcd(tmp_path: Path) -> None:
     assert store.ca == str(tmp_path / "ca.pem")
     assert load_text(tmp_path, HEAD + "nodes: {}\n").policy.shared is None
     for written, told in {
-        "{etcd: 10.0.0.1}": 'found "10.0.0.1", expected the client URL of an etcd member, such as https://10.0.0.1:2379',
+        "{etcd: 10.0.0.1}": (
+            'found "10.0.0.1", expected the client URL of an etcd member, such as https://10.0.0.1:2379'
+        ),
         "{etcd: []}": "policy.shared.etcd: found an empty list",
         "{ca: ca.pem}": "policy.shared: found no etcd",
         "{consul: [a]}": 'found the unknown key "consul"',

@@ -6,7 +6,7 @@ import shutil
 
 import pytest
 
-from plasmatui.base.masking import STARS, mask
+from plasmatui.base.masking import MASK_TEXT, mask_secrets
 from plasmatui.engine.bundle.redact import Redactor
 from plasmatui.inventory.loader import load
 from plasmatui.inventory.masked import mask_all
@@ -14,8 +14,8 @@ from plasmatui.inventory.report import check
 from plasmatui.inventory.secrets import Secret, SecretError
 from plasmatui.nix.extra_files import HOST_KEY_FILE, SecretsError, inspect_secrets, with_host_key
 from plasmatui.nix.key_paths import KeyLocations
-from plasmatui.offline.console_password import CONSOLE_PASSWORD
-from plasmatui.setup.files import Files
+from plasmatui.offline.console_password import CONSOLE_PASSWORD_CHECK
+from plasmatui.setup.files import SetupFiles
 from plasmatui.setup.flake import _write_console_password
 
 
@@ -23,7 +23,7 @@ from plasmatui.setup.flake import _write_console_password
 def site(tmp_path):
     file = tmp_path / "inventory.yaml"
     file.write_text("version: 1\ncluster: {name: c}\nflake: ./flake\nsecrets: secrets\nnodes: {a: {}}\n")
-    return Files(file)
+    return SetupFiles(file)
 
 
 def test_a_clone_keeps_the_hash_of_the_console_password(site):
@@ -47,9 +47,9 @@ def test_check_compares_the_password_with_its_hash_however_an_editor_has_saved_i
     _write_console_password(site)
     file = site.passwords / "console"
     file.write_bytes(f"{file.read_text().strip()}\r\n".encode("utf-16"))
-    assert str(file) not in str(check(site.inventory, [CONSOLE_PASSWORD]).warnings)
+    assert str(file) not in str(check(site.inventory, [CONSOLE_PASSWORD_CHECK]).warnings)
     file.write_text("Another-0ne\n")
-    assert "does not fit" in str(check(site.inventory, [CONSOLE_PASSWORD]).warnings)
+    assert "does not fit" in str(check(site.inventory, [CONSOLE_PASSWORD_CHECK]).warnings)
 
 
 @pytest.mark.parametrize(
@@ -60,7 +60,7 @@ def test_output_and_bundles_lack_the_unnamed_secrets(site, path, secret):
     file.parent.mkdir(parents=True)
     file.write_text(f"{secret}\n")
     mask_all(load(site.inventory))
-    assert mask(f"login: {secret}") == f"login: {STARS}"
+    assert mask_secrets(f"login: {secret}") == f"login: {MASK_TEXT}"
     assert Redactor(load(site.inventory)).redact_text(f"login: {secret}") == f"login: {'*' * len(secret)}"
 
 

@@ -9,7 +9,7 @@ from plasmatui.inventory.loader import load
 from plasmatui.nix.extra_files import inspect_secrets, with_host_key
 from plasmatui.nix.key_paths import KeyLocations
 from plasmatui.paths import config_dir
-from plasmatui.setup.files import Files
+from plasmatui.setup.files import SetupFiles
 
 HEAD = "version: 1\ncluster: {name: c}\nnodes: {a: {}}\n"
 SECRETS = [
@@ -39,9 +39,9 @@ def repository(folder, files):
 @pytest.mark.needs("git")
 def test_git_ignores_exactly_what_the_plan_refuses():
     folder = config_dir().resolve()
-    files = Files(folder / "inventory.yaml")
+    files = SetupFiles(folder / "inventory.yaml")
     files.create_inventory(f"{HEAD}flake: ./flake\nssh: {{key: './my [key]'}}\n")
-    files.ignore_secrets(inventory := load(files.inventory))
+    files.write_gitignore(inventory := load(files.inventory))
     public = ["flake/flake.nix", "flake/secrets/sops.yaml", "id_ed25519.pub"]
     repository(folder, dict.fromkeys(SECRETS + public, "text"))
     assert git(folder, "ls-files") == [".gitignore", *public, "inventory.yaml"]
@@ -52,13 +52,13 @@ def test_git_ignores_exactly_what_the_plan_refuses():
     files.inventory.write_text(f"{HEAD}flake: path:{folder}/flake\n")
     assert not exposure(load(files.inventory))
     (folder / ".gitignore").unlink()
-    files.ignore_secrets(inventory)
+    files.write_gitignore(inventory)
     assert not (folder / ".gitignore").exists()
 
 
 def test_a_new_site_keeps_host_keys_for_reinstallations_also_after_a_move(tmp_path):
     folder = config_dir().resolve()
-    Files(folder / "inventory.yaml").create_inventory(HEAD)
+    SetupFiles(folder / "inventory.yaml").create_inventory(HEAD)
     first = with_host_key(inspect_secrets("a", load(folder / "inventory.yaml")), KeyLocations())
     assert (
         inspect_secrets("a", load(folder.rename(tmp_path / "moved") / "inventory.yaml")).host_key

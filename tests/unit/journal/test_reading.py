@@ -2,7 +2,7 @@
 
 import pytest
 
-from plasmatui.journal.locks import MemoryLocks
+from plasmatui.journal.locks import InMemoryNodeLocks
 from plasmatui.journal.sqlite import SqliteJournal
 from plasmatui.model.event import AuditLine
 from tests.engine.test_journal import line, operation
@@ -32,31 +32,31 @@ def numbers(rows):
 
 
 async def test_audit_is_selected_by_node_time_and_user(journal):
-    assert numbers(await journal.audit(9)) == [3, 2, 1]
-    assert numbers(await journal.audit(2)) == [3, 2]
-    assert numbers(await journal.audit(9, ("n2",))) == [2]
-    assert numbers(await journal.audit(9, since=15, until=25)) == [2]
-    assert numbers(await journal.audit(9, user="anna")) == [3, 1]
+    assert numbers(await journal.read_audit(9)) == [3, 2, 1]
+    assert numbers(await journal.read_audit(2)) == [3, 2]
+    assert numbers(await journal.read_audit(9, ("n2",))) == [2]
+    assert numbers(await journal.read_audit(9, since=15, until=25)) == [2]
+    assert numbers(await journal.read_audit(9, user="anna")) == [3, 1]
 
 
 async def test_events_are_selected_by_node_and_number(journal):
-    assert numbers(await journal.events("", 0, 9)) == [3, 2, 1]
-    assert numbers(await journal.events("n1", 0, 9)) == [3, 1]
-    assert numbers(await journal.events("", 3, 9)) == [2, 1]
+    assert numbers(await journal.read_events("", 0, 9)) == [3, 2, 1]
+    assert numbers(await journal.read_events("n1", 0, 9)) == [3, 1]
+    assert numbers(await journal.read_events("", 3, 9)) == [2, 1]
 
 
 async def test_operations_are_selected_by_number_and_their_rows_by_node(journal):
-    assert await journal.operations(9, 2) == (operation(2),)
-    assert numbers(await journal.operations(9, before=3)) == [2, 1]
-    assert numbers(await journal.summaries(9, 2)) == [2]
-    assert [each.nodes for each in await journal.operations(9, 2, nodes=("n2",))] == [()]
+    assert await journal.read_operations(9, 2) == (operation(2),)
+    assert numbers(await journal.read_operations(9, before=3)) == [2, 1]
+    assert numbers(await journal.read_operation_summaries(9, 2)) == [2]
+    assert [each.nodes for each in await journal.read_operations(9, 2, nodes=("n2",))] == [()]
 
 
 def test_node_belongs_to_one_operation_until_that_one_releases_it():
-    locks = MemoryLocks()
+    locks = InMemoryNodeLocks()
     assert locks.acquire(("n1",), 1) == locks.acquire(("n1",), 1) == {}
     assert locks.acquire(("n1", "n2"), 2) == {"n1": 1}
     locks.release("n1", 2)
-    assert locks.held() == {"n1": 1, "n2": 2}
+    assert locks.holders_by_node() == {"n1": 1, "n2": 2}
     locks.release("n1", 1)
     assert locks.acquire(("n1",), 2) == {}

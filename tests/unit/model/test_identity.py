@@ -245,7 +245,7 @@ def test_cards_of_guests_are_not_those_of_this_host(tmp_path, monkeypatch):
         (tmp_path / card / "bonding_slave").mkdir(parents=True)
         for name, text in contents.items():
             (tmp_path / card / name).write_text(f"{text}\n")
-    monkeypatch.setattr(host_nics, "_DEVICES", tmp_path)
+    monkeypatch.setattr(host_nics, "_SYS_CLASS_NET", tmp_path)
     assert sorted(host_nics.hardware_macs()) == [MAC1, MAC2]
 
 

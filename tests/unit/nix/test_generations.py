@@ -7,7 +7,7 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from plasmatui.nix import generations as g
-from plasmatui.nix.generations import ActivationUnitState, Generation
+from plasmatui.nix.generations import ActivationUnitState, ProfileGeneration
 from plasmatui.nix.tools import OutputError
 
 NG = b"""[{"generation":55,"date":"2026-09-24 21:03:26","nixosVersion":"26.11.20260813.0e251e2","kernelVersion":"7.1.8",
@@ -35,7 +35,7 @@ def test_lists() -> None:
     assert new.specialisations == ("gaming",)
     assert (old.revision, old.current) == ("abc-dirty", False)
     (bash,) = g.parse_generation_list(BASH)
-    assert bash == Generation(253, True, 1714557600.0, "23.11.6", "6.1.90")
+    assert bash == ProfileGeneration(253, True, 1714557600.0, "23.11.6", "6.1.90")
 
 
 def test_tables() -> None:

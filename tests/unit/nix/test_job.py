@@ -297,9 +297,9 @@ def systemd(private_directories: Path, monkeypatch: pytest.MonkeyPatch) -> Path:
     program.chmod(0o755)
     monkeypatch.setenv("PATH", f"{program.parent}:{os.environ['PATH']}")
     jobs._SHARED_FORK_SERVER.close()
-    monkeypatch.setattr(logouts, "CGROUP", private_directories / "cgroup")
-    monkeypatch.setattr(logouts, "LOGIND", private_directories)
-    monkeypatch.setattr(logouts, "LINGERING", private_directories / "linger")
+    monkeypatch.setattr(logouts, "OWN_CGROUP_PATH", private_directories / "cgroup")
+    monkeypatch.setattr(logouts, "LOGIND_SEATS_PATH", private_directories)
+    monkeypatch.setattr(logouts, "LINGER_DIRECTORY", private_directories / "linger")
     monkeypatch.setattr(jobscope, "SYSTEM_MANAGER_SOCKET", private_directories / "private")
     manager = private_directories / "run" / "systemd" / "private"
     manager.parent.mkdir()

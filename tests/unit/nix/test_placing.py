@@ -95,7 +95,7 @@ def mode(path):
 @pytest.mark.parametrize("name", [f"persist{KEY}", "ssh_host_ed25519_key"])
 def test_host_key_goes_where_it_is_read(site, tmp_path, options, name):
     put(tmp_path, name, ssh_key())
-    source = inspect_secrets("n1", site(), places=parse_key_locations(options | TMPFS))
+    source = inspect_secrets("n1", site(), locations=parse_key_locations(options | TMPFS))
     root = Path(build_extra_files_tree(source, tmp_path).path)
     assert asyncssh.read_private_key(root / f"persist{KEY}").export_public_key().decode().strip() == source.host_key
     assert [mode(root / path) for path in ("persist", "persist/etc/ssh", f"persist{KEY}")] == [0o755, 0o755, 0o600]
@@ -104,15 +104,15 @@ def test_host_key_goes_where_it_is_read(site, tmp_path, options, name):
 
 def test_new_host_key_goes_there_too_and_is_kept(site):
     places = parse_key_locations(SSHD)
-    made = with_host_key(inspect_secrets("n1", site(), places=places), places)
+    made = with_host_key(inspect_secrets("n1", site(), locations=places), places)
     assert f"persist{KEY}" in [entry.path for entry in made.manifest]
-    assert inspect_secrets("n1", site(), places=places).host_key == made.host_key != ""
+    assert inspect_secrets("n1", site(), locations=places).host_key == made.host_key != ""
 
 
 @pytest.mark.parametrize("options", [{}, IMPERMANENCE | {"environment.persistence.*.enable": {"/persist": False}}])
 def test_key_on_tmpfs_is_refused(site, options):
     with pytest.raises(SecretsError, match=f"{KEY}, which is in memory"):
-        inspect_secrets("n1", site(), places=parse_key_locations(TMPFS | options))
+        inspect_secrets("n1", site(), locations=parse_key_locations(TMPFS | options))
 
 
 @pytest.mark.parametrize(
@@ -126,14 +126,14 @@ def test_missing_and_wrong_keys_are_refused(site, tmp_path, keys, files, content
     (tmp_path / "encrypted").write_bytes(content)
     places = parse_key_locations({keys: [KEY], files: {"token": str(tmp_path / "encrypted")}})
     with pytest.raises(SecretsError, match=r"that key is not available here.*\n.*check_keys"):
-        inspect_secrets("n1", site(), places=places)
+        inspect_secrets("n1", site(), locations=places)
     put(tmp_path, "ssh_host_ed25519_key", OTHER)
     with pytest.raises(SecretsError, match="could not decrypt encrypted") as raised:
-        inspect_secrets("n1", site(), places=places)
+        inspect_secrets("n1", site(), locations=places)
     assert any(name in str(raised.value) for name in recipients_of(OTHER))
-    inspect_secrets("n1", site("install: {check_keys: false}"), places=places)
+    inspect_secrets("n1", site("install: {check_keys: false}"), locations=places)
     put(tmp_path, "ssh_host_ed25519_key", ssh_key())
-    inspect_secrets("n1", site(), places=places)
+    inspect_secrets("n1", site(), locations=places)
 
 
 @pytest.mark.parametrize("has_secrets", [True, False])
@@ -146,12 +146,12 @@ def test_first_refusal_names_the_recipient_of_a_key_that_every_installation_uses
     recipients = set()
     for _ in range(2):
         with pytest.raises(SecretsError, match="sops updatekeys") as raised:
-            inspect_secrets("new", inventory, places=places, create_key=True)
+            inspect_secrets("new", inventory, locations=places, create_key=True)
         recipients |= {word for word in str(raised.value).split() if word.startswith("age1")}
     (recipient,) = recipients
     (tmp_path / "encrypted").write_bytes(sops_file(recipient))
     for later in (inventory, site()):
-        source = with_host_key(inspect_secrets("new", later, places=places, create_key=True), places)
+        source = with_host_key(inspect_secrets("new", later, locations=places, create_key=True), places)
         assert recipients_of(source.placed[KEY].content)[0] == recipient
 
 
@@ -168,7 +168,7 @@ async def test_command_writes_files_at_any_path(site, tmp_path, private_director
     source = inspect_secrets(
         "n1",
         inventory,
-        places=parse_key_locations(sops | IMPERMANENCE),
+        locations=parse_key_locations(sops | IMPERMANENCE),
         extra=await read_install_files("n1", inventory),
     )
     assert list((private_directories / "run").iterdir()) == []

@@ -10,7 +10,7 @@ from hypothesis import strategies as st
 
 from plasmatui.model.words import Stage
 from plasmatui.nix.nixos_anywhere_progress import NixosAnywhereParser, NixosAnywhereState
-from plasmatui.nix.output_lines import MAX_LINE_BYTES, LineSplitter, is_noise
+from plasmatui.nix.output_lines import MAX_LINE_BYTES, OutputLineSplitter, is_noise
 from plasmatui.text import is_clean
 from tests.unit.nix import recorded
 
@@ -116,7 +116,7 @@ def test_errors_are_no_noise() -> None:
 
 @given(st.lists(st.binary(max_size=30), max_size=20), st.integers(1, 40))
 def test_lines_as_split_at_once_but_bounded(chunks: list[bytes], longest: int) -> None:
-    splitter = LineSplitter(longest)
+    splitter = OutputLineSplitter(longest)
     lines = [line for chunk in chunks for line in splitter.feed(chunk)] + splitter.finish()
     whole = b"".join(chunks).split(b"\n")
     if not whole[-1]:
@@ -125,7 +125,7 @@ def test_lines_as_split_at_once_but_bounded(chunks: list[bytes], longest: int) -
 
 
 def test_a_line_that_never_ends_takes_no_memory() -> None:
-    splitter = LineSplitter()
+    splitter = OutputLineSplitter()
     for _ in range(100):
         assert splitter.feed(b"x" * 100_000) == []
     assert len(splitter._partial_line) <= MAX_LINE_BYTES

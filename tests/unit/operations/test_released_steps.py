@@ -7,7 +7,7 @@ from types import SimpleNamespace
 import msgspec
 import pytest
 
-from plasmatui.journal.released_steps import upgraded
+from plasmatui.journal.released_steps import upgrade_node_record
 from plasmatui.model.operation import NodeRecord, StepRecord
 from plasmatui.model.words import OperationState, StepResult
 from plasmatui.operations.health_gate.gate import record_baseline_health
@@ -40,7 +40,7 @@ OLD, NEW, GPU = "/nix/store/a-old", "/nix/store/b-new", "/nix/store/c-gpu"
 )
 def test_a_message_becomes_the_value_of_its_step(id_, message, value):
     step = StepRecord(id_, "", "", 1.0, 2.0, StepResult.DONE, message)
-    (read,) = upgraded(NodeRecord("node01", OperationState.RUNNING, steps=(step,))).steps
+    (read,) = upgrade_node_record(NodeRecord("node01", OperationState.RUNNING, steps=(step,))).steps
     assert msgspec.json.decode(read.value, type=type(value)) == value
 
 

@@ -6,26 +6,26 @@ from unittest.mock import AsyncMock, Mock
 
 import pytest
 
-from plasmatui.cluster.raft import NEVER_STARTED
-from plasmatui.cluster.services import Shown
+from plasmatui.cluster.raft import STATUS_NEVER_STARTED
+from plasmatui.cluster.services import ClusterConfirmation
 from plasmatui.model.step import Effect, Step
 from plasmatui.operations.backup import node_data
 from plasmatui.operations.drain import cordon_workloads, drain
 from plasmatui.operations.etcd import joining
 from plasmatui.operations.runner.errors import NodeFailedError
 from plasmatui.remote.units import Unit
-from plasmatui.workloads.guard import Leaving, leaving
+from plasmatui.workloads.guard import WorkloadImpact, workload_impact_of
 
 pytestmark = pytest.mark.simulated_time
 
 
-@pytest.mark.parametrize(("status", "is_added_again"), [("healthy", False), (NEVER_STARTED, True)])
+@pytest.mark.parametrize(("status", "is_added_again"), [("healthy", False), (STATUS_NEVER_STARTED, True)])
 async def test_etcd_member_that_has_started_before_keeps_its_place_and_data(monkeypatch, status, is_added_again):
-    group = Mock(leader="n2", member=lambda _: SimpleNamespace(status=status))
+    group = Mock(leader="n2", member_on_node=lambda _: SimpleNamespace(status=status))
     remove, start = AsyncMock(), AsyncMock()
     monkeypatch.setattr(joining, "_read_group", AsyncMock(return_value=group))
     monkeypatch.setattr(joining, "_start_as_joining_member", start)
-    monkeypatch.setattr("plasmatui.cluster.etcd.membership.remove", remove)
+    monkeypatch.setattr("plasmatui.cluster.etcd.membership.remove_etcd_member", remove)
     monkeypatch.setattr("plasmatui.cluster.etcd.membership.add_learner", AsyncMock())
     await joining._add_learner_and_start(Mock(node="n1"), SimpleNamespace(name="etcd"))
     assert (remove.called, start.called) == (is_added_again, is_added_again)
@@ -41,7 +41,7 @@ async def test_backup_finds_consuls_data_where_nixos_keeps_it(monkeypatch):
 
 
 async def test_service_that_needs_a_moment_is_waited_for():
-    look = AsyncMock(side_effect=[Shown(False, "it starts"), Shown(True, "it is healthy")])
+    look = AsyncMock(side_effect=[ClusterConfirmation(False, "it starts"), ClusterConfirmation(True, "it is healthy")])
     work = Mock(node="n1", cancel_reason_in_effect="")
     await drain._wait_until_cluster_confirms(work, Mock(), look, 60)
     work.log.assert_called_once_with("it is healthy")
@@ -65,7 +65,7 @@ async def test_drain_of_work_that_never_ends_fails_at_its_time_limit():
         _change_and_read_workload=AsyncMock(return_value=facts),
         _sleep_unless_cancelled=lambda *_: asyncio.sleep(10),
     )
-    step = Step("cordon", "", "", cordon_workloads.MARGIN + 60)
+    step = Step("cordon", "", "", cordon_workloads.LAST_ROUND_MARGIN_SECONDS + 60)
     with pytest.raises(NodeFailedError, match=r"timed out after 1m.* with 1 job left") as failed:
         await asyncio.wait_for(
             cordon_workloads._CordonStepRunner.cordon_until_empty(loop, Mock(), step, Mock()), step.limit + 60
@@ -75,7 +75,7 @@ async def test_drain_of_work_that_never_ends_fails_at_its_time_limit():
 
 def test_stopping_a_unit_that_is_no_service_of_the_inventory_disturbs_no_workload():
     step = Step("stop", "", "", 1.0, effect=Effect.STOPS_SERVICE, service="other")
-    assert leaving([step], SimpleNamespace(services={})) is Leaving.STAYS
+    assert workload_impact_of([step], SimpleNamespace(services={})) is WorkloadImpact.STAYS
 
 
 @pytest.mark.parametrize(("stops", "steps"), [([], ()), (["stop etcd"], ("start again",))])

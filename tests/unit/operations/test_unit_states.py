@@ -5,7 +5,7 @@ from unittest.mock import AsyncMock, MagicMock, Mock
 
 import pytest
 
-from plasmatui.cluster.services import Shown
+from plasmatui.cluster.services import ClusterConfirmation
 from plasmatui.operations.backup import node_data
 from plasmatui.operations.credentials import certificate_state
 from plasmatui.operations.drain import drain
@@ -39,14 +39,14 @@ async def test_operations_agree_on_a_unit(monkeypatch, unit, meaning):
     monkeypatch.setattr("plasmatui.cluster.services.stop_steps", lambda *_: (APP,))
     monkeypatch.setattr(node_data, "real_path", AsyncMock(return_value=APP.data))
     monkeypatch.setattr(node_data, "directory_bytes", AsyncMock(return_value=1))
-    monkeypatch.setattr(plasmavmc, "shown_stopped", AsyncMock(return_value=Shown(True, "")))
+    monkeypatch.setattr(plasmavmc, "confirm_service_stopped", AsyncMock(return_value=ClusterConfirmation(True, "")))
     site, vms = MagicMock(), Mock()
     site.inventory().services = {"app": APP}
-    vms._clients.inventory.services = {plasmavmc.SERVICE: APP}
+    vms._clients.inventory.services = {plasmavmc.VM_SERVICE: APP}
 
     is_running = meaning in ("up", "changing")
     assert await drain.is_drained_and_stopped("n1", site) is not is_running
-    assert await plasmavmc.PlasmaVmc._stopped_empty(vms, "n1") is not is_running
+    assert await plasmavmc.PlasmaVmcDrain._is_stopped_without_vms(vms, "n1") is not is_running
     assert await node_data._read_service_data(Mock(), APP) == node_data.ServiceData("app", APP.data, 1, is_running)
     assert bool(await certificate_state._read_running_services("n1", site, ("app",))) is (meaning != "stopped")
     problems = why_not_working(HealthSample("n1", {"app": "app.service"}, {}, (), snapshot))

@@ -39,7 +39,7 @@ def _no_engine(monkeypatch: pytest.MonkeyPatch) -> None:
     def plan(settings: object, order: Order, node_set: str, options: object) -> None:
         raise Given(order, node_set)
 
-    monkeypatch.setattr(giving, "_plan", plan)
+    monkeypatch.setattr(giving, "_connect_and_plan", plan)
 
 
 @pytest.mark.parametrize(("line", "json", "back"), LINES, ids=[line for line, *_ in LINES])

@@ -8,7 +8,7 @@ import pytest
 
 from plasmatui.inventory.inventory import Inventory
 from plasmatui.inventory.loader import load
-from plasmatui.pxe.render.site import Site, make_site
+from plasmatui.pxe.render.site import PxeSite, make_site
 from tests.support.pxe_clients import INVENTORY
 
 
@@ -30,5 +30,5 @@ def inventory(make_inventory: Callable[[str], Inventory]) -> Inventory:
 
 
 @pytest.fixture(scope="session")
-def site(inventory: Inventory) -> Site:
+def site(inventory: Inventory) -> PxeSite:
     return make_site(inventory)

@@ -13,7 +13,7 @@ import pytest
 import yaml
 
 from plasmatui.inventory.loader import load
-from plasmatui.pxe.installers.answers import fill
+from plasmatui.pxe.installers.answers import render_answers
 from tests.unit.pxe.test_answers import INVENTORY, URL
 
 DOCS = Path(__file__).parents[3] / "docs"
@@ -31,8 +31,8 @@ def filled(directory: Path, profile: str) -> Path:
     (directory / "root-hash").write_text("$6$salt$the.hash/of-root\n")
     text = INVENTORY % json.dumps(PROFILES[profile]["install"])
     (directory / "inventory.yaml").write_text(text.replace(", /dev/disk/by-id/b", ""))
-    answers = fill(load(directory / "inventory.yaml"), "node01", "T", lambda _: KEY, trial=False)
-    assert answers.unnamed_disks == ()
+    answers = render_answers(load(directory / "inventory.yaml"), "node01", "T", lambda _: KEY, is_dry_run=False)
+    assert answers.unmentioned_disks == ()
     (directory / "filled").write_text(next(iter(answers.files.values())))
     return directory / "filled"
 

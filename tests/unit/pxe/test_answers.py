@@ -9,13 +9,13 @@ from pathlib import Path
 import pytest
 import yaml
 
-from plasmatui.flake.node_configs import nodes_of
+from plasmatui.flake.node_configs import configurable_nodes
 from plasmatui.inventory.inventory import InventoryError
 from plasmatui.inventory.loader import load
 from plasmatui.inventory.report import check
-from plasmatui.pxe.installers.answers import MAX_BYTES, Answers, AnswersError, fill
-from plasmatui.pxe.render.ipxe import boot_script
-from plasmatui.pxe.render.lint import RENDERABLE
+from plasmatui.pxe.installers.answers import MAX_TEMPLATE_BYTES, AnswersError, InstallerAnswers, render_answers
+from plasmatui.pxe.render.ipxe import render_boot_script
+from plasmatui.pxe.render.lint import RENDERABLE_CHECK
 from plasmatui.pxe.render.site import make_site
 
 INVENTORY = """version: 1
@@ -43,9 +43,9 @@ def written(directory: Path, template: str, **settings: object) -> Path:
     return directory / "inventory.yaml"
 
 
-def filled(directory: Path, template: str = "", *, trial: bool = False, **settings: object) -> Answers:
-    return fill(
-        load(written(directory, template, **settings)), "node01", "T", lambda _: "ssh-ed25519 AAAA", trial=trial
+def filled(directory: Path, template: str = "", *, trial: bool = False, **settings: object) -> InstallerAnswers:
+    return render_answers(
+        load(written(directory, template, **settings)), "node01", "T", lambda _: "ssh-ed25519 AAAA", is_dry_run=trial
     )
 
 
@@ -81,7 +81,7 @@ def test_the_syntax_of_shells_and_other_templates_can_be_written(tmp_path: Path)
         ("{{ v.__class__ }}", "x", "unsafe"),
         ("\n{% if %}", "x", "a.cfg:2: Expected an expression"),
         ("{% if false %}{{ report }}{% endif %}{##", "x", "Missing end of comment"),
-        ("x" * MAX_BYTES, "x", "larger than 1 MiB"),
+        ("x" * MAX_TEMPLATE_BYTES, "x", "larger than 1 MiB"),
     ],
     ids=range(14),
 )
@@ -150,7 +150,7 @@ def test_the_script_has_all_files_and_leaves_ipxe_its_settings(tmp_path: Path) -
         "boot",
     ]
     assert answers.files["meta-data"] == "instance-id: node01\n"
-    assert answers.unnamed_disks == ("/dev/disk/by-id/b",)
+    assert answers.unmentioned_disks == ("/dev/disk/by-id/b",)
 
 
 @pytest.mark.parametrize(
@@ -168,9 +168,9 @@ def test_wrong_arguments(tmp_path: Path, args: str, message: str) -> None:
 
 def test_check_names_answers_that_could_not_report(tmp_path: Path) -> None:
     path = written(tmp_path, "")
-    assert not [each for each in check(path, (RENDERABLE,)).warnings if "a.cfg" in each.message]
+    assert not [each for each in check(path, (RENDERABLE_CHECK,)).warnings if "a.cfg" in each.message]
     (tmp_path / "a.cfg").write_text("{{ node }}")
-    (warning,) = (each for each in check(path, (RENDERABLE,)).warnings if "a.cfg" in each.message)
+    (warning,) = (each for each in check(path, (RENDERABLE_CHECK,)).warnings if "a.cfg" in each.message)
     assert warning.place.line == 9
     assert "nothing posts to {{ report }}" in warning.message
 
@@ -198,7 +198,7 @@ def test_wrong_settings_have_their_place(tmp_path: Path, settings: dict[str, obj
 
 def test_rendered_files_have_no_image_and_no_system_for_such_a_profile(tmp_path: Path) -> None:
     inventory = load(written(tmp_path, ""))
-    assert [node.name for node in nodes_of(inventory)] == ["node02"]
-    script = boot_script(make_site(inventory), {}, ("node01", "node02"))
+    assert [node.name for node in configurable_nodes(inventory)] == ["node02"]
+    script = render_boot_script(make_site(inventory), {}, ("node01", "node02"))
     assert "profile-other" not in script
     assert script.count("set pending yes") == 1

@@ -20,8 +20,8 @@ from plasmatui.engine.router_assigned_addresses import with_router_addresses
 from plasmatui.inventory.loader import load
 from plasmatui.paths import boot_states
 from plasmatui.pxe.builtin import settings, status
-from plasmatui.pxe.builtin.status import Fault, Mode
-from plasmatui.pxe.installers.arrivals import Arrivals
+from plasmatui.pxe.builtin.status import BootServerFault, DhcpMode
+from plasmatui.pxe.installers.arrivals import ArrivalStore
 from plasmatui.pxe.render.site import make_site
 from tests.support.builtin_servers import NAME_SERVER, NEW, NODE, NODES, ROUTER, Network
 
@@ -46,14 +46,16 @@ def pool(span: str, cidr: str = "10.0.100.0/24") -> str:
 @pytest.mark.parametrize(
     ("pxe", "starts", "by_dhcp", "mode", "faults"),
     [
-        pytest.param("", [[]], False, Mode.DHCP, [], id="alone, it gives out addresses"),
-        pytest.param("", [[ROUTER]], False, Mode.PROXY, [], id="beside a router, it is a proxy"),
-        pytest.param("", [[ROUTER], []], False, Mode.PROXY, ["no-router"], id="the router is off at a later start"),
-        pytest.param("", [[]], True, Mode.PROXY, ["no-router"], id="the host has its own address by DHCP"),
-        pytest.param("", [[], [ROUTER]], False, Mode.DHCP, ["second-dhcp"], id="a second server has appeared"),
-        pytest.param("server: 10.0.100.11", [[], []], False, Mode.DHCP, [], id="our own answer is no second server"),
-        pytest.param("proxy: true", [[]], False, Mode.PROXY, [], id="the inventory forces the proxy"),
-        pytest.param("proxy: false", [[ROUTER]], True, Mode.DHCP, ["second-dhcp"], id="the inventory forces DHCP"),
+        pytest.param("", [[]], False, DhcpMode.DHCP, [], id="alone, it gives out addresses"),
+        pytest.param("", [[ROUTER]], False, DhcpMode.PROXY, [], id="beside a router, it is a proxy"),
+        pytest.param("", [[ROUTER], []], False, DhcpMode.PROXY, ["no-router"], id="the router is off at a later start"),
+        pytest.param("", [[]], True, DhcpMode.PROXY, ["no-router"], id="the host has its own address by DHCP"),
+        pytest.param("", [[], [ROUTER]], False, DhcpMode.DHCP, ["second-dhcp"], id="a second server has appeared"),
+        pytest.param(
+            "server: 10.0.100.11", [[], []], False, DhcpMode.DHCP, [], id="our own answer is no second server"
+        ),
+        pytest.param("proxy: true", [[]], False, DhcpMode.PROXY, [], id="the inventory forces the proxy"),
+        pytest.param("proxy: false", [[ROUTER]], True, DhcpMode.DHCP, ["second-dhcp"], id="the inventory forces DHCP"),
     ],
 )
 async def test_the_choice_between_dhcp_and_proxy(network, pxe, starts, by_dhcp, mode, faults):
@@ -97,7 +99,7 @@ async def test_who_gets_an_answer(network, pxe, order, second_server, mac, firmw
 
 
 async def no_tftp_port(network):
-    network.tftp_fault = Fault("boot-servers-port", "Another program uses the TFTP port.", "")
+    network.tftp_fault = BootServerFault("boot-servers-port", "Another program uses the TFTP port.", "")
 
 
 async def no_ipxe(network):
@@ -177,7 +179,7 @@ async def test_a_lease_is_infinite_and_names_the_hosts_router_and_name_servers(n
 def test_a_cache_on_this_host_is_no_name_server_for_nodes(tmp_path, monkeypatch, files, servers):
     for number, text in enumerate(files):
         (tmp_path / str(number)).write_text(text)
-    monkeypatch.setattr(cards, "_RESOLVERS", (tmp_path / "0", tmp_path / "1"))
+    monkeypatch.setattr(cards, "_RESOLV_CONF_PATHS", (tmp_path / "0", tmp_path / "1"))
     assert list(map(str, cards.name_servers())) == servers
 
 
@@ -333,14 +335,14 @@ async def test_a_plan_names_the_restart_of_a_serve_of_another_version(network, v
     written = {"mode": "dhcp", "ready": True} | ({"version": version} if version else {})
     Path(pxe.directory, "status.json").write_text(json.dumps(written))  # noqa: ASYNC240
     assert "systemctl start plasmatui-serve" in (await network.plan())[0]["node01"]
-    descriptor = status.lock(pxe)
+    descriptor = status.acquire_serve_lock(pxe)
     assert "systemctl restart plasmatui-serve" in (await network.plan())[0]["node01"]
     os.close(descriptor)
 
 
 def test_a_home_may_have_any_letter(network):
     site = replace(make_site(load(network.path)), tftp_root="/home/zoë/ipxe")
-    text = settings.configuration(site, Mode.DHCP, Path('/home/zoë, "jr"'))
+    text = settings.render_config(site, DhcpMode.DHCP, Path('/home/zoë, "jr"'))
     assert 'dhcp-hostsfile="/home/zoë, \\"jr\\"/dnsmasq.hosts"\n' in text
     assert 'tftp-root="/home/zoë/ipxe"\n' in text
 
@@ -391,14 +393,14 @@ async def test_beside_a_router_a_second_cable_changes_neither_address_nor_card(n
         for mac in asking:
             network.request_of_router(mac, "10.0.100.77" if mac == NODE else "10.0.100.78")
     assert addresses(network)[0] == expected
-    assert [each.mac for each in Arrivals(boot_states(network.path)).all()] == [boots]
+    assert [each.mac for each in ArrivalStore(boot_states(network.path)).read_all()] == [boots]
 
 
 @pytest.mark.parametrize("cards", [(OTHER, OTHER), (OTHER, NODE)])
 async def test_a_node_keeps_its_address_whichever_of_its_cards_answers_arp(network, monkeypatch, cards):
     network.routers = [ROUTER]
     await network.edit(TWO_CABLES)
-    monkeypatch.setattr("plasmatui.pxe.builtin.sightings._RECENT", 0)
+    monkeypatch.setattr("plasmatui.pxe.builtin.sightings._RECENT_SIGHTING_SECONDS", 0)
     async with network.serving():
         network.request_of_router(NODE, "10.0.100.77")
     network.devices = dict(zip(("10.0.100.77", "10.0.100.78"), cards, strict=True))
@@ -455,13 +457,13 @@ async def test_a_full_disk_is_named_at_the_start_and_later_and_its_end_is_notice
         return sum("cannot be written: No space left" in note for note in network.notes)
 
     with monkeypatch.context() as disk:
-        disk.setattr(files, "staged", full)
+        disk.setattr(files, "temporary_file_beside", full)
         async with network.serving():
             assert reports() == 1
             disk.undo()
             await asyncio.sleep(12)
             assert (network.status.ready, any("written again" in note for note in network.notes)) == (True, True)
-            disk.setattr(files, "staged", full)
+            disk.setattr(files, "temporary_file_beside", full)
             await network.edit(TWO)
             assert (reports(), network.ask(NODE), network.ask(NEW)) == (2, "10.0.100.51", None)
             disk.undo()
@@ -474,7 +476,7 @@ async def test_a_bug_of_ours_is_a_fault_and_dnsmasq_is_started_again(network: Ne
     await network.edit()
     async with network.serving():
         with pytest.MonkeyPatch.context() as patch:
-            patch.setattr("plasmatui.pxe.builtin.supervisor.Supervisor._configuration", lambda *_: {}["key"])
+            patch.setattr("plasmatui.pxe.builtin.supervisor.DnsmasqSupervisor._render_config", lambda *_: {}["key"])
             await asyncio.sleep(20)
             assert "crashed with KeyError" in network.status.faults[0].cause
         await asyncio.sleep(60)
@@ -488,9 +490,10 @@ async def test_a_crashing_survey_is_repeated_slowly_and_logged_once(network: Net
     async with network.serving():
         with pytest.MonkeyPatch.context() as patch:
             patch.setattr(
-                "plasmatui.pxe.builtin.survey_scheduler.Lookout.look", look := AsyncMock(side_effect=KeyError)
+                "plasmatui.pxe.builtin.survey_scheduler.SurveyScheduler.survey_now",
+                look := AsyncMock(side_effect=KeyError),
             )
-            patch.setattr("plasmatui.pxe.builtin.survey_scheduler.Lookout.has_looked", lambda *_: False)
+            patch.setattr("plasmatui.pxe.builtin.survey_scheduler.SurveyScheduler.has_surveyed_since", lambda *_: False)
             await asyncio.sleep(100)
         assert (len(logged), network.status.ready) == (1, True)
         assert 1 < look.await_count < 10

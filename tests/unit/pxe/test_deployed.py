@@ -6,7 +6,7 @@ from pathlib import Path
 
 import pytest
 
-from plasmatui.flake.deployed import FIRST_RELEASE, Deployed, look
+from plasmatui.flake.deployed import FALLBACK_NIXOS_RELEASE, DeployedFlake, read_deployed_flake
 
 
 @pytest.mark.parametrize(
@@ -15,15 +15,15 @@ from plasmatui.flake.deployed import FIRST_RELEASE, Deployed, look
         ('inputs.nixpkgs.url = "github:NixOS/nixpkgs/nixos-27.05";', "27.05"),
         ('  # nixpkgs.url = "nixos-24.11";\n  nixpkgs.url = "git+https://example.com/n?ref=nixos-27.05";', "27.05"),
         ('next.url = "github:NixOS/nixpkgs/nixos-27.05";\nnixpkgs.url = "github:NixOS/nixpkgs/nixos-26.05";', "26.05"),
-        ('nixpkgs.url = "github:NixOS/nixpkgs/nixos-unstable";', FIRST_RELEASE),
+        ('nixpkgs.url = "github:NixOS/nixpkgs/nixos-unstable";', FALLBACK_NIXOS_RELEASE),
     ],
 )
 def test_new_node_gets_the_oldest_release_among_the_inputs(text: str, release: str) -> None:
-    assert Deployed(text).release_of("new") == release
+    assert DeployedFlake(text).release_of("new") == release
 
 
 def test_a_node_keeps_its_release(tmp_path: Path) -> None:
-    assert look(tmp_path / "none").release_of("old") == FIRST_RELEASE
+    assert read_deployed_flake(tmp_path / "none").release_of("old") == FALLBACK_NIXOS_RELEASE
     (tmp_path / "nodes/old").mkdir(parents=True)
     (tmp_path / "nodes/old/configuration.nix").write_text('      system.stateVersion = "24.11";\n')
-    assert look(tmp_path).release_of("old") == "24.11"
+    assert read_deployed_flake(tmp_path).release_of("old") == "24.11"

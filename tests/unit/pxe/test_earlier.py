@@ -1,4 +1,4 @@
-"""`render` keeps what the files of an earlier version did, until the inventory chooses.
+"""`render_all_outputs` keeps what the files of an earlier version did, until the inventory chooses.
 
 `rendered.tgz` has what the released versions wrote from the two inventories in it, as VERSION-ENGINE.
 """
@@ -12,10 +12,10 @@ import pytest
 
 from plasmatui.cli.main import run
 from plasmatui.engine.pxe_requests import _find_drift
-from plasmatui.flake.output import render
+from plasmatui.flake.output import render_all_outputs
 from plasmatui.model.pxe import DriftState
-from plasmatui.pxe.render.output import Request
-from plasmatui.pxe.render.rendering import prepare
+from plasmatui.pxe.render.output import RenderRequest
+from plasmatui.pxe.render.rendering import read_for_rendering
 
 ARCHIVE = Path(__file__).parents[2] / "data/released/rendered.tgz"
 SERVES_EVERYBODY = {
@@ -41,7 +41,7 @@ def old(tmp_path):
 @pytest.fixture
 def rendering(capsys):
     def rendering(inventory, output, *more):
-        """Return the keys that `render` names."""
+        """Return the keys that `render_all_outputs` names."""
         assert run(["-i", str(inventory), "render", "-o", str(output), "--json", *more]) == 0
         printed = capsys.readouterr()
         kept = json.loads(printed.out)["kept"]
@@ -126,8 +126,11 @@ def test_node_of_040_keeps_dhcp_alone_also_when_an_installation_generates_its_fl
         "  node01:",
         '  node02: {mac: "52:54:00:00:00:02", provisioning_ip: 192.0.2.12, disks: [/dev/sda]}\n  node01:',
     )
-    prepared = prepare(inventory)
-    files = {file.relative: file.text for file in render(Request(prepared.inventory, prepared.site), ["flake"])}
+    prepared = read_for_rendering(inventory)
+    files = {
+        file.relative_path: file.text
+        for file in render_all_outputs(RenderRequest(prepared.inventory, prepared.site), ["flake"])
+    }
     assert "192.0.2.11/24" not in files[NODE]
     assert "192.0.2.12/24" in files[NODE.replace("node01", "node02")]  # it replaces no file
 

@@ -5,11 +5,11 @@ import re
 import pytest
 
 from plasmatui.base import routing
-from plasmatui.flake.firewall_warnings import FIREWALL
-from plasmatui.flake.generated import generate_again
+from plasmatui.flake.firewall_warnings import FIREWALL_CHECK
+from plasmatui.flake.generated import update_generated_flake
 from plasmatui.inventory.loader import load
 from plasmatui.inventory.report import check
-from plasmatui.pxe.render.kept_defaults import find_kept, flake_notices
+from plasmatui.pxe.render.kept_defaults import find_kept_defaults, kept_flake_default_notices
 from tests.support.released_flakes import replace_in
 
 SERVICES = """\
@@ -45,14 +45,14 @@ class Site:
         """Generate the flake on a host with this address, and return all its files."""
         self.source = source
         self.file.write_text(text)
-        generate_again(load(self.file), **options)
+        update_generated_flake(load(self.file), **options)
         return {file: file.read_bytes() for file in self.flake.rglob("*") if file.is_file()}
 
     def admits(self, address):
         return f"{address}/32" in (self.flake / "nodes/n1/configuration.nix").read_text()
 
     def warnings(self):
-        return [each.message for each in check(self.file, (FIREWALL,)).warnings if "firewall" in each.message]
+        return [each.message for each in check(self.file, (FIREWALL_CHECK,)).warnings if "firewall" in each.message]
 
 
 @pytest.fixture
@@ -156,7 +156,7 @@ def test_older_flake_ignores_ssh_addresses_until_the_inventory_admits_them(site)
     before = site.generate("", f"{text}render: {{ssh_addresses: ignored}}")
     assert (site.generate("", text), site.admits("10.0.10.77")) == (before, False)
     inventory = load(site.file)
-    (notice,) = flake_notices(inventory, find_kept(inventory, ()))
+    (notice,) = kept_flake_default_notices(inventory, find_kept_defaults(inventory, ()))
     site.generate("", f"{text}render: {{{notice.key.removeprefix('render.')}: {notice.value}}}")
     site.generate("", text)
     assert site.admits("10.0.10.77")

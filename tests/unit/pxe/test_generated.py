@@ -9,13 +9,19 @@ from types import SimpleNamespace
 import pytest
 
 from plasmatui.cli.main import run
-from plasmatui.flake.edits import is_same
-from plasmatui.flake.generated import REPLACED, files_to_install, generate_again, is_generated, unchecked_copies
+from plasmatui.flake.edits import is_same_but_for_format
+from plasmatui.flake.generated import (
+    REPLACED_FILES_FOLDER,
+    copies_with_lost_edits,
+    files_to_install,
+    update_generated_flake,
+    uses_generated_flake,
+)
 from plasmatui.inventory.loader import load
 from plasmatui.model.operation import ProvisionOrder, UpdateOrder
 from plasmatui.model.system import EditConflictError
 from plasmatui.operations.runner.flake_locking import lock_flake_for_order
-from plasmatui.pxe.render.files import MANIFEST
+from plasmatui.pxe.render.files import RENDER_MANIFEST_FILE
 from tests.support.released_flakes import released_site, replace_in
 
 MAC = "52:54:00:00:00:07"
@@ -34,12 +40,12 @@ nodes:
 @pytest.fixture
 def site(tmp_path):
     (tmp_path / "inventory.yaml").write_text(SITE)
-    generate_again(load(tmp_path / "inventory.yaml"))
+    update_generated_flake(load(tmp_path / "inventory.yaml"))
     return tmp_path / "inventory.yaml"
 
 
 def generate(inventory, **options):
-    return " ".join(generate_again(load(inventory), **options))
+    return " ".join(update_generated_flake(load(inventory), **options))
 
 
 def texts(inventory, pattern="**/*"):
@@ -63,12 +69,12 @@ def note_of_a_plan(inventory, monkeypatch, order=ProvisionOrder) -> str:
 def test_plan_of_an_installation_generates_the_flake_again(tmp_path, monkeypatch):
     inventory, system = tmp_path / "inventory.yaml", tmp_path / "flake/nodes/n1/configuration.nix"
     inventory.write_text(SITE)
-    generate_again(load(inventory))
+    update_generated_flake(load(inventory))
     assert 'Kind = "!*";' in system.read_text()  # without a MAC, every card asks for an address
     inventory.write_text(SITE.replace("n1: {", f"n1: {{mac: '{MAC}', "))
     assert "regenerated: nodes/n1/configuration.nix." in note_of_a_plan(inventory, monkeypatch)
     assert f'PermanentMACAddress = "{MAC}";' in system.read_text()
-    assert not (tmp_path / REPLACED).exists()
+    assert not (tmp_path / REPLACED_FILES_FOLDER).exists()
     assert "generated" not in note_of_a_plan(inventory, monkeypatch)
 
 
@@ -121,8 +127,8 @@ def test_change_in_an_edited_file_stops_only_the_plans_that_need_it(site, header
     generate(site, building=["n2"])
     with pytest.raises(EditConflictError, match=f"{path} .* `plasmatui setup flake`"):
         generate(site, building=["n1"])
-    assert f"{REPLACED}/{path}" in generate(site, replace_edits=True)
-    assert (site.with_name(REPLACED) / path).read_bytes() == edited
+    assert f"{REPLACED_FILES_FOLDER}/{path}" in generate(site, replace_edits=True)
+    assert (site.with_name(REPLACED_FILES_FOLDER) / path).read_bytes() == edited
     assert (generate(site, building=["n1"]), MAC.encode() in texts(site)[path]) == ("", True)
 
 
@@ -131,7 +137,7 @@ def test_copy_of_an_edit_outlives_later_ones(site):
     for digit in "123":
         edits.add(edit(site, "nodes/n1/configuration.nix", line=f"# {digit}"))
         generate(site, replace_edits=True)
-    assert {path.read_bytes() for path in site.with_name(REPLACED).glob("nodes/n1/*")} == edits
+    assert {path.read_bytes() for path in site.with_name(REPLACED_FILES_FOLDER).glob("nodes/n1/*")} == edits
 
 
 def test_edited_layout_outlives_an_installation_unless_the_inventory_has_another(site):
@@ -147,10 +153,10 @@ def test_copy_of_an_older_file_is_named_until_it_is_deleted(tmp_path):
     own = edit(site, "nodes/n2/configuration.nix", header=False)
     generate(site)
     generate(site)
-    (copy,) = unchecked_copies(load(site), ["n1", "n2", "n3"])
+    (copy,) = copies_with_lost_edits(load(site), ["n1", "n2", "n3"])
     assert ((site.parent / copy).read_bytes(), texts(site)["nodes/n2/configuration.nix"]) == (unknown, own)
     (site.parent / copy).unlink()
-    assert unchecked_copies(load(site), ["n1"]) == ()
+    assert copies_with_lost_edits(load(site), ["n1"]) == ()
 
 
 @pytest.mark.parametrize("text", ["<<<<<<< HEAD", '{"network": {"cidr": [], "server": "x"}}'])
@@ -196,7 +202,7 @@ def test_earlier_flake_is_converted_once_with_its_inputs_and_a_copy(tmp_path, ve
     replace_in(site.with_name("flake") / "flake.nix", "  inputs = {\n", '  inputs = {\n    sops-nix.url = "x";\n')
     before = texts(site)["flake.nix"]
     assert "flake.nix is yours from now on. It imports fleet.nix." in generate(site)
-    assert (site.with_name(REPLACED) / "flake.nix").read_bytes() == before
+    assert (site.with_name(REPLACED_FILES_FOLDER) / "flake.nix").read_bytes() == before
     assert b'sops-nix.url = "x";' in texts(site)["flake.nix"]
     assert b"nix.gc" not in b"".join(texts(site).values())
     assert generate(site) == ""
@@ -243,8 +249,11 @@ def test_installed_nodes_keep_their_file_systems_also_in_a_clone(tmp_path, old, 
     replace_in(site.with_name("flake") / "disko/single.nix", '"ext4"', '"xfs"')
     before, original = texts(site, "**/disko*") | texts(site, "disko/*"), site.read_text()
     generate(site)
-    clone = shutil.copytree(site.parent, tmp_path / "clone", ignore=shutil.ignore_patterns(MANIFEST)) / site.name
-    assert is_generated(load(clone))
+    clone = (
+        shutil.copytree(site.parent, tmp_path / "clone", ignore=shutil.ignore_patterns(RENDER_MANIFEST_FILE))
+        / site.name
+    )
+    assert uses_generated_flake(load(clone))
     for text in (original.replace(old, new), original):
         clone.write_text(text)
         generate(clone)
@@ -276,7 +285,7 @@ def test_only_the_source_of_a_new_installation_gets_the_new_layout(tmp_path):
     before = texts(site, "**/*.nix")
     files = files_to_install(load(site), ["n1", "n2"])
     assert (sorted(files), texts(site, "**/*.nix")) == (["disko/mirror.nix", "nodes/n2/disko.nix"], before)
-    generate_again(load(site), {"n2": files["nodes/n2/disko.nix"]})
+    update_generated_flake(load(site), {"n2": files["nodes/n2/disko.nix"]})
     assert texts(site, "**/*.nix") == before | {path: text.encode() for path, text in files.items()}
 
 
@@ -357,7 +366,7 @@ def test_a_formatter_makes_no_edit(site, version):
     ],
 )
 def test_white_space_counts_only_where_nix_reads_it(text, other, expected):
-    assert is_same(text, other) == expected
+    assert is_same_but_for_format(text, other) == expected
 
 
 def test_render_into_the_site_keeps_edits_and_absent_nodes(site, capsys):
@@ -366,6 +375,6 @@ def test_render_into_the_site_keeps_edits_and_absent_nodes(site, capsys):
     edited = edit(site, "nodes/n1/configuration.nix")
     site.write_text(SITE)
     assert run(["-i", str(site), "render", "-o", str(site.parent), "--only", "flake"]) == 0
-    assert REPLACED in capsys.readouterr().err
-    assert (site.with_name(REPLACED) / "nodes/n1/configuration.nix").read_bytes() == edited
+    assert REPLACED_FILES_FOLDER in capsys.readouterr().err
+    assert (site.with_name(REPLACED_FILES_FOLDER) / "nodes/n1/configuration.nix").read_bytes() == edited
     assert "nodes/n2/configuration.nix" in texts(site)

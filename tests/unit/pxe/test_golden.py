@@ -18,8 +18,8 @@ from pathlib import Path
 import pytest
 
 from plasmatui.inventory.loader import load
-from plasmatui.pxe.render.files import MANIFEST
-from plasmatui.pxe.render.output import Request, render
+from plasmatui.pxe.render.files import RENDER_MANIFEST_FILE
+from plasmatui.pxe.render.output import RenderRequest, render_outputs
 from plasmatui.pxe.render.site import make_site
 
 GOLDEN = Path(__file__).parent / "golden"
@@ -30,11 +30,11 @@ REST = ("tftp", "nginx", "ipxe", "dns", "firewall", "squid", "nixos")
 def test_files_are_what_they_were(name: str) -> None:
     inventory = load(GOLDEN / "inventory.yaml")
     site = make_site(inventory)
-    request = Request(inventory, site if name == "rest" else replace(site, dhcp=name))
-    found = {file.relative: file.text for file in render(request, REST if name == "rest" else ("dhcp",))}
+    request = RenderRequest(inventory, site if name == "rest" else replace(site, dhcp=name))
+    found = {file.relative_path: file.text for file in render_outputs(request, REST if name == "rest" else ("dhcp",))}
     kept = {
         str(path.relative_to(GOLDEN / name)): path.read_text(encoding="utf-8")
         for path in (GOLDEN / name).rglob("*")
-        if path.is_file() and path.name != MANIFEST
+        if path.is_file() and path.name != RENDER_MANIFEST_FILE
     }
     assert found == kept

@@ -7,9 +7,9 @@ from pathlib import Path
 
 import pytest
 
-from plasmatui.base.host_nics import Card
-from plasmatui.flake.deployed import GENERATED
-from plasmatui.flake.ignored_keys import KEYS, IgnoredKeys
+from plasmatui.base.host_nics import HostNic
+from plasmatui.flake.deployed import GENERATED_MARKER
+from plasmatui.flake.ignored_keys import IGNORED_KEYS_CHECK, IgnoredKeyFinder
 from plasmatui.inventory.loader import load
 from plasmatui.inventory.report import check
 from plasmatui.nix.disks.layout import Layout, LayoutPart
@@ -65,7 +65,9 @@ CASES = [
 
 @pytest.fixture
 def write(tmp_path, monkeypatch):
-    monkeypatch.setattr("plasmatui.inventory.builtin.read_card", lambda name: Card(name, IPv4Interface("192.0.2.2/24")))
+    monkeypatch.setattr(
+        "plasmatui.inventory.builtin.read_nic", lambda name: HostNic(name, IPv4Interface("192.0.2.2/24"))
+    )
     (tmp_path / "preseed.cfg").write_text(PRESEED)
 
     def write(node, profile="", more=""):
@@ -79,13 +81,13 @@ def write(tmp_path, monkeypatch):
 
 
 def is_refused(path):
-    return any(each.harmful for each in IgnoredKeys(load(path)).of("a"))
+    return any(each.is_harmful for each in IgnoredKeyFinder(load(path)).find_for_node("a"))
 
 
 @pytest.mark.parametrize(("node", "profile", "more", "key", "refused"), CASES)
 def test_check_names_each_key_without_effect_at_its_line(write, node, profile, more, key, refused):
     path = write(node, profile, more)
-    found = [each for each in check(path, (KEYS,)).warnings if ", because " in each.message]
+    found = [each for each in check(path, (IGNORED_KEYS_CHECK,)).warnings if ", because " in each.message]
     assert [each.message.split()[1] for each in found] == ([key] if key else [])
     for each in found:
         assert f"{key.partition('.')[0]}: " in path.read_text().splitlines()[each.place.line - 1][: each.place.column]
@@ -109,18 +111,18 @@ def test_an_answer_file_that_encrypts_is_not_refused(write, tmp_path, line):
 @pytest.mark.parametrize(("address", "refused"), [("10.0.200.5/24", False), ("10.0.200.50/24", True)])
 def test_an_address_that_the_user_has_set_in_the_generated_flake_counts(write, tmp_path, address, refused):
     (tmp_path / "flake/modules").mkdir(parents=True)
-    (tmp_path / "flake/flake.nix").write_text(f"# {GENERATED}")
+    (tmp_path / "flake/flake.nix").write_text(f"# {GENERATED_MARKER}")
     (tmp_path / "flake/modules/net.nix").write_text(f'{{ address = [ "{address}" ]; }}')
     assert is_refused(write("production_ip: 10.0.200.5", more="flake: ./flake")) is refused
 
 
 def test_the_iso_of_a_node_without_a_bmc_follows_its_own_firmware(write, monkeypatch):
     monkeypatch.setattr("shutil.which", lambda program: program)
-    monkeypatch.setattr(parts, "_existing", lambda _, names: [Path(names[0])])
-    monkeypatch.setattr(parts, "_reads_script", lambda _: False)
-    assert parts.find_parts(load(write("firmware: bios", "firmware: uefi")), "a").uefi is None
+    monkeypatch.setattr(parts, "_existing_files", lambda _, names: [Path(names[0])])
+    monkeypatch.setattr(parts, "_supports_autoexec", lambda _: False)
+    assert parts.find_iso_loaders(load(write("firmware: bios", "firmware: uefi")), "a").uefi is None
     with pytest.raises(IsoError, match="too old"):
-        parts.find_parts(load(write("firmware: uefi", "firmware: bios")), "a")
+        parts.find_iso_loaders(load(write("firmware: uefi", "firmware: bios")), "a")
 
 
 @pytest.mark.parametrize("kind", ["luks", "filesystem"])

@@ -14,7 +14,7 @@ from types import SimpleNamespace
 
 import pytest
 
-from plasmatui.base.host_nics import Card
+from plasmatui.base.host_nics import HostNic
 from plasmatui.cli.main import run
 from plasmatui.inventory.inventory import InventoryError
 from plasmatui.inventory.loader import load
@@ -23,7 +23,7 @@ from plasmatui.operations.power.iso_check import skip_nodes_without_iso
 from plasmatui.pxe.iso import IsoError, location, parts
 from plasmatui.pxe.iso.script import iso_script
 from plasmatui.pxe.service import bmc_listeners, isos
-from plasmatui.pxe.service.install_once import BootStates
+from plasmatui.pxe.service.install_once import InstallStateStore
 from plasmatui.pxe.service.inventory_source import InventorySource
 from tests.unit.pxe.service.support import client_of, write
 
@@ -94,8 +94,8 @@ async def test_a_node_without_redfish_gets_its_iso_from_a_person(site) -> None:
 
 
 def test_a_bmc_gets_the_address_of_the_card_that_leads_to_it(site, monkeypatch) -> None:
-    cards = Card("lan0", IPv4Interface("10.1.1.2/24")), Card("bmc0", IPv4Interface("198.51.100.2/24"))
-    monkeypatch.setattr(location, "cards", lambda: cards)
+    cards = HostNic("lan0", IPv4Interface("10.1.1.2/24")), HostNic("bmc0", IPv4Interface("198.51.100.2/24"))
+    monkeypatch.setattr(location, "list_nics", lambda: cards)
     for own, host in (("198.51.100.2", "198.51.100.2"), ("10.1.1.2", "192.0.2.2"), ("", "192.0.2.2")):
         monkeypatch.setattr(location, "own_address_towards", lambda _, own=own: own)
         assert location.iso_urls(site(), ["node01"]) == {"node01": f"http://{host}:8080/boot/iso/node01.iso"}
@@ -122,24 +122,24 @@ def test_loaders_are_searched_in_each_directory_and_a_missing_one_is_named(site,
     monkeypatch.setattr(parts.shutil, "which", lambda program: program)
     inventory = site()
     inventory = replace(inventory, pxe=replace(inventory.pxe, tftp=replace(inventory.pxe.tftp, root=str(tmp_path))))
-    assert parts.find_parts(inventory, "node01").uefi == tmp_path / "ipxe/ipxe.efi"
+    assert parts.find_iso_loaders(inventory, "node01").uefi == tmp_path / "ipxe/ipxe.efi"
     (tmp_path / "ipxe/ipxe.lkrn").unlink()
     with pytest.raises(IsoError, match=r"ipxe\.lkrn is not installed"):
-        parts.find_parts(inventory, "node01")
+        parts.find_iso_loaders(inventory, "node01")
 
 
 @NEEDS
 def test_an_old_ipxe_is_refused_unless_the_machine_has_a_bios(site, tmp_path) -> None:
     (tmp_path / "ipxe/ipxe.efi").write_bytes(b"MZ 1.0.0+git-20190125")
     with pytest.raises(IsoError, match=r"ipxe\.efi is too old"):
-        parts.find_parts(site(), "node01")
-    assert parts.find_parts(site(("worker: {}", "worker: {firmware: bios}")), "node01").uefi is None
+        parts.find_iso_loaders(site(), "node01")
+    assert parts.find_iso_loaders(site(("worker: {}", "worker: {firmware: bios}")), "node01").uefi is None
 
 
 @NEEDS
 async def test_the_service_answers_with_parts_of_the_iso_or_with_the_reason(site, tmp_path) -> None:
     images = write(tmp_path / "images", {"iso/own.iso": "a file of the site"})
-    source, states = InventorySource(site().path, images), BootStates(tmp_path / "states.json")
+    source, states = InventorySource(site().path, images), InstallStateStore(tmp_path / "states.json")
     async with client_of(source, images, states) as client:
         (tmp_path / "ipxe/ipxe.lkrn").rename(tmp_path / "away")
         refused = await client.get("/boot/iso/node01.iso")
@@ -175,14 +175,14 @@ def test_the_generated_system_gets_the_same_address(site, tmp_path) -> None:
     assert all(text in configuration.read_text() for text in (MACS[0], "203.0.113.51/25", "203.0.113.1", "192.0.2.53"))
 
 
-BMC_CARD = Card("bmc0", IPv4Interface("198.51.100.2/24"))
+BMC_CARD = HostNic("bmc0", IPv4Interface("198.51.100.2/24"))
 NO_CD = ("worker: {}", "worker: {boot: pxe}"), ("dhcp: none", "dhcp: builtin"), ("203.0.113.51", "192.0.2.51")
 POWER = "power: {status: [a], 'on': [b], 'off': [c]%s}, bmc: 198"
 
 
 @pytest.fixture
 def two_cards(monkeypatch):
-    monkeypatch.setattr(location, "cards", lambda: (Card("lan0", IPv4Interface("10.1.1.2/24")), BMC_CARD))
+    monkeypatch.setattr(location, "list_nics", lambda: (HostNic("lan0", IPv4Interface("10.1.1.2/24")), BMC_CARD))
     monkeypatch.setattr(location, "own_address_towards", lambda _: str(BMC_CARD.address.ip))
 
 
@@ -200,7 +200,7 @@ def two_cards(monkeypatch):
 )
 @pytest.mark.usefixtures("two_cards")
 def test_a_card_towards_the_bmcs_is_used_only_if_one_fetches_an_iso_there(site, changes, listens) -> None:
-    assert location.bmc_cards(site(*changes)) == [BMC_CARD] * listens
+    assert location.host_nics_facing_bmcs(site(*changes)) == [BMC_CARD] * listens
 
 
 @pytest.mark.simulated_time
@@ -233,13 +233,13 @@ async def test_the_card_is_opened_once_tried_again_and_closed_when_no_bmc_needs_
 async def bmc(site, tmp_path, monkeypatch):
     """A client at the card towards the BMCs. ISOs are numbered here instead of being built."""
     numbers = itertools.count(1)
-    monkeypatch.setattr(isos, "build", lambda _: asyncio.sleep(0, b"ISO %d" % next(numbers)))
+    monkeypatch.setattr(isos, "build_iso", lambda _: asyncio.sleep(0, b"ISO %d" % next(numbers)))
     images = write(tmp_path / "images", {"iso/own.iso": "a file of the site", "iso/node02.iso": "another"})
     path = site(
         ("nodes:", "nodes:\n  node02: {boot: pxe}"), ("dhcp: none", "dhcp: builtin"), ("r: {}", "r: {boot: cd}")
     ).path
-    async with client_of(InventorySource(path, images), images, BootStates(tmp_path / "states.json")) as client:
-        client._transport.app = bmc_listeners.only_isos(client._transport.app)
+    async with client_of(InventorySource(path, images), images, InstallStateStore(tmp_path / "states.json")) as client:
+        client._transport.app = bmc_listeners.restrict_to_isos(client._transport.app)
         yield client
 
 

@@ -5,10 +5,10 @@ from ipaddress import ip_address, ip_network
 
 import pytest
 
-from plasmatui.flake.generated import generate_again
+from plasmatui.flake.generated import update_generated_flake
 from plasmatui.inventory.inventory import InventoryError
 from plasmatui.inventory.loader import load
-from plasmatui.pxe.render.kept_defaults import find_kept, flake_notices
+from plasmatui.pxe.render.kept_defaults import find_kept_defaults, kept_flake_default_notices
 from tests.support.released_flakes import replace_in
 
 SITE = """\
@@ -50,7 +50,7 @@ ip saddr { 10.0.10.0/24, 10.0.100.0/24, 10.0.200.0/24, 10.0.50.0/24, 10.0.60.0/2
 def generated(directory, text=None, node="n1"):
     if text is not None:
         (directory / "inventory.yaml").write_text(text)
-    generate_again(load(directory / "inventory.yaml"))
+    update_generated_flake(load(directory / "inventory.yaml"))
     return (directory / f"flake/nodes/{node}/configuration.nix").read_text()
 
 
@@ -109,7 +109,9 @@ def test_existing_site_stays_open_also_for_a_new_node_until_one_line_isolates_it
     inventory.write_text(SITE.replace("n1:", f"{name}:"))
     replace_in(inventory, "vlans:", "disks: [/dev/sda], vlans:")
     assert rules_of(generated(tmp_path, node="n2")) == rules_of(generated(tmp_path, node=name)) == OPEN_RULES
-    assert [each.key for each in flake_notices(load(inventory), find_kept(load(inventory), ()))] == ["render.firewall"]
+    assert [
+        each.key for each in kept_flake_default_notices(load(inventory), find_kept_defaults(load(inventory), ()))
+    ] == ["render.firewall"]
 
     replace_in(inventory, "pxe:", "render: {firewall: isolated}\npxe:")
     assert reaching(generated(tmp_path, node=name), "tcp", 2380) == MEMBERS

@@ -13,9 +13,9 @@ from plasmatui.flake import node_configs
 from plasmatui.inventory.disk_layouts import host_id, layout_of
 from plasmatui.inventory.inventory import Inventory
 from plasmatui.pxe.render import firewall, tftp, zones
-from plasmatui.pxe.render.first_boot import cluster_config
-from plasmatui.pxe.render.nginx import nginx
-from plasmatui.pxe.render.site import Site, make_site
+from plasmatui.pxe.render.first_boot import render_cluster_config
+from plasmatui.pxe.render.nginx import render_nginx_config
+from plasmatui.pxe.render.site import PxeSite, make_site
 from tests.support.pxe_clients import INVENTORY
 
 Make = Callable[[str], Inventory]
@@ -27,10 +27,12 @@ def serial(zone: str) -> int:
     return int(found[1])
 
 
-def test_a_zones_serial_changes_with_its_content_only(make_inventory: Make, inventory: Inventory, site: Site) -> None:
-    before = zones.zones(inventory, site)
+def test_a_zones_serial_changes_with_its_content_only(
+    make_inventory: Make, inventory: Inventory, site: PxeSite
+) -> None:
+    before = zones.render_zones(inventory, site)
     other = make_inventory(INVENTORY.replace("production_ip: 10.0.200.11", "production_ip: 10.0.200.19"))
-    after = zones.zones(other, make_site(other))
+    after = zones.render_zones(other, make_site(other))
     assert set(before) == {"example.com", "100.0.10.in-addr.arpa", "200.0.10.in-addr.arpa"}
     assert serial(before["example.com"]) != serial(after["example.com"])
     assert serial(before["200.0.10.in-addr.arpa"]) != serial(after["200.0.10.in-addr.arpa"])
@@ -38,8 +40,8 @@ def test_a_zones_serial_changes_with_its_content_only(make_inventory: Make, inve
     assert all(0 < serial(zone) < 2**32 for zone in (*before.values(), *after.values()))
 
 
-def test_forward_and_reverse_agree(inventory: Inventory, site: Site) -> None:
-    found = zones.zones(inventory, site)
+def test_forward_and_reverse_agree(inventory: Inventory, site: PxeSite) -> None:
+    found = zones.render_zones(inventory, site)
     forward = {(name, address) for name, address in re.findall(r"(?m)^(\S+) IN A (\S+)$", found["example.com"])}
     reverse = set()
     for zone, text in found.items():
@@ -52,30 +54,30 @@ def test_forward_and_reverse_agree(inventory: Inventory, site: Site) -> None:
 
 
 @pytest.mark.parametrize(("dhcp", "proxy"), [("kea", False), ("dnsmasq-proxy", True)])
-def test_the_firewall_opens_what_the_servers_need(site: Site, dhcp: str, proxy: bool) -> None:
+def test_the_firewall_opens_what_the_servers_need(site: PxeSite, dhcp: str, proxy: bool) -> None:
     other = replace(site, dhcp=dhcp)
-    for text in (firewall.nftables(other), firewall.iptables(other)):
+    for text in (firewall.render_nftables(other), firewall.render_iptables(other)):
         assert ("4011" in text) == proxy
         for needed in ("67", "69", "8080", "31000", "RELATED" if "RELATED" in text else "related"):
             assert needed in text
         assert not re.search(r"\b68\b", text), "68 is the client's port"
         assert "flush ruleset" not in text
-    assert "31000" not in firewall.nftables(replace(site, tftp="atftpd")), "atftpd has no range of ports"
+    assert "31000" not in firewall.render_nftables(replace(site, tftp="atftpd")), "atftpd has no range of ports"
 
 
-def test_one_tftp_root_is_written_into_every_file(site: Site) -> None:
+def test_one_tftp_root_is_written_into_every_file(site: PxeSite) -> None:
     for engine, file in (("tftpd-hpa", "TFTP_DIRECTORY='/srv/boot'"), ("atftpd", "/srv/boot'")):
         other = replace(site, tftp=engine, tftp_root="/srv/boot")
-        assert file in tftp.defaults(other)
-        assert re.search(r"(?m)^ExecStart=.* /srv/boot$", tftp.unit(other))
+        assert file in tftp.render_debian_defaults(other)
+        assert re.search(r"(?m)^ExecStart=.* /srv/boot$", tftp.render_systemd_unit(other))
 
 
-def test_nginx_has_both_slashes_or_none(site: Site) -> None:
-    text = nginx(site)
+def test_nginx_has_both_slashes_or_none(site: PxeSite) -> None:
+    text = render_nginx_config(site)
     assert 'location /boot/ {\n        alias "/var/lib/pxe-boot/";' in text
     assert "default_server" not in text
     assert "proxy_pass" not in text
-    assert "proxy_pass http://127.0.0.1:8082;" in nginx(replace(site, boot_service="127.0.0.1:8082"))
+    assert "proxy_pass http://127.0.0.1:8082;" in render_nginx_config(replace(site, boot_service="127.0.0.1:8082"))
 
 
 def voters(count: int) -> str:
@@ -90,7 +92,9 @@ def voters(count: int) -> str:
 def test_the_first_voters_bootstrap_and_all_others_join(make_inventory: Make, count: int, first: int) -> None:
     inventory = make_inventory(voters(count))
     found = {
-        name: json.loads(text) for name, node in inventory.nodes.items() if (text := cluster_config(inventory, node))
+        name: json.loads(text)
+        for name, node in inventory.nodes.items()
+        if (text := render_cluster_config(inventory, node))
     }
     assert "bare" not in found
     assert [name for name, config in found.items() if config["bootstrap"]] == [f"n{n}" for n in range(1, first + 1)]
@@ -105,16 +109,16 @@ def test_the_first_voters_bootstrap_and_all_others_join(make_inventory: Make, co
 
 def test_a_cluster_without_voters_has_no_first_boot(make_inventory: Make) -> None:
     inventory = make_inventory(voters(0))
-    assert cluster_config(inventory, inventory.nodes["w1"]) == ""
+    assert render_cluster_config(inventory, inventory.nodes["w1"]) == ""
 
 
 def test_ports_of_the_inventory_are_used_everywhere(make_inventory: Make) -> None:
     moved = "services: {chainfire: {port: 4379, raft_port: 4380}}\nnodes:"
     inventory = make_inventory(INVENTORY.replace("nodes:", moved, 1))
-    config = json.loads(cluster_config(inventory, inventory.nodes["node01"]))
+    config = json.loads(render_cluster_config(inventory, inventory.nodes["node01"]))
     assert config["leader_url"].endswith(":4379")
     assert config["raft_addr"].endswith(":4380")
-    text = node_configs.flake(inventory)["nodes/node01/configuration.nix"]
+    text = node_configs.render_flake(inventory)["nodes/node01/configuration.nix"]
     assert "port = 4379;" in text
     assert 'chainfire_endpoint = "https://node01.example.com:4379";' in text
     assert all(re.search(rf"tcp dport \{{[^}}]* {port}\b", text) for port in (4379, 4380))
@@ -127,7 +131,7 @@ def test_layouts_follow_from_disks_and_profile(make_inventory: Make, inventory: 
     assert layout_of(inventory, inventory.nodes["spare"]) == ""
     named = "profiles: {control-plane: {disk_layout: zfs}, worker: {disk_layout: luks}}\nnodes:"
     other = make_inventory(INVENTORY.replace("nodes:", named, 1))
-    files = node_configs.flake(other)
+    files = node_configs.render_flake(other)
     assert {path for path in files if path.startswith("disko/")} == {
         "disko/zfs.nix",
         "disko/mirror.nix",
@@ -139,16 +143,16 @@ def test_layouts_follow_from_disks_and_profile(make_inventory: Make, inventory: 
     assert re.fullmatch(r"[0-9a-f]{8}", host_id("node01"))
 
 
-def test_secrets_are_not_in_the_flake(inventory: Inventory, site: Site) -> None:
-    for path, text in node_configs.flake(inventory).items():
+def test_secrets_are_not_in_the_flake(inventory: Inventory, site: PxeSite) -> None:
+    for path, text in node_configs.render_flake(inventory).items():
         assert "cluster-config.json" not in path
         assert "password" not in text.lower().replace("passwordauthentication", "").replace("passwordfile", "").replace(
             "prohibit-password", ""
         )
 
 
-def test_every_profile_has_an_image_and_the_serial_console_is_last(inventory: Inventory, site: Site) -> None:
-    files = node_configs.flake(inventory)
+def test_every_profile_has_an_image_and_the_serial_console_is_last(inventory: Inventory, site: PxeSite) -> None:
+    files = node_configs.render_flake(inventory)
     images = {path for path in files if path.startswith("netboot/")}
     assert images == {f"netboot/{name}.nix" for name in ("base", "control-plane", "worker", "rescue")}
     assert 'variant_id = "installer"' in files["netboot/base.nix"]

@@ -2,9 +2,9 @@
 
 import pytest
 
-from plasmatui.flake.node_networks import networkd
+from plasmatui.flake.node_networks import networkd_units
 from plasmatui.inventory.loader import load
-from plasmatui.pxe.addresses import own_address
+from plasmatui.pxe.addresses import static_address_of
 
 INVENTORY = """\
 version: 1
@@ -24,7 +24,7 @@ def unit(tmp_path):
         (tmp_path / "inventory.yaml").write_text(INVENTORY.format(pxe=pxe, node=node))
         inventory = load(tmp_path / "inventory.yaml")
         entry = inventory.nodes["node01"]
-        return networkd(inventory, entry, own_address(inventory, entry))[1]["10-provisioning"]
+        return networkd_units(inventory, entry, static_address_of(inventory, entry))[1]["10-provisioning"]
 
     return unit
 

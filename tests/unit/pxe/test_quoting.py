@@ -15,9 +15,9 @@ from hypothesis import strategies as st
 from plasmatui.inventory.inventory import Inventory
 from plasmatui.pxe.render import quoting
 from plasmatui.pxe.render.nix import to_nix
-from plasmatui.pxe.render.output import DHCP, OUTPUTS, Request
-from plasmatui.pxe.render.quoting import Language, RefusedError, header
-from plasmatui.pxe.render.site import Machine, Site
+from plasmatui.pxe.render.output import RENDERER_BY_DHCP_SERVER, RENDERER_BY_OUTPUT, RenderRequest
+from plasmatui.pxe.render.quoting import ConfigLanguage, UnquotableTextError, generated_header
+from plasmatui.pxe.render.site import PxeMachine, PxeSite
 
 HOSTILE = st.one_of(
     st.text(max_size=40),
@@ -45,19 +45,19 @@ HOSTILE = st.one_of(
         ]
     ),
 )
-LANGUAGES = [value for value in vars(quoting).values() if isinstance(value, Language)]
+LANGUAGES = [value for value in vars(quoting).values() if isinstance(value, ConfigLanguage)]
 
 
-def quoted(language: Language, text: str) -> str | None:
+def quoted(language: ConfigLanguage, text: str) -> str | None:
     try:
         return language.quote(text)
-    except RefusedError:
+    except UnquotableTextError:
         return None
 
 
 @pytest.mark.parametrize("language", [quoting.DHCPD, quoting.NGINX, quoting.NAMED], ids=lambda language: language.name)
 @given(text=HOSTILE)
-def test_a_string_with_backslashes_ends_where_it_should(language: Language, text: str) -> None:
+def test_a_string_with_backslashes_ends_where_it_should(language: ConfigLanguage, text: str) -> None:
     result = quoted(language, text)
     if result is not None:
         assert re.fullmatch(r'"(?:[^"\\\n]|\\["\\])*"', result)
@@ -109,9 +109,9 @@ def test_systemd_expands_nothing(text: str) -> None:
 @given(name=HOSTILE)
 def test_a_header_is_comment_to_its_end(name: str) -> None:
     for language in LANGUAGES:
-        lines = header(language, name, "nodes").split("\n")
+        lines = generated_header(language, name, "nodes").split("\n")
         assert lines.pop() == ""
-        assert all(line.startswith(language.comment) and line.isascii() and line.isprintable() for line in lines)
+        assert all(line.startswith(language.comment_prefix) and line.isascii() and line.isprintable() for line in lines)
 
 
 def shape(text: str) -> tuple[int, Counter[str]]:
@@ -121,8 +121,8 @@ def shape(text: str) -> tuple[int, Counter[str]]:
     return len(lines), Counter(sign for sign in bare if sign in ";{},$&|#`()%\t\x1b\"'")
 
 
-def rendered(site: Site, output: str, word: str, path: str) -> list[tuple[str, str]]:
-    machine = Machine(word, word, ("52:54:00:12:34:56",), site.machines[0].address)
+def rendered(site: PxeSite, output: str, word: str, path: str) -> list[tuple[str, str]]:
+    machine = PxeMachine(word, word, ("52:54:00:12:34:56",), site.machines[0].address)
     other = replace(
         site,
         machines=(machine,),
@@ -130,27 +130,29 @@ def rendered(site: Site, output: str, word: str, path: str) -> list[tuple[str, s
         profiles=(word,),
         domain=word,
         interface=word,
-        kea_log=path,
+        kea_log_file=path,
         tftp_root=path,
         http_root=path,
         boot_service=word,
     )
     inventory = Inventory(Path("inventory.yaml"), "c", "", "", {}, {})
-    render = DHCP[output] if output in DHCP else OUTPUTS[output]
-    return [(path, text) for _, path, text in render(Request(inventory, other, pending=(word,)))]
+    render = RENDERER_BY_DHCP_SERVER[output] if output in RENDERER_BY_DHCP_SERVER else RENDERER_BY_OUTPUT[output]
+    return [(path, text) for _, path, text in render(RenderRequest(inventory, other, pending=(word,)))]
 
 
-@pytest.mark.parametrize("output", sorted({*OUTPUTS, *DHCP} - {"dhcp", "flake", "first-boot"}))
+@pytest.mark.parametrize(
+    "output", sorted({*RENDERER_BY_OUTPUT, *RENDERER_BY_DHCP_SERVER} - {"dhcp", "flake", "first-boot"})
+)
 @settings(max_examples=25)
 @given(word=HOSTILE, path=HOSTILE)
 def test_a_hostile_inventory_is_refused_or_changes_nothing_but_words(
-    site: Site, output: str, word: str, path: str
+    site: PxeSite, output: str, word: str, path: str
 ) -> None:
     """The loader refuses most of this; what comes through another way does no harm either."""
     assume(word and path)
     try:
         found = rendered(site, output, word, path)
-    except RefusedError:
+    except UnquotableTextError:
         return
     harmless = rendered(site, output, "word", "/path")
     assert [shape(text) for _, text in found] == [shape(text) for _, text in harmless]
@@ -169,6 +171,6 @@ def test_nix_expressions_hold_every_string_once_quoted(value: object) -> None:
     assert re.fullmatch(r'[\sA-Za-z0-9_\'"={}\[\];-]*', stripped)
 
 
-def test_an_interface_is_not_expanded_in_a_nix_string_of_several_lines(site: Site) -> None:
-    with pytest.raises(RefusedError):
+def test_an_interface_is_not_expanded_in_a_nix_string_of_several_lines(site: PxeSite) -> None:
+    with pytest.raises(UnquotableTextError):
         rendered(replace(site, dhcp="dnsmasq"), "nixos", "eth0${abort}", "/srv")

@@ -7,10 +7,10 @@ from dataclasses import replace
 
 import pytest
 
-from plasmatui.pxe.render.ipxe import TRIES, boot_script, mac_mappings
-from plasmatui.pxe.render.netboot import Netboot, NetbootError, parse_netboot
-from plasmatui.pxe.render.quoting import RefusedError
-from plasmatui.pxe.render.site import Site
+from plasmatui.pxe.render.ipxe import MAX_DOWNLOAD_ATTEMPTS, render_boot_script, render_mac_mappings
+from plasmatui.pxe.render.netboot import NetbootError, NetbootScript, parse_netboot
+from plasmatui.pxe.render.quoting import UnquotableTextError
+from plasmatui.pxe.render.site import PxeSite
 
 INIT = "/nix/store/8f2xk0c4v2jz9y1w3m5n7p9q1r3s5t7v-nixos-system-nixos-25.11/init"
 NETBOOT = f"""#!ipxe
@@ -109,12 +109,12 @@ class Machine:
         return True
 
 
-def images(*profiles: str) -> dict[str, Netboot]:
+def images(*profiles: str) -> dict[str, NetbootScript]:
     return {profile: parse_netboot(NETBOOT) for profile in profiles}
 
 
-def test_a_pending_installation_boots_its_image_without_a_menu(site: Site) -> None:
-    script = boot_script(site, images("control-plane"), {"node01"})
+def test_a_pending_installation_boots_its_image_without_a_menu(site: PxeSite) -> None:
+    script = render_boot_script(site, images("control-plane"), {"node01"})
     for mac in ("52:54:00:12:34:56", "52:54:00:ab:34:56"):
         machine = Machine(script, mac).run()
         assert machine.end == "boot"
@@ -130,8 +130,8 @@ def test_a_pending_installation_boots_its_image_without_a_menu(site: Site) -> No
 
 @pytest.mark.parametrize(("platform", "end"), [("efi", "exit"), ("pcbios", "sanboot")])
 @pytest.mark.parametrize("mac", ["52:54:00:12:34:57", "52:54:00:99:99:99"])
-def test_every_other_machine_goes_on_to_its_disk(site: Site, mac: str, platform: str, end: str) -> None:
-    machine = Machine(boot_script(site, images("worker"), {"node01"}), mac, platform).run()
+def test_every_other_machine_goes_on_to_its_disk(site: PxeSite, mac: str, platform: str, end: str) -> None:
+    machine = Machine(render_boot_script(site, images("worker"), {"node01"}), mac, platform).run()
     assert machine.end == end
     assert machine.fetched == []
     assert machine.timeout == 10_000
@@ -140,8 +140,8 @@ def test_every_other_machine_goes_on_to_its_disk(site: Site, mac: str, platform:
     ]  # fmt: skip
 
 
-def test_every_item_of_the_menu_leads_somewhere(site: Site) -> None:
-    script = boot_script(site, images("worker"), ())
+def test_every_item_of_the_menu_leads_somewhere(site: PxeSite) -> None:
+    script = render_boot_script(site, images("worker"), ())
     ends = {
         item: Machine(script, "52:54:00:12:34:60", chosen=item).run().end
         for item in Machine(script, "52:54:00:12:34:60").run().items
@@ -156,38 +156,40 @@ def test_every_item_of_the_menu_leads_somewhere(site: Site) -> None:
     }
 
 
-def test_a_profile_without_a_given_image_leaves_init_to_the_builds_own_script(site: Site) -> None:
-    script = boot_script(site, {}, {"node01"})
+def test_a_profile_without_a_given_image_leaves_init_to_the_builds_own_script(site: PxeSite) -> None:
+    script = render_boot_script(site, {}, {"node01"})
     machine = Machine(script, "52:54:00:12:34:56").run()
     assert machine.fetched == [f"{BASE}/nixos/control-plane/netboot.ipxe"]
     assert machine.variables["cmdline"].split()[-2:] == ["console=tty0", "console=ttyS0,115200n8"]
     assert "init=" not in script.replace("exact init=", "")
 
 
-def test_a_published_version_is_named_itself_since_another_has_another_init(site: Site) -> None:
+def test_a_published_version_is_named_itself_since_another_has_another_init(site: PxeSite) -> None:
     version = "worker.20261128T010203Z-0123abcd"
     text = NETBOOT.replace("bzImage", f"../../versions/{version}/bzImage")
-    machine = Machine(boot_script(site, {"worker": parse_netboot(text)}, {"worker01"}), "52:54:00:12:34:60").run()
+    machine = Machine(
+        render_boot_script(site, {"worker": parse_netboot(text)}, {"worker01"}), "52:54:00:12:34:60"
+    ).run()
     assert machine.fetched == [f"{BASE}/versions/{version}/bzImage", f"{BASE}/versions/{version}/initrd"]
 
 
-def test_a_failing_download_is_tried_again_and_then_given_up(site: Site) -> None:
-    script = boot_script(site, images("control-plane"), {"node01"})
+def test_a_failing_download_is_tried_again_and_then_given_up(site: PxeSite) -> None:
+    script = render_boot_script(site, images("control-plane"), {"node01"})
     machine = Machine(script, "52:54:00:12:34:56", missing="initrd").run()
     assert machine.end == "exit"
-    assert machine.fetched.count(f"{BASE}/nixos/control-plane/initrd failed") == TRIES
+    assert machine.fetched.count(f"{BASE}/nixos/control-plane/initrd failed") == MAX_DOWNLOAD_ATTEMPTS
     assert machine.initrds == []
 
 
-def test_labels_are_there_once_and_macs_are_lower_case(site: Site) -> None:
-    script = boot_script(site, images("worker"), {"node01"})
+def test_labels_are_there_once_and_macs_are_lower_case(site: PxeSite) -> None:
+    script = render_boot_script(site, images("worker"), {"node01"})
     labels = re.findall(r"(?m)^:(\S+)", script)
     assert len(labels) == len(set(labels))
     assert set(re.findall(r"goto ([a-z-]+)(?!\$)\b", script)) <= {*labels, "profile-", "profile"}
     assert "52:54:00:ab:34:56" in script
     assert not re.search(r"iseq \$\{mac\} [0-9a-f:]*[A-F]", script)
     assert "*" not in script
-    assert "52:54:00:ab:34:56 control-plane node01\n" in mac_mappings(site)
+    assert "52:54:00:ab:34:56 control-plane node01\n" in render_mac_mappings(site)
 
 
 def test_a_glob_or_a_missing_init_is_refused() -> None:
@@ -200,11 +202,11 @@ def test_a_glob_or_a_missing_init_is_refused() -> None:
     ):
         with pytest.raises(NetbootError, match=why):
             parse_netboot(text)
-    assert parse_netboot(NETBOOT) == Netboot(INIT, ("nohibernate", "loglevel=4"))
+    assert parse_netboot(NETBOOT) == NetbootScript(INIT, ("nohibernate", "loglevel=4"))
 
 
-def test_a_name_that_is_a_command_is_refused(site: Site) -> None:
+def test_a_name_that_is_a_command_is_refused(site: PxeSite) -> None:
     for name in ("a && shell", "a || shell", "${net0/mac}", "a\nshell", "#!ipxe"):
         other = replace(site, machines=(replace(site.machines[0], name=name),))
-        with pytest.raises(RefusedError):
-            boot_script(other, {}, ())
+        with pytest.raises(UnquotableTextError):
+            render_boot_script(other, {}, ())

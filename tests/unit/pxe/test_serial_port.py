@@ -4,8 +4,8 @@ import pytest
 
 from plasmatui.flake import node_configs
 from plasmatui.inventory.inventory import InventoryError
-from plasmatui.pxe.render.ipxe import boot_script
-from plasmatui.pxe.render.netboot import Netboot
+from plasmatui.pxe.render.ipxe import render_boot_script
+from plasmatui.pxe.render.netboot import NetbootScript
 from plasmatui.pxe.render.site import make_site
 from tests.unit.pxe.test_script import INIT, Machine
 
@@ -42,20 +42,20 @@ PORTS = {
 @pytest.mark.parametrize(("node", "port"), PORTS.items())
 def test_kernel_gets_the_port_of_its_node_as_the_only_serial_console(make_inventory, node, port):
     inventory = make_inventory(SITE)
-    image = Netboot(INIT, ("console=tty0", "console=ttyS0,115200n8", "console=ttyS3,9600", "loglevel=4"))
-    script = boot_script(make_site(inventory), dict.fromkeys(inventory.profiles, image), [node])
+    image = NetbootScript(INIT, ("console=tty0", "console=ttyS0,115200n8", "console=ttyS3,9600", "loglevel=4"))
+    script = render_boot_script(make_site(inventory), dict.fromkeys(inventory.profiles, image), [node])
     kernel = Machine(script, inventory.nodes[node].macs[0]).run().kernel
     assert [word for word in kernel if word.startswith("console=")] == ["console=tty0", f"console={port}n8"]
 
 
 def test_image_keeps_its_own_console_where_the_inventory_names_no_port(site):
-    image = Netboot(INIT, ("console=ttyS1,115200",))
-    assert "console=ttyS1,115200 " in boot_script(site, dict.fromkeys(site.profiles, image), [])
+    image = NetbootScript(INIT, ("console=ttyS1,115200",))
+    assert "console=ttyS1,115200 " in render_boot_script(site, dict.fromkeys(site.profiles, image), [])
 
 
 def test_generated_system_grub_and_images_use_the_port(make_inventory):
     inventory = make_inventory(SITE)
-    files = node_configs.flake(inventory)
+    files = node_configs.render_flake(inventory)
     for node, port in PORTS.items():
         assert f'"console={port}n8"\n      ];' in files[f"nodes/{node}/configuration.nix"]
     assert "serial --unit=1 --speed=57600\n" in files["nodes/dell/configuration.nix"]

@@ -4,10 +4,10 @@ from types import SimpleNamespace
 
 import pytest
 
-from plasmatui.flake.generated import files_of
+from plasmatui.flake.generated import render_flake_files
 from plasmatui.inventory.loader import load
 from plasmatui.operations.power.address_learning import AddressLearner
-from plasmatui.pxe.rpc.store import GROUPS, StoreError, path_of
+from plasmatui.pxe.rpc.store import GROUPS_FOLDER, MatchboxStoreError, path_of
 
 SITE = """\
 version: 1
@@ -42,7 +42,7 @@ def inventory(tmp_path):
 
 
 def test_what_a_generated_system_has(inventory):
-    texts = (text for path, text in files_of(inventory, {}).items() if not path.startswith("netboot/"))
+    texts = (text for path, text in render_flake_files(inventory, {}).items() if not path.startswith("netboot/"))
     code = "\n".join(line for text in texts for line in text.splitlines() if not line.lstrip().startswith("#"))
     assert [promise for promise, line in GENERATED.items() if line not in code] == []
 
@@ -58,5 +58,5 @@ def test_address_from_the_pool_of_the_sites_own_server_is_not_written(inventory,
 
 @pytest.mark.parametrize("name", ["a/../../outside", "..", "a\nb"])
 def test_name_from_the_grpc_api_cannot_leave_its_folder(name):
-    with pytest.raises(StoreError):
-        path_of(GROUPS, name)
+    with pytest.raises(MatchboxStoreError):
+        path_of(GROUPS_FOLDER, name)

@@ -9,7 +9,7 @@ import pytest
 
 from plasmatui.inventory.checks import cross_check
 from plasmatui.inventory.loader import read
-from plasmatui.pxe.render.lint import lint
+from plasmatui.pxe.render.lint import lint_pxe_settings
 from tests.support.pxe_clients import INVENTORY
 
 
@@ -21,7 +21,7 @@ def findings(text: str, engine: str = "") -> list[str]:
         inventory = replace(inventory, pxe=replace(inventory.pxe, dhcp=engine))
     if reading.complete:
         cross_check(inventory, reading.places, reading.problems)
-        lint(inventory, reading.places, reading.problems)
+        lint_pxe_settings(inventory, reading.places, reading.problems)
     return [str(each).removeprefix("inventory.yaml:") for each in reading.problems.diagnostics()]
 
 

@@ -10,12 +10,12 @@ from pathlib import Path
 
 import pytest
 
-from plasmatui.base.host_nics import Card
+from plasmatui.base.host_nics import HostNic
 from plasmatui.flake.deployed import layouts_in
-from plasmatui.flake.generated import generate_again
+from plasmatui.flake.generated import update_generated_flake
 from plasmatui.inventory import builtin
 from plasmatui.inventory.loader import load
-from plasmatui.pxe.builtin.status import Mode, Status, write_status
+from plasmatui.pxe.builtin.status import BootServerStatus, DhcpMode, write_status
 from tests.support.released_flakes import released_site, replace_in
 
 SITE = """\
@@ -36,12 +36,12 @@ class JumpHost:
 
     def __init__(self, top, monkeypatch, origin):
         self.top, self.monkeypatch = top, monkeypatch
-        self.card = Card("eth0", IPv4Interface("192.0.2.2/24"), IPv4Address("192.0.2.1"))
+        self.card = HostNic("eth0", IPv4Interface("192.0.2.2/24"), IPv4Address("192.0.2.1"))
         self.name_server = "192.0.2.53"
         monkeypatch.setenv("XDG_STATE_HOME", str(top / "state"))
-        monkeypatch.setattr(builtin, "read_card", lambda name: self.card if name == self.card.name else None)
+        monkeypatch.setattr(builtin, "read_nic", lambda name: self.card if name == self.card.name else None)
         monkeypatch.setattr(builtin, "name_servers", lambda: (IPv4Address(self.name_server),))
-        self.mode = Mode.PROXY if "router" in origin else Mode.DHCP
+        self.mode = DhcpMode.PROXY if "router" in origin else DhcpMode.DHCP
         if origin.startswith("0."):
             self.inventory = released_site(top, origin)
             for text in ("networks: {provisioning: {cidr: 192.0.2.0/24}}\n", "server: 192.0.2.2, ", ", proxy: false"):
@@ -52,7 +52,7 @@ class JumpHost:
             self.inventory.parent.mkdir()
             self.inventory.write_text(SITE)
             self.serve(self.mode)
-            generate_again(load(self.inventory), {"n1": "", "n2": ""})
+            update_generated_flake(load(self.inventory), {"n1": "", "n2": ""})
         for folder in self.flake.glob("nodes/*"):
             (folder / "hardware.nix").write_text("{ }\n")
         if "no records" in origin:
@@ -66,11 +66,11 @@ class JumpHost:
     def serve(self, mode):
         pxe = load(self.inventory).pxe
         Path(pxe.directory).mkdir(parents=True, exist_ok=True)
-        write_status(pxe, Status(mode=mode))
+        write_status(pxe, BootServerStatus(mode=mode))
 
     def plan(self):
         inventory = load(self.inventory)
-        return " ".join(generate_again(inventory, layouts_in(self.flake, inventory.nodes)))
+        return " ".join(update_generated_flake(inventory, layouts_in(self.flake, inventory.nodes)))
 
     def sources(self):
         files = (file for pattern in ("nodes/n?/*.nix", "disko/*", "unlock/*") for file in self.flake.glob(pattern))
@@ -94,7 +94,7 @@ def another_address(host):
 
 
 def another_card(host):
-    host.card = Card("eno1", IPv4Interface("198.51.100.2/24"))
+    host.card = HostNic("eno1", IPv4Interface("198.51.100.2/24"))
     replace_in(host.inventory, "eth0", "eno1")
 
 
@@ -103,7 +103,7 @@ def no_card(host):
 
 
 def another_dhcp_mode(host):
-    host.serve(Mode.PROXY if host.mode is Mode.DHCP else Mode.DHCP)
+    host.serve(DhcpMode.PROXY if host.mode is DhcpMode.DHCP else DhcpMode.DHCP)
 
 
 def another_user(host):

@@ -8,14 +8,14 @@ from pathlib import Path
 import pytest
 
 from plasmatui.remote.ssh_command import build_ssh_argv
-from plasmatui.remote.target import Role, SshTarget
+from plasmatui.remote.target import SshTarget, TargetRole
 from tests.unit.remote.opensshd import SSHD, OpenSshd
 
-SYSTEM = SshTarget("n1", Role.SYSTEM, "10.0.0.1", 22, "root")
+SYSTEM = SshTarget("n1", TargetRole.SYSTEM, "10.0.0.1", 22, "root")
 
 
 def test_what_the_inventory_says_of_the_way() -> None:
-    target = SshTarget("n1", Role.SYSTEM, "fd00::1", 2222, "ops", "~/.ssh/rack", "gate@10.9.9.9:2200")
+    target = SshTarget("n1", TargetRole.SYSTEM, "fd00::1", 2222, "ops", "~/.ssh/rack", "gate@10.9.9.9:2200")
     assert build_ssh_argv(target) == (
         "ssh", "-i", "~/.ssh/rack", "-p", "2222", "-J", "gate@10.9.9.9:2200", "ops@fd00::1",
     )  # fmt: skip
@@ -30,7 +30,7 @@ def test_host_keys() -> None:
     )
     site = build_ssh_argv(SYSTEM, site="/a b/keys")
     assert site == ("ssh", "-o", 'UserKnownHostsFile=~/.ssh/known_hosts "/a b/keys"', "root@10.0.0.1")
-    installer = SshTarget("n1", Role.INSTALLER, "10.0.0.1", 22, "root")
+    installer = SshTarget("n1", TargetRole.INSTALLER, "10.0.0.1", 22, "root")
     assert build_ssh_argv(installer, site="/site/keys") == (
         "ssh",
         "-o",
@@ -47,7 +47,7 @@ async def test_openssh_checks_host_keys_that_are_given_inline(tmp_path: Path, kn
     await server.start()
     try:
         other = server.user_key.export_public_key().decode()
-        target = SshTarget("n1", Role.SYSTEM, "127.0.0.1", server.port, server.user, str(server.key_file))
+        target = SshTarget("n1", TargetRole.SYSTEM, "127.0.0.1", server.port, server.user, str(server.key_file))
         ssh, *words = build_ssh_argv(target, inline=(other, server.public_key) if known else (other,))
         process = await asyncio.create_subprocess_exec(ssh, "-F/dev/null", "-oBatchMode=yes", *words, "true")
         assert await process.wait() == (0 if known else 255)

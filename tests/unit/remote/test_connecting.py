@@ -20,7 +20,7 @@ from plasmatui.remote.console_fingerprints import Fingerprint, fingerprint_of
 from plasmatui.remote.host_key_policy import AcceptNew, HostKeyPolicy, PinnedKeys
 from plasmatui.remote.hosts import Hosts
 from plasmatui.remote.other_host_connections import AT_ONCE
-from plasmatui.remote.target import Role, target_of
+from plasmatui.remote.target import TargetRole, target_of
 from tests.unit.remote.opensshd import SSHD, OpenSshd, free_port
 from tests.unit.remote.rig import Rig, another_key, inventory, public_key
 
@@ -297,15 +297,17 @@ def test_which_address() -> None:
     found.nodes["d"] = Node("d", provisioning_ip="10.0.1.4", production_ip="10.0.2.4")
     found.ssh_entries.update(d=SshEntry("gate", 2204), b=SshEntry("", 2202))
 
-    def where(node: str, role: Role) -> tuple[str, int]:
+    def where(node: str, role: TargetRole) -> tuple[str, int]:
         target = target_of(found, node, role)
-        assert (target.user, target.sudo) == (("ops", True) if role is Role.SYSTEM else ("root", False))
+        assert (target.user, target.sudo) == (("ops", True) if role is TargetRole.SYSTEM else ("root", False))
         return target.address, target.port
 
-    assert where("a", Role.INSTALLER) == ("10.0.1.1", 2222)
-    assert where("a", Role.SYSTEM) == ("10.0.2.1", 2222)
-    assert where("b", Role.SYSTEM) == ("10.0.1.2", 2202)
-    assert where("d", Role.INSTALLER) == where("d", Role.SYSTEM) == ("gate", 2204)
+    assert where("a", TargetRole.INSTALLER) == ("10.0.1.1", 2222)
+    assert where("a", TargetRole.SYSTEM) == ("10.0.2.1", 2222)
+    assert where("b", TargetRole.SYSTEM) == ("10.0.1.2", 2202)
+    assert where("d", TargetRole.INSTALLER) == where("d", TargetRole.SYSTEM) == ("gate", 2204)
     with pytest.raises(CommandError, match=r"c has no provisioning_ip and no ssh\.address"):
-        target_of(found, "c", Role.INSTALLER)
-    assert not target_of(replace(found, ssh=Ssh("root", sudo=True, given=frozenset(("user",)))), "a", Role.SYSTEM).sudo
+        target_of(found, "c", TargetRole.INSTALLER)
+    assert not target_of(
+        replace(found, ssh=Ssh("root", sudo=True, given=frozenset(("user",)))), "a", TargetRole.SYSTEM
+    ).sudo

@@ -17,7 +17,7 @@ from plasmatui.remote import ssh_config, waiting
 from plasmatui.remote.connection_errors import ConnectError, ConnectFailure
 from plasmatui.remote.hosts import Hosts
 from plasmatui.remote.ssh_command import build_ssh_argv
-from plasmatui.remote.target import Role
+from plasmatui.remote.target import TargetRole
 from tests.unit.remote.opensshd import SSHD, OpenSshd
 from tests.unit.remote.rig import another_key
 
@@ -85,7 +85,7 @@ IP = "{production_ip: 10.0.0.1}"
     ],
 )
 async def test_what_is_reached(site, config, node, ssh, expected):
-    target, words = await site(config, node, ssh).resolve_target("n1", Role.SYSTEM), []
+    target, words = await site(config, node, ssh).resolve_target("n1", TargetRole.SYSTEM), []
     while target is not None:
         words += [f"{target.user}@{target.address}:{target.port}", *["sudo"] * target.sudo]
         target = target.last_jump
@@ -93,7 +93,7 @@ async def test_what_is_reached(site, config, node, ssh, expected):
 
 
 async def test_installer_is_root_on_port_22_behind_the_same_jump_host(site):
-    target = await site(BLOCK, "{provisioning_ip: 10.0.0.1}", "{user: ci}").resolve_target("n1", Role.INSTALLER)
+    target = await site(BLOCK, "{provisioning_ip: 10.0.0.1}", "{user: ci}").resolve_target("n1", TargetRole.INSTALLER)
     assert (target.user, target.port, target.last_jump.address) == ("root", 22, "gate")
 
 
@@ -105,7 +105,7 @@ async def test_node_that_nothing_names_is_not_looked_for(site, config, why):
 
 async def test_jump_hosts_in_a_loop_are_refused(site):
     with pytest.raises(ConnectError, match="loop"):
-        await site("Host n1 b\n ProxyJump a\nHost a\n ProxyJump b\n").resolve_target("n1", Role.SYSTEM)
+        await site("Host n1 b\n ProxyJump a\nHost a\n ProxyJump b\n").resolve_target("n1", TargetRole.SYSTEM)
 
 
 async def test_ssh_is_asked_once_and_again_after_an_included_file_changed(site, tmp_path, monkeypatch):
@@ -113,11 +113,11 @@ async def test_ssh_is_asked_once_and_again_after_an_included_file_changed(site, 
     monkeypatch.setattr(ssh_config, "_query_ssh", lambda argv: asked.append(argv[-1]) or ask(argv))
     (tmp_path / "more").write_text("Compression yes\n")
     hosts = site(f"Include {tmp_path}/more\n", "{ssh: {address: web}}")
-    assert (await hosts.resolve_target("n1", Role.SYSTEM)).port == 22
+    assert (await hosts.resolve_target("n1", TargetRole.SYSTEM)).port == 22
     assert asked == []
     (tmp_path / "more").write_text("Host web\n Port 2201\n")
     for _ in range(3):
-        assert (await hosts.resolve_target("n1", Role.SYSTEM)).port == 2201
+        assert (await hosts.resolve_target("n1", TargetRole.SYSTEM)).port == 2201
     assert asked.count("web") == 1
 
 
@@ -155,7 +155,7 @@ async def test_key_of_the_inventory_opens_the_jump_host_for_wrapper_and_shell(si
     hosts = site(f"UserKnownHostsFile {tmp_path}/known\n", f"{{ssh: {{address: 127.0.0.1, port: {node.port}}}}}", ssh)
     await hosts.system("n1").write_ssh_wrapper(tmp_path / "front", os.environ["PATH"])
     assert await run(tmp_path / "front/ssh", f"{ME}@127.0.0.1", "echo", "here") == "here\n"
-    shell = build_ssh_argv(await hosts.resolve_target("n1", Role.SYSTEM), config=f"{tmp_path}/.ssh/config")
+    shell = build_ssh_argv(await hosts.resolve_target("n1", TargetRole.SYSTEM), config=f"{tmp_path}/.ssh/config")
     assert await run(*shell, "echo", "here") == "here\n"
 
 

@@ -6,12 +6,12 @@ import subprocess
 import pytest
 
 from plasmatui.model.command import CommandError
-from plasmatui.remote.connection_opener import Route
+from plasmatui.remote.connection_opener import ConnectionRoute
 from plasmatui.remote.ssh_wrapper import write_wrapper
-from plasmatui.remote.target import Role, SshTarget
+from plasmatui.remote.target import SshTarget, TargetRole
 
 KEY = "ssh-ed25519 AAAAnode"
-ROUTE = Route(SshTarget("n1", Role.INSTALLER, "127.0.0.1", 2222, "root"), KEY, None)
+ROUTE = ConnectionRoute(SshTarget("n1", TargetRole.INSTALLER, "127.0.0.1", 2222, "root"), KEY, None)
 
 
 class Programs:

@@ -142,7 +142,7 @@ def with_finding(state, **fields):
 
 @pytest.mark.parametrize("id_", ["certificate-expired", "clock-skew"])
 def test_cause_is_shown_only_if_it_was_concluded_from_logs(id_):
-    answer = ServiceHealth("n1", "iam", Health.OK, ends=1.0, skew=240.0)
+    answer = ServiceHealth("n1", "iam", Health.OK, certificate_expires_at=1.0, clock_skew_seconds=240.0)
     polled = service_findings((answer,), 2.0, should_answer=True)[id_]
     assert text_of(NodeState("n1", findings=(polled,))).cause == ""
     logged = with_finding(node("n1", id_, stage=STOPPED), cause="The download has failed.")

@@ -41,13 +41,15 @@ def remedies_in(document, finding=""):
 def test_number_in_a_remedy_is_always_that_of_the_operation(folder):
     """It is filled in, so `efibootmgr -b NUMBER -B` would name a boot entry that nobody has chosen."""
     other_number = re.compile(r"`(?!plasmatui )[^`]*NUMBER[^`]*`")
-    commands = (each for _, remedy in remedies_in(knowledge.read(folder)) for each in re.findall("`[^`]*`", remedy))
+    commands = (
+        each for _, remedy in remedies_in(knowledge.read_yaml_folder(folder)) for each in re.findall("`[^`]*`", remedy)
+    )
     assert list(filter(other_number.match, commands)) == []
 
 
 @pytest.mark.parametrize("folder", ["findings", "nix"])
 def test_catalogue_names_such_commands_only_as_work_by_hand(folder):
-    found = list(remedies_in(knowledge.read(folder)))
+    found = list(remedies_in(knowledge.read_yaml_folder(folder)))
     assert found
     assert all(remedy.strip() for _, remedy in found)
     named = {(finding, command) for finding, remedy in found for command in COMMAND.findall(remedy)}

@@ -11,17 +11,17 @@ from pathlib import Path
 import click
 import pytest
 
-from plasmatui.base.host_nics import Card
+from plasmatui.base.host_nics import HostNic
 from plasmatui.bmc.protocol_detection import RedfishService
 from plasmatui.cli.main import run
-from plasmatui.offline.discovery import Found
+from plasmatui.offline.discovery import DiscoveredBmc
 from plasmatui.paths import config_dir
-from plasmatui.pxe.builtin.status import Mode, Status
+from plasmatui.pxe.builtin.status import BootServerStatus, DhcpMode
 from plasmatui.setup import firewall, nixos, services
 from tests.support.images import write_release
 
-CARDS = (Card("lan0", IPv4Interface("192.0.2.2/24")), Card("bmc0", IPv4Interface("198.51.100.2/24")))
-BMCS = (Found("198.51.100.51", True, None, 623), Found("198.51.100.52", True, RedfishService(""), 443))
+CARDS = (HostNic("lan0", IPv4Interface("192.0.2.2/24")), HostNic("bmc0", IPv4Interface("198.51.100.2/24")))
+BMCS = (DiscoveredBmc("198.51.100.51", True, None, 623), DiscoveredBmc("198.51.100.52", True, RedfishService(""), 443))
 PASSWORD = "right secret"
 OPTIONS = ("--machines", "198.51.100.51-52", "--password", "env:SECRET", "--interface", "lan0", "--yes")
 
@@ -29,7 +29,7 @@ OPTIONS = ("--machines", "198.51.100.51-52", "--password", "env:SECRET", "--inte
 class Host:
     def __init__(self, root: Path, patch: pytest.MonkeyPatch, capfd: pytest.CaptureFixture[str]) -> None:
         self.root, self.units, self.inventory = root, root / "units", config_dir() / "inventory.yaml"
-        self.status = Status(Mode.PROXY, routers=("192.0.2.1",), ready=True)
+        self.status = BootServerStatus(DhcpMode.PROXY, routers=("192.0.2.1",), ready=True)
         self.logins: list[str] = []
         self.output = ""
         self.odd = ""  # the address of a BMC with another password
@@ -85,7 +85,9 @@ def host(tmp_path, monkeypatch, capfd):
     async def log_on(found, user, password, _):
         host.logins.append(user)
         wrong = {each.address: password.reveal() != host.password or each.address == host.odd for each in found}
-        return tuple(replace(each, refused=wrong[each.address], failed=wrong[each.address]) for each in found)
+        return tuple(
+            replace(each, was_login_refused=wrong[each.address], has_failed=wrong[each.address]) for each in found
+        )
 
     monkeypatch.chdir(tmp_path / "home")
     monkeypatch.setenv("HOME", str(tmp_path / "home"))
@@ -94,17 +96,17 @@ def host(tmp_path, monkeypatch, capfd):
     monkeypatch.setenv("PLASMATUI_INSTALLER_SOURCE", str(write_release(tmp_path / "release")))
     monkeypatch.delenv("PLASMATUI_BMC_PASSWORD", raising=False)
     monkeypatch.setattr("plasmatui.cli.settings.SYSTEM_INVENTORY", tmp_path / "absent")
-    monkeypatch.setattr(services, "UNITS", host.units)
-    monkeypatch.setattr(services, "SYSTEMD", host.units)
+    monkeypatch.setattr(services, "UNITS_DIRECTORY", host.units)
+    monkeypatch.setattr(services, "SYSTEMD_RUNTIME_DIRECTORY", host.units)
     monkeypatch.setattr(services, "needs_linger", lambda: False)
-    monkeypatch.setattr(services, "SELINUX", tmp_path / "enforce")
-    monkeypatch.setattr(nixos, "MARK", tmp_path / "NIXOS")
-    monkeypatch.setattr(firewall, "UFW_SETTINGS", tmp_path / "ufw.conf")
-    monkeypatch.setattr("plasmatui.setup.host.port_is_taken", lambda port, _: port in host.taken_ports)
+    monkeypatch.setattr(services, "SELINUX_ENFORCE_FILE", tmp_path / "enforce")
+    monkeypatch.setattr(nixos, "NIXOS_MARKER_FILE", tmp_path / "NIXOS")
+    monkeypatch.setattr(firewall, "UFW_SETTINGS_FILE", tmp_path / "ufw.conf")
+    monkeypatch.setattr("plasmatui.setup.host.is_port_taken", lambda port, _: port in host.taken_ports)
     monkeypatch.setattr(os, "geteuid", lambda: 4242)
-    monkeypatch.setattr("plasmatui.cli.setup.steps.cards", lambda: CARDS)
-    monkeypatch.setattr("plasmatui.inventory.builtin.read_card", {card.name: card for card in CARDS}.get)
-    monkeypatch.setattr("plasmatui.offline.discovery.search", search)
-    monkeypatch.setattr("plasmatui.cli.setup.machines.log_on", log_on)
+    monkeypatch.setattr("plasmatui.cli.setup.steps.list_nics", lambda: CARDS)
+    monkeypatch.setattr("plasmatui.inventory.builtin.read_nic", {card.name: card for card in CARDS}.get)
+    monkeypatch.setattr("plasmatui.offline.discovery.search_for_bmcs", search)
+    monkeypatch.setattr("plasmatui.cli.setup.machines.read_bmcs_with_login", log_on)
     monkeypatch.setattr("plasmatui.cli.setup.services.read_status", lambda _: host.status)
     return host

@@ -11,10 +11,10 @@ import pytest
 
 from plasmatui.inventory.loader import load
 from plasmatui.paths import boot_states
-from plasmatui.pxe.builtin.status import NOT_RUNNING, Status
-from plasmatui.setup.files import Files
-from plasmatui.setup.host import free_port
-from plasmatui.setup.services import SERVE, Services
+from plasmatui.pxe.builtin.status import NOT_RUNNING_FAULT, BootServerStatus
+from plasmatui.setup.files import SetupFiles
+from plasmatui.setup.host import find_free_port
+from plasmatui.setup.services import SERVE_UNIT, SystemdUnits
 from tests.unit.setup.conftest import OPTIONS
 
 UFW_RULES = ("allow in on lan0 to any port 67:69,4011 proto udp", "allow in on lan0 to any port {} proto tcp")
@@ -34,13 +34,13 @@ def test_only_an_old_dnsmasq_gets_net_admin_also_in_units_that_exist(host, versi
     assert host.setup(*OPTIONS) == 0
     host.program("dnsmasq", f"echo Dnsmasq version {version}  Copyright 2000-2024 Simon Kelley")
     assert host.setup("--yes") == 0
-    assert ("CAP_NET_ADMIN" in (host.units / SERVE).read_text()) == needed
+    assert ("CAP_NET_ADMIN" in (host.units / SERVE_UNIT).read_text()) == needed
 
 
 def test_a_listening_program_makes_its_port_taken():
     with socket.create_server(("127.0.0.1", 0)) as other:
         port = other.getsockname()[1]
-        assert free_port(port, "lo") > port
+        assert find_free_port(port, "lo") > port
 
 
 def test_the_next_free_port_is_written_and_opened_in_ufw_until_undo(host):
@@ -59,7 +59,7 @@ def test_the_next_free_port_is_written_and_opened_in_ufw_until_undo(host):
 
 def test_a_taken_port_of_an_existing_inventory_is_named_before_sudo(host):
     assert host.setup(*OPTIONS, "--no-services") == 0
-    host.taken_ports, host.status = {8080}, Status(faults=(NOT_RUNNING,))
+    host.taken_ports, host.status = {8080}, BootServerStatus(faults=(NOT_RUNNING_FAULT,))
     assert host.setup("--yes") == 1
     assert "another program is using TCP port 8080" in host.output
     assert "http_port: 8081" in host.output
@@ -117,7 +117,7 @@ def test_undo_after_a_boot_can_be_repeated_when_root_s_part_fails(host):
 
 def test_nixos_gets_the_lines_for_its_module_and_nothing_runs_as_root(host):
     (host.root / "NIXOS").touch()
-    host.taken_ports, running, host.status = {8080}, host.status, Status(faults=(NOT_RUNNING,))
+    host.taken_ports, running, host.status = {8080}, host.status, BootServerStatus(faults=(NOT_RUNNING_FAULT,))
     assert host.setup(*OPTIONS) == 3
     for line in (f'inventory = "{host.inventory}";', 'bootService.interface = "lan0";', "bootService.httpPort = 8081;"):
         assert line in host.output
@@ -130,11 +130,11 @@ def test_nixos_gets_the_lines_for_its_module_and_nothing_runs_as_root(host):
 def test_under_selinux_systemd_touches_nothing_in_the_home_and_the_engine_gets_its_variables(host, monkeypatch):
     (host.root / "enforce").touch()
     host.program("plasmatui", 'printf "%s|%s" "$SECRET" "$*"')
-    monkeypatch.setattr("plasmatui.setup.services._program", lambda: (str(host.root / "bin/plasmatui"),))
-    files, secret = Files(host.inventory), 'a "$HOME" `id` \\ b'
+    monkeypatch.setattr("plasmatui.setup.services._plasmatui_argv", lambda: (str(host.root / "bin/plasmatui"),))
+    files, secret = SetupFiles(host.inventory), 'a "$HOME" `id` \\ b'
     files.create_environment({"SECRET": secret})
     printed = []
-    for text in Services(files.inventory, files.environment).texts.values():
+    for text in SystemdUnits(files.inventory, files.environment_file).text_by_unit.values():
         argv = shlex.split(text.partition("ExecStart=")[2].splitlines()[0].replace("$$", "$"))
         assert (argv[0], "EnvironmentFile" in text) == ("/usr/bin/env", False)
         printed.append(subprocess.run(argv, env={"PATH": os.defpath}, capture_output=True, text=True).stdout)

@@ -9,15 +9,15 @@ import shutil
 import pytest
 
 from plasmatui.inventory.loader import load
-from plasmatui.setup.missing import find_missing
-from plasmatui.setup.nix import profile, with_nix_group
+from plasmatui.setup.missing import find_missing_prerequisites
+from plasmatui.setup.nix import tools_profile_path, with_nix_group
 from tests.unit.setup.conftest import OPTIONS
 
 
 def without_nix(host, monkeypatch, in_apt, *, online=True):
     """Make the host one whose apt has nix in this version. Downloads go into the profile, as with the real nix."""
     which = shutil.which
-    ours = (str(host.root), str(profile()))
+    ours = (str(host.root), str(tools_profile_path()))
 
     def only_ours(name, path=None):
         if name.startswith(("nix", "ssh")):
@@ -33,8 +33,9 @@ def without_nix(host, monkeypatch, in_apt, *, online=True):
         test "$1" = --version && exec echo "nix (Nix) $version"
         shift 2; {host.noting("nix $version")}
         {"" if online else "exit 1"}
-        mkdir -p {profile()}/bin
-        case $1 in upgrade-nix) cp "$0" {profile()}/bin/nix;; *) cp "$0" {profile()}/bin/nixos-anywhere;; esac
+        mkdir -p {tools_profile_path()}/bin
+        case $1 in upgrade-nix) cp "$0" {tools_profile_path()}/bin/nix;;
+            *) cp "$0" {tools_profile_path()}/bin/nixos-anywhere;; esac
         """,
     )
     for name in ("nix", "nixos-anywhere"):
@@ -60,7 +61,7 @@ def test_a_person_gets_nix_by_the_one_sudo_and_nixpkgs_is_never_given_to_an_old_
     assert left == []
     assert host.ran()[:3] == ["sudo", "apt-get install -y nix-setup-systemd", "usermod -a -G nix-users 4242"]
     assert nix_calls(host) == expected
-    assert find_missing(load(host.inventory)).programs == ()
+    assert find_missing_prerequisites(load(host.inventory)).programs == ()
     before = host.ran()
     assert host.setup("--no-screen") == 0
     assert (host.ran(), before.count("sudo")) == (before, 1)

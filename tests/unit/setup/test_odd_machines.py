@@ -4,7 +4,7 @@ from dataclasses import replace
 
 import pytest
 
-from plasmatui.cli.failure import SOME_FAILED
+from plasmatui.cli.failure import EXIT_SOME_FAILED
 from plasmatui.cli.main import run
 from plasmatui.inventory.loader import load
 from tests.unit.setup.conftest import BMCS, OPTIONS
@@ -15,7 +15,7 @@ A, B, SHARED = (f"52:54:00:00:00:0{number}" for number in (1, 2, 3))
 
 def test_a_bmc_with_another_password_is_left_out_with_its_name(host):
     host.odd = BMCS[0].address
-    assert host.setup(*OPTIONS, *BASIC, "--names", "a,b") == SOME_FAILED
+    assert host.setup(*OPTIONS, *BASIC, "--names", "a,b") == EXIT_SOME_FAILED
     assert {name: bmc.address for name, bmc in load(host.inventory).bmcs.items()} == {"b": BMCS[1].address}
     host.odd = ""
     assert host.setup(*OPTIONS, *BASIC, "--names", "a,b") == 0

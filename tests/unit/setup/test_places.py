@@ -11,32 +11,32 @@ from plasmatui.bmc.protocol_detection import RedfishService
 from plasmatui.cli.main import run
 from plasmatui.inventory.loader import load
 from plasmatui.model.bmc import FruField
-from plasmatui.offline.discovery import SUSHY, Found, described, search
-from plasmatui.offline.search_targets import NetworkError, Place, read_places
+from plasmatui.offline.discovery import SUSHY_MAKER, DiscoveredBmc, search_for_bmcs, with_hardware_inventory
+from plasmatui.offline.search_targets import BmcSearchTarget, SearchTargetError, parse_search_targets
 from tests.unit.setup.conftest import OPTIONS
 
 
 @pytest.mark.parametrize(
     ("word", "place"),
     [
-        ("localhost:8000", Place("localhost", 8000)),
-        ("bmc-01.lan", Place("bmc-01.lan")),
-        ("[::1]:6230", Place("::1", 6230)),
-        ("fd00::1", Place("fd00::1")),
-        ("ipmi://192.0.2.1:6230", Place("192.0.2.1", 6230, "ipmi")),
-        ("http://192.0.2.1", Place("192.0.2.1", 80, "redfish")),
-        ("https://192.0.2.1/", Place("192.0.2.1", None, "redfish", needs_tls=True)),
-        ("redfish+http://192.0.2.1:8000/redfish/v1/Systems/x", Place("192.0.2.1", 8000, "redfish", "x")),
+        ("localhost:8000", BmcSearchTarget("localhost", 8000)),
+        ("bmc-01.lan", BmcSearchTarget("bmc-01.lan")),
+        ("[::1]:6230", BmcSearchTarget("::1", 6230)),
+        ("fd00::1", BmcSearchTarget("fd00::1")),
+        ("ipmi://192.0.2.1:6230", BmcSearchTarget("192.0.2.1", 6230, "ipmi")),
+        ("http://192.0.2.1", BmcSearchTarget("192.0.2.1", 80, "redfish")),
+        ("https://192.0.2.1/", BmcSearchTarget("192.0.2.1", None, "redfish", needs_tls=True)),
+        ("redfish+http://192.0.2.1:8000/redfish/v1/Systems/x", BmcSearchTarget("192.0.2.1", 8000, "redfish", "x")),
     ],
 )
 def test_one_bmc_is_read_as_the_inventory_reads_it(word, place):
-    assert read_places([word]) == (place,)
+    assert parse_search_targets([word]) == (place,)
 
 
 @pytest.mark.parametrize("word", ["192.0.2.1:0", "ftp://192.0.2.1", "192.0.2.1+", "https://root:hunter2@192.0.2.1"])
 def test_a_wrong_place_is_refused_without_its_password(word):
-    with pytest.raises(NetworkError, match="expected") as raised:
-        read_places([word])
+    with pytest.raises(SearchTargetError, match="expected") as raised:
+        parse_search_targets([word])
     assert "hunter2" not in str(raised.value)
 
 
@@ -49,8 +49,10 @@ async def test_a_service_without_tls_is_not_taken_for_an_https_url(monkeypatch):
 
     monkeypatch.setattr(protocol_detection, "probe_redfish", plain)
     monkeypatch.setattr(protocol_detection, "probe_ipmi", silent)
-    places = read_places(["https://127.0.0.1:8001", "http://127.0.0.1:8002", "127.0.0.1:8002", "127.0.0.1:8003"])
-    assert [each.port for each in await search(places, 500, lambda *_: None)] == [8002, 8003]
+    places = parse_search_targets(
+        ["https://127.0.0.1:8001", "http://127.0.0.1:8002", "127.0.0.1:8002", "127.0.0.1:8003"]
+    )
+    assert [each.port for each in await search_for_bmcs(places, 500, lambda *_: None)] == [8002, 8003]
 
 
 def test_a_name_that_leads_to_the_internet_is_not_asked(host, monkeypatch):
@@ -107,17 +109,17 @@ def test_a_bmc_may_have_no_password(host):
     assert "warning" not in host.output
 
 
-@pytest.mark.parametrize(("maker", "name"), [(SUSHY, "vm1"), ("Dell Inc.", "")])
+@pytest.mark.parametrize(("maker", "name"), [(SUSHY_MAKER, "vm1"), ("Dell Inc.", "")])
 def test_only_a_virtual_machine_is_called_by_the_name_of_its_system(maker, name):
     fields = (FruField("System", "Manufacturer", maker), FruField("System", "Name", "vm1"))
-    assert described(Found("127.0.0.1", False, RedfishService("")), fields).host == name
+    assert with_hardware_inventory(DiscoveredBmc("127.0.0.1", False, RedfishService("")), fields).host == name
 
 
 @pytest.mark.parametrize(
     ("first", "second"),
     [
-        (Found("127.0.0.1", True, None, 6230), Found("127.0.0.1", True, None, 6231)),
-        tuple(Found("127.0.0.1", False, RedfishService(""), 8000, system=system) for system in "ab"),
+        (DiscoveredBmc("127.0.0.1", True, None, 6230), DiscoveredBmc("127.0.0.1", True, None, 6231)),
+        tuple(DiscoveredBmc("127.0.0.1", False, RedfishService(""), 8000, system=system) for system in "ab"),
     ],
 )
 def test_discover_adds_a_second_machine_at_a_known_address_once(host, capfd, first, second):

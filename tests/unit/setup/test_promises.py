@@ -9,8 +9,8 @@ import pytest
 
 from plasmatui.inventory.loader import load
 from plasmatui.inventory.text.edit import Editor
-from plasmatui.pxe.builtin.status import Mode, Status, write_status
-from plasmatui.setup.services import ENGINE, SERVE
+from plasmatui.pxe.builtin.status import BootServerStatus, DhcpMode, write_status
+from plasmatui.setup.services import ENGINE_UNIT, SERVE_UNIT
 from tests.unit.setup.conftest import OPTIONS
 from tests.unit.setup.test_setup import OWN, write_own
 
@@ -26,16 +26,22 @@ AFTER_SETUP = {
     ),
     "an installer is fetched": lambda _, inventory: Path(inventory.pxe.assets, "nixos/installer/bzImage").exists(),
     "sudo runs once": lambda host, _: host.ran().count("sudo") == 1,
-    "both units run as the user": lambda host, _: all("\nUser=" in unit(host, name) for name in (ENGINE, SERVE)),
-    "they start with the host": lambda host, _: f"systemctl -q enable {ENGINE} {SERVE}" in host.ran(),
-    "serve may open its ports, and do no more": lambda host, _: "=CAP_NET_BIND_SERVICE\n" in unit(host, SERVE),
-    "serve gains no further right": lambda host, _: "\nNoNewPrivileges=yes\n" in unit(host, SERVE),
-    "serve comes back whenever it ends": lambda host, _: "\nRestart=always\n" in unit(host, SERVE),
-    "no dnsmasq outlives serve": lambda host, _: "\nKillMode=mixed\n" in unit(host, SERVE),
-    "an installation outlives a restart of the engine": lambda host, _: "\nKillMode=process\n" in unit(host, ENGINE),
-    "an engine that crashes comes back": lambda host, _: "\nRestart=on-failure\n" in unit(host, ENGINE),
-    "so does one that hangs": lambda host, _: "\nType=notify\nWatchdogSec=" in unit(host, ENGINE),
-    "a second engine is not started in a loop": lambda host, _: "\nRestartPreventExitStatus=75\n" in unit(host, ENGINE),
+    "both units run as the user": lambda host, _: all(
+        "\nUser=" in unit(host, name) for name in (ENGINE_UNIT, SERVE_UNIT)
+    ),
+    "they start with the host": lambda host, _: f"systemctl -q enable {ENGINE_UNIT} {SERVE_UNIT}" in host.ran(),
+    "serve may open its ports, and do no more": lambda host, _: "=CAP_NET_BIND_SERVICE\n" in unit(host, SERVE_UNIT),
+    "serve gains no further right": lambda host, _: "\nNoNewPrivileges=yes\n" in unit(host, SERVE_UNIT),
+    "serve comes back whenever it ends": lambda host, _: "\nRestart=always\n" in unit(host, SERVE_UNIT),
+    "no dnsmasq outlives serve": lambda host, _: "\nKillMode=mixed\n" in unit(host, SERVE_UNIT),
+    "an installation outlives a restart of the engine": lambda host, _: (
+        "\nKillMode=process\n" in unit(host, ENGINE_UNIT)
+    ),
+    "an engine that crashes comes back": lambda host, _: "\nRestart=on-failure\n" in unit(host, ENGINE_UNIT),
+    "so does one that hangs": lambda host, _: "\nType=notify\nWatchdogSec=" in unit(host, ENGINE_UNIT),
+    "a second engine is not started in a loop": lambda host, _: (
+        "\nRestartPreventExitStatus=75\n" in unit(host, ENGINE_UNIT)
+    ),
     "nightly updates do not fill the disks": lambda _, inventory: inventory.policy.keep_generations > 1,
     "only the inventory's machines get an answer": lambda _, inventory: not inventory.pxe.authoritative,
     "addresses are left to a router if there is one": lambda _, inventory: inventory.pxe.proxy is None,
@@ -61,12 +67,12 @@ def test_undo_deletes_only_the_images_of_servers_that_setup_added(host, before, 
     assert images.exists() == images_stay
 
 
-@pytest.mark.parametrize(("mode", "named"), [(Mode.DHCP, True), (Mode.PROXY, False)])
+@pytest.mark.parametrize(("mode", "named"), [(DhcpMode.DHCP, True), (DhcpMode.PROXY, False)])
 def test_undo_names_the_nodes_that_get_their_address_here_before_it_asks(host, mode, named):
     assert host.setup(*OPTIONS) == 0
     editor = Editor(host.inventory)
     editor.add_card("node01", "52:54:00:00:00:01", "192.0.2.200")
     editor.edit().apply()
-    write_status(load(host.inventory).pxe, Status(mode))
+    write_status(load(host.inventory).pxe, BootServerStatus(mode))
     assert host.setup("undo") == 2
     assert ("gives an address to node01." in host.output) == named

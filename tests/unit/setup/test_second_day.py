@@ -11,8 +11,8 @@ import pytest
 from plasmatui.cli.main import run
 from plasmatui.inventory.loader import load
 from plasmatui.paths import engine_paths
-from plasmatui.pxe.builtin.status import NOT_RUNNING, Status
-from plasmatui.setup.services import ENGINE
+from plasmatui.pxe.builtin.status import NOT_RUNNING_FAULT, BootServerStatus
+from plasmatui.setup.services import ENGINE_UNIT
 from tests.unit.remote.rig import another_key
 from tests.unit.setup.conftest import CARDS, OPTIONS, PASSWORD
 from tests.unit.setup.test_virtual import URI, libvirt, uuid
@@ -93,7 +93,7 @@ def test_without_dhcp_a_new_machine_gets_a_free_address(host):
 def test_discover_names_the_password_if_the_inventory_has_none(host, monkeypatch):
     assert host.setup(*BASIC, "--machines", "none", "--interface", "lan0") == 0
     monkeypatch.setenv("PLASMATUI_BMC_PASSWORD", PASSWORD)
-    monkeypatch.setattr("plasmatui.offline.discovery.log_on", lambda found, *_: _same(found))
+    monkeypatch.setattr("plasmatui.offline.discovery.read_bmcs_with_login", lambda found, *_: _same(found))
     assert run(["discover", "198.51.100.51", "--user", "root", "--into", str(host.inventory), "--write"]) == 0
     assert list(passwords(host.inventory).values()) == [PASSWORD]
 
@@ -101,7 +101,8 @@ def test_discover_names_the_password_if_the_inventory_has_none(host, monkeypatch
 def test_discover_exits_with_3_if_a_bmc_is_left_out(host, monkeypatch):
     monkeypatch.setenv("PLASMATUI_BMC_PASSWORD", PASSWORD)
     monkeypatch.setattr(
-        "plasmatui.offline.discovery.log_on", lambda found, *_: _same([found[0], replace(found[1], failed=True)])
+        "plasmatui.offline.discovery.read_bmcs_with_login",
+        lambda found, *_: _same([found[0], replace(found[1], has_failed=True)]),
     )
     assert run(["discover", "198.51.100.51-52", "--user", "root"]) == 3
 
@@ -119,10 +120,10 @@ def test_a_moved_folder_gets_the_units_and_uses_its_own_files(host, monkeypatch,
         host.inventory.write_text(host.inventory.read_text().replace("./", f"{old}/"))
     shutil.move(old, new)
     host.taken_ports = {8080}
-    statuses = [Status(faults=(NOT_RUNNING,))]
+    statuses = [BootServerStatus(faults=(NOT_RUNNING_FAULT,))]
     monkeypatch.setattr(
         "plasmatui.cli.setup.services.read_status",
-        lambda _: host.status if str(new) in (host.units / ENGINE).read_text() else statuses[0],
+        lambda _: host.status if str(new) in (host.units / ENGINE_UNIT).read_text() else statuses[0],
     )
     assert host.setup(*BASIC, "-i", str(new / "inventory.yaml")) == 0
     inventory = load(new / "inventory.yaml")
@@ -156,7 +157,7 @@ def test_keys_stay_for_an_inventory_that_has_moved_without_them(host):
 
 def test_another_host_names_its_own_card(host, monkeypatch):
     assert host.setup(*FIRST) == 0
-    monkeypatch.setattr("plasmatui.cli.setup.steps.cards", lambda: CARDS[1:])
+    monkeypatch.setattr("plasmatui.cli.setup.steps.list_nics", lambda: CARDS[1:])
     host.setup(*BASIC)
     assert "--interface NAME" in host.output
     assert host.setup(*BASIC, "--interface", "bmc0") == 0
@@ -186,4 +187,4 @@ def test_info_names_the_boot_files_and_engine_stop_the_unit(host, capfd):
     assert run(["info"]) == run(["engine", "stop"]) == 0
     output = "".join(capfd.readouterr())
     assert f"(pxe.assets): {load(host.inventory).pxe.assets}" in output
-    assert f"systemctl start {ENGINE}" in output
+    assert f"systemctl start {ENGINE_UNIT}" in output

@@ -9,13 +9,13 @@ from unittest.mock import AsyncMock, Mock
 import pytest
 
 from plasmatui.certs.sshkeys import login_keys
-from plasmatui.flake.ignored_keys import KEYS
+from plasmatui.flake.ignored_keys import IGNORED_KEYS_CHECK
 from plasmatui.inventory.loader import load
 from plasmatui.inventory.report import check
 from plasmatui.model import wire
 from plasmatui.setup import services
-from plasmatui.setup.missing import find_missing
-from plasmatui.setup.ssh_servers import Destination, read_destinations
+from plasmatui.setup.missing import find_missing_prerequisites
+from plasmatui.setup.ssh_servers import SshDestination, parse_destinations
 from tests.unit.setup.conftest import OPTIONS
 
 MAC = "52:54:00:12:34:56"
@@ -71,10 +71,14 @@ def test_new_site_gets_the_network_a_key_an_engine_and_a_flake_but_no_boot_serve
     assert (inventory.is_ssh_only("web1"), inventory.pxe.builtin) == (True, False)
     assert inventory.nodes["web1"].disks == ("/dev/disk/by-id/ata-A", "/dev/disk/by-id/ata-B")
     assert inventory.firmware["web1"] == ("uefi" if Path("/sys/firmware/efi").is_dir() else "bios")
-    assert [path.name for path in host.units.iterdir()] == [services.ENGINE]
+    assert [path.name for path in host.units.iterdir()] == [services.ENGINE_UNIT]
     assert authorized(host) == [f"{' '.join(login_keys(inventory)[0].split()[:2])} plasmatui"]
-    missing = find_missing(inventory)
-    assert (missing.flake, missing.image, missing.first_boot) == ({"web1"}, set(), False)
+    missing = find_missing_prerequisites(inventory)
+    assert (missing.nodes_without_flake, missing.nodes_without_image, missing.needs_first_boot) == (
+        {"web1"},
+        set(),
+        False,
+    )
 
     text = host.inventory.read_text()
     for again in (SERVER, ("--yes",)):
@@ -84,7 +88,7 @@ def test_new_site_gets_the_network_a_key_an_engine_and_a_flake_but_no_boot_serve
     assert host.setup("flake", "--yes") == 0, host.output
     configuration = (host.inventory.parent / "flake/nodes/web1/configuration.nix").read_text()
     assert all(word in configuration for word in ("2001:db8::2/64", "198.51.100.1", "GatewayOnLink", MAC))
-    assert check(host.inventory, [KEYS]).warnings == ()
+    assert check(host.inventory, [IGNORED_KEYS_CHECK]).warnings == ()
     assert host.setup("undo", "--yes") == 0, host.output
     assert list(host.units.iterdir()) == []
 
@@ -122,7 +126,7 @@ def test_script_chooses_no_disks_that_are_not_a_mirror_already(host, server):
 
 def test_server_whose_disks_cannot_be_read_is_not_told_to_boot_an_installer(host, server, monkeypatch):
     client = Mock(ask=AsyncMock(return_value=wire.Shell(("false",))))
-    monkeypatch.setattr("plasmatui.cli.setup.flake.engine", lambda *_, **__: contextlib.nullcontext(client))
+    monkeypatch.setattr("plasmatui.cli.setup.flake.engine_connection", lambda *_, **__: contextlib.nullcontext(client))
     server("lsblk", f"echo '{json.dumps({'blockdevices': [disk('sda'), disk('sdb', 'data')]})}'")
     assert host.setup(*SERVER) == 0, host.output
     host.setup("flake", "--yes")
@@ -156,8 +160,8 @@ def test_person_can_refuse_the_key(host, server):
 @pytest.mark.parametrize(
     ("text", "expected"),
     [
-        ("root@2001:db8::2", [Destination("2001:db8::2", "root")]),
-        ("ssh://web1, ubuntu@a.example:2222", [Destination("web1"), Destination("a.example", "ubuntu", 2222)]),
+        ("root@2001:db8::2", [SshDestination("2001:db8::2", "root")]),
+        ("ssh://web1, ubuntu@a.example:2222", [SshDestination("web1"), SshDestination("a.example", "ubuntu", 2222)]),
         ("root@-oProxyCommand=x", []),
         ("https://admin@10.0.0.1", []),
         ("git+ssh://git@example.org/fleet", []),
@@ -165,19 +169,19 @@ def test_person_can_refuse_the_key(host, server):
     ],
 )
 def test_only_logins_are_taken_for_servers(text, expected):
-    assert read_destinations(text) == expected
+    assert parse_destinations(text) == expected
 
 
 @pytest.mark.parametrize("text", ["root@a.example,b.example", "root@a.example -p 2222"])
 def test_login_beside_other_words_gets_an_error_that_shows_the_right_form(text):
     with pytest.raises(ValueError, match="ssh://root@HOST:2222"):
-        read_destinations(text)
+        parse_destinations(text)
 
 
 def test_setup_on_nixos_ends_when_the_modules_unit_runs_for_this_inventory(host, server):
     (host.root / "NIXOS").touch()
     host.program("systemctl", 'test "$3" = plasmatui.service')
-    unit = host.units / services.MODULE_ENGINE
+    unit = host.units / services.NIXOS_ENGINE_UNIT
     command = '[Service]\nExecStart="/nix/store/a/bin/plasmatui" "-i" "{}" "engine" "run"\n'
     unit.write_text(command.format("/etc/plasmatui/another.yaml"))
     assert host.setup(*SERVER, "--names", "web1") == 3

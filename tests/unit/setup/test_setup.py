@@ -10,15 +10,15 @@ from pathlib import Path
 
 import pytest
 
-from plasmatui.certs.sshkeys import make_key, public_half
+from plasmatui.certs.sshkeys import create_key_if_missing, public_key_or_empty
 from plasmatui.inventory.loader import load
 from plasmatui.inventory.text.edit import EditError
-from plasmatui.pxe.builtin.status import Fault, Status
-from plasmatui.setup.files import Files
-from plasmatui.setup.flake import DisksError, read_candidates
-from plasmatui.setup.missing import Missing, find_missing
-from plasmatui.setup.relocation import settings_in
-from plasmatui.setup.services import ENGINE, SERVE, Services
+from plasmatui.pxe.builtin.status import BootServerFault, BootServerStatus
+from plasmatui.setup.files import SetupFiles
+from plasmatui.setup.flake import UnreadableDisksError, read_disk_candidates
+from plasmatui.setup.missing import MissingPrerequisites, find_missing_prerequisites
+from plasmatui.setup.relocation import walk_settings
+from plasmatui.setup.services import ENGINE_UNIT, SERVE_UNIT, SystemdUnits
 from tests.unit.setup.conftest import OPTIONS, PASSWORD
 
 OWN = """\
@@ -50,9 +50,9 @@ def test_options_answer_everything_and_a_second_run_changes_nothing(host):
     for secret in (inventory.bmcs["db"].password.file, inventory.ssh.key):
         assert Path(secret).stat().st_mode & 0o777 == 0o600
     assert PASSWORD not in host.output + host.inventory.read_text() + str(contents(host.units))
-    assert not find_missing(inventory).image
+    assert not find_missing_prerequisites(inventory).nodes_without_image
     assert host.ran().count("sudo") == 1
-    assert host.ran()[-1] == f"systemctl restart {ENGINE} {SERVE}"
+    assert host.ran()[-1] == f"systemctl restart {ENGINE_UNIT} {SERVE_UNIT}"
     for unit in host.units.iterdir():
         assert all(line in host.output for line in unit.read_text().splitlines())
 
@@ -110,7 +110,9 @@ def test_root_runs_nothing_without_a_yes(host):
 
 
 def test_a_failed_download_or_server_is_named_and_the_rest_is_done(host):
-    host.status = Status(faults=(Fault("boot-servers-program", "dnsmasq is not installed.", "Install it."),))
+    host.status = BootServerStatus(
+        faults=(BootServerFault("boot-servers-program", "dnsmasq is not installed.", "Install it."),)
+    )
     assert host.setup(*OPTIONS, "--installer", str(host.root / "absent")) == 3
     assert "plasmatui images fetch --from" in host.output
     assert "dnsmasq is not installed. Install it." in host.output
@@ -138,7 +140,7 @@ def test_undo_removes_the_units_and_keeps_key_and_password_aside(host):
     before, images = contents(host.inventory.parent), Path(load(host.inventory).pxe.assets)
     assert host.setup("undo") == 2
     assert host.setup("undo", "--yes") == 0
-    assert f"systemctl -q disable --now {ENGINE} {SERVE}" in host.ran()
+    assert f"systemctl -q disable --now {ENGINE_UNIT} {SERVE_UNIT}" in host.ran()
     assert not contents(host.units)
     assert not images.exists()
     (kept,) = host.inventory.parent.glob("undone-*")
@@ -170,14 +172,15 @@ def test_a_site_with_servers_of_its_own_gets_no_second_dhcp_server(host):
 
 def test_a_list_is_imported_with_its_passwords_and_the_user_s_key_stays_in_use(host):
     (host.root / "home/.ssh").mkdir()
-    make_key("~/.ssh/id_ed25519", "mine")
+    create_key_if_missing("~/.ssh/id_ed25519", "mine")
     Path("rack.csv").write_text("name,bmc,bmc password\na,198.51.100.51,first\nb,198.51.100.52,\n")
     assert host.setup(*OPTIONS, "--machines", "rack.csv") == 0
     inventory = load(host.inventory)
     assert [bmc.password.reveal() for bmc in inventory.bmcs.values()] == ["first", PASSWORD]
     assert not inventory.ssh.key
     assert (
-        public_half("~/.ssh/id_ed25519").encode() in Path(inventory.pxe.assets, "nixos/installer/initrd").read_bytes()
+        public_key_or_empty("~/.ssh/id_ed25519").encode()
+        in Path(inventory.pxe.assets, "nixos/installer/initrd").read_bytes()
     )
 
 
@@ -190,12 +193,12 @@ def test_machines_without_a_bmc_need_no_login(host):
 
 def test_the_flake_is_generated_and_takes_in_further_nodes(host):
     assert host.setup(*OPTIONS) == 0
-    assert find_missing(load(host.inventory)).flake == {"node01", "node02"}
+    assert find_missing_prerequisites(load(host.inventory)).nodes_without_flake == {"node01", "node02"}
     assert host.setup("flake", "node01", "--disk", "/dev/disk/by-id/ata-A") == 0
     inventory = load(host.inventory)
-    flake, missing = inventory.flake_directory, find_missing(inventory)
-    assert (missing.flake, missing.disks) == (set(), {"node02"})
-    assert (flake / "authorized_keys").read_text() == f"{public_half(inventory.ssh.key)}\n"
+    flake, missing = inventory.flake_directory, find_missing_prerequisites(inventory)
+    assert (missing.nodes_without_flake, missing.disks) == (set(), {"node02"})
+    assert (flake / "authorized_keys").read_text() == f"{public_key_or_empty(inventory.ssh.key)}\n"
     assert "ata-A" in (flake / "nodes/node01/disko.nix").read_text()
     assert PASSWORD not in str(contents(flake))
     (flake / "nodes/node01/local.nix").write_text("{ }")
@@ -221,7 +224,7 @@ def test_a_flake_of_the_user_is_never_written_to(host):
 
 def test_a_site_with_servers_of_its_own_lacks_only_a_flake(host):
     write_own(host)
-    assert find_missing(load(host.inventory)) == Missing(flake=frozenset("a"))
+    assert find_missing_prerequisites(load(host.inventory)) == MissingPrerequisites(nodes_without_flake=frozenset("a"))
 
 
 async def test_disks_are_offered_by_names_that_last():
@@ -233,17 +236,24 @@ async def test_disks_are_offered_by_names_that_last():
     ]
     links = "/dev/disk/by-id/wwn-0x5\t../../sda\n/dev/disk/by-id/ata-SSD_S1\t../../sda"
     ssh = ("sh", "-c", 'case $2 in lsblk*) echo "$0";; *) echo "$1";; esac', json.dumps({"blockdevices": disks}), links)
-    assert [disk.name for disk in await read_candidates(ssh)] == ["/dev/disk/by-id/ata-SSD_S1", "/dev/vda"]
-    with pytest.raises(DisksError, match="No route"):
-        await read_candidates(("sh", "-c", "echo No route >&2; exit 255"))
+    assert [disk.name for disk in await read_disk_candidates(ssh)] == ["/dev/disk/by-id/ata-SSD_S1", "/dev/vda"]
+    with pytest.raises(UnreadableDisksError, match="No route"):
+        await read_disk_candidates(("sh", "-c", "echo No route >&2; exit 255"))
 
 
 @pytest.mark.needs("systemd-analyze")
 def test_systemd_reads_units_with_odd_paths(tmp_path):
     inventory = tmp_path / 'my "rack" 100% $HOME\\/inventory.yaml'
-    for name, text in Services(inventory, inventory.with_name("environment")).texts.items():
+    for name, text in SystemdUnits(inventory, inventory.with_name("environment")).text_by_unit.items():
         (tmp_path / name).write_text(text)
-    verify = ["env", "SYSTEMD_LOG_LEVEL=debug", "systemd-analyze", "verify", tmp_path / ENGINE, tmp_path / SERVE]
+    verify = [
+        "env",
+        "SYSTEMD_LOG_LEVEL=debug",
+        "systemd-analyze",
+        "verify",
+        tmp_path / ENGINE_UNIT,
+        tmp_path / SERVE_UNIT,
+    ]
     done = subprocess.run(verify, capture_output=True, text=True, check=True)
     assert r'my \"rack\" 100% \$\$HOME\\/inventory.yaml" serve' in done.stdout
 
@@ -254,16 +264,16 @@ def test_units_start_a_program_from_nix_by_the_script_in_its_profile(tmp_path, m
     script.touch(0o755)
     monkeypatch.setenv("HOME", str(tmp_path))
     monkeypatch.setattr("plasmatui.setup.services.__file__", "/nix/store/abc-plasmatui/lib/plasmatui/setup/services.py")
-    unit = Services(tmp_path / "inventory.yaml", tmp_path / "environment").texts[SERVE]
+    unit = SystemdUnits(tmp_path / "inventory.yaml", tmp_path / "environment").text_by_unit[SERVE_UNIT]
     assert shlex.split(unit.partition("ExecStart=")[2].splitlines()[0])[:2] == [str(script), "-i"]
 
 
 def test_an_inventory_that_appears_during_the_questions_is_not_replaced(host):
-    files = Files(host.inventory)
+    files = SetupFiles(host.inventory)
     write_own(host)
     with pytest.raises(EditError):
         files.create_inventory(OWN.replace("mine", "theirs"))
-    assert (host.inventory.read_text(), files.owns(host.inventory)) == (OWN, False)
+    assert (host.inventory.read_text(), files.was_created(host.inventory)) == (OWN, False)
 
 
 @pytest.mark.parametrize(
@@ -276,10 +286,10 @@ def test_an_inventory_that_appears_during_the_questions_is_not_replaced(host):
 def test_settings_are_added_changed_and_taken_back_however_the_inventory_is_written(host, text):
     write_own(host)
     host.inventory.write_text(text)
-    files = Files(host.inventory)
+    files = SetupFiles(host.inventory)
     files.add_settings({"tools": "/tools"})
     assert load(host.inventory).tools == "/tools"
-    files.take_back()
+    files.undo()
     assert host.inventory.read_text() == text
-    files.change_settings(lambda root: {value: "/new" for _, value in settings_in(root) if value.text == "/old"})
+    files.change_settings(lambda root: {value: "/new" for _, value in walk_settings(root) if value.text == "/old"})
     assert (load(host.inventory).ssh.key, load(host.inventory).flake) == ("/new", "/new")

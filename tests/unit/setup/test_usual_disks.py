@@ -5,8 +5,8 @@ import os
 
 import pytest
 
-from plasmatui.cli.setup.disks import usual_disks
-from plasmatui.setup.flake import read_candidates
+from plasmatui.cli.setup.disks import default_disks
+from plasmatui.setup.flake import read_disk_candidates
 
 SIZE = 10**10
 LOGIN = 'id() { echo 0; }; case $1 in lsblk*) printf %s "$0";; sh*) eval "set -- $1"; eval "$3";; esac'
@@ -21,4 +21,4 @@ async def test_two_disks_make_a_mirror_only_if_both_were_seen_to_be_blank(tmp_pa
     disks[1]["mountpoints"] = ["/srv" if second == "mounted" else None]
     ssh = ("sh", "-c", LOGIN, json.dumps({"blockdevices": disks}))
 
-    assert len(usual_disks(await read_candidates(ssh))) == chosen
+    assert len(default_disks(await read_disk_candidates(ssh))) == chosen

@@ -12,7 +12,7 @@ from plasmatui.bmc.command_power_driver import parse_power_state
 from plasmatui.inventory.inventory import Pxe
 from plasmatui.inventory.loader import load
 from plasmatui.model.words import Power
-from plasmatui.offline.discovery import Found
+from plasmatui.offline.discovery import DiscoveredBmc
 from plasmatui.pxe.builtin import survey_scheduler
 from tests.unit.setup.conftest import CARDS
 
@@ -94,13 +94,15 @@ def test_firmware_that_libvirt_chooses_has_secure_boot_unless_it_is_switched_off
 )
 async def test_a_bridge_whose_machines_are_off_is_no_dead_link(tmp_path, monkeypatch, port, proxy, cause):
     async def silence(card, **_):
-        return survey_scheduler.Survey(card, offers=())
+        return survey_scheduler.NetworkSurvey(card, offers=())
 
     (tmp_path / "lan0/brif" / port).mkdir(parents=True)
-    monkeypatch.setattr("plasmatui.base.host_nics._DEVICES", tmp_path)
-    monkeypatch.setattr(survey_scheduler, "read_card", lambda name: replace(CARDS[0], carrier=False))
-    monkeypatch.setattr(survey_scheduler, "survey", silence)
-    result = await survey_scheduler.Lookout(Pxe(interface="lan0", proxy=proxy))._survey(SimpleNamespace(), [], 0)
+    monkeypatch.setattr("plasmatui.base.host_nics._SYS_CLASS_NET", tmp_path)
+    monkeypatch.setattr(survey_scheduler, "read_nic", lambda name: replace(CARDS[0], has_carrier=False))
+    monkeypatch.setattr(survey_scheduler, "survey_network", silence)
+    result = await survey_scheduler.SurveyScheduler(Pxe(interface="lan0", proxy=proxy))._run_survey(
+        SimpleNamespace(), [], 0
+    )
     assert result.cause.startswith(cause) if cause else result.offers == ()
 
 
@@ -119,7 +121,7 @@ def test_a_libvirt_that_refuses_is_named_with_its_group(host):
 
 
 def test_virtual_bmcs_on_ports_of_one_address_keep_the_names_of_their_domains(host):
-    host.bmcs = (Found("127.0.0.1", True, None, 6230), Found("127.0.0.1", True, None, 6231))
+    host.bmcs = (DiscoveredBmc("127.0.0.1", True, None, 6230), DiscoveredBmc("127.0.0.1", True, None, 6231))
     host.program("vbmc", """echo '[{"Domain name": "Web_1", "Port": 6230}, {"Domain name": "db", "Port": 6231}]'""")
     words = ("--machines", "127.0.0.1:6230,127.0.0.1:6231", "--password", "env:SECRET", "--interface", "lan0", "--yes")
     assert host.setup(*words) == 0

@@ -6,19 +6,19 @@ import pytest
 
 from plasmatui.bmc.protocol_detection import RedfishService
 from plasmatui.inventory.loader import load
-from plasmatui.offline.discovery import Found
-from plasmatui.pxe.addresses import own_address
+from plasmatui.offline.discovery import DiscoveredBmc
+from plasmatui.pxe.addresses import static_address_of
 from plasmatui.pxe.iso import IsoError, build, location
-from plasmatui.setup.services import SERVE
+from plasmatui.setup.services import SERVE_UNIT
 from tests.unit.setup.conftest import CARDS, OPTIONS
 from tests.unit.setup.test_host import calls, enable_ufw
 
 
 @pytest.fixture(autouse=True)
 def redfish_rack(host, monkeypatch):
-    host.bmcs = tuple(Found(f"198.51.100.{number}", True, RedfishService(""), 443) for number in (51, 52))
-    monkeypatch.setattr(build, "find_parts", lambda *_: None)
-    monkeypatch.setattr(location, "cards", lambda: CARDS)
+    host.bmcs = tuple(DiscoveredBmc(f"198.51.100.{number}", True, RedfishService(""), 443) for number in (51, 52))
+    monkeypatch.setattr(build, "find_iso_loaders", lambda *_: None)
+    monkeypatch.setattr(location, "list_nics", lambda: CARDS)
     monkeypatch.setattr(location, "own_address_towards", lambda _: "198.51.100.2")
 
 
@@ -29,14 +29,14 @@ def test_a_person_who_may_not_answer_dhcp_gives_the_addresses(host):
     assert host.setup(*OPTIONS[:-1], "--user", "admin", "--names", "n[1-2]", "--no-screen") == 0, host.output
     assert left == []
     inventory = load(host.inventory)
-    own = own_address(inventory, inventory.nodes["n2"])
+    own = static_address_of(inventory, inventory.nodes["n2"])
     assert (inventory.pxe.dhcp, inventory.boot_way("n2")) == ("none", "cd")
     assert [*map(str, (own.address, own.gateway, *own.name_servers))] == [
         "203.0.113.52/25",
         "203.0.113.1",
         "192.0.2.53",
     ]
-    assert "CAP_NET_ADMIN" not in (host.units / SERVE).read_text()
+    assert "CAP_NET_ADMIN" not in (host.units / SERVE_UNIT).read_text()
     rules = [f"allow in on {card} to any port 8080 proto tcp" for card in ("lan0", "bmc0")]
     assert host.setup("undo", "--yes") == 0
     assert calls(host, "ufw") == [
@@ -66,6 +66,6 @@ def test_an_ipxe_that_is_too_old_is_named_by_the_set_up(host, monkeypatch):
     def too_old(*_):
         raise IsoError("ipxe.efi is too old")
 
-    monkeypatch.setattr(build, "find_parts", too_old)
+    monkeypatch.setattr(build, "find_iso_loaders", too_old)
     assert host.setup(*OPTIONS, "--no-dhcp", "--addresses", "192.0.2.51/24") == 3
     assert "cannot boot from its ISO yet: ipxe.efi is too old" in host.output

@@ -73,7 +73,7 @@ async def test_setup_adds_its_key_once(rack: Rack) -> None:
     async with connect(rack, "node01") as connection:
         for _ in range(2):
             await connection.run(
-                shlex.join(("sh", "-c", ssh_servers._AUTHORIZE, "sh", "ssh-ed25519 NEWKEY")), check=True
+                shlex.join(("sh", "-c", ssh_servers._AUTHORIZE_KEY_SCRIPT, "sh", "ssh-ed25519 NEWKEY")), check=True
             )
         keys = await connection.run(
             "false && { echo skipped; echo too; }; { cat /root/.ssh/authorized_keys; } | grep NEWKEY"

@@ -12,8 +12,8 @@ import pytest
 import yaml
 
 from plasmatui.cli.failure import Failure
-from plasmatui.cli.rack.control import tell
-from plasmatui.cli.screen import _tour
+from plasmatui.cli.rack.control import send_rack_commands
+from plasmatui.cli.screen import _tour_nodes
 from plasmatui.cli.settings import Settings
 from plasmatui.inventory.loader import load
 from plasmatui.model.words import PowerAction
@@ -157,8 +157,8 @@ async def test_control_socket() -> None:
 async def test_a_first_look_has_machines_to_boot_and_one_that_stops_once() -> None:
     async with Rack(RackOptions(nodes=12, speed=200)) as rack:
         looking, trying = Settings(sim=12, read_only=True), Settings(sim=12)
-        assert await in_thread(_tour, rack.inventory_path, looking) == ()
-        assert await in_thread(_tour, rack.inventory_path, trying) == ("node05", "node06", "node09")
+        assert await in_thread(_tour_nodes, rack.inventory_path, looking) == ()
+        assert await in_thread(_tour_nodes, rack.inventory_path, trying) == ("node05", "node06", "node09")
         assert "kernel-missing" in rack.machines["node09"].faults
         assert await execute(rack, "opening") == "ok", "only in a fresh rack"
         machine = rack.machines["node09"]
@@ -176,13 +176,15 @@ async def test_another_terminal_speaks_with_the_rack() -> None:
     async with Rack(RackOptions(nodes=2)) as rack:
         directory = rack.control_path.parent
         lines = ("fault node02=bmc-dead", "fault  node01=bmc-loss=0.1", "list", "clear node02", "list")
-        said = await in_thread(tell, directory, lines)
+        said = await in_thread(send_rack_commands, directory, lines)
         assert said == ["", "", "node01=bmc-loss node02=bmc-dead", "", "node01=bmc-loss"]
         with pytest.raises(Failure, match=r"fault node09=bmc-dead: no node node09"):
-            await in_thread(tell, directory, ("clear node01", "fault node09=bmc-dead", "fault node02=bmc-dead"))
-        assert await in_thread(tell, directory, ("list",)) == [""], "up to the line that was refused"
+            await in_thread(
+                send_rack_commands, directory, ("clear node01", "fault node09=bmc-dead", "fault node02=bmc-dead")
+            )
+        assert await in_thread(send_rack_commands, directory, ("list",)) == [""], "up to the line that was refused"
     with pytest.raises(Failure, match="no simulated rack answers"):
-        await in_thread(tell, directory, ("list",))
+        await in_thread(send_rack_commands, directory, ("list",))
 
 
 async def test_resetting_bmc_forgets_its_sessions_again_and_again() -> None:

@@ -17,9 +17,9 @@ from plasmatui.nix import extra_files, failures
 from plasmatui.nix import flake as questions
 from plasmatui.nix.nixos_anywhere import InstallPhase, InstallSettings, SupportedOptions, parse_help, phase_argv
 from plasmatui.nix.nixos_anywhere_progress import NixosAnywhereParser
-from plasmatui.remote.connection_opener import Route
+from plasmatui.remote.connection_opener import ConnectionRoute
 from plasmatui.remote.ssh_wrapper import write_wrapper
-from plasmatui.remote.target import Role, SshTarget
+from plasmatui.remote.target import SshTarget, TargetRole
 from plasmatui.sim import toyflake
 from plasmatui.sim.machine.machine import Machine
 from plasmatui.sim.rack import Rack, RackOptions
@@ -277,8 +277,8 @@ async def test_a_pinned_host_key(rack: Rack, machine: Machine, tmp_path: Path, m
         public = " ".join(key.export_public_key().decode().split()[:2])
         answer = await Remote(connection)("true")
         assert answer.code == 0
-    target = SshTarget("node02", Role.INSTALLER, sshd.address, sshd.port, "root")
-    write_wrapper(tmp_path / "front", Route(target, public, None), str(rack.provisioning.tools))
+    target = SshTarget("node02", TargetRole.INSTALLER, sshd.address, sshd.port, "root")
+    write_wrapper(tmp_path / "front", ConnectionRoute(target, public, None), str(rack.provisioning.tools))
     done = await run(rack, *call(rack, "--phases", "disko"))
     assert done.code == 0
     assert not NixosAnywhereParser().feed(done.text).unpinned

@@ -10,7 +10,13 @@ from pathlib import Path
 
 import pytest
 
-from plasmatui.base.textfile import FREE_SIZE, LINE_LIMIT, PackedError, open_bytes, open_lines
+from plasmatui.base.textfile import (
+    ALWAYS_ALLOWED_UNPACKED_BYTES,
+    MAX_LINE_CHARS,
+    DecompressionError,
+    open_bytes,
+    open_lines,
+)
 
 TEXT = "first\r\nsecond \n\u00e4\nlast"
 LINES = ["first", "second ", "\u00e4", "last"]
@@ -36,7 +42,8 @@ FORMS = {
 
 
 @pytest.mark.parametrize(
-    "form", [pytest.param(form, marks=pytest.mark.needs(form) if form in ("zstd", "lz4") else ()) for form in FORMS]
+    "form",
+    [pytest.param(form, marks=pytest.mark.needs(form) if form in ("zstd", "lz4") else ()) for form in FORMS],
 )
 def test_every_form_gives_the_same_lines(form: str, tmp_path: Path) -> None:
     (tmp_path / "log").write_bytes(FORMS[form]())
@@ -47,21 +54,21 @@ def test_every_form_gives_the_same_lines(form: str, tmp_path: Path) -> None:
 def test_a_packed_file_that_was_cut_or_changed_says_so(tmp_path: Path) -> None:
     whole = gzip.compress(bytes(range(256)) * 40)
     (tmp_path / "log").write_bytes(whole[:-9])
-    with open_bytes(tmp_path / "log") as data, pytest.raises(PackedError, match="its end is missing"):
+    with open_bytes(tmp_path / "log") as data, pytest.raises(DecompressionError, match="its end is missing"):
         data.read()
     (tmp_path / "log").write_bytes(whole[:40] + b"xx" + whole[42:])
-    with open_bytes(tmp_path / "log") as data, pytest.raises(PackedError, match="damaged"):
+    with open_bytes(tmp_path / "log") as data, pytest.raises(DecompressionError, match="damaged"):
         data.read()
 
 
 @pytest.mark.slow
 def test_a_file_made_to_fill_the_memory_is_refused(tmp_path: Path) -> None:
-    (tmp_path / "log").write_bytes(gzip.compress(bytes(FREE_SIZE * 2), 9))
-    with open_lines(tmp_path / "log") as lines, pytest.raises(PackedError, match="unpacks to more than"):
+    (tmp_path / "log").write_bytes(gzip.compress(bytes(ALWAYS_ALLOWED_UNPACKED_BYTES * 2), 9))
+    with open_lines(tmp_path / "log") as lines, pytest.raises(DecompressionError, match="unpacks to more than"):
         sum(map(len, lines))
 
 
 def test_of_a_line_without_end_the_beginning_is_read(tmp_path: Path) -> None:
-    (tmp_path / "log").write_text("x" * (LINE_LIMIT * 2 + 5) + "\nnext\n")
+    (tmp_path / "log").write_text("x" * (MAX_LINE_CHARS * 2 + 5) + "\nnext\n")
     with open_lines(tmp_path / "log") as lines:
-        assert [len(line) for line in lines] == [LINE_LIMIT, 4]
+        assert [len(line) for line in lines] == [MAX_LINE_CHARS, 4]

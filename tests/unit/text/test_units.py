@@ -11,7 +11,7 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from plasmatui import units
-from plasmatui.base.times import moment
+from plasmatui.base.times import parse_user_time
 from plasmatui.paths import zone
 from plasmatui.units import Zone
 
@@ -26,7 +26,7 @@ def _tokyo(monkeypatch: pytest.MonkeyPatch) -> Iterator[None]:
     yield
     monkeypatch.undo()
     time.tzset()
-    units.show_in(before)
+    units.set_display_zone(before)
 
 
 def test_sizes_and_rates() -> None:
@@ -53,30 +53,30 @@ def test_durations_and_ages() -> None:
 
 
 def test_moments_show_their_zone() -> None:
-    units.show_in(Zone.UTC)
-    assert units.clock(WALL) == "22:13:20Z"
-    assert units.moment(WALL, WALL + 60) == "22:13:20Z"
-    assert units.moment(WALL, WALL + 86400) == "2023-11-14 22:13:20Z"
-    units.show_in(Zone.LOCAL)
-    assert units.clock(WALL, seconds=False) == "07:13+09"
-    assert units.dated(WALL + 0.25, millis=True) == "2023-11-15 07:13:20.250+09"
-    assert units.moment(0) == "-"
-    assert units.clock(1e30) == "?"
-    assert (units.iso(WALL), units.stamp(WALL)) == ("2023-11-14T22:13:20.000Z", "20231114T221320Z")
+    units.set_display_zone(Zone.UTC)
+    assert units.time_of_day(WALL) == "22:13:20Z"
+    assert units.time_or_date(WALL, WALL + 60) == "22:13:20Z"
+    assert units.time_or_date(WALL, WALL + 86400) == "2023-11-14 22:13:20Z"
+    units.set_display_zone(Zone.LOCAL)
+    assert units.time_of_day(WALL, seconds=False) == "07:13+09"
+    assert units.date_and_time(WALL + 0.25, millis=True) == "2023-11-15 07:13:20.250+09"
+    assert units.time_or_date(0) == "-"
+    assert units.time_of_day(1e30) == "?"
+    assert (units.iso_timestamp(WALL), units.file_timestamp(WALL)) == ("2023-11-14T22:13:20.000Z", "20231114T221320Z")
 
 
 def test_a_moment_is_read_in_the_zone_that_is_shown() -> None:
     for chosen in Zone:
-        units.show_in(chosen)
-        assert moment(units.clock(WALL), WALL + 60) == WALL
-        assert moment(units.dated(WALL), WALL) == WALL
-        assert moment("22:13Z", WALL) == WALL - 20
-        assert moment("2023-11-14 18:43:20 -03:30", 0) == WALL
-    units.show_in(Zone.LOCAL)
-    assert moment("07:13", WALL) == moment("2023-11-15 07:13", 0) == WALL - 20
+        units.set_display_zone(chosen)
+        assert parse_user_time(units.time_of_day(WALL), WALL + 60) == WALL
+        assert parse_user_time(units.date_and_time(WALL), WALL) == WALL
+        assert parse_user_time("22:13Z", WALL) == WALL - 20
+        assert parse_user_time("2023-11-14 18:43:20 -03:30", 0) == WALL
+    units.set_display_zone(Zone.LOCAL)
+    assert parse_user_time("07:13", WALL) == parse_user_time("2023-11-15 07:13", 0) == WALL - 20
     for wrong in ("22:13+99", "2023-11-14Z", "Z"):
         with pytest.raises(ValueError, match="is not a time"):
-            moment(wrong, WALL)
+            parse_user_time(wrong, WALL)
 
 
 def test_the_zone_is_kept(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
@@ -84,7 +84,7 @@ def test_the_zone_is_kept(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> No
     zone.use_kept()
     assert units.zone() is Zone.LOCAL
     zone.keep(Zone.UTC)
-    units.show_in(Zone.LOCAL)
+    units.set_display_zone(Zone.LOCAL)
     zone.use_kept()
     assert units.zone() is Zone.UTC
     zone.path().write_bytes(b"\xff")

@@ -48,14 +48,17 @@ def test_every_place_that_takes_text_is_classified():
 
 
 def test_command_is_quoted_whole_and_leaves_only_its_program():
-    line = private.command(PLUG)
+    line = private.format_private_command(PLUG)
     assert line == shlex.join(PLUG)
-    assert private.withhold(f"{line}, wait; {line}") == "/opt/plugctl (withheld), wait; /opt/plugctl (withheld)"
+    assert (
+        private.withhold_private_text(f"{line}, wait; {line}")
+        == "/opt/plugctl (withheld), wait; /opt/plugctl (withheld)"
+    )
 
 
 def test_our_command_with_the_same_program_stays_whole():
-    private.command(("ssh", "pdu", "outlet 3 on"))
-    assert private.withhold("ssh node01 systemctl reboot") == "ssh node01 systemctl reboot"
+    private.format_private_command(("ssh", "pdu", "outlet 3 on"))
+    assert private.withhold_private_text("ssh node01 systemctl reboot") == "ssh node01 systemctl reboot"
 
 
 @pytest.mark.parametrize(
@@ -72,17 +75,17 @@ def test_our_command_with_the_same_program_stays_whole():
     ],
 )
 def test_arguments_are_withheld_after_they_were_masked_cleaned_or_cut(argv):
-    masking.add("known-one")
-    line = private.command(argv)
+    masking.add_secret("known-one")
+    line = private.format_private_command(argv)
     for text in (line, clean_line(f"step: {line}", 100), private.program_name(argv)):
-        assert "hunter2" not in private.withhold(text)
+        assert "hunter2" not in private.withhold_private_text(text)
 
 
 def test_only_secret_options_of_nix_are_withheld():
     options = ("--option", "access-tokens", "a=1 b=2", "--option", "cores", "4", "--argstr", "apiKey", "k3y")
-    line = shlex.join(("nix", "build", *private.nix_options(options), ".#n1"))
+    line = shlex.join(("nix", "build", *private.register_private_nix_options(options), ".#n1"))
     expected = "nix build --option access-tokens (withheld) --option cores 4 --argstr apiKey (withheld) '.#n1'"
-    assert private.withhold(line) == expected
+    assert private.withhold_private_text(line) == expected
 
 
 async def test_quotations_outlive_the_engine(tmp_path, monkeypatch):
@@ -90,13 +93,13 @@ async def test_quotations_outlive_the_engine(tmp_path, monkeypatch):
     paths.state.mkdir(parents=True)
     keeper = RecentExchanges(paths, lambda *_: None)
     keeper.start()
-    masking.add("known-one")
-    line = private.command(("plug", "known-one", *PLUG))
+    masking.add_secret("known-one")
+    line = private.format_private_command(("plug", "known-one", *PLUG))
     await keeper.close()
     assert "known-one" not in (paths.state / private_texts.PRIVATE_TEXTS_FILE).read_text()
-    monkeypatch.setattr(private, "_known", private._Known())
+    monkeypatch.setattr(private, "_registry", private._QuotationRegistry())
     assert private_texts.load_private_texts(paths.state) == keeper.user_commands_known_since
-    assert "hunter2" not in private.withhold(line)
+    assert "hunter2" not in private.withhold_private_text(line)
 
 
 async def test_forgetting_quotations_moves_the_time_since_which_they_are_known(tmp_path, monkeypatch):
@@ -105,12 +108,12 @@ async def test_forgetting_quotations_moves_the_time_since_which_they_are_known(t
     keeper.start()
     keeper.user_commands_known_since = 1.0
     for number in range(4):
-        private.command(("plug", str(number)))
+        private.format_private_command(("plug", str(number)))
     assert keeper.user_commands_known_since == 1.0
-    private.command(("plug", "more"))
+    private.format_private_command(("plug", "more"))
     await keeper.close()
     assert keeper.user_commands_known_since > 1.0
-    assert len(private.quotations()) == 2
+    assert len(private.known_quotations()) == 2
 
 
 def test_record_of_an_older_version_keeps_only_its_programs():

@@ -25,6 +25,6 @@ async def test_facts_with_an_extra_separator():
 
 async def test_batch_is_replayed_from_its_programs(tmp_path):
     locks = Exchange(1, 1, "n1", "ssh", "lslocks", status=127, errors="not found\n")
-    files.append(tmp_path / "trace", [locks, Exchange(2, 2, "n1", "ssh", "id -u", status=0, output="0\n")])
+    files.append_exchanges(tmp_path / "trace", [locks, Exchange(2, 2, "n1", "ssh", "id -u", status=0, output="0\n")])
     results = await run_batch(ReportedHost(tmp_path / "trace", "n1"), [("lslocks",), ("id", "-u")], timeout=1)
     assert results == [Completed(127, err=b"not found\n"), Completed(0, b"0\n")]

@@ -22,35 +22,35 @@ from plasmatui.nix.running_network import READ_NETWORK_ARGV
 from plasmatui.paths import engine_paths
 from plasmatui.remote.system_facts import FACTS_ARGV
 from plasmatui.trace import files, recording, traced, unexpected_answers
-from plasmatui.trace.recording import MAX_OUTPUT, Cause, caused_by, withheld
-from plasmatui.trace.transcript import Transcript
+from plasmatui.trace.recording import MAX_OUTPUT_BYTES, RequestCause, caused_by, withheld_from_trace
+from plasmatui.trace.transcript import ExchangeFormatter
 
 
 def answered(record, output, status=0):
     with record:
-        record.answered(status, output)
+        record.set_answer(status, output)
     return record
 
 
 @pytest.mark.parametrize(
     "record",
     [
-        traced.ssh("n1", ("journalctl", "--unit=backup")),
-        traced.ssh("n1", ("sh", "-c", "uptime; /usr/bin/journalctl -n 3")),
-        traced.ssh("n1", ("systemctl", "--no-pager", "status", "backup")),
-        traced.ssh("n1", ("systemctl", "show", "--property=Id,Environment", "backup")),
-        traced.ssh("n1", ("cat", "/proc/uptime", "/etc/fstab")),
-        traced.ssh("n1", ("cat", "/proc/cmdline")),
-        traced.ssh("n1", ("cat", "relative/file")),
-        traced.ssh("n1", ("tail", "/sys/fs/pstore/console-0")),
-        traced.ssh("n1", ("tee",), is_private=True),
-        traced.local(("kubectl", "get", "--raw", "/api/v1/pods")),
-        traced.local(("nix", "eval", ".#n1.config", "--apply", "config: config.services")),
-        traced.service("n1", "consul", "PUT", "/v1/acl/bootstrap"),
-        traced.service("n1", "etcd", "POST", "/v3/auth/authenticate", {"password": "private"}),
-        traced.service("n1", "etcd", "POST", "/v3/kv/put", {"value": "private"}),
-        traced.redfish("n1", "PATCH", "/Bios/Settings", {"Attributes": {"AdminPwd": "private"}}),
-        traced.ipmi("n1", 0x06, 0x47, b"private"),
+        traced.ssh_record("n1", ("journalctl", "--unit=backup")),
+        traced.ssh_record("n1", ("sh", "-c", "uptime; /usr/bin/journalctl -n 3")),
+        traced.ssh_record("n1", ("systemctl", "--no-pager", "status", "backup")),
+        traced.ssh_record("n1", ("systemctl", "show", "--property=Id,Environment", "backup")),
+        traced.ssh_record("n1", ("cat", "/proc/uptime", "/etc/fstab")),
+        traced.ssh_record("n1", ("cat", "/proc/cmdline")),
+        traced.ssh_record("n1", ("cat", "relative/file")),
+        traced.ssh_record("n1", ("tail", "/sys/fs/pstore/console-0")),
+        traced.ssh_record("n1", ("tee",), is_private=True),
+        traced.local_command_record(("kubectl", "get", "--raw", "/api/v1/pods")),
+        traced.local_command_record(("nix", "eval", ".#n1.config", "--apply", "config: config.services")),
+        traced.service_record("n1", "consul", "PUT", "/v1/acl/bootstrap"),
+        traced.service_record("n1", "etcd", "POST", "/v3/auth/authenticate", {"password": "private"}),
+        traced.service_record("n1", "etcd", "POST", "/v3/kv/put", {"value": "private"}),
+        traced.redfish_record("n1", "PATCH", "/Bios/Settings", {"Attributes": {"AdminPwd": "private"}}),
+        traced.ipmi_record("n1", 0x06, 0x47, b"private"),
     ],
     ids=lambda record: record.request,
 )
@@ -64,50 +64,54 @@ def test_output_that_may_hold_unknown_secrets_is_not_recorded(record):
     [LSBLK_ARGV, FACTS_ARGV, READ_NETWORK_ARGV, MDSTAT_ARGV, READ_HARDWARE_ARGV, ("systemctl", "is-active", "sshd")],
 )
 def test_facts_about_a_machine_are_recorded(argv):
-    assert answered(traced.ssh("n1", argv), b"fact").output == b"fact"
+    assert answered(traced.ssh_record("n1", argv), b"fact").output == b"fact"
 
 
 def test_withheld_command_leaves_only_its_label():
-    with withheld("hook"):
-        record = answered(traced.ssh("n1", ("echo", "private")), b"private", status=3)
+    with withheld_from_trace("hook"):
+        record = answered(traced.ssh_record("n1", ("echo", "private")), b"private", status=3)
     assert (record.request, record.status, record.output) == ("(hook)", 3, b"")
 
 
 def test_masked_json_stays_valid():
-    masking.add('known "one"')
+    masking.add_secret('known "one"')
     body = {"Password": None, "SNMP": {"CommunityStrings": ["unknown"]}, "Name": 'a known "one"', "Odd": "\ud800"}
-    exchange = to_masked_exchange(answered(traced.redfish("n1", "GET", "/", None), json.dumps(body).encode()))
-    stars = masking.STARS
+    exchange = to_masked_exchange(answered(traced.redfish_record("n1", "GET", "/", None), json.dumps(body).encode()))
+    stars = masking.MASK_TEXT
     expected = {"Password": None, "SNMP": {"CommunityStrings": [stars]}, "Name": f"a {stars}", "Odd": "?"}
     assert json.loads(exchange.output) == expected
 
 
 def test_secret_is_masked_in_ipmi_data_and_at_a_cut():
-    masking.add("Factory-Secret-1")
-    fru = to_masked_exchange(answered(traced.ipmi("n1", 0x0A, 0x11, b""), b"\xffFactory-Secret-1"))
+    masking.add_secret("Factory-Secret-1")
+    fru = to_masked_exchange(answered(traced.ipmi_record("n1", 0x0A, 0x11, b""), b"\xffFactory-Secret-1"))
     assert bytes.fromhex(fru.output) == b"\xff********"
-    cut = to_masked_exchange(answered(traced.ssh("n1", ("ls",)), b"." * (MAX_OUTPUT - 14) + b"Factory-Secret-1"))
+    cut = to_masked_exchange(
+        answered(traced.ssh_record("n1", ("ls",)), b"." * (MAX_OUTPUT_BYTES - 14) + b"Factory-Secret-1")
+    )
     assert "Factory" not in cut.output
 
 
 def test_printed_answer_has_no_control_sequences():
     assert (
-        Transcript().text(to_masked_exchange(answered(traced.ssh("n1", ("ls",)), b"\x1b[2Jfile"))).endswith("  < file")
+        ExchangeFormatter()
+        .format_exchange(to_masked_exchange(answered(traced.ssh_record("n1", ("ls",)), b"\x1b[2Jfile")))
+        .endswith("  < file")
     )
 
 
 async def test_the_answer_behind_an_error_is_marked_and_neither_a_routine_refusal_nor_a_cancelled_poll():
-    transcript, lines = Transcript(), []
+    transcript, lines = ExchangeFormatter(), []
 
     def listener(record):
-        lines.extend(transcript.text(to_masked_exchange(record)).splitlines())
+        lines.extend(transcript.format_exchange(to_masked_exchange(record)).splitlines())
 
     recording.subscribe(listener)
-    with pytest.raises(asyncio.CancelledError), traced.ipmi("n1", 0x00, 0x01, b""):
+    with pytest.raises(asyncio.CancelledError), traced.ipmi_record("n1", 0x00, 0x01, b""):
         raise asyncio.CancelledError
-    answered(traced.ipmi("n1", 0x04, 0x2D, b"\x01"), b"", 0xCB)
-    answered(traced.ipmi("n1", 0x00, 0x02, b"\x01"), b"", 0xFF)
-    unexpected_answers.bmc_failed("n1", "it refuses")
+    answered(traced.ipmi_record("n1", 0x04, 0x2D, b"\x01"), b"", 0xCB)
+    answered(traced.ipmi_record("n1", 0x00, 0x02, b"\x01"), b"", 0xFF)
+    unexpected_answers.report_bmc_failure("n1", "it refuses")
     recording.unsubscribe(listener)
     assert "completion code 0xff (unspecified error)" in lines[-3]
     assert lines[-2:] == ["  > raw 0x00 0x02 0x01  # Chassis Control", "  * it refuses"]
@@ -116,11 +120,11 @@ async def test_the_answer_behind_an_error_is_marked_and_neither_a_routine_refusa
 
 def test_busy_nodes_and_frequent_requests_displace_nothing_else():
     buffer = ExchangeBuffer(50_000)
-    buffer.add(answered(traced.ssh("quiet", ("lsblk",)), b"disks"))
+    buffer.add(answered(traced.ssh_record("quiet", ("lsblk",)), b"disks"))
     for number in range(500):
-        buffer.add(answered(traced.ssh("quiet", ("uptime",)), b"%d" % number))
-        buffer.add(answered(traced.ssh("quiet", ("true",)), b""))
-        buffer.add(answered(traced.ssh("busy", ("ls", str(number))), b"x" * 1000))
+        buffer.add(answered(traced.ssh_record("quiet", ("uptime",)), b"%d" % number))
+        buffer.add(answered(traced.ssh_record("quiet", ("true",)), b""))
+        buffer.add(answered(traced.ssh_record("busy", ("ls", str(number))), b"x" * 1000))
     kept = [(each.output, each.count) for each in buffer.records(["quiet"])]
     assert kept == [(b"disks", 1), (b"497", 1), (b"498", 1), (b"499", 1), (b"", 500)]
     assert sum(map(estimate_bytes, buffer.records())) == buffer.total_bytes <= 50_000
@@ -129,12 +133,12 @@ def test_busy_nodes_and_frequent_requests_displace_nothing_else():
 async def test_polls_displace_neither_a_command_nor_a_surprise(tmp_path):
     keeper = RecentExchanges(engine_paths(tmp_path / "inventory.yaml"), lambda *_: None)
     keeper.start()
-    with caused_by(Cause(client=1)):
-        answered(traced.ssh("n1", ("uptime",)), b"asked")
-    answered(traced.ssh("n1", ("uptime",)), b"odd")
-    assert "`uptime`" in unexpected_answers.not_understood(b"odd", "no load")
+    with caused_by(RequestCause(client=1)):
+        answered(traced.ssh_record("n1", ("uptime",)), b"asked")
+    answered(traced.ssh_record("n1", ("uptime",)), b"odd")
+    assert "`uptime`" in unexpected_answers.report_not_understood(b"odd", "no load")
     for number in range(100):
-        answered(traced.ssh("n1", ("uptime", str(number))), b"x" * 100_000)
+        answered(traced.ssh_record("n1", ("uptime", str(number))), b"x" * 100_000)
     kept = keeper.records(["n1"])
     await keeper.close()
     assert [(each.output, each.problem) for each in kept[:2]] == [(b"asked", ""), (b"odd", "not understood: no load")]
@@ -143,9 +147,9 @@ async def test_polls_displace_neither_a_command_nor_a_surprise(tmp_path):
 def test_stored_file_is_bounded_and_tolerates_damage(tmp_path):
     path = tmp_path / files.TRACE_FILE
     path.write_bytes(b'{"begin\n\xff\n')
-    large = to_masked_exchange(answered(traced.ssh("n1", ("ls",)), b"x" * 200_000))
-    files.append(path, [large] * 20)
-    assert files.read(path) == [large] * 9
+    large = to_masked_exchange(answered(traced.ssh_record("n1", ("ls",)), b"x" * 200_000))
+    files.append_exchanges(path, [large] * 20)
+    assert files.read_exchanges(path) == [large] * 9
 
 
 def test_logged_stack_has_the_type_and_not_the_message(tmp_path):

@@ -6,14 +6,14 @@ import signal
 import pytest
 
 from plasmatui.ui.terminal import pty_process
-from plasmatui.ui.terminal.pty_process import Child
+from plasmatui.ui.terminal.pty_process import PtyProcess
 
 pytestmark = pytest.mark.real_time
 
 
 async def started(script):
     output = asyncio.StreamReader()
-    program = Child(("sh", "-c", script), output.feed_data)
+    program = PtyProcess(("sh", "-c", script), output.feed_data)
     task = asyncio.create_task(program.run(70, 20))
     await asyncio.wait_for(output.readuntil(b"ready"), 30)
     return program, task, output
@@ -27,7 +27,7 @@ async def test_it_reads_answers_from_its_controlling_terminal():
 
 
 async def test_a_program_that_ignores_the_hang_up_is_killed(monkeypatch):
-    monkeypatch.setattr(pty_process, "GRACE", 0.05)
+    monkeypatch.setattr(pty_process, "KILL_GRACE_SECONDS", 0.05)
     program, task, _ = await started("trap '' HUP; echo ready; exec sleep 60")
     task.cancel()
     await asyncio.gather(task, return_exceptions=True)

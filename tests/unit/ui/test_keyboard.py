@@ -6,7 +6,7 @@ import pytest
 from textual import events
 
 from plasmatui.ui.terminal.internals import make_keyboard
-from plasmatui.ui.terminal.keyboard import bytes_of
+from plasmatui.ui.terminal.keyboard import raw_bytes_of
 
 
 @pytest.fixture(autouse=True)
@@ -24,7 +24,7 @@ def test_reports_and_pastes_are_found_wherever_they_are_split():
     data = b"a\x1b\x1b[<0;3;4M\x1b[?2026;2$y\x1b[M !!\x1b[200~x\x1b[A\r\x1b[201~\x1b[I\xc3\xbc\x1b[48;9;9;90;90t"
     for cut in range(1, len(data)):
         found = read(data[:cut], data[cut:])
-        typed = [bytes_of(event) for event in found if isinstance(event, events.Key | events.Paste)]
+        typed = [raw_bytes_of(event) for event in found if isinstance(event, events.Key | events.Paste)]
         assert typed == [b"a", b"\x1b", b"x\x1b[A\r", b"\xc3\xbc"]
         assert {events.MouseDown, events.AppFocus, events.Resize} <= set(map(type, found))
 
@@ -33,7 +33,7 @@ def test_broken_sequences_lose_no_byte():
     chance = random.Random(1)
     for _ in range(2000):
         pieces = [bytes(chance.choices(b"\x1b\x1b[[;:<?$-129u~RA\0\xc3\xe2\x82\xff", k=3)) for _ in range(4)]
-        assert b"".join(map(bytes_of, read(*pieces))) == b"".join(pieces)
+        assert b"".join(map(raw_bytes_of, read(*pieces))) == b"".join(pieces)
 
 
 @pytest.mark.parametrize(

@@ -6,7 +6,7 @@ from itertools import pairwise
 
 import pytest
 
-from plasmatui.ui.terminal.pacing import LONGEST_LIMIT, SHORTEST_LIMIT, Pacer
+from plasmatui.ui.terminal.pacing import MAX_ANSWER_TIMEOUT, MIN_ANSWER_TIMEOUT, FramePacer
 
 
 class Link:
@@ -14,14 +14,14 @@ class Link:
 
     def __init__(self, service: float, delay: float, lose: frozenset[int] = frozenset(), starting: bool = True) -> None:
         self.now = 0.0
-        self.pacer = Pacer(lambda: self.now)
+        self.pacer = FramePacer(lambda: self.now)
         self.service, self.delay, self.lose = service, delay, lose
         self.free = 0.0
         self.answers: list[float] = []
         self.frames: list[float] = []
         self.behind: list[float] = []
         if starting:
-            self.pacer.answered()  # Textual's own question
+            self.pacer.record_answer()  # Textual's own question
 
     def run(self, seconds: float, answers: bool = True) -> None:
         """A program that wants to draw every 10 ms."""
@@ -29,14 +29,14 @@ class Link:
         while self.now < end:
             while self.answers and self.answers[0] <= self.now:
                 self.answers.pop(0)
-                self.pacer.answered()
-            if self.pacer.wait() == 0:
+                self.pacer.record_answer()
+            if self.pacer.seconds_to_hold_frame() == 0:
                 self.free = max(self.free, self.now) + self.service
                 self.behind.append(self.free - self.now)
-                if self.pacer.asks:
+                if self.pacer.should_send_query:
                     if answers and len(self.frames) not in self.lose:
                         self.answers.append(self.free + self.delay)
-                    self.pacer.sent()
+                    self.pacer.record_query_sent()
                 self.frames.append(self.now)
             self.now = round(self.now + 0.01, 6)
 
@@ -79,7 +79,7 @@ def test_a_link_that_becomes_slow_is_noticed() -> None:
 def test_a_lost_answer_costs_little_and_is_forgotten(lost: set[int], service: float, delay: float) -> None:
     link = Link(service, delay, frozenset(lost))
     link.run(60)
-    assert max(link.gaps()) <= max(2 * SHORTEST_LIMIT, 8 * (service + delay)) + 0.1
+    assert max(link.gaps()) <= max(2 * MIN_ANSWER_TIMEOUT, 8 * (service + delay)) + 0.1
     later = Link(service, delay, frozenset({50}))
     later.run(30)
     count = len(later.frames)
@@ -91,14 +91,14 @@ def test_a_terminal_that_never_answers_is_never_waited_for() -> None:
     link = Link(service=0.001, delay=0.0, starting=False)
     link.run(5, answers=False)
     assert max(link.gaps()) == pytest.approx(0.01)
-    assert not link.pacer.asks
+    assert not link.pacer.should_send_query
 
 
 def test_a_terminal_that_stops_answering_is_given_up() -> None:
     link = Link(service=0.001, delay=0.01)
     link.run(1)
     link.run(20, answers=False)
-    assert max(link.gaps()) <= LONGEST_LIMIT + 0.05
+    assert max(link.gaps()) <= MAX_ANSWER_TIMEOUT + 0.05
     count = len(link.frames)
     link.run(1, answers=False)
     assert len(link.frames) - count >= 99
@@ -107,22 +107,22 @@ def test_a_terminal_that_stops_answering_is_given_up() -> None:
 def test_the_frame_of_a_key_does_not_wait_for_the_answer_to_the_one_before() -> None:
     link = Link(service=0.05, delay=0.3)
     link.run(3.0)
-    while not link.pacer.wait():
-        link.pacer.sent()
-    link.pacer.key()
-    assert link.pacer.wait() == 0
+    while not link.pacer.seconds_to_hold_frame():
+        link.pacer.record_query_sent()
+    link.pacer.record_key_press()
+    assert link.pacer.seconds_to_hold_frame() == 0
     for _ in range(2):
-        link.pacer.sent()
-    assert link.pacer.wait() > 0, "keys that repeat must not fill the link"
+        link.pacer.record_query_sent()
+    assert link.pacer.seconds_to_hold_frame() > 0, "keys that repeat must not fill the link"
 
 
 def test_the_frame_of_a_key_does_not_wait_if_it_is_drawn_late() -> None:
     link = Link(service=0.05, delay=0.3)
     link.run(3.0)
-    while not link.pacer.wait():
-        link.pacer.sent()
-    link.pacer.key()
+    while not link.pacer.seconds_to_hold_frame():
+        link.pacer.record_query_sent()
+    link.pacer.record_key_press()
     link.now += 0.1
-    assert link.pacer.wait() == 0
-    link.pacer.sent()
-    assert link.pacer.wait() > 0, "only the first frame is that of the key"
+    assert link.pacer.seconds_to_hold_frame() == 0
+    link.pacer.record_query_sent()
+    assert link.pacer.seconds_to_hold_frame() > 0, "only the first frame is that of the key"

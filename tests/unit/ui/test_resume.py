@@ -12,7 +12,7 @@ from typing import Any, cast
 import pytest
 from textual.drivers.linux_driver import LinuxDriver
 
-from plasmatui.ui.terminal.resume import resume_after_stops
+from plasmatui.ui.terminal.resume import install_sigcont_handler
 
 
 @pytest.fixture(autouse=True)
@@ -36,8 +36,8 @@ async def test_a_stop_in_the_middle_of_a_write_does_not_lock_the_screen() -> Non
     signal.signal(signal.SIGCONT, lambda *_: done.append("entered"))
     screen = SimpleNamespace(refresh=lambda layout: done.append("drawn"))
     frames = SimpleNamespace(forget=lambda: done.append("forgotten"))
-    app = SimpleNamespace(_driver=Driver(), is_leaving=False, away=False, screen=screen, frames=frames)
-    resume_after_stops(cast(Any, app))
+    app = SimpleNamespace(_driver=Driver(), is_exiting=False, away=False, screen=screen, frames=frames)
+    install_sigcont_handler(cast(Any, app))
     with writing:
         signal.raise_signal(signal.SIGCONT)
     await asyncio.sleep(0)

@@ -7,7 +7,7 @@ import pytest
 from plasmatui.cli.for_screen import ScreenCommands
 from plasmatui.model.operation import RebootOrder
 from plasmatui.model.order import command_line
-from plasmatui.ui.shell_text import pasted_command, split_lines
+from plasmatui.ui.shell_text import normalise_pasted_command, split_shell_lines
 
 
 @pytest.mark.parametrize(
@@ -21,7 +21,7 @@ from plasmatui.ui.shell_text import pasted_command, split_lines
 )
 def test_words_are_those_of_a_shell(line):
     printed = subprocess.check_output(["sh", "-c", f"printf '%s\\0' {line}"], text=True)
-    assert split_lines(line) == [printed.split("\0")[:-1]]
+    assert split_shell_lines(line) == [printed.split("\0")[:-1]]
 
 
 @pytest.mark.parametrize(
@@ -29,31 +29,31 @@ def test_words_are_those_of_a_shell(line):
 )
 def test_a_tilde_is_expanded_where_bash_expands_it(word):
     printed = subprocess.check_output(["bash", "-c", f"printf %s {word}"], text=True)
-    call = ScreenCommands().call(split_lines(f"reboot n1 --run {word}")[0], ())
+    call = ScreenCommands().prepare_invocation(split_shell_lines(f"reboot n1 --run {word}")[0], ())
     assert call.words[-1] == printed
     assert type(call.words[-1]) is str  # the wire takes no subclass
 
 
 def test_line_break_outside_quotes_begins_another_line():
-    assert split_lines("rm -f a\n\nls b") == [["rm", "-f", "a"], ["ls", "b"]]
+    assert split_shell_lines("rm -f a\n\nls b") == [["rm", "-f", "a"], ["ls", "b"]]
 
 
 def test_command_line_of_a_plan_gives_the_same_command():
     command = "printf 'é\\n'\n\ttrue \u202e"
-    assert split_lines(command_line(RebootOrder(run=command), "n1")) == [["reboot", "n1", "--run", command]]
+    assert split_shell_lines(command_line(RebootOrder(run=command), "n1")) == [["reboot", "n1", "--run", command]]
 
 
 @pytest.mark.parametrize("line", ["a 'b", 'a "b', "a \\", "a $'b", r"a $'\x41'", r"a $'\377'"])
 def test_what_is_not_understood_is_refused(line):
     with pytest.raises(ValueError, match=r"No |only|decode"):
-        split_lines(line)
+        split_shell_lines(line)
 
 
 def test_paste_keeps_its_lines_and_tabs():
-    assert pasted_command("a\r\tb\r\nc\n") == "a\n\tb\nc\n"
+    assert normalise_pasted_command("a\r\tb\r\nc\n") == "a\n\tb\nc\n"
 
 
 @pytest.mark.parametrize("text", ["rm a\u00a0b", "a\x1b[2Kb", "a\u2028b", "x" * 20_001], ids=range(4))
 def test_paste_that_would_have_to_be_changed_is_refused(text):
     with pytest.raises(ValueError, match="Nothing was pasted"):
-        pasted_command(text)
+        normalise_pasted_command(text)

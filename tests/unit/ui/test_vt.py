@@ -12,8 +12,8 @@ import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
-from plasmatui.ui.console.vt import Vt
-from plasmatui.ui.console.vt_style import Attribute
+from plasmatui.ui.console.vt import TerminalEmulator
+from plasmatui.ui.console.vt_style import CellAttribute
 
 CONSOLES = sorted((Path(__file__).parents[2] / "data" / "consoles").glob("*.raw"))
 
@@ -42,17 +42,17 @@ PIECES = st.sampled_from(
 STREAMS = st.lists(PIECES, max_size=80).map(b"".join) | st.binary(max_size=300)
 
 
-def vt(data: bytes | str, cols: int = 20, rows: int = 5) -> Vt:
-    terminal = Vt(cols, rows, 100)
+def vt(data: bytes | str, cols: int = 20, rows: int = 5) -> TerminalEmulator:
+    terminal = TerminalEmulator(cols, rows, 100)
     terminal.feed(data.encode() if isinstance(data, str) else data)
     return terminal
 
 
-def rows(terminal: Vt) -> list[str]:
+def rows(terminal: TerminalEmulator) -> list[str]:
     return terminal.text().split("\n")
 
 
-def all_text(terminal: Vt) -> Iterable[str]:
+def all_text(terminal: TerminalEmulator) -> Iterable[str]:
     for number in range(terminal.first_line, terminal.top_line + terminal.rows):
         yield "".join(text for text, _ in terminal.absolute_line(number))
 
@@ -65,7 +65,7 @@ def test_a_real_boot_looks_as_in_another_emulator(path: Path) -> None:
     data = path.read_bytes()
     screen = pyte.Screen(80, 25)
     stream = pyte.ByteStream(screen)
-    ours = Vt()
+    ours = TerminalEmulator()
     for start in range(0, len(data), 997):  # compared often: a boot scrolls its mistakes away
         stream.feed(data[start : start + 997])
         ours.feed(data[start : start + 997])
@@ -75,7 +75,7 @@ def test_a_real_boot_looks_as_in_another_emulator(path: Path) -> None:
 @pytest.mark.parametrize("path", CONSOLES, ids=lambda path: path.stem)
 def test_pieces_of_seven_bytes_look_the_same(path: Path) -> None:
     data = path.read_bytes()
-    whole, pieces = Vt(), Vt()
+    whole, pieces = TerminalEmulator(), TerminalEmulator()
     whole.feed(data)
     for start in range(0, len(data), 7):
         pieces.feed(data[start : start + 7])
@@ -86,7 +86,7 @@ def test_pieces_of_seven_bytes_look_the_same(path: Path) -> None:
 def test_the_panic_before_a_reset_stays_in_the_scrollback() -> None:
     panic = next(path for path in CONSOLES if path.stem == "kernel-panic")
     for clear in (b"\x1bc", b"\x1b[2J"):
-        terminal = Vt()
+        terminal = TerminalEmulator()
         terminal.feed(panic.read_bytes() + clear)
         assert terminal.text().strip() == ""
         assert any("Kernel panic" in line for line in all_text(terminal))
@@ -110,7 +110,7 @@ def test_where_the_stream_is_cut_makes_no_difference(data: bytes, cuts: list[int
 @settings(max_examples=300)
 @given(STREAMS, st.integers(1, 30), st.integers(1, 8))
 def test_nothing_raises_and_only_printable_text_comes_out(data: bytes, cols: int, height: int) -> None:
-    terminal = Vt(cols, height)
+    terminal = TerminalEmulator(cols, height)
     terminal.feed(data)
     width, _ = terminal.size
     x, y = terminal.cursor
@@ -133,7 +133,7 @@ def test_a_string_that_never_ends_does_not_swallow_the_console() -> None:
     assert rows(endless)[0] == "login:"
     for _ in range(10_000):
         endless.feed(b"\x1b]" * 10)
-    assert len(endless._pending) < 5000
+    assert len(endless._incomplete_sequence) < 5000
 
 
 def test_strings_and_questions_vanish() -> None:
@@ -145,10 +145,10 @@ def test_a_very_long_line_wraps() -> None:
 
 
 def test_the_looks_that_are_kept_are_bounded() -> None:
-    terminal = Vt()
+    terminal = TerminalEmulator()
     for n in range(10_000):
         terminal.feed(b"\x1b[38;2;%d;%d;0mx" % (n % 256, n // 256))
-    assert len(terminal._attributes._by_number) <= 4096
+    assert len(terminal._attributes._attribute_by_number) <= 4096
 
 
 # Single functions
@@ -202,21 +202,21 @@ def test_what_a_sequence_does(data: str, expected: list[str]) -> None:
 @pytest.mark.parametrize(
     ("sgr", "look"),
     [
-        ("1;31", Attribute(fg=1, bold=True)),
-        ("97;104", Attribute(fg=15, bg=12)),
-        ("38;5;200;48;5;17", Attribute(fg=200, bg=17)),
-        ("38;2;1;2;3", Attribute(fg=(1, 2, 3))),
-        ("38:2::1:2:3", Attribute(fg=(1, 2, 3))),
-        ("38:5:9;4:3", Attribute(fg=9, underline=True)),
-        ("1;2;3;4", Attribute(bold=True, dim=True, italic=True, underline=True)),
-        ("5;7;9", Attribute(blink=True, reverse=True, strike=True)),
-        ("1;31;0", Attribute()),
-        ("1;4;7;22;24;27;31;39", Attribute()),
-        ("38;5;999;38;2;1;38", Attribute()),
-        ("38;7;1", Attribute(bold=True)),
+        ("1;31", CellAttribute(fg=1, bold=True)),
+        ("97;104", CellAttribute(fg=15, bg=12)),
+        ("38;5;200;48;5;17", CellAttribute(fg=200, bg=17)),
+        ("38;2;1;2;3", CellAttribute(fg=(1, 2, 3))),
+        ("38:2::1:2:3", CellAttribute(fg=(1, 2, 3))),
+        ("38:5:9;4:3", CellAttribute(fg=9, underline=True)),
+        ("1;2;3;4", CellAttribute(bold=True, dim=True, italic=True, underline=True)),
+        ("5;7;9", CellAttribute(blink=True, reverse=True, strike=True)),
+        ("1;31;0", CellAttribute()),
+        ("1;4;7;22;24;27;31;39", CellAttribute()),
+        ("38;5;999;38;2;1;38", CellAttribute()),
+        ("38;7;1", CellAttribute(bold=True)),
     ],
 )  # fmt: skip
-def test_looks(sgr: str, look: Attribute) -> None:
+def test_looks(sgr: str, look: CellAttribute) -> None:
     terminal = vt(f"\x1b[{sgr}mX")
     _, number = terminal.line(0)[0]
     assert terminal.attribute(number) == look
@@ -224,7 +224,7 @@ def test_looks(sgr: str, look: Attribute) -> None:
 
 def test_erased_cells_keep_only_the_background() -> None:
     terminal = vt("\x1b[4;7;44m\x1b[2J")
-    assert [terminal.attribute(number) for _, number in terminal.line(0)] == [Attribute(bg=4)]
+    assert [terminal.attribute(number) for _, number in terminal.line(0)] == [CellAttribute(bg=4)]
 
 
 def test_lines_keep_their_absolute_numbers() -> None:
@@ -239,7 +239,7 @@ def test_lines_keep_their_absolute_numbers() -> None:
 
 @pytest.mark.parametrize("erase", [b"\x1bc", b"\x1b[2J", b"\x1b[H\x1b[J"])
 def test_the_screen_is_large_only_for_a_page_that_needs_it(erase: bytes) -> None:
-    terminal = Vt()
+    terminal = TerminalEmulator()
     terminal.feed(b"\x1b[999;999H\x1b[6n")
     assert terminal.size == (80, 25)
     terminal.feed(b"\x1b[H" + b"-" * 98 + b"\x1b[31;:0H+")

@@ -6,7 +6,7 @@ from plasmatui.model.boot import Evidence, Signal, SignalKind
 from plasmatui.model.facts import Identity
 from plasmatui.watch.console.reader import ConsoleReader
 from plasmatui.watch.identity import NodeIdentity
-from plasmatui.watch.timeline import Correlator
+from plasmatui.watch.timeline import BootTimelineBuilder
 
 START = "GNU GRUB  version 2.06\n[    0.000000] Linux version 6.12.1\n"
 IPXE_FAILS = (
@@ -21,12 +21,12 @@ def told(kind, **fields):
 
 
 def boot_of(console, *, before=(), after=(), hostname="", login_at=500.0, seconds=600):
-    correlator = Correlator([NodeIdentity("n1")])
+    correlator = BootTimelineBuilder([NodeIdentity("n1")])
     correlator.last_login = lambda _: Identity("ssh", login_at, hostname=hostname)
     shown = ConsoleReader("n1", "console").feed(console.replace("\n", "\r\n").encode(), 1000.0)
     for signal in (*before, *shown, *after):
         correlator.feed(signal, 1000.0, "n1")
-    return correlator.timeline("n1", 1000.0 + seconds)
+    return correlator.current_timeline("n1", 1000.0 + seconds)
 
 
 @pytest.mark.parametrize(

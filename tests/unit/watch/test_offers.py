@@ -12,7 +12,7 @@ from plasmatui.model.event import FindingCleared
 from plasmatui.model.node import Node
 from plasmatui.operations.power import firewall_detection
 from plasmatui.operations.runner.errors import NodeFailedError
-from plasmatui.watch.offers import BootOffers
+from plasmatui.watch.offers import BootOfferTracker
 from plasmatui.watch.parsers.dnsmasq import DnsmasqParser
 
 MAC, OTHER, SERVER = "52:54:00:12:00:01", "52:54:00:12:00:02", "192.168.122.1"
@@ -26,14 +26,14 @@ class Boot:
     """The order of node01, with the server's log and a clock."""
 
     def __init__(self, monkeypatch, macs=(), dhcp=BUILTIN):
-        self.now, self.told, self.offers, self._parser = 100.0, [], BootOffers(), DnsmasqParser("dhcp")
+        self.now, self.told, self.offers, self._parser = 100.0, [], BootOfferTracker(), DnsmasqParser("dhcp")
         monkeypatch.setattr(
             firewall_detection, "time", SimpleNamespace(time=lambda: self.now, monotonic=lambda: self.now)
         )
         nodes = {"node01": Node("node01", macs=macs), "node02": Node("node02", macs=(OTHER,))}
         site = SimpleNamespace(
             inventory=lambda: SimpleNamespace(nodes=nodes, pxe=Pxe(SERVER, "virbr0", 8081, dhcp)),
-            boots=SimpleNamespace(dhcp_offers_without_download=self.offers.unfollowed),
+            boots=SimpleNamespace(dhcp_offers_without_download=self.offers.offers_without_request),
             state=lambda _: SimpleNamespace(facts=SimpleNamespace(identity=lambda _: None)),
         )
         work = SimpleNamespace(node="node01", site=site, record_event=self.told.append, log=id, show_progress=id)
@@ -42,12 +42,14 @@ class Boot:
     def log(self, *lines):
         for line in lines:
             self.now += 1
-            for signal in self._parser.read(line, self.now, "1", line, 1):
-                self.offers.hear(signal, self.now)
+            for signal in self._parser.parse_message(line, self.now, "1", line, 1):
+                self.offers.record_signal(signal, self.now)
             self.watch.poll()
 
     def request(self, address):
-        self.offers.hear(Signal(kind=SignalKind.HTTP_REQUEST, evidence=Evidence("http", 1, ""), ip=address), self.now)
+        self.offers.record_signal(
+            Signal(kind=SignalKind.HTTP_REQUEST, evidence=Evidence("http", 1, ""), ip=address), self.now
+        )
 
     def wait(self, seconds):
         self.now += seconds

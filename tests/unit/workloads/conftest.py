@@ -6,8 +6,8 @@ import pytest
 
 from plasmatui.inventory.loader import load
 from plasmatui.model.command import Completed
-from plasmatui.workloads.programs import Programs
-from plasmatui.workloads.registry import Workloads
+from plasmatui.workloads.programs import ClusterToolRunner
+from plasmatui.workloads.registry import WorkloadRegistry
 
 
 class Answers(dict):
@@ -31,7 +31,7 @@ def answers(monkeypatch):
     async def run(_, *argv, stdin=b""):
         return found.to(" ".join((*argv, stdin.decode())).rstrip())
 
-    monkeypatch.setattr(Programs, "run", run)
+    monkeypatch.setattr(ClusterToolRunner, "run", run)
     return found
 
 
@@ -46,6 +46,6 @@ def workloads_of(tmp_path):
             f"version: 1\ncluster: {{name: lab}}\n{nodes}\nprofiles: {{p: {{services: [{service}]}}}}\n{more}"
         )
         inventory = load(path)
-        return Workloads(lambda: inventory, None, None, frozenset)
+        return WorkloadRegistry(lambda: inventory, None, None, frozenset)
 
     return make

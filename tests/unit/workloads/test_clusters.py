@@ -11,8 +11,8 @@ from plasmatui.model.command import Completed
 from plasmatui.model.node import NodeState
 from plasmatui.model.step import Effect, Step
 from plasmatui.workloads import guard as guard_module
-from plasmatui.workloads.guard import Leaving, WorkloadGuard, leaving
-from plasmatui.workloads.workload import WorkloadError, snapshot
+from plasmatui.workloads.guard import WorkloadGuard, WorkloadImpact, workload_impact_of
+from plasmatui.workloads.workload import WorkloadError, caching_cluster_reads
 from tests.unit.workloads.answers import N1, NOBODY, READY, budget, ceph, kubernetes, pod
 
 
@@ -21,14 +21,18 @@ from tests.unit.workloads.answers import N1, NOBODY, READY, budget, ceph, kubern
 async def test_an_answer_that_is_not_understood_is_neither_empty_nor_safe(answers, workloads_of, service, answer):
     answers[""] = answer
     (cluster,) = workloads_of(service).clusters()
-    for call in (cluster.status, lambda: cluster.blockers(N1, NOBODY, abrupt=True), lambda: cluster.cordon("n1")):
+    for call in (
+        cluster.read_facts,
+        lambda: cluster.find_blockers(N1, NOBODY, is_abrupt=True),
+        lambda: cluster.cordon("n1"),
+    ):
         with pytest.raises(WorkloadError):
             await call()
 
 
 async def test_a_missing_program_is_named_with_its_remedy(workloads_of, monkeypatch):
     monkeypatch.setenv("PATH", "/nowhere")
-    (facts,) = (await workloads_of("slurm").facts_of(["n1"]))["n1"]
+    (facts,) = (await workloads_of("slurm").read_facts_by_node(["n1"]))["n1"]
     assert (facts.count, facts.problem) == (None, "slurm: scontrol is not found on this host")
     assert "services.slurm.ssh" in facts.remedy
 
@@ -42,7 +46,7 @@ async def test_members_are_found_by_a_longer_name_or_by_their_address(answers, w
     kubernetes(answers, ["N1.example.com", by_address], [pod("ip-12")])
     (cluster,) = workloads_of("kubernetes").clusters()
 
-    found = await cluster.status()
+    found = await cluster.read_facts()
 
     assert {node: each.summary for node, each in found.items()} == {
         "n1": "Ready",
@@ -73,8 +77,8 @@ async def test_a_node_that_may_be_listed_under_another_name_is_not_empty(answers
 async def test_a_budget_holds_the_pods_that_it_selects(answers, workloads_of, selector, held):
     kubernetes(answers, pods=[pod("n1", app="db")], budgets=[budget(selector)])
     (cluster,) = workloads_of("kubernetes").clusters()
-    assert bool(await cluster.blockers(N1, NOBODY, abrupt=True)) is held
-    assert await cluster.blockers(N1, NOBODY, abrupt=False) == (), (
+    assert bool(await cluster.find_blockers(N1, NOBODY, is_abrupt=True)) is held
+    assert await cluster.find_blockers(N1, NOBODY, is_abrupt=False) == (), (
         "operators lift their budgets when a node is cordoned"
     )
 
@@ -95,16 +99,16 @@ async def test_a_budget_that_lacks_pods_holds_one_that_is_not_ready(
     lacking["status"]["currentHealthy"], lacking["spec"]["unhealthyPodEvictionPolicy"] = healthy, policy
     kubernetes(answers, pods=[pod("n1") | {"status": {"phase": phase}}], budgets=[lacking])
     (cluster,) = workloads_of("kubernetes").clusters()
-    assert ("is blocked by its budget" in (await cluster.status())["n1"].work[0]) is held
+    assert ("is blocked by its budget" in (await cluster.read_facts())["n1"].work[0]) is held
 
 
 async def test_a_poll_of_a_large_cluster_leaves_the_pods_uncounted(answers, workloads_of):
     kubernetes(answers, pods=[pod("n1")], more="next-page")
     (cluster,) = workloads_of("kubernetes").clusters()
-    assert (await cluster.status())["n1"].count is None
+    assert (await cluster.read_facts())["n1"].count is None
     answers.calls.clear()
 
-    await asyncio.gather(*(cluster.status() for _ in range(5)))
+    await asyncio.gather(*(cluster.read_facts() for _ in range(5)))
 
     assert answers.calls == ["kubectl get --raw /api/v1/nodes"]
 
@@ -135,7 +139,7 @@ async def test_slurm_states(answers, workloads_of, state, reason, summary, ready
     )
     answers["squeue"] = answers["update"] = ""
     (cluster,) = workloads_of("slurm").clusters()
-    facts = (await cluster.status())["n1"]
+    facts = (await cluster.read_facts())["n1"]
     assert (facts.summary, facts.ready, bool(await cluster.cordon("n1"))) == (summary, ready, cordons)
 
 
@@ -175,11 +179,14 @@ async def test_an_odd_field_costs_its_own_member_which_is_never_safe(answers, wo
     odd(answers)
     (cluster,) = workloads_of(service).clusters()
 
-    found = await cluster.status()
+    found = await cluster.read_facts()
 
     assert (found["n1"].ready, found["n2"].ready, found["n2"].count) == (True, None, None)
-    assert await cluster.blockers(N1, NOBODY, abrupt=True) == ()
-    for call in (lambda: cluster.blockers(frozenset({"n2"}), NOBODY, abrupt=True), lambda: cluster.cordon("n2")):
+    assert await cluster.find_blockers(N1, NOBODY, is_abrupt=True) == ()
+    for call in (
+        lambda: cluster.find_blockers(frozenset({"n2"}), NOBODY, is_abrupt=True),
+        lambda: cluster.cordon("n2"),
+    ):
         with pytest.raises(WorkloadError, match="n2 is not understood"):
             await call()
 
@@ -187,15 +194,15 @@ async def test_an_odd_field_costs_its_own_member_which_is_never_safe(answers, wo
 async def test_an_odd_budget_protects_the_pods_of_its_namespace(answers, workloads_of):
     kubernetes(answers, pods=[pod("n1")], budgets=[budget({"matchExpressions": [{"key": "a", "operator": "Gt"}]})])
     (cluster,) = workloads_of("kubernetes").clusters()
-    assert "budget a/b is not understood" in (await cluster.blockers(N1, NOBODY, abrupt=True))[0].text
-    assert await cluster.blockers(frozenset({"n2"}), NOBODY, abrupt=True) == ()
-    assert await cluster.blockers(N1, NOBODY, abrupt=False) == ()
+    assert "budget a/b is not understood" in (await cluster.find_blockers(N1, NOBODY, is_abrupt=True))[0].text
+    assert await cluster.find_blockers(frozenset({"n2"}), NOBODY, is_abrupt=True) == ()
+    assert await cluster.find_blockers(N1, NOBODY, is_abrupt=False) == ()
 
 
 async def test_a_job_with_an_odd_list_of_nodes_counts_for_nodes_that_are_named_alike(answers, workloads_of):
     answers["show nodes"] = "NodeName=n1 State=IDLE\nNodeName=gpu2 NodeAddr=192.0.2.12 State=IDLE\n"
     answers["squeue"] = "7|ada|SUSPENDED|N/A|gpu[2-1:x]\n"
-    found = await workloads_of("slurm").clusters()[0].status()
+    found = await workloads_of("slurm").clusters()[0].read_facts()
     assert (found["n1"].count, found["n2"].count) == (0, 1)
 
 
@@ -204,21 +211,21 @@ async def test_a_float_that_json_has_no_form_for_costs_nothing(answers, workload
     ceph(answers)
     answers["osd dump"]["crush_node_flags"] = {"inf": ["noin"]}
     answers["osd dump"] = json.dumps(answers["osd dump"])[:-1] + f', "pools": [{{"score_acting": {number}}}]}}'
-    assert (await workloads_of("ceph").clusters()[0].status())["n1"].ready
+    assert (await workloads_of("ceph").clusters()[0].read_facts())["n1"].ready
 
 
 async def test_a_poll_of_ceph_reads_only_the_maps_that_changed(answers, workloads_of):
     ceph(answers)
     (cluster,) = workloads_of("ceph").clusters()
-    await cluster.status()
+    await cluster.read_facts()
     answers.calls.clear()
-    assert (await cluster.status())["n1"].ready
+    assert (await cluster.read_facts())["n1"].ready
     assert len(answers.calls) == 1
 
     answers["status"]["osdmap"]["epoch"] = 2
-    assert (await cluster.status())["n1"].ready, "the monitor that gave the map was behind"
+    assert (await cluster.read_facts())["n1"].ready, "the monitor that gave the map was behind"
     answers["osd dump"]["epoch"], answers["osd dump"]["osds"][0]["up"] = 2, 0
-    assert not (await cluster.status())["n1"].ready
+    assert not (await cluster.read_facts())["n1"].ready
 
 
 async def test_a_node_that_was_just_reset_counts_as_out_until_its_cluster_can_know(answers, workloads_of, monkeypatch):
@@ -229,36 +236,39 @@ async def test_a_node_that_was_just_reset_counts_as_out_until_its_cluster_can_kn
         return frozenset()
 
     guard = WorkloadGuard(workloads_of("ceph"), lambda: {name: NodeState(name) for name in ("n1", "n2")}, idle)
-    assert await guard.enter("n1", NOBODY, Leaving.ABRUPTLY, override=False) is None
+    assert await guard.admit_disruption("n1", NOBODY, WorkloadImpact.ABRUPTLY, skip_all_checks=False) is None
 
-    assert "without n[1-2]" in (await guard.enter("n2", NOBODY, Leaving.DRAINED, override=False)).text
-    assert await guard.enter("n2", NOBODY, Leaving.DRAINED, override=True) is None
-    assert await guard.enter("n2", NOBODY, Leaving.STAYS, override=False) is None
-    monkeypatch.setattr(guard_module, "NOTICE", 0.0)
-    assert await guard.enter("n2", NOBODY, Leaving.DRAINED, override=False) is None
-    assert await guard.enter("n2", N1, Leaving.DRAINED, override=False) is not None
+    assert (
+        "without n[1-2]"
+        in (await guard.admit_disruption("n2", NOBODY, WorkloadImpact.DRAINED, skip_all_checks=False)).text
+    )
+    assert await guard.admit_disruption("n2", NOBODY, WorkloadImpact.DRAINED, skip_all_checks=True) is None
+    assert await guard.admit_disruption("n2", NOBODY, WorkloadImpact.STAYS, skip_all_checks=False) is None
+    monkeypatch.setattr(guard_module, "OUTAGE_DETECTION_SECONDS", 0.0)
+    assert await guard.admit_disruption("n2", NOBODY, WorkloadImpact.DRAINED, skip_all_checks=False) is None
+    assert await guard.admit_disruption("n2", N1, WorkloadImpact.DRAINED, skip_all_checks=False) is not None
 
 
 @pytest.mark.parametrize(
     ("steps", "how"),
     [
-        ([(Effect.STOPS_SERVICE, "chainfire"), (Effect.RELOADS_SERVICE, "iam")], Leaving.STAYS),
-        ([(Effect.STOPS_SERVICE, "ceph")], Leaving.ABRUPTLY),
-        ([(Effect.STOPS_MACHINE, "")], Leaving.ABRUPTLY),
-        ([(Effect.MOVES_WORK, ""), (Effect.STOPS_MACHINE, "")], Leaving.DRAINED),
-        ([(Effect.MOVES_WORK, "ceph"), (Effect.STOPS_SERVICE, "chainfire")], Leaving.DRAINED),
+        ([(Effect.STOPS_SERVICE, "chainfire"), (Effect.RELOADS_SERVICE, "iam")], WorkloadImpact.STAYS),
+        ([(Effect.STOPS_SERVICE, "ceph")], WorkloadImpact.ABRUPTLY),
+        ([(Effect.STOPS_MACHINE, "")], WorkloadImpact.ABRUPTLY),
+        ([(Effect.MOVES_WORK, ""), (Effect.STOPS_MACHINE, "")], WorkloadImpact.DRAINED),
+        ([(Effect.MOVES_WORK, "ceph"), (Effect.STOPS_SERVICE, "chainfire")], WorkloadImpact.DRAINED),
     ],
 )
 def test_steps_say_how_the_work_leaves(workloads_of, steps, how):
     steps = [Step("any", "", "", 1.0, effect=effect, service=service) for effect, service in steps]
-    assert leaving(steps, workloads_of("ceph")._inventory()) is how
+    assert workload_impact_of(steps, workloads_of("ceph")._inventory()) is how
 
 
 def test_a_service_of_a_released_inventory_keeps_its_meaning(workloads_of):
     assert workloads_of("ceph", "services: {ceph: {port: 6789}}").clusters() == ()
     assert workloads_of("k8shost").clusters() == ()
     (cluster,) = workloads_of("k8shost", "services: {k8shost: {kind: kubernetes, ssh: n2}}").clusters()
-    assert cluster.steps("n1")[1].command.startswith(
+    assert cluster.drain_and_undrain_steps("n1")[1].command.startswith(
         "ssh n2 kubectl --kubeconfig=/etc/kubernetes/admin.conf patch node/n1"
     )
 
@@ -267,11 +277,11 @@ async def test_a_snapshot_reads_each_thing_once_and_ends_with_its_block(answers,
     kubernetes(answers, pods=[pod("n1")])
     (cluster,) = workloads_of("kubernetes").clusters()
 
-    with snapshot():
-        await cluster.blockers(N1, NOBODY, abrupt=True)
-        await cluster.status(N1)
+    with caching_cluster_reads():
+        await cluster.find_blockers(N1, NOBODY, is_abrupt=True)
+        await cluster.read_facts(N1)
         assert len(answers.calls) == 3
-        later = asyncio.create_task(cluster.status(N1))
+        later = asyncio.create_task(cluster.read_facts(N1))
     kubernetes(answers)
 
     assert (await later)["n1"].count == 0

@@ -7,7 +7,7 @@ from types import SimpleNamespace
 
 import pytest
 
-from plasmatui.cluster.clients import Answer, ClusterClients
+from plasmatui.cluster.clients import ClusterClients, ServiceResponse
 from plasmatui.model.command import Completed
 from plasmatui.workloads import plasmavmc
 from plasmatui.workloads.workload import WorkloadError
@@ -20,15 +20,17 @@ def status_of(workloads_of, monkeypatch):
     async def status(vms, health, units=b""):
         async def ask(_, method, node, service, path, *__, **___):
             body = {"status": "healthy", **health} if path == "/health" else {"vms": vms}
-            return Answer(node, service, 200, body, True, 0.0)
+            return ServiceResponse(node, service, 200, body, True, 0.0)
 
         async def run(argv, timeout):
             return Completed(0, units)
 
-        monkeypatch.setattr(ClusterClients, "ask", ask)
+        monkeypatch.setattr(ClusterClients, "request", ask)
         hosts = SimpleNamespace(system=lambda _: SimpleNamespace(run=run))
         clients = ClusterClients(workloads_of("plasmavmc")._inventory())
-        return (await plasmavmc.PlasmaVmc(clients, lambda: hosts, frozenset, asyncio.Lock()).status(["n1"]))["n1"]
+        return (await plasmavmc.PlasmaVmcDrain(clients, lambda: hosts, frozenset, asyncio.Lock()).read_facts(["n1"]))[
+            "n1"
+        ]
 
     return status
 
@@ -46,6 +48,6 @@ async def test_a_node_that_counts_no_vm_itself_is_empty(status_of):
 async def test_the_unit_of_a_vm_that_no_list_has_is_waited_for_and_then_refused(status_of, monkeypatch):
     unit = b"plasmavmc-vm@vm-7.service loaded active running\n"
     assert (await status_of([], {"vms_running": 0}, unit)).work == ("the unit plasmavmc-vm@vm-7.service",)
-    monkeypatch.setattr(plasmavmc, "LAG", 0.0)
+    monkeypatch.setattr(plasmavmc, "VM_COUNT_LAG_SECONDS", 0.0)
     with pytest.raises(WorkloadError, match="no VM is listed on the node"):
         await status_of([], {"vms_running": 0}, unit)

@@ -8,7 +8,7 @@ from plasmatui.model.command import Completed
 from plasmatui.model.node import NodeState, PowerState
 from plasmatui.model.words import Power
 from plasmatui.workloads import programs
-from plasmatui.workloads.guard import Leaving, WorkloadGuard
+from plasmatui.workloads.guard import WorkloadGuard, WorkloadImpact
 from plasmatui.workloads.workload import WorkloadError
 from tests.unit.workloads.answers import N1, NOBODY, READY, budget, ceph, kubernetes, pod
 
@@ -54,15 +54,15 @@ def noout(answers, *, ours):
 )
 async def test_the_last_node_that_takes_pods_stays(answers, cluster_of, others, out, refused):
     kubernetes(answers, ["n1", *others])
-    assert bool(await cluster_of("kubernetes").blockers(N1, out, abrupt=False)) is refused
+    assert bool(await cluster_of("kubernetes").find_blockers(N1, out, is_abrupt=False)) is refused
 
 
 async def test_pods_of_nodes_that_are_out_count_against_a_budget(answers, cluster_of):
     answers["nodeName%3Dn2"] = {"kind": "PodList", "metadata": {}, "items": [pod("n2")]}
     kubernetes(answers, pods=[pod("n1")], budgets=[budget({}, allowed=1)])
     cluster = cluster_of("kubernetes")
-    assert await cluster.blockers(N1, NOBODY, abrupt=True) == ()
-    assert "would lose 2" in (await cluster.blockers(N1, N2, abrupt=True))[0].text
+    assert await cluster.find_blockers(N1, NOBODY, is_abrupt=True) == ()
+    assert "would lose 2" in (await cluster.find_blockers(N1, N2, is_abrupt=True))[0].text
 
 
 @pytest.mark.parametrize("option", ["force", "delete_emptydir_data"])
@@ -76,8 +76,8 @@ async def test_bare_pods_and_local_data_are_evicted_only_if_the_inventory_says_s
     kubernetes(answers, [node("n1", unschedulable=True), "n2"], [precious])
     cluster = cluster_of("kubernetes")
 
-    assert f"set services.kubernetes.{option}" in (await cluster.blockers(N1, NOBODY, abrupt=False))[0].text
-    assert (await cluster.cordon("n1"), (await cluster.status(N1))["n1"].count) == ((), 1)
+    assert f"set services.kubernetes.{option}" in (await cluster.find_blockers(N1, NOBODY, is_abrupt=False))[0].text
+    assert (await cluster.cordon("n1"), (await cluster.read_facts(N1))["n1"].count) == ((), 1)
 
     allowed = cluster_of("kubernetes", f"services: {{kubernetes: {{{option}: true}}}}")
     assert await allowed.cordon("n1") == ("kubernetes: evicted a/on-n1",)
@@ -88,7 +88,7 @@ async def test_pods_that_belong_to_their_node_stay(answers, cluster_of, owner):
     own = pod("n1")
     own["metadata"]["ownerReferences"][0]["kind"] = owner
     kubernetes(answers, pods=[own])
-    assert (await cluster_of("kubernetes").status(N1))["n1"].count == 0
+    assert (await cluster_of("kubernetes").read_facts(N1))["n1"].count == 0
 
 
 async def test_a_terminating_pod_is_waited_for_unless_its_node_is_dead(answers, cluster_of):
@@ -96,14 +96,14 @@ async def test_a_terminating_pod_is_waited_for_unless_its_node_is_dead(answers, 
     for each in pods:
         each["metadata"]["deletionTimestamp"] = "2026-01-01T00:00:00Z"
     kubernetes(answers, ["n1", node("n2", {})], pods)
-    found = await cluster_of("kubernetes").status()
+    found = await cluster_of("kubernetes").read_facts()
     assert (found["n1"].count, found["n2"].count) == (1, 0)
 
 
 async def test_a_drain_sees_the_pods_of_every_page(answers, cluster_of):
     answers["continue=next"] = {"kind": "PodList", "metadata": {}, "items": [pod("n1")]}
     kubernetes(answers, more="next")
-    assert (await cluster_of("kubernetes").status(N1))["n1"].count == 1
+    assert (await cluster_of("kubernetes").read_facts(N1))["n1"].count == 1
 
 
 async def test_an_eviction_names_its_pod_by_uid_and_only_a_budget_may_put_it_off(answers, cluster_of):
@@ -137,12 +137,12 @@ async def test_only_our_own_cordon_of_kubernetes_is_undone(answers, cluster_of, 
 async def test_a_held_pod_is_asked_to_leave_and_asked_again_after_a_pause(answers, workloads_of, monkeypatch):
     answers["eviction"] = Completed(1, err=b"Error from server (TooManyRequests): Cannot evict pod")
     kubernetes(answers, [node("n1", unschedulable=True)], [pod("n1")], [budget({})])
-    drain = workloads_of("kubernetes").of("n1")[-1]
+    drain = workloads_of("kubernetes").workloads_of("n1")[-1]
     for _ in range(2):
         await drain.cordon("n1")
     assert len(changes(answers)) == 1
 
-    monkeypatch.setattr("plasmatui.workloads.kubernetes.RETRY", 0.0)
+    monkeypatch.setattr("plasmatui.workloads.kubernetes.EVICTION_RETRY_INTERVAL", 0.0)
     await drain.cordon("n1")
     assert len(changes(answers)) == 2
 
@@ -152,11 +152,11 @@ async def test_a_pod_that_came_after_the_cordon_stays_unless_the_cordon_was_lift
     first, successor = pod("n1"), pod("n1")
     successor["metadata"]["uid"] = "new"
     kubernetes(answers, [node("n1", unschedulable=True)], [first])
-    drain = workloads_of("kubernetes").of("n1")[-1]
+    drain = workloads_of("kubernetes").workloads_of("n1")[-1]
     await drain.cordon("n1")
 
     kubernetes(answers, [node("n1", unschedulable=True)], [successor])
-    assert (await drain.cordon("n1"), (await drain.status(N1))["n1"].count) == ((), 0)
+    assert (await drain.cordon("n1"), (await drain.read_facts(N1))["n1"].count) == ((), 0)
 
     kubernetes(answers, ["n1"], [successor])
     assert await drain.cordon("n1") == ("kubernetes: cordoned", "kubernetes: evicted a/on-n1")
@@ -170,7 +170,7 @@ async def test_a_node_that_may_be_listed_under_another_name_is_neither_safe_nor_
     for hosts in answers["node ls"].values():
         hosts["other"] = hosts.pop("n1")
     cluster = cluster_of(service)
-    for call in (lambda: cluster.blockers(N1, NOBODY, abrupt=True), lambda: cluster.cordon("n1")):
+    for call in (lambda: cluster.find_blockers(N1, NOBODY, is_abrupt=True), lambda: cluster.cordon("n1")):
         with pytest.raises(WorkloadError, match=r"does not list n1\. It lists other"):
             await call()
 
@@ -182,15 +182,15 @@ async def test_a_node_that_may_be_listed_under_another_name_is_neither_safe_nor_
 async def test_a_job_is_waited_for_and_not_killed_unless_its_node_is_dead(answers, cluster_of, state, job, count):
     slurm(answers, state, f"7|ada|{job}|N/A|gpu[1-2],n[1,3]\n")
     cluster = cluster_of("slurm")
-    assert (await cluster.status(N1))["n1"].count == count
-    assert len(await cluster.blockers(N1, NOBODY, abrupt=True)) == count
-    assert await cluster.blockers(N1, NOBODY, abrupt=False) == ()
+    assert (await cluster.read_facts(N1))["n1"].count == count
+    assert len(await cluster.find_blockers(N1, NOBODY, is_abrupt=True)) == count
+    assert await cluster.find_blockers(N1, NOBODY, is_abrupt=False) == ()
 
 
 async def test_a_list_of_jobs_that_is_not_understood_is_not_empty(answers, cluster_of):
     slurm(answers, jobs="JOBID PARTITION NAME\n")
     with pytest.raises(WorkloadError, match="not understood"):
-        await cluster_of("slurm").status()
+        await cluster_of("slurm").read_facts()
 
 
 @pytest.mark.parametrize(
@@ -228,8 +228,8 @@ async def test_ceph_is_asked_about_drained_hosts_too(answers, cluster_of):
     answers["ok-to-stop 0 1"] = UNSAFE
     ceph(answers)
     noout(answers, ours=True)
-    (blocker,) = await cluster_of("ceph").blockers(N2, NOBODY, abrupt=False)
-    assert (blocker.text, blocker.lasting) == ("without n[1-2]: unsafe to stop osd(s) at this time", True)
+    (blocker,) = await cluster_of("ceph").find_blockers(N2, NOBODY, is_abrupt=False)
+    assert (blocker.text, blocker.is_permanent) == ("without n[1-2]: unsafe to stop osd(s) at this time", True)
 
 
 def asked(answers):
@@ -242,7 +242,7 @@ async def test_ceph_judges_all_daemons_that_it_names_for_the_hosts(answers, clus
     answers["node ls"]["mds"] = {"n1.example.com": ["fs"]}
     answers["node ls"]["mon"]["n1"].append("removed")
 
-    (blocker,) = await cluster_of("ceph").blockers(N1, N2, abrupt=True)
+    (blocker,) = await cluster_of("ceph").find_blockers(N1, N2, is_abrupt=True)
 
     assert blocker.text == "without n[1-2]: insufficient standby MDS daemons"
     assert asked(answers) == ["mds ok-to-stop fs", "mon ok-to-stop a b", "osd ok-to-stop 0 1"]
@@ -252,8 +252,8 @@ async def test_a_monitor_that_is_out_of_the_quorum_may_go(answers, cluster_of):
     answers["mon ok-to-stop"] = Completed(16, err=b"Error EBUSY: not enough monitors would be available")
     ceph(answers, quorum="bc")
     cluster = cluster_of("ceph")
-    assert await cluster.blockers(N1, NOBODY, abrupt=True) == ()
-    assert "not enough monitors" in (await cluster.blockers(N2, NOBODY, abrupt=True))[0].text
+    assert await cluster.find_blockers(N1, NOBODY, is_abrupt=True) == ()
+    assert "not enough monitors" in (await cluster.find_blockers(N2, NOBODY, is_abrupt=True))[0].text
 
 
 @pytest.mark.parametrize(("kind", "daemon"), [("mon", "mon.c"), ("osd", "osd.2"), ("mds", "mds.fs")])
@@ -261,7 +261,7 @@ async def test_a_daemon_without_a_host_refuses(answers, cluster_of, kind, daemon
     ceph(answers)
     answers["status"]["fsmap"], answers["node ls"]["mds"] = {"by_rank": [{"name": "fs"}]}, {"n3": ["fs"]}
     del answers["node ls"][kind]["n3"]
-    (blocker,) = await cluster_of("ceph").blockers(N1, NOBODY, abrupt=True)
+    (blocker,) = await cluster_of("ceph").find_blockers(N1, NOBODY, is_abrupt=True)
     assert f"on which host {daemon} runs" in blocker.text
 
 
@@ -290,14 +290,14 @@ async def test_a_failure_of_ok_to_stop_is_no_answer(answers, cluster_of):
     ceph(answers)
     answers["ok-to-stop"] = Completed(13, err=b"Error EACCES: access denied")
     with pytest.raises(WorkloadError, match="EACCES"):
-        await cluster_of("ceph").blockers(N1, NOBODY, abrupt=True)
+        await cluster_of("ceph").find_blockers(N1, NOBODY, is_abrupt=True)
 
 
 async def test_an_answer_that_was_cut_off_is_not_read(cluster_of, monkeypatch):
-    monkeypatch.setattr(programs, "MAX_BYTES", 10)
+    monkeypatch.setattr(programs, "MAX_OUTPUT_BYTES", 10)
     cluster = cluster_of("slurm", "services: {slurm: {wrapper: [echo, NodeName=n1, State=IDLE]}}")
     with pytest.raises(WorkloadError, match="it is longer than"):
-        await cluster.status()
+        await cluster.read_facts()
 
 
 def guard_of(workloads, states=()):
@@ -310,19 +310,31 @@ def guard_of(workloads, states=()):
 async def test_a_cluster_that_cannot_be_asked_refuses_plan_and_step(answers, workloads_of):
     answers[""] = Completed(1, err=b"connection refused")
     guard = guard_of(workloads_of("kubernetes"))
-    assert "connection refused" in (await guard.look(N1, Leaving.DRAINED, together=True)).all.text
-    assert "connection refused" in (await guard.enter("n1", NOBODY, Leaving.DRAINED, override=False)).text
+    assert (
+        "connection refused"
+        in (await guard.check_plan(N1, WorkloadImpact.DRAINED, all_at_once=True)).for_all_nodes.text
+    )
+    assert (
+        "connection refused"
+        in (await guard.admit_disruption("n1", NOBODY, WorkloadImpact.DRAINED, skip_all_checks=False)).text
+    )
 
 
 async def test_nodes_that_go_together_are_judged_together(answers, workloads_of):
     kubernetes(answers)
     guard = guard_of(workloads_of("kubernetes"))
-    assert "no node could run pods" in (await guard.look(ALL, Leaving.DRAINED, together=True)).all.text
-    assert (await guard.look(ALL, Leaving.DRAINED, together=False)).nodes == {}
+    assert (
+        "no node could run pods"
+        in (await guard.check_plan(ALL, WorkloadImpact.DRAINED, all_at_once=True)).for_all_nodes.text
+    )
+    assert (await guard.check_plan(ALL, WorkloadImpact.DRAINED, all_at_once=False)).by_node == {}
 
 
 async def test_a_node_that_is_off_counts_as_out_before_its_cluster_knows(answers, workloads_of):
     kubernetes(answers, ["n1", "n2"])
     off = NodeState("n2", power=PowerState(Power.OFF))
     guard = guard_of(workloads_of("kubernetes"), [off])
-    assert "no node could run pods" in (await guard.enter("n1", NOBODY, Leaving.DRAINED, override=False)).text
+    assert (
+        "no node could run pods"
+        in (await guard.admit_disruption("n1", NOBODY, WorkloadImpact.DRAINED, skip_all_checks=False)).text
+    )

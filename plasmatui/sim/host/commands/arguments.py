@@ -10,8 +10,9 @@ class UsageError(ValueError):
 
 
 class Options:
-    """The given options: `"x" in options`, `options["x"]` (the last one), `options.each("x")`. `rest` has the
-    operands.
+    """The given options: `"x" in options`, `options["x"]` (the last one), `options.each("x")`.
+
+    `rest` has the operands.
 
     Args:
         values: names of options with a value, without dashes.

@@ -60,8 +60,10 @@ def _overwrite(host: Host, path: str, data: bytes) -> None:
 
 
 async def _dd(call: Call) -> int:
-    """`dd of=FILE`, for GRUB's files and an EFI variable. A file of efivarfs is four bytes of attributes and the value
-    (Linux's efivarfs.rst)."""
+    """`dd of=FILE`, for GRUB's files and an EFI variable.
+
+    A file of efivarfs is four bytes of attributes and the value (Linux's efivarfs.rst).
+    """
     for path in (GRUB_ENVIRONMENT, GRUB_MENU):
         if f"of={path}" in call.arguments:
             _overwrite(call.host, path, await call.input())

@@ -91,8 +91,10 @@ def _keep(host: Host, builds: list[Build], store: dict[str, Build], *, to_target
 
 
 async def run_disko(call: Call) -> int:
-    """Run a disko script. Exit codes and texts are those of the real one, which prints each command to standard
-    error first."""
+    """Run a disko script.
+
+    Exit codes and texts are those of the real one, which prints each command to standard error first.
+    """
     script = call.host.store[call.argv[0]]
     assert isinstance(script, DiskoScript)
     return await _Disko(call, script).run()
@@ -285,8 +287,10 @@ async def _nixos_install(call: Call) -> int:
 
 
 async def run_kexec(call: Call) -> int:
-    """Run the `run` script of a kexec tarball: start the installer a little later, or fail with the fault
-    `kexec-fails`."""
+    """Run the `run` script of a kexec tarball.
+
+    It starts the installer a little later, or fails with the fault `kexec-fails`.
+    """
     if "kexec-fails" in call.host.faults:
         call.say("kexec failed, dumping dmesg", "kexec_file_load failed: Resource busy")
         return 1

@@ -78,8 +78,10 @@ def _matches(fields: dict[str, str], words: list[str]) -> bool:
 
 
 def _moment(text: str, now: float) -> float | None:
-    """Return the Unix seconds of `@SECONDS`, a date and time (UTC), `-5min`, `10 minutes ago` or today; None if
-    invalid."""
+    """Return the Unix seconds of a time, or None if it is invalid.
+
+    The time is `@SECONDS`, a date and time (UTC), `-5min`, `10 minutes ago` or today.
+    """
     if text.startswith("@"):
         return float(text[1:])
     if text in ("today", "yesterday", "now"):

@@ -103,8 +103,10 @@ def _to_generation(call: Call, system: InstalledSystem, number: int | None) -> i
 
 
 async def _collect_garbage(call: Call) -> int:
-    """`nix-collect-garbage [-d]`: delete the systems that no generation, running system or root names. With -d, all
-    generations but the current one are deleted first. The boot menu stays as it is."""
+    """`nix-collect-garbage [-d]`: delete the systems that no generation, running system or root names.
+
+    With -d, all generations but the current one are deleted first. The boot menu stays as it is.
+    """
     system, files = call.host.system, call.files
     assert system is not None
     if {"-d", "--delete-old"} & set(call.arguments):
@@ -344,8 +346,10 @@ async def _nixos_rebuild(call: Call) -> int:
 
 
 def rebuild_code(call: Call, code: int, path: str, action: str, *, new: bool) -> int:
-    """Return nixos-rebuild's exit code for that of switch-to-configuration: the same in nixos-rebuild-ng, 1 in the
-    bash program."""
+    """Return nixos-rebuild's exit code for that of switch-to-configuration.
+
+    It is the same code in nixos-rebuild-ng, and 1 in the bash program.
+    """
     if code == 0:
         return 0
     if new:

@@ -1,5 +1,7 @@
-"""Imitates the scripts of `reboot --run` (`remote/detached_command_scripts.py`), and keeps the same files. The
-simulated commands print little, so all output stays in one part."""
+"""Imitates the scripts of `reboot --run` (`remote/detached_command_scripts.py`), and keeps the same files.
+
+The simulated commands print little, so all output stays in one part.
+"""
 
 from __future__ import annotations
 

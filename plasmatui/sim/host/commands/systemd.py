@@ -330,8 +330,10 @@ def _options_and_command(arguments: Sequence[str]) -> tuple[Options, list[str]]:
 async def _prepared(
     call: Call, unit: Unit, argv: list[str], properties: list[str], run: Callable[[Call], Awaitable[int]]
 ) -> bool:
-    """Stay inactive while the unit of `After=` starts, then run `ExecStartPre=`. Return False if the unit was stopped
-    in between."""
+    """Stay inactive while the unit of `After=` starts, then run `ExecStartPre=`.
+
+    Return False if the unit was stopped in between.
+    """
     units = call.host.units
     given = dict(part.partition("=")[::2] for part in properties)
     while unit.after and (after := units.find(unit.after)) is not None and after.state is UnitState.ACTIVATING:

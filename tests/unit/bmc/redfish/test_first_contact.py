@@ -13,7 +13,7 @@ from plasmatui.engine.trace.masking import to_masked_exchange
 from plasmatui.inventory.secrets import Secret
 from plasmatui.model.words import Power
 from plasmatui.trace import files, recording
-from plasmatui.trace.transcript import Transcript
+from plasmatui.trace.transcript import ExchangeFormatter
 from tests.support.reports import reported_bmc
 from tests.unit.bmc.redfish.stub import PASSWORD, SYSTEM, Reply, error
 
@@ -33,7 +33,7 @@ async def exchanges():
 
 
 def text_of(exchanges):
-    return "\n".join(map(Transcript().text, exchanges))
+    return "\n".join(map(ExchangeFormatter().format_exchange, exchanges))
 
 
 def basic_requests(stub):
@@ -121,7 +121,7 @@ async def test_answer_that_is_cut_off_keeps_its_bytes_and_no_part_of_a_secret(st
 async def test_failure_is_replayed_from_its_trace(stub, make, exchanges, tmp_path, method, path, reply):
     stub.on(method, path, reply)
     real = await failure_of(make())
-    files.append(tmp_path / "trace", exchanges)
+    files.append_exchanges(tmp_path / "trace", exchanges)
     replayed = await failure_of(reported_bmc(tmp_path / "trace", "node01"))
     assert replayed.id == real.id
     assert replayed.message.rpartition(": ")[2] == real.message.rpartition(": ")[2]
@@ -131,7 +131,7 @@ async def test_replay_says_that_it_cannot_reproduce_broken_http(stub, make, exch
     stub.on("POST", SESSIONS, Reply(cut=b"Zebra says no\r\n\r\n"))
     await failure_of(make())
     assert "Zebra says no" in exchanges[-1].problem
-    files.append(tmp_path / "trace", exchanges)
+    files.append_exchanges(tmp_path / "trace", exchanges)
     with pytest.raises(AssertionError, match="cannot be replayed"):
         await reported_bmc(tmp_path / "trace", "node01").power()
 

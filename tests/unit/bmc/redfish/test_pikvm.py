@@ -7,8 +7,8 @@ import pytest
 from plasmatui.cli.site.discover import machine_of
 from plasmatui.model.bmc import BootDevice, Device
 from plasmatui.model.words import Power, PowerAction
-from plasmatui.offline.discovery import search
-from plasmatui.offline.search_targets import Place
+from plasmatui.offline.discovery import search_for_bmcs
+from plasmatui.offline.search_targets import BmcSearchTarget
 from tests.unit.bmc.redfish.stub import RESET, SYSTEM, Reply
 
 ROOT = {"Id": "RootService", "Name": "Root Service", "RedfishVersion": "1.6.0"}
@@ -31,7 +31,9 @@ async def test_it_switches_power_although_its_root_redirects(pikvm, make):
 
 
 async def test_it_is_found_and_its_boot_device_counts_as_unknown(pikvm, make):
-    (found,) = await search([Place("127.0.0.1", pikvm.port, "redfish")], 500, lambda *_: None, {"ipmi": pikvm.port})
+    (found,) = await search_for_bmcs(
+        [BmcSearchTarget("127.0.0.1", pikvm.port, "redfish")], 500, lambda *_: None, {"ipmi": pikvm.port}
+    )
     controller = make(quirks=tuple((name, True) for name in machine_of(found, "admin").bmc.quirks))
     await controller.set_boot_device(BootDevice(Device.PXE))
     assert await controller.boot_device() is None

@@ -16,7 +16,7 @@ from plasmatui.inventory.loader import load
 from plasmatui.inventory.secrets import Secret
 from plasmatui.model.bios import Bios
 from plasmatui.model.words import Power
-from plasmatui.offline.discovery import Found, log_on
+from plasmatui.offline.discovery import DiscoveredBmc, read_bmcs_with_login
 from plasmatui.remote.jump_host_tunnels import Tunnels
 from plasmatui.report.bios import bios_lines
 from tests.unit.bmc.conftest import until
@@ -183,16 +183,19 @@ async def test_discover_makes_a_machine_of_each_system(stub, certificate):
     second = "/redfish/v1/Systems/2"
     stub.resources["/redfish/v1/Systems"]["Members"].append(link(second))
     stub.resources[second] = {**stub.system, "SerialNumber": "B"}
-    found = Found("127.0.0.1", False, RedfishService(""), stub.port, pin=certificate.pin)
-    machines = await log_on([found], USER, Secret(literal=PASSWORD), pytest.fail)
+    found = DiscoveredBmc("127.0.0.1", False, RedfishService(""), stub.port, certificate_pin=certificate.pin)
+    machines = await read_bmcs_with_login([found], USER, Secret(literal=PASSWORD), pytest.fail)
     assert [(each.system, each.serial) for each in machines] == [("1", ""), ("2", "B")]
 
 
 @pytest.mark.parametrize("pin", ["", "sha256:" + "ab" * 32])
 async def test_discover_sends_no_password_to_another_certificate_than_it_saw(stub, pin):
     told = []
-    await log_on(
-        [Found("127.0.0.1", False, RedfishService(""), stub.port, pin=pin)], USER, Secret(literal="x"), told.append
+    await read_bmcs_with_login(
+        [DiscoveredBmc("127.0.0.1", False, RedfishService(""), stub.port, certificate_pin=pin)],
+        USER,
+        Secret(literal="x"),
+        told.append,
     )
     assert (stub.asked, "certificate" in told[0]) == ([], True)
 

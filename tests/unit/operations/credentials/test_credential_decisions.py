@@ -30,7 +30,7 @@ def test_unnoted_password_file_counts_only_for_an_operation_that_runs_again(tmp_
 @pytest.mark.parametrize("before", ["", "SHA256:first"])
 async def test_key_from_before_the_rotation_is_recorded_once(monkeypatch, before):
     monkeypatch.setattr(ssh_key_rotation, "_read_public_keys", lambda _: ("old", "new"))
-    monkeypatch.setattr(ssh_key_rotation, "read_key", lambda _: SimpleNamespace(fingerprint="SHA256:now"))
+    monkeypatch.setattr(ssh_key_rotation, "read_provisioning_key", lambda _: SimpleNamespace(fingerprint="SHA256:now"))
     work = Mock(record=SimpleNamespace(before=before), run_change_step=AsyncMock(side_effect=[None, NextStepError]))
     with pytest.raises(NextStepError):
         await ssh_key_rotation.rotate(work, SimpleNamespace(old="old", new="new"))

@@ -16,7 +16,7 @@ from plasmatui.operations.health_gate.verdict import (
 from plasmatui.remote.units import Unit, UnitsSnapshot
 
 OK, DOWN, SILENT, UNTRUSTED, UNASKED = (
-    SimpleNamespace(status=status, finding=finding, askable=askable, message="")
+    SimpleNamespace(status=status, finding_id=finding, can_be_checked=askable, message="")
     for status, finding, askable in (
         (Health.OK, "", True),
         (Health.FAILED, "service-unhealthy", True),

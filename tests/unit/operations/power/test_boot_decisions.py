@@ -31,7 +31,7 @@ def test_boot_from_disk_without_a_failed_network_attempt_is_not_blamed_on_one():
 async def test_chosen_image_boots_only_on_its_architecture(monkeypatch, arch, refusal):
     image = SimpleNamespace(name="rescue@1", architecture="x86_64", netboot=None, profile="")
     monkeypatch.setattr(netboot_image_check, "_find_image", AsyncMock(return_value=image))
-    monkeypatch.setattr(netboot_image_check, "login_fault", lambda *_: "")
+    monkeypatch.setattr(netboot_image_check, "why_login_would_fail", lambda *_: "")
     inventory = SimpleNamespace(
         pxe=SimpleNamespace(builtin=True),
         nodes={"n1": SimpleNamespace(profile="worker")},
@@ -105,4 +105,6 @@ def test_request_from_before_the_power_command_is_not_of_this_boot():
 @pytest.mark.parametrize(("mac", "is_open"), [("52:54:00:00:00:01", False), ("52:54:00:00:00:02", True)])
 def test_mac_of_another_node_is_never_learnt(mac, is_open):
     inventory = SimpleNamespace(nodes={"n1": SimpleNamespace(macs=("52:54:00:00:00:01",))})
-    assert address_learning._is_waiting_and_unassigned(SimpleNamespace(mac=mac, waits=True), inventory) == is_open
+    assert (
+        address_learning._is_waiting_and_unassigned(SimpleNamespace(mac=mac, may_be_waiting=True), inventory) == is_open
+    )

@@ -15,7 +15,7 @@ from tests.engine.fakes import FakeBackend, make_site, rack
 
 async def test_a_node_that_another_engine_works_on_stays_left_out() -> None:
     """What an order finds out about a node must not bring it back into the plan."""
-    coordinator: Any = SimpleNamespace(held=lambda node: "n1 is reserved" if node == "n1" else "")
+    coordinator: Any = SimpleNamespace(describe_other_holder=lambda node: "n1 is reserved" if node == "n1" else "")
     site = dataclasses.replace(
         make_site(rack(2), FakeBackend(rack(2)), cast(Any, SimpleNamespace(typical_duration=lambda *_: 0.0))),
         coordinator=coordinator,

@@ -15,10 +15,10 @@ from plasmatui.model.step import Effect, Step
 from plasmatui.operations.power import boot_service_control
 from plasmatui.operations.runner import writability_check
 from plasmatui.paths import boot_states
-from plasmatui.pxe.installers.offers import Offer, Offers, Phase
-from plasmatui.pxe.service.install_once import INSTALLED, PENDING, BootStates
+from plasmatui.pxe.installers.offers import InstallerOffer, OfferPhase, OfferStore
+from plasmatui.pxe.service.install_once import INSTALLED, PENDING, InstallStateStore
 from plasmatui.pxe.service.inventory_source import InventorySource
-from plasmatui.pxe.service.pending import left_to_disk
+from plasmatui.pxe.service.pending import boots_from_disk_since
 
 MAC = "52:54:00:00:00:01"
 
@@ -29,7 +29,7 @@ MAC = "52:54:00:00:00:01"
     [(0, True, ""), (0, False, "it is damaged"), (60, True, "not written within 3 s")],
 )
 async def test_an_intent_counts_only_once_the_journal_has_it(seconds, written, trouble):
-    journal = SimpleNamespace(flush=lambda: asyncio.sleep(seconds, written), problem="it is damaged")
+    journal = SimpleNamespace(flush=lambda: asyncio.sleep(seconds, written), write_problem="it is damaged")
     ledger = JournalRecorder(None, journal, None, None)
     found = await ledger.why_unwritable()
     assert (await ledger.flush_journal(), trouble in found, bool(found)) == (not trouble, True, bool(trouble))
@@ -71,8 +71,8 @@ def work(tmp_path):
     """The work of operation 7 on n1, on a host whose boot service has run."""
     path = tmp_path / "inventory.yaml"
     path.write_text(f"version: 1\ncluster: {{name: c}}\nnodes: {{n1: {{mac: '{MAC}'}}}}\n")
-    inventory, lines, states = load(path), [], BootStates(boot_states(path))
-    states.prepare()
+    inventory, lines, states = load(path), [], InstallStateStore(boot_states(path))
+    states.ensure_file()
     site = SimpleNamespace(inventory=lambda: inventory)
     facts = {
         "node": "n1",
@@ -81,15 +81,17 @@ def work(tmp_path):
         "netboot_image": "",
         "defer_cancel": contextlib.nullcontext,
     }
-    return SimpleNamespace(**facts, site=site, log=lines.append, lines=lines, states=states, offers=Offers(states.path))
+    return SimpleNamespace(
+        **facts, site=site, log=lines.append, lines=lines, states=states, offers=OfferStore(states.path)
+    )
 
 
 @pytest.mark.parametrize(("owner", "stays"), [("own", False), ("another", True), (None, False)])
 def test_an_operation_withdraws_only_its_own_offer(work, owner, stays):
-    work.offers.change("n1", lambda _: owner and Offer(owner, time.time() + 60))
+    work.offers.update("n1", lambda _: owner and InstallerOffer(owner, time.time() + 60))
     assert (
         boot_service_control.withdraw_boot_offer(work.site.inventory(), "n1", "own"),
-        list(work.offers.waiting()),
+        list(work.offers.awaiting_boot()),
     ) == (
         "",
         ["n1"] * stays,
@@ -99,24 +101,34 @@ def test_an_operation_withdraws_only_its_own_offer(work, owner, stays):
 async def test_an_installed_node_is_left_to_its_disk_and_a_host_without_a_boot_service_gets_no_file(work):
     for _ in range(2):
         await boot_service_control.tell_boot_service_installed(work)
-    assert (work.states.installed(MAC), work.states.get(MAC).changes, len(work.lines)) == (True, 1, 1)
+    assert (work.states.is_installed(MAC), work.states.get(MAC).changes, len(work.lines)) == (True, 1, 1)
     work.states.path.unlink()
     await boot_service_control.offer_installer(work, 60)
-    assert (boot_service_control.open_installer_offers(work.site.inventory()), work.offers.waiting()) == (None, {})
+    assert (boot_service_control.open_installer_offers(work.site.inventory()), work.offers.awaiting_boot()) == (
+        None,
+        {},
+    )
 
 
-@pytest.mark.parametrize("phase", Phase)
+@pytest.mark.parametrize("phase", OfferPhase)
 @pytest.mark.parametrize("seconds", [60, -1])
 def test_an_offer_gives_its_script_and_its_answers_only_in_their_phase_and_time(work, phase, seconds):
-    work.offers.change("n1", lambda _: Offer("own", time.time() + seconds, phase))
+    work.offers.update("n1", lambda _: InstallerOffer("own", time.time() + seconds, phase))
     (work.states.path.with_suffix(".offers") / "n2.json").write_text("damaged")
     offer = work.offers.get("n1")
-    assert list(work.offers.waiting()) == ["n1"] * (seconds > 0 and phase in ("announced", "released"))
-    assert (offer.serves, offer.ended) == (seconds > 0 and phase in ("booted", "fetched"), phase in ("done", "failed"))
+    assert list(work.offers.awaiting_boot()) == ["n1"] * (seconds > 0 and phase in ("announced", "released"))
+    assert (offer.serves_answers, offer.has_ended) == (
+        seconds > 0 and phase in ("booted", "fetched"),
+        phase in ("done", "failed"),
+    )
 
 
 def test_only_the_token_of_an_offer_is_accepted():
-    assert [Offer("", 0, token=own).accepts(sent) for own, sent in ("aa", "ab", ("", ""))] == [True, False, False]
+    assert [InstallerOffer("", 0, token=own).accepts_token(sent) for own, sent in ("aa", "ab", ("", ""))] == [
+        True,
+        False,
+        False,
+    ]
 
 
 def test_a_node_with_an_answer_file_gets_no_nixos_installer():
@@ -130,9 +142,9 @@ def test_a_node_with_an_answer_file_gets_no_nixos_installer():
 @pytest.mark.parametrize(("seconds", "gets_installer"), [(60, True), (-1, False)])
 def test_an_installed_node_gets_its_installer_only_while_an_offer_waits(work, tmp_path, seconds, gets_installer):
     source = InventorySource(tmp_path / "inventory.yaml", tmp_path)
-    work.states.set([MAC], INSTALLED, "test")
-    work.offers.change("n1", lambda _: Offer("own", time.time() + seconds))
-    assert (left_to_disk(source, work.states, MAC) is None) == gets_installer
+    work.states.set_state([MAC], INSTALLED, "test")
+    work.offers.update("n1", lambda _: InstallerOffer("own", time.time() + seconds))
+    assert (boots_from_disk_since(source, work.states, MAC) is None) == gets_installer
     source.close()
 
 
@@ -144,6 +156,6 @@ def test_only_the_built_in_servers_take_an_unknown_node_to_be_in_use(work, tmp_p
     path = tmp_path / "inventory.yaml"
     path.write_text(path.read_text() + "pxe: {dhcp: builtin, interface: lo}\n" * builtin)
     if state:
-        work.states.set([MAC], state, "test")
+        work.states.set_state([MAC], state, "test")
     with contextlib.closing(InventorySource(path, tmp_path)) as source:
-        assert (left_to_disk(source, work.states, MAC) is None) == gets_installer
+        assert (boots_from_disk_since(source, work.states, MAC) is None) == gets_installer

@@ -12,13 +12,13 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from plasmatui.pxe.images.boot_files import ImageError, Kernel, read_initrd, read_kernel
+from plasmatui.pxe.images.boot_files import ImageError, KernelProperties, read_initrd, read_kernel
 from tests.support import images
 
 KINDS = tuple(images.PACKERS)
 
 
-def kernel(data: bytes) -> Kernel:
+def kernel(data: bytes) -> KernelProperties:
     return read_kernel(io.BytesIO(data), len(data))
 
 
@@ -27,9 +27,9 @@ def parts(data: bytes) -> tuple[str, ...]:
 
 
 def test_kernels_are_told_apart() -> None:
-    assert kernel(images.x86_kernel()) == Kernel("x86_64", True)
-    assert kernel(images.x86_kernel(efi=False)) == Kernel("x86_64", False)
-    assert kernel(images.arm64_kernel()) == Kernel("aarch64", True)
+    assert kernel(images.x86_kernel()) == KernelProperties("x86_64", True)
+    assert kernel(images.x86_kernel(efi=False)) == KernelProperties("x86_64", False)
+    assert kernel(images.arm64_kernel()) == KernelProperties("aarch64", True)
 
 
 @pytest.mark.parametrize("data", [images.x86_kernel(), images.x86_kernel(efi=False), images.arm64_kernel()])

@@ -17,23 +17,23 @@ import httpx
 import msgspec
 import pytest
 
-from plasmatui.certs.sshkeys import make_key, public_half
+from plasmatui.certs.sshkeys import create_key_if_missing, public_key_or_empty
 from plasmatui.cli.main import run
 from plasmatui.inventory.loader import load
 from plasmatui.model.operation import BootOrder, NodePlan
-from plasmatui.offline.installer import FetchError, fetch_installer
+from plasmatui.offline.installer import InstallerFetchError, fetch_installer
 from plasmatui.operations.power.netboot_check import check_netboot_plans
 from plasmatui.paths import cache_root
-from plasmatui.pxe.images.choice import image_fault, published_architecture
+from plasmatui.pxe.images.choice import published_architecture, why_image_is_unusable
 from plasmatui.pxe.images.publishing import deploy
 from plasmatui.pxe.images.repair import repair_installers
-from plasmatui.pxe.images.store import BuildRecord, Store
-from plasmatui.pxe.render.command_line import ROOM_FOR_THE_REPORT
+from plasmatui.pxe.images.store import BuildRecord, ImageStore
+from plasmatui.pxe.render.command_line import REPORT_ARGUMENT_CHARS
 from plasmatui.pxe.render.netboot import parse_netboot
-from plasmatui.pxe.service.boot_source import Terms
+from plasmatui.pxe.service.boot_source import ScriptOptions
 from plasmatui.pxe.service.inventory_source import InventorySource
 from plasmatui.pxe.service.query import make_query
-from plasmatui.setup.missing import find_missing
+from plasmatui.setup.missing import find_missing_prerequisites
 from tests.support.images import OTHER, TOPLEVEL, cpio, release, script, write_image, write_release
 
 SCRIPT, KERNEL, INITRD = "netboot-x86_64-linux.ipxe", "bzImage-x86_64-linux", "initrd-x86_64-linux"
@@ -43,8 +43,8 @@ MAC = "52:54:00:00:00:01"
 class Site:
     def __init__(self, root: Path) -> None:
         self.root, self.key, self.inventory = root, root / "key", root / "inventory.yaml"
-        self.store = Store(root / "www")
-        make_key(str(self.key), "test")
+        self.store = ImageStore(root / "www")
+        create_key_if_missing(str(self.key), "test")
         self.inventory.write_text(
             f"version: 1\ncluster: {{name: lab}}\nssh: {{key: {self.key}}}\n"
             f"pxe: {{dhcp: builtin, interface: absent0, assets: {self.store.root}}}\n"
@@ -101,22 +101,22 @@ def server():
 
 
 def test_the_installer_is_published_with_the_public_key_and_without_a_private_one(site, server, capsys):
-    assert find_missing(load(site.inventory)).image == {"node01"}
+    assert find_missing_prerequisites(load(site.inventory)).nodes_without_image == {"node01"}
     assert site.fetch(server[0]) == 0
     served = site.store.root / "nixos/installer"
     initrd, original = (served / "initrd").read_bytes(), release()[INITRD]
     assert initrd.startswith(original)
     assert len(original) % 4
     assert initrd.index(b"070701", len(original)) % 4 == 0
-    assert f"ssh/authorized_keys\0\0\0{public_half(str(site.key))}\n".encode() in initrd
+    assert f"ssh/authorized_keys\0\0\0{public_key_or_empty(str(site.key))}\n".encode() in initrd
     private = site.key.read_text().splitlines()[2].encode()
     assert not [path for path in served.iterdir() if private in path.read_bytes()]
     image = parse_netboot((served / "netboot.ipxe").read_text())
     assert image.init == f"{TOPLEVEL}/init"
     assert "root=fstab" in image.parameters
-    assert credentials(site)["ssh.authorized_keys.root"].split() == public_half(str(site.key)).split()[:2]
+    assert credentials(site)["ssh.authorized_keys.root"].split() == public_key_or_empty(str(site.key)).split()[:2]
     assert "ssh-keygen -lf" in credentials(site)["systemd.extra-unit.hostkey.service"]
-    assert not find_missing(load(site.inventory)).image
+    assert not find_missing_prerequisites(load(site.inventory)).nodes_without_image
     assert site.fetch(server[0]) == 0
     assert "already published" in capsys.readouterr().out
     assert not list(cache_root().iterdir())
@@ -127,7 +127,7 @@ def test_cpio_unpacks_the_second_initrd(site):
     assert site.fetch(write_release(site.root / "release")) == 0
     second = (site.store.root / "nixos/installer/initrd").read_bytes()[len(release()[INITRD]) :].lstrip(b"\0")
     subprocess.run(["cpio", "-i", "--quiet"], input=second, cwd=site.root, check=True)
-    assert (site.root / "ssh/authorized_keys").read_text() == f"{public_half(str(site.key))}\n"
+    assert (site.root / "ssh/authorized_keys").read_text() == f"{public_key_or_empty(str(site.key))}\n"
 
 
 def rsa_key(bits: int, letter: str = "A") -> str:
@@ -157,8 +157,8 @@ def test_boot_service_sends_no_command_line_that_would_be_cut(site):
     fetch_with(site, rsa_key(4096))
     with contextlib.closing(InventorySource(site.inventory, site.store.root)) as source:
         query = make_query({"mac": MAC})
-        assert "\nkernel " in source.script(query, Terms())
-        assert "would cut its command line" in source.script(query, Terms(arguments=("x" * 300,)))
+        assert "\nkernel " in source.script_for(query, ScriptOptions())
+        assert "would cut its command line" in source.script_for(query, ScriptOptions(kernel_arguments=("x" * 300,)))
 
 
 @pytest.mark.parametrize("has_menu", [True, False])
@@ -169,14 +169,16 @@ def test_script_loosens_the_firewall_of_a_fetched_installer_if_there_is_room(sit
     site.inventory.write_text(networks + text.replace("absent0", "absent0, server: 10.0.100.10") if has_menu else text)
     fetch_with(site, rsa_key(bits))
     with contextlib.closing(InventorySource(site.inventory, site.store.root)) as source:
-        script = source.script(make_query({"mac": MAC}), Terms(arguments=("x" * ROOM_FOR_THE_REPORT,)))
+        script = source.script_for(
+            make_query({"mac": MAC}), ScriptOptions(kernel_arguments=("x" * REPORT_ARGUMENT_CHARS,))
+        )
     assert ("menu" in script, "ssh.authorized_keys.root" in script) == (has_menu, True)
     found = re.findall(r"systemd\.unit-dropin\.firewall\.service:(\S+)", script)
     assert [b"iptables -t mangle -F" in base64.b64decode(each) for each in found] == [True] * is_loose
 
 
 def test_key_that_does_not_fit_is_refused_before_the_download(site):
-    with pytest.raises(FetchError, match="ssh-keygen -t ed25519"):
+    with pytest.raises(InstallerFetchError, match="ssh-keygen -t ed25519"):
         fetch_with(site, rsa_key(8192))
     assert not list((site.root / "build").iterdir())
 
@@ -189,7 +191,7 @@ def test_of_several_keys_the_installer_gets_those_that_fit(site):
 
 
 def test_installer_of_the_last_release_is_refused_until_it_is_repaired(site):
-    key, build = public_half(str(site.key)), write_image(site.root / "build")
+    key, build = public_key_or_empty(str(site.key)), write_image(site.root / "build")
     unit = "ssh-fingerprints-console.service"
     old = f"loglevel=4 systemd.set_credential_binary=systemd.extra-unit.{unit}:W1VuaXRd systemd.wants={unit}"
     (build / "netboot.ipxe").write_text(script(parameters=old))
@@ -197,15 +199,15 @@ def test_installer_of_the_last_release_is_refused_until_it_is_repaired(site):
     (build / "build.json").write_bytes(msgspec.json.encode(record))
     deploy(site.store, build)
     inventory = load(site.inventory)
-    assert find_missing(inventory).image == {"node01"}
-    assert "does not get the SSH key" in image_fault(inventory.nodes["node01"], inventory, site.store.root)
+    assert find_missing_prerequisites(inventory).nodes_without_image == {"node01"}
+    assert "does not get the SSH key" in why_image_is_unusable(inventory.nodes["node01"], inventory, site.store.root)
 
     (message,) = repair_installers(site.store)
     assert "It was repaired" in message
     assert sorted(credentials(site)) == ["ssh.authorized_keys.root", "systemd.extra-unit.hostkey.service"]
     assert credentials(site)["ssh.authorized_keys.root"].split() == key.split()[:2]
     assert (site.store.root / "nixos/installer/initrd").read_bytes() == (build / "initrd").read_bytes()
-    assert not find_missing(inventory).image
+    assert not find_missing_prerequisites(inventory).nodes_without_image
     assert not list(repair_installers(site.store))
 
 
@@ -221,8 +223,8 @@ def test_an_installer_with_an_old_key_counts_as_missing(site):
     assert site.fetch(write_release(site.root / "release")) == 0
     for path in site.root.glob("key*"):
         path.unlink()
-    make_key(str(site.key), "new")
-    assert find_missing(load(site.inventory)).image == {"node01"}
+    create_key_if_missing(str(site.key), "new")
+    assert find_missing_prerequisites(load(site.inventory)).nodes_without_image == {"node01"}
 
 
 def real_initrd(directory: Path, toplevel: str) -> bytes:
@@ -260,21 +262,21 @@ def test_arm_node_never_takes_the_general_installer_and_gets_its_own(site, monke
     both = write_release(site.root / "release")
     assert site.fetch(both) == 0
     site.inventory.write_text(site.inventory.read_text().replace("node01: {}", "node01: {}, arm: {profile: small}"))
-    assert find_missing(load(site.inventory)).image == {"arm"}
+    assert find_missing_prerequisites(load(site.inventory)).nodes_without_image == {"arm"}
     for name, data in release("aarch64-linux").items():
         (both / name).write_bytes(data)
     assert site.fetch(both) == 0
     inventory = load(site.inventory)
-    assert not find_missing(inventory).image
+    assert not find_missing_prerequisites(inventory).nodes_without_image
     assert [published_architecture(node, inventory, site.store.root) for node in inventory.nodes.values()] == [
         "x86-64",
         "arm64",
     ]
-    assert "has no iPXE for that" in image_fault(inventory.nodes["arm"], inventory, site.store.root)
+    assert "has no iPXE for that" in why_image_is_unusable(inventory.nodes["arm"], inventory, site.store.root)
     (site.root / "ipxe-arm64.efi").touch()
-    assert image_fault(inventory.nodes["arm"], load(site.inventory), site.store.root) == ""
+    assert why_image_is_unusable(inventory.nodes["arm"], load(site.inventory), site.store.root) == ""
     deploy(site.store, write_image(site.root / "x86"), "small")
-    assert "the image small is not" in image_fault(inventory.nodes["arm"], inventory, site.store.root)
+    assert "the image small is not" in why_image_is_unusable(inventory.nodes["arm"], inventory, site.store.root)
 
 
 def test_a_profile_gets_the_installer_of_its_architecture(site):
@@ -321,7 +323,7 @@ def test_a_redirect_may_not_drop_tls(tmp_path, monkeypatch):
         return httpx.Response(302, headers={"Location": "http://127.0.0.1:9/plain"})
 
     monkeypatch.setattr(httpx.HTTPTransport, "handle_request", redirect)
-    with pytest.raises(FetchError, match="without TLS"):
+    with pytest.raises(InstallerFetchError, match="without TLS"):
         fetch_installer("https://127.0.0.1:9/release", "x86-64", ["key"], tmp_path, lambda *_: None)
     assert asked == ["https"]
 

@@ -4,7 +4,7 @@ import asyncio
 
 import pytest
 
-from plasmatui.offline.images import Builder
+from plasmatui.offline.images import NetbootImageBuilder
 
 
 @pytest.mark.simulated_time
@@ -19,10 +19,10 @@ async def test_two_images_build_at_once_and_a_cancel_ends_both(tmp_path, monkeyp
             running.remove(profile)
 
     async def collect():
-        async for each in Builder("nix", {}, ".", (), None).build("aabcde", tmp_path, lambda _: None):
+        async for each in NetbootImageBuilder("nix", {}, ".", (), None).build("aabcde", tmp_path, lambda _: None):
             results.append(each)
 
-    monkeypatch.setattr(Builder, "_build", build)
+    monkeypatch.setattr(NetbootImageBuilder, "_build_profile", build)
     task = asyncio.create_task(collect())
     await asyncio.sleep(15)
     assert (results, running) == (["a", "b"], {"c", "d"})

@@ -11,10 +11,10 @@ from typing import Any
 import httpx
 
 from plasmatui.pxe.service.app import BootApp
-from plasmatui.pxe.service.boot_source import Source
-from plasmatui.pxe.service.files import Images
-from plasmatui.pxe.service.install_once import BootStates
-from plasmatui.pxe.service.sources import open_directory
+from plasmatui.pxe.service.boot_source import BootConfigSource
+from plasmatui.pxe.service.files import ServedDirectory
+from plasmatui.pxe.service.install_once import InstallStateStore
+from plasmatui.pxe.service.sources import open_data_directory
 
 
 def write(root: Path, files: Mapping[str, Any]) -> Path:
@@ -31,10 +31,13 @@ def write(root: Path, files: Mapping[str, Any]) -> Path:
 
 @asynccontextmanager
 async def client_of(
-    source: Source, images: Path | None = None, states: BootStates | None = None, sender: str = "10.0.100.50"
+    source: BootConfigSource,
+    images: Path | None = None,
+    states: InstallStateStore | None = None,
+    sender: str = "10.0.100.50",
 ) -> AsyncIterator[httpx.AsyncClient]:
     """A client of the application itself, without a network."""
-    app = BootApp(source, Images(images) if images is not None else None, states).make()
+    app = BootApp(source, ServedDirectory(images) if images is not None else None, states).make_asgi_app()
     transport = httpx.ASGITransport(app=app, client=(sender, 40000))
     async with httpx.AsyncClient(transport=transport, base_url="http://boot.test:8080") as client:
         yield client
@@ -43,10 +46,10 @@ async def client_of(
 
 @asynccontextmanager
 async def client_for(
-    root: Path, images: Path | None = None, states: BootStates | None = None
+    root: Path, images: Path | None = None, states: InstallStateStore | None = None
 ) -> AsyncIterator[httpx.AsyncClient]:
     """A client of the application over a data directory."""
-    async with client_of(open_directory(root), images, states) as client:
+    async with client_of(open_data_directory(root), images, states) as client:
         yield client
 
 

@@ -12,9 +12,9 @@ from hypothesis import strategies as st
 from plasmatui.pxe.service.accesslog import access_line, escape
 from plasmatui.pxe.service.app import BootApp
 from plasmatui.pxe.service.exchange import make_exchange
-from plasmatui.pxe.service.files import Images
-from plasmatui.pxe.service.install_once import BootStates
-from plasmatui.pxe.service.sources import open_directory
+from plasmatui.pxe.service.files import ServedDirectory
+from plasmatui.pxe.service.install_once import InstallStateStore
+from plasmatui.pxe.service.sources import open_data_directory
 from plasmatui.watch.parsers import make_parser
 
 from .support import write
@@ -36,11 +36,11 @@ def apps(tmp_path_factory: pytest.TempPathFactory) -> list[BootApp]:
     profile = {"id": "p", "boot": {}, "generic_id": "g", "cloud_id": "g", "ignition_id": "g"}
     files = {"profiles/p.json": profile, "groups/a.json": {"profile": "p"}, "generic/g": "{{.request.query.x}}",
              "cloud/g": "#cloud-config\n{{.request.raw_query}}", "ignition/g": "{{.request.query.x}}"}  # fmt: skip
-    images = Images(write(base / "images", {"a": b"0123456789"}))
-    states = BootStates(base / "state/s.json")
-    states.prepare()
+    images = ServedDirectory(write(base / "images", {"a": b"0123456789"}))
+    states = InstallStateStore(base / "state/s.json")
+    states.ensure_file()
     stores = [write(base / "m", files), write(base / "b", {"boot/default": {}, "cloud/default": "#cloud-config\n"})]
-    return [BootApp(open_directory(store), images, states) for store in stores]
+    return [BootApp(open_data_directory(store), images, states) for store in stores]
 
 
 @settings(max_examples=60, suppress_health_check=[HealthCheck.function_scoped_fixture])
@@ -57,8 +57,8 @@ def test_every_request_has_an_answer(
     async def ask() -> list[int]:
         found = []
         for app in apps:
-            app.meters = type(app.meters)()
-            transport = httpx.ASGITransport(app=app.make())
+            app.service_metrics = type(app.service_metrics)()
+            transport = httpx.ASGITransport(app=app.make_asgi_app())
             async with httpx.AsyncClient(transport=transport, base_url="http://boot.test") as client:
                 url = httpx.URL(path + "".join(c for c in more if c not in "?#"), params=query)
                 found.append((await client.request(method, url, headers=headers)).status_code)

@@ -240,12 +240,12 @@ async def test_the_last_good_version_of_a_damaged_file_is_kept(store: Path) -> N
     query = make_query({"mac": MAC})
     (store / f"boot/mac/{MAC}").write_text('{\n "kernel": "x",\n "initrd": oops\n')
     await source.refresh()
-    kept = source.boot(query)
+    kept = source.boot_config_for(query)
     assert kept is not None
     assert kept.kernel == "by-mac"
     problem = next(p for p in source.problems if p.file == f"boot/mac/{MAC}")
-    assert (problem.line, problem.kept) == (3, True)
-    assert "its last good version is served" in source.choice(query).steps[2]
+    assert (problem.line, problem.serves_last_valid) == (3, True)
+    assert "its last good version is served" in source.explain_choice(query).steps[2]
     write(store, {f"boot/mac/{MAC}": boot("healed")})
     await source.refresh()
     assert problem not in source.problems
@@ -262,8 +262,8 @@ async def test_a_directory_out_of_reach_is_not_an_empty_one(store: Path, monkeyp
         return scandir(path)
 
     monkeypatch.setattr(os, "scandir", stale)
-    await source.look()
-    found = source.boot(make_query({"mac": MAC}))
+    await source.rescan()
+    found = source.boot_config_for(make_query({"mac": MAC}))
     assert found is not None
     assert found.kernel == "by-mac"
     assert "boot/mac: error: cannot be read: Stale file handle; its last good version is served" in map(
@@ -281,8 +281,8 @@ async def test_links_are_followed_and_seen_when_looked_for(tmp_path: Path) -> No
     source = BootcfgSource(tmp_path)
     (tmp_path / "next").symlink_to("v2")
     (tmp_path / "next").rename(tmp_path / "current")
-    await source.look()
-    found = source.boot(parse_query(""))
+    await source.rescan()
+    found = source.boot_config_for(parse_query(""))
     assert found is not None
     assert found.kernel == "two"
     source.close()
@@ -300,7 +300,7 @@ def test_problems_name_file_line_and_what_is_never_found(store: Path) -> None:
 
 def test_a_choice_is_explained_step_by_step(store: Path) -> None:
     source = BootcfgSource(store)
-    choice = source.choice(make_query({"uuid": "other", "mac": MAC.upper()}))
+    choice = source.explain_choice(make_query({"uuid": "other", "mac": MAC.upper()}))
     source.close()
     assert choice.steps[:2] == ("boot/uuid/other: not there", f"boot/mac/{MAC}: is there, chosen")
     assert choice.rule == f"boot/mac/{MAC}"

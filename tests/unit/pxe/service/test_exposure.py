@@ -4,8 +4,8 @@ import os
 
 import pytest
 
-from plasmatui.pxe.service.files import Images
-from plasmatui.pxe.service.peers import sender
+from plasmatui.pxe.service.files import ServedDirectory
+from plasmatui.pxe.service.peers import client_address
 
 SERVER, NODE, STRANGER = "192.0.2.2", "192.0.2.50", "192.0.2.99"
 
@@ -22,7 +22,7 @@ SERVER, NODE, STRANGER = "192.0.2.2", "192.0.2.50", "192.0.2.99"
 )
 def test_only_a_proxy_on_this_host_may_speak_for_a_node(peer, header, expected):
     scope = {"client": (peer, 50000), "server": (SERVER, 8080), "headers": [(b"x-real-ip", header.encode())]}
-    assert sender(scope) == expected
+    assert client_address(scope) == expected
 
 
 @pytest.fixture
@@ -33,7 +33,7 @@ def images(tmp_path):
         file.write_text("text")
     (root / "link").symlink_to(tmp_path / "key")
     os.mkfifo(root / "fifo")
-    return Images(root)
+    return ServedDirectory(root)
 
 
 @pytest.mark.parametrize("path", ["debian/linux", "debian/.treeinfo"])

@@ -9,11 +9,11 @@ import pytest
 from hypothesis import HealthCheck, given, settings
 from hypothesis import strategies as st
 
-from plasmatui.pxe.service.files import Images
+from plasmatui.pxe.service.files import ServedDirectory
 from plasmatui.pxe.service.query import parse_query
-from plasmatui.pxe.service.ranges import Version, plan
+from plasmatui.pxe.service.ranges import CacheValidators, plan_response
 
-VERSION = Version('"abc"', 1_700_000_000)
+VERSION = CacheValidators('"abc"', 1_700_000_000)
 DATE = "Tue, 14 Nov 2023 22:13:20 GMT"
 LATER = "Tue, 14 Nov 2023 22:13:21 GMT"
 
@@ -33,7 +33,7 @@ def test_a_query_takes_the_first_of_repeated_parameters() -> None:
 @given(st.integers(0, 50), st.integers(0, 60), st.integers(0, 60))
 def test_a_range_is_what_it_says(size: int, first: int, last: int) -> None:
     content = bytes(range(size))
-    found = plan({"range": f"bytes={first}-{last}"}, VERSION, size)
+    found = plan_response({"range": f"bytes={first}-{last}"}, VERSION, size)
     if last < first:
         assert found.status == 200
     elif first >= size:
@@ -45,11 +45,11 @@ def test_a_range_is_what_it_says(size: int, first: int, last: int) -> None:
 @given(st.integers(0, 50), st.integers(0, 60))
 def test_open_ends_and_last_bytes(size: int, number: int) -> None:
     content = bytes(range(size))
-    tail = plan({"range": f"bytes=-{number}"}, VERSION, size)
+    tail = plan_response({"range": f"bytes=-{number}"}, VERSION, size)
     assert tail.status == (206 if number and size else 416)
     if tail.status == 206:
         assert content[tail.begin : tail.end] == content[-number:]
-    rest = plan({"range": f"bytes={number}-"}, VERSION, size)
+    rest = plan_response({"range": f"bytes={number}-"}, VERSION, size)
     assert rest.status == (206 if number < size else 416)
     if rest.status == 206:
         assert content[rest.begin : rest.end] == content[number:]
@@ -58,7 +58,7 @@ def test_open_ends_and_last_bytes(size: int, number: int) -> None:
 @given(st.text(max_size=40))
 def test_no_range_raises(text: str) -> None:
     for name in ("range", "if-range", "if-match", "if-none-match", "if-modified-since", "if-unmodified-since"):
-        found = plan({"range": "bytes=0-0", name: text}, VERSION, 10)
+        found = plan_response({"range": "bytes=0-0", name: text}, VERSION, 10)
         assert found.status in (200, 206, 304, 412, 416)
         assert 0 <= found.begin <= found.end <= 10
 
@@ -92,7 +92,7 @@ def test_no_range_raises(text: str) -> None:
     ],
 )
 def test_conditions(headers: dict[str, str], status: int) -> None:
-    assert plan(headers, VERSION, 10).status == status
+    assert plan_response(headers, VERSION, 10).status == status
 
 
 @pytest.fixture(scope="module")
@@ -118,7 +118,7 @@ def test_the_directory_may_be_a_link_that_is_switched(tmp_path: Path) -> None:
         (tmp_path / version).mkdir()
         (tmp_path / version / "file").write_text(version)
     (tmp_path / "current").symlink_to("one")
-    images = Images(tmp_path / "current")
+    images = ServedDirectory(tmp_path / "current")
     (tmp_path / "next").symlink_to("two")
     (tmp_path / "next").rename(tmp_path / "current")
     file = images.open("file")
@@ -128,14 +128,14 @@ def test_the_directory_may_be_a_link_that_is_switched(tmp_path: Path) -> None:
 
 @pytest.mark.parametrize("path", ["a/file", "inside", "dir/file"])
 def test_files_and_links_inside_are_served(tree: Path, path: str) -> None:
-    file = Images(tree).open(path)
+    file = ServedDirectory(tree).open(path)
     assert os.pread(file.descriptor, 100, 0) == b"root/a/file"
     file.close()
 
 
 def test_of_hidden_files_those_of_trees_are_served(tree: Path) -> None:
     (tree / "a/.treeinfo").write_text("[general]")
-    Images(tree).open("a/.treeinfo").close()
+    ServedDirectory(tree).open("a/.treeinfo").close()
 
 
 @pytest.mark.parametrize(
@@ -148,7 +148,7 @@ def test_of_hidden_files_those_of_trees_are_served(tree: Path) -> None:
 )  # fmt: skip
 def test_nothing_else_is(tree: Path, path: str) -> None:
     with pytest.raises(FileNotFoundError):
-        Images(tree).open(path)
+        ServedDirectory(tree).open(path)
 
 
 _PARTS = st.lists(
@@ -161,7 +161,7 @@ _PARTS = st.lists(
 @given(_PARTS)
 def test_no_path_leads_out(tree: Path, parts: list[str]) -> None:
     try:
-        file = Images(tree).open("/".join(parts))
+        file = ServedDirectory(tree).open("/".join(parts))
     except FileNotFoundError:
         return
     content = os.pread(file.descriptor, 100, 0)

@@ -9,8 +9,8 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from plasmatui.pxe.service.documents import WrongDocumentError
-from plasmatui.pxe.service.gofunctions import TemplateError
+from plasmatui.pxe.service.documents import InvalidDocumentError
+from plasmatui.pxe.service.gofunctions import GoTemplateError
 from plasmatui.pxe.service.gotemplate import GoTemplate
 
 DATA: dict[str, Any] = {
@@ -68,7 +68,7 @@ DATA: dict[str, Any] = {
     ],
 )  # fmt: skip
 def test_templates(template: str, expected: str) -> None:
-    assert GoTemplate(template).fill(DATA) == expected
+    assert GoTemplate(template).render(DATA) == expected
 
 
 @pytest.mark.parametrize(
@@ -91,8 +91,8 @@ def test_templates(template: str, expected: str) -> None:
     ],
 )
 def test_what_cannot_be_filled_in(template: str, words: str) -> None:
-    with pytest.raises(TemplateError) as caught:
-        GoTemplate(template).fill(DATA)
+    with pytest.raises(GoTemplateError) as caught:
+        GoTemplate(template).render(DATA)
     assert words in str(caught.value)
 
 
@@ -107,7 +107,7 @@ def test_what_cannot_be_filled_in(template: str, words: str) -> None:
     ],
 )  # fmt: skip
 def test_what_is_no_template(template: str, line: int) -> None:
-    with pytest.raises(WrongDocumentError) as caught:
+    with pytest.raises(InvalidDocumentError) as caught:
         GoTemplate(template)
     assert caught.value.line == line
 
@@ -122,12 +122,12 @@ _PIECES = st.sampled_from(
 def test_any_text_is_a_template_or_named_wrong(text: str) -> None:
     try:
         template = GoTemplate(text)
-    except WrongDocumentError:
+    except InvalidDocumentError:
         return
-    with contextlib.suppress(TemplateError):
-        assert isinstance(template.fill({"a": [1, "b"]}), str)
+    with contextlib.suppress(GoTemplateError):
+        assert isinstance(template.render({"a": [1, "b"]}), str)
 
 
 @given(st.text(alphabet=st.characters(exclude_characters="{}"), max_size=60))
 def test_text_without_actions_is_itself(text: str) -> None:
-    assert GoTemplate(text).fill({}) == text
+    assert GoTemplate(text).render({}) == text

@@ -18,8 +18,8 @@ from plasmatui.inventory.loader import load
 from plasmatui.pxe.render import dnsmasq, firewall
 from plasmatui.pxe.render.site import make_site
 from plasmatui.pxe.service import handshake
-from plasmatui.pxe.service.server import BootService, listen
-from plasmatui.pxe.service.sources import open_directory
+from plasmatui.pxe.service.server import BootService, open_listening_socket
+from plasmatui.pxe.service.sources import open_data_directory
 from plasmatui.pxe.service.tls import server_context
 from tests.support.serving import certify, serve
 
@@ -117,10 +117,12 @@ def test_web_ssl_with_an_inventory_warns_of_a_certificate_that_ipxe_refuses(keys
 
 
 async def test_connections_are_limited_before_their_handshake_and_counted_back(keys, tmp_path, monkeypatch):
-    monkeypatch.setattr(handshake, "MOST", 2)
-    tls = handshake.TlsListener(listen("127.0.0.1", 0), server_context(keys / "web.crt", keys / "web.key"))
+    monkeypatch.setattr(handshake, "MAX_TLS_CONNECTIONS", 2)
+    tls = handshake.TlsListener(
+        open_listening_socket("127.0.0.1", 0), server_context(keys / "web.crt", keys / "web.key")
+    )
     address, ready = tls.socket.getsockname(), asyncio.Event()
-    service = BootService(open_directory(tmp_path), None, None, None, print, tmp_path / "log", tls=tls)
+    service = BootService(open_data_directory(tmp_path), None, None, None, print, tmp_path / "log", tls=tls)
     task = asyncio.create_task(service.run(ready.set))
     try:
         async with asyncio.timeout(60):
@@ -133,7 +135,7 @@ async def test_connections_are_limited_before_their_handshake_and_counted_back(k
                 await asyncio.open_connection(*address, ssl=trusting(keys))
             for _, writer in held:
                 writer.transport.abort()
-            while tls.of_address:  # noqa: ASYNC110
+            while tls.count_by_address:  # noqa: ASYNC110
                 await asyncio.sleep(0.01)
     finally:
         task.cancel()
@@ -143,7 +145,7 @@ async def test_connections_are_limited_before_their_handshake_and_counted_back(k
 @pytest.mark.parametrize(("root", "every_ipxe"), [("/usr/lib/ipxe/", True), ("/srv/ipxe", False)])
 def test_a_distributions_loader_is_never_told_to_load_itself(tmp_path, root, every_ipxe):
     site = make_site(load(inventory(tmp_path, f", https: {{cert: /c, key: /k}}, tftp: {{root: {root}}}")))
-    assert ("dhcp-userclass=set:ipxe,iPXE" in dnsmasq.dnsmasq(site)) == every_ipxe
+    assert ("dhcp-userclass=set:ipxe,iPXE" in dnsmasq.render_server_config(site)) == every_ipxe
 
 
 @pytest.mark.parametrize(("loader", "every_ipxe"), [(b"packaged", True), (b"our make", False)])
@@ -153,15 +155,15 @@ def test_a_copy_of_a_distributions_loader_is_never_told_to_load_itself(tmp_path,
         (tmp_path / folder / "undionly.kpxe").write_bytes(content)
     monkeypatch.setenv("PLASMATUI_IPXE", str(tmp_path / "ipxe"))
     site = make_site(load(inventory(tmp_path, f", https: {{cert: /c, key: /k}}, tftp: {{root: {tmp_path}/tftp}}")))
-    assert ("dhcp-userclass=set:ipxe,iPXE" in dnsmasq.dnsmasq(site)) == every_ipxe
+    assert ("dhcp-userclass=set:ipxe,iPXE" in dnsmasq.render_server_config(site)) == every_ipxe
 
 
 def test_dhcp_names_https_for_ipxe_and_http_for_the_firmware(tmp_path):
     site = make_site(load(inventory(tmp_path, ", https: {cert: /etc/web.crt, key: /etc/web.key}")))
-    text = dnsmasq.dnsmasq(site)
+    text = dnsmasq.render_server_config(site)
     assert "tag:ipxe,https://127.0.0.1:8443/boot/ipxe/boot.ipxe" in text
     assert ",http://127.0.0.1:8080/boot/ipxe/ipxe.efi" in text
-    assert {8080, 8443} <= set(firewall.openings(site).tcp)
+    assert {8080, 8443} <= set(firewall.server_open_ports(site).tcp)
 
 
 @pytest.mark.parametrize(

@@ -9,9 +9,9 @@ from pathlib import Path
 import httpx
 import pytest
 
-from plasmatui.pxe.installers.offers import Offer, Offers, Phase
+from plasmatui.pxe.installers.offers import InstallerOffer, OfferPhase, OfferStore
 from plasmatui.pxe.service import installations, inventory_source
-from plasmatui.pxe.service.install_once import BootStates
+from plasmatui.pxe.service.install_once import InstallStateStore
 from plasmatui.pxe.service.inventory_source import InventorySource
 from tests.unit.pxe.test_answers import written
 
@@ -24,13 +24,15 @@ SCRIPT, ANSWERS, REPORT = f"/ipxe?mac={MAC}", "/answers/node01/T/a.cfg", "/answe
 class Service:
     def __init__(self, directory: Path) -> None:
         self.inventory = written(directory, "")
-        self.states = BootStates(directory / "state" / "boot.json")
-        self.states.prepare()
-        self.offers = Offers(self.states.path)
+        self.states = InstallStateStore(directory / "state" / "boot.json")
+        self.states.ensure_file()
+        self.offers = OfferStore(self.states.path)
 
-    def offer(self, phase: Phase, seconds: float = 60) -> None:
-        offer = Offer("mark", time.time() + seconds, phase, token="T", script="INSTALL", files={"a.cfg": "ANSWERS"})
-        self.offers.change("node01", lambda _: offer)
+    def offer(self, phase: OfferPhase, seconds: float = 60) -> None:
+        offer = InstallerOffer(
+            "mark", time.time() + seconds, phase, token="T", script="INSTALL", files={"a.cfg": "ANSWERS"}
+        )
+        self.offers.update("node01", lambda _: offer)
 
     def client(self, sender: str = "10.0.100.50"):
         return client_of(InventorySource(self.inventory, self.inventory.parent), None, self.states, sender)
@@ -38,8 +40,8 @@ class Service:
 
 @pytest.fixture
 def service(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Service:
-    monkeypatch.setattr(installations, "INTERVAL", 0.01)
-    monkeypatch.setattr(inventory_source, "card_of", lambda _: None)
+    monkeypatch.setattr(installations, "OFFER_POLL_INTERVAL", 0.01)
+    monkeypatch.setattr(inventory_source, "mac_of_address", lambda _: None)
     return Service(tmp_path)
 
 
@@ -56,7 +58,7 @@ async def test_a_pending_node_without_an_offer_gets_no_installer(service: Servic
 
 
 async def test_the_script_is_given_once_and_the_answers_until_the_report(service: Service) -> None:
-    service.offer(Phase.RELEASED)
+    service.offer(OfferPhase.RELEASED)
     assert all(file.stat().st_mode & 0o077 == 0 for file in service.states.path.parent.rglob("*"))
     async with service.client() as client:
         assert await body(client, ANSWERS) == 404
@@ -73,25 +75,25 @@ async def test_the_script_is_given_once_and_the_answers_until_the_report(service
         assert await body(client, ANSWERS) == 404
         assert await goes_to_its_disk(client)
     offer = service.offers.get("node01")
-    assert (offer.phase, offer.report, offer.files) == (Phase.DONE, "keys", {})
+    assert (offer.phase, offer.report, offer.files) == (OfferPhase.DONE, "keys", {})
 
 
 @pytest.mark.parametrize("sender", ["10.0.100.51", "10.0.100.99", "127.0.0.1"])
 async def test_another_address_gets_nothing_and_reports_nothing(service: Service, sender: str) -> None:
     async with service.client(sender) as client:
-        service.offer(Phase.RELEASED)
+        service.offer(OfferPhase.RELEASED)
         assert await goes_to_its_disk(client)
-        service.offer(Phase.BOOTED)
+        service.offer(OfferPhase.BOOTED)
         assert await body(client, ANSWERS) == (await client.post(REPORT)).status_code == 403
     offer = service.offers.get("node01")
-    assert (offer.phase, offer.refused) == (Phase.BOOTED, sender)
+    assert (offer.phase, offer.refused) == (OfferPhase.BOOTED, sender)
 
 
 async def test_an_offer_that_nobody_withdraws_ends_by_itself(service: Service) -> None:
     async with service.client() as client:
-        service.offer(Phase.RELEASED, -1)
+        service.offer(OfferPhase.RELEASED, -1)
         assert await goes_to_its_disk(client)
-        service.offer(Phase.FETCHED, -1)
+        service.offer(OfferPhase.FETCHED, -1)
         assert await body(client, ANSWERS) == 404
         assert (await client.post(REPORT)).status_code == 200
         (file,) = service.states.path.parent.glob("*/*.json")
@@ -102,7 +104,7 @@ async def test_an_offer_that_nobody_withdraws_ends_by_itself(service: Service) -
 async def test_an_announced_node_waits_and_only_its_newest_request_gets_the_script(
     service: Service, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    service.offer(Phase.ANNOUNCED)
+    service.offer(OfferPhase.ANNOUNCED)
     async with service.client() as client:
 
         async def asking() -> asyncio.Task[str | int]:
@@ -114,8 +116,8 @@ async def test_an_announced_node_waits_and_only_its_newest_request_gets_the_scri
 
         cut_off, newest = await asking(), await asking()
         assert "choose --default local" in await asyncio.wait_for(cut_off, 10)
-        service.offers.change("node01", lambda offer: offer.entering(Phase.RELEASED))
+        service.offers.update("node01", lambda offer: offer.with_phase(OfferPhase.RELEASED))
         assert await newest == "INSTALL"
-        service.offer(Phase.ANNOUNCED)
-        monkeypatch.setattr(installations, "HOLD", 0)
+        service.offer(OfferPhase.ANNOUNCED)
+        monkeypatch.setattr(installations, "REQUEST_HOLD_SECONDS", 0)
         assert (await body(client, SCRIPT)).endswith(f"chain --replace /waiting.ipxe?mac={MAC}\n")

@@ -11,7 +11,7 @@ import pytest
 
 from plasmatui.inventory.inventory import InventoryError
 from plasmatui.pxe.service import neighbours
-from plasmatui.pxe.service.install_once import BootStates
+from plasmatui.pxe.service.install_once import InstallStateStore
 from plasmatui.pxe.service.inventory_source import InventorySource
 from plasmatui.pxe.service.query import make_query
 
@@ -108,17 +108,17 @@ async def test_an_edit_is_seen_and_a_broken_one_is_named(site: Path, source: Inv
     path = site / "inventory.yaml"
     path.write_text(INVENTORY.replace(OTHER, "52:54:00:12:34:60"))
     assert await source.refresh()
-    assert source.boot(make_query({"mac": OTHER})) is None
+    assert source.boot_config_for(make_query({"mac": OTHER})) is None
     path.write_text("version: 1\nnodes: [")
     await source.refresh()
-    assert source.boot(make_query({"mac": MAC})) is not None
-    told = [str(problem) for problem in source.problems if not problem.warning]
+    assert source.boot_config_for(make_query({"mac": MAC})) is not None
+    told = [str(problem) for problem in source.problems if not problem.is_warning]
     assert len(told) == 1
     assert re.search(r"inventory\.yaml:\d+: error: .*; its last good version is served", told[0])
     path.write_text(INVENTORY)
     await source.refresh()
-    assert source.boot(make_query({"mac": OTHER})) is not None
-    assert not [problem for problem in source.problems if not problem.warning]
+    assert source.boot_config_for(make_query({"mac": OTHER})) is not None
+    assert not [problem for problem in source.problems if not problem.is_warning]
     source.close()
 
 
@@ -138,8 +138,8 @@ def test_missing_and_odd_images_are_named(site: Path) -> None:
 
 
 async def test_a_node_is_installed_with_all_its_cards(site: Path, source: InventorySource) -> None:
-    states = BootStates(site / "state/boot.json")
-    states.prepare()
+    states = InstallStateStore(site / "state/boot.json")
+    states.ensure_file()
     async with client_of(source, site / "images", states) as client:
         script = str(await body(client, f"/ipxe?mac={MAC}"))
         url = re.search(r"^set consoles plasmatui\.installed=(\S+) console=tty0 ", script, re.MULTILINE)
@@ -171,18 +171,18 @@ async def test_a_node_is_installed_with_all_its_cards(site: Path, source: Invent
 async def test_only_a_node_itself_reports_its_installation(site, source, monkeypatch, mac, sender, forwarded, accepted):
     rows = "".join(f"10.0.100.{n} 0x1 0x2 {card} * eth0\n" for n, card in ((201, SECOND), (202, OTHER)))
     write(site, {"arp": f"IP address HW type Flags HW address Mask Device\n{rows}"})
-    monkeypatch.setattr(neighbours, "_ARP", site / "arp")
-    states = BootStates(site / "state/boot.json")
-    states.prepare()
+    monkeypatch.setattr(neighbours, "_ARP_TABLE_FILE", site / "arp")
+    states = InstallStateStore(site / "state/boot.json")
+    states.ensure_file()
     async with client_of(source, site / "images", states, sender) as client:
-        url = f"/installed?mac={mac}&token={states.token(mac)}"
+        url = f"/installed?mac={mac}&token={states.make_token(mac)}"
         answer = await client.post(url, headers={"X-Real-IP": forwarded})
-    assert (answer.status_code, states.installed(mac)) == ((200, True) if accepted else (403, False))
+    assert (answer.status_code, states.is_installed(mac)) == ((200, True) if accepted else (403, False))
 
 
 async def test_health_quotes_neither_the_inventory_nor_its_path(site, source, client):
     write(site, {"inventory.yaml": INVENTORY + "bmc_defaults:\n  pasword:made-up-Pass42\n"})
-    await source.look()
+    await source.rescan()
     health = (await client.get("/health")).json()
     assert health["status"] == "degraded"
     assert health["problems"] == [

@@ -13,7 +13,7 @@ from hypothesis import given, settings
 from hypothesis import strategies as st
 
 from plasmatui.pxe.service.folder import StoredFile
-from plasmatui.pxe.service.matchbox import Group, MatchboxSource, make_index
+from plasmatui.pxe.service.matchbox import MatchboxGroup, MatchboxSource, make_index
 from plasmatui.pxe.service.query import make_query
 
 from .support import body, client_for, write
@@ -265,7 +265,7 @@ def test_two_groups_that_select_the_same_are_named(tmp_path: Path) -> None:
 
 def test_a_choice_is_explained_step_by_step(store: Path) -> None:
     source = MatchboxSource(store)
-    choice = source.choice(make_query({"mac": MAC, "os": "installed", "MAC": "nonsense"}))
+    choice = source.explain_choice(make_query({"mac": MAC, "os": "installed", "MAC": "nonsense"}))
     source.close()
     assert choice.rule == "group installed, profile raw"
     assert choice.steps[0] == f"labels: mac={MAC}, os=installed"
@@ -279,7 +279,7 @@ _LABELS = st.dictionaries(st.sampled_from(["mac", "uuid", "os", "Zone"]), st.sam
 @settings(max_examples=200)
 @given(st.lists(_LABELS, max_size=8, unique_by=lambda selector: tuple(sorted(selector.items()))), _LABELS)
 def test_the_index_chooses_as_matchbox_does(selectors: list[dict[str, str]], labels: dict[str, str]) -> None:
-    groups = [Group(str(number), "", "p", selector, {}) for number, selector in enumerate(selectors)]
+    groups = [MatchboxGroup(str(number), "", "p", selector, {}) for number, selector in enumerate(selectors)]
     files = {group.id: StoredFile((), 0.0, group, None) for group in groups}
     chosen = make_index(files).select(labels)
     assert (chosen.id if chosen is not None else None) == brute_force(

@@ -10,7 +10,7 @@ from pathlib import Path
 import httpx
 import pytest
 
-from plasmatui.pxe.service.install_once import BootStates, StateFileError
+from plasmatui.pxe.service.install_once import InstallStateStore, StateFileError
 
 from .support import client_for, write
 
@@ -19,9 +19,9 @@ OTHER = "52:54:00:12:34:57"
 
 
 @pytest.fixture
-def states(tmp_path: Path) -> BootStates:
-    states = BootStates(tmp_path / "state" / "boot.json", clock=lambda: 1_700_000_000.0)
-    states.prepare()
+def states(tmp_path: Path) -> InstallStateStore:
+    states = InstallStateStore(tmp_path / "state" / "boot.json", clock=lambda: 1_700_000_000.0)
+    states.ensure_file()
     return states
 
 
@@ -43,7 +43,7 @@ async def fetch(client: httpx.AsyncClient, mac: str = MAC) -> str:
     return answer.text
 
 
-async def test_an_installed_machine_is_left_to_its_disk(store: Path, states: BootStates) -> None:
+async def test_an_installed_machine_is_left_to_its_disk(store: Path, states: InstallStateStore) -> None:
     async with client_for(store, states=states) as client:
         script = await fetch(client)
         assert script.startswith("#!ipxe\nkernel /k a=1 plasmatui.installed=http://boot.test:8080/installed?mac=")
@@ -55,12 +55,12 @@ async def test_an_installed_machine_is_left_to_its_disk(store: Path, states: Boo
         assert (await client.get(f"/pixiecore/v1/boot/{MAC}")).status_code == 404
         assert (await client.get("/grub", params={"mac": MAC})).text == "exit\n"
         assert "kernel /k" in await fetch(client, OTHER)
-        states.set((MAC,), "pending", "an operator")
+        states.set_state((MAC,), "pending", "an operator")
         assert "kernel /k" in await fetch(client)
         assert (await client.get(f"/pixiecore/v1/boot/{MAC}")).status_code == 200
 
 
-async def test_only_the_present_boot_can_say_so(store: Path, states: BootStates) -> None:
+async def test_only_the_present_boot_can_say_so(store: Path, states: InstallStateStore) -> None:
     async with client_for(store, states=states) as client:
         url = url_in(await fetch(client))
         assert (await client.get(url)).status_code == 405
@@ -75,16 +75,16 @@ async def test_only_the_present_boot_can_say_so(store: Path, states: BootStates)
         for each in wrong:
             assert (await client.post(each)).status_code == 403
         assert (await client.post(f"/installed?mac=nonsense&token={token}")).status_code == 400
-        assert states.all() == {}
+        assert states.read_all() == {}
         again = url_in(await fetch(client))
         assert again != url
         assert (await client.post(url)).status_code == 200  # a second look at the script takes nothing away
         assert (await client.post(url)).status_code == 403
-        states.set((MAC,), "pending", "an operator")
+        states.set_state((MAC,), "pending", "an operator")
         assert (await client.post(again)).status_code == 403  # of an earlier round
 
 
-async def test_a_host_name_that_is_none_gets_no_call_back(store: Path, states: BootStates) -> None:
+async def test_a_host_name_that_is_none_gets_no_call_back(store: Path, states: InstallStateStore) -> None:
     async with client_for(store, states=states) as client:
         answer = await client.get("/ipxe", params={"mac": MAC}, headers={"host": "a b\\n||shell"})
         assert "plasmatui.installed" not in answer.text
@@ -97,7 +97,7 @@ async def test_without_states_there_is_no_call_back(store: Path) -> None:
         assert (await client.post(f"/installed?mac={MAC}&token=x")).status_code == 404
 
 
-async def test_a_damaged_file_installs_nobody(store: Path, states: BootStates) -> None:
+async def test_a_damaged_file_installs_nobody(store: Path, states: InstallStateStore) -> None:
     async with client_for(store, states=states) as client:
         states.path.write_text("{")
         answer = await client.get("/ipxe", params={"mac": MAC})
@@ -105,14 +105,14 @@ async def test_a_damaged_file_installs_nobody(store: Path, states: BootStates) -
         assert "cannot be used" in answer.text
 
 
-def test_the_file_is_private_whole_and_shared(states: BootStates) -> None:
+def test_the_file_is_private_whole_and_shared(states: InstallStateStore) -> None:
     assert stat.S_IMODE(states.path.stat().st_mode) == 0o600
-    other = BootStates(states.path)
-    assert states.set((MAC, OTHER), "installed", "me") == (MAC, OTHER)
-    assert other.installed(MAC)
-    assert other.set((MAC,), "installed", "you") == ()
-    assert other.set((MAC,), "pending", "you") == (MAC,)
-    assert not states.installed(MAC)
+    other = InstallStateStore(states.path)
+    assert states.set_state((MAC, OTHER), "installed", "me") == (MAC, OTHER)
+    assert other.is_installed(MAC)
+    assert other.set_state((MAC,), "installed", "you") == ()
+    assert other.set_state((MAC,), "pending", "you") == (MAC,)
+    assert not states.is_installed(MAC)
     state = states.get(MAC)
     assert state is not None
     assert (state.changes, state.by) == (2, "you")
@@ -120,20 +120,20 @@ def test_the_file_is_private_whole_and_shared(states: BootStates) -> None:
     assert sorted(path.name for path in states.path.parent.iterdir()) == ["boot.json", "boot.lock"]
 
 
-def test_a_file_of_a_newer_version_is_left_alone(states: BootStates) -> None:
+def test_a_file_of_a_newer_version_is_left_alone(states: InstallStateStore) -> None:
     text = json.dumps({"version": 2, "secret": "00", "machines": {}, "later": "words"})
     states.path.write_text(text)
     with pytest.raises(StateFileError, match="written by a newer plasmatui"):
-        states.set((MAC,), "installed", "me")
+        states.set_state((MAC,), "installed", "me")
     assert states.path.read_text() == text
 
 
 def test_a_file_that_cannot_be_made_is_said(tmp_path: Path) -> None:
     (tmp_path / "file").write_text("")
     with pytest.raises(StateFileError, match="cannot be made"):
-        BootStates(tmp_path / "file" / "boot.json").prepare()
+        InstallStateStore(tmp_path / "file" / "boot.json").ensure_file()
 
 
-def test_tokens_hold_after_a_restart(states: BootStates) -> None:
-    token = states.token(MAC)
-    assert BootStates(states.path).redeem(MAC, token)
+def test_tokens_hold_after_a_restart(states: InstallStateStore) -> None:
+    token = states.make_token(MAC)
+    assert InstallStateStore(states.path).is_token_valid(MAC, token)

@@ -1,7 +1,9 @@
 """HPE's iLO pads the numbers of `Range` with zeros."""
 
-from plasmatui.pxe.service.ranges import Plan, Version, plan
+from plasmatui.pxe.service.ranges import CacheValidators, ResponsePlan, plan_response
 
 
 def test_a_range_with_twenty_digits_gets_its_part() -> None:
-    assert plan({"range": f"bytes={2048:020}-{4095:020}"}, Version('"a"', 0), 9000) == Plan(206, 2048, 4096)
+    assert plan_response({"range": f"bytes={2048:020}-{4095:020}"}, CacheValidators('"a"', 0), 9000) == ResponsePlan(
+        206, 2048, 4096
+    )

@@ -12,10 +12,10 @@ from plasmatui.inventory.loader import load
 from plasmatui.model.operation import BootOrder, NodePlan
 from plasmatui.operations.power import netboot_check
 from plasmatui.paths import boot_states
-from plasmatui.pxe.installers.arrivals import Arrivals
-from plasmatui.pxe.installers.offers import Offer, Offers
+from plasmatui.pxe.installers.arrivals import ArrivalStore
+from plasmatui.pxe.installers.offers import InstallerOffer, OfferStore
 from plasmatui.pxe.service import inventory_source, mac_learning
-from plasmatui.pxe.service.install_once import BootStates
+from plasmatui.pxe.service.install_once import InstallStateStore
 from plasmatui.pxe.service.inventory_source import InventorySource
 from tests.unit.pxe.service.support import client_of
 
@@ -40,8 +40,8 @@ def path(tmp_path):
 @pytest.fixture
 def states(path):
     boot_states(path).parent.mkdir(parents=True, exist_ok=True)
-    states = BootStates(boot_states(path))
-    states.prepare()
+    states = InstallStateStore(boot_states(path))
+    states.ensure_file()
     return states
 
 
@@ -57,23 +57,23 @@ def states(path):
     ],
 )
 async def test_who_is_reported_to_the_order(path, states, monkeypatch, offer, card, method, reported, status):
-    monkeypatch.setattr(mac_learning, "card_of", lambda _: card)
-    Offers(states.path).change("n1", lambda _: offer and Offer("mark", time.time() + 600, **offer))
+    monkeypatch.setattr(mac_learning, "mac_of_address", lambda _: card)
+    OfferStore(states.path).update("n1", lambda _: offer and InstallerOffer("mark", time.time() + 600, **offer))
     async with client_of(InventorySource(path, path.parent), None, states) as client:
         answer = await client.request(method, f"/ipxe?mac={NEW}")
-    assert (answer.status_code, bool(Arrivals(states.path).all())) == (status, reported)
+    assert (answer.status_code, bool(ArrivalStore(states.path).read_all())) == (status, reported)
 
 
 @pytest.mark.parametrize("is_first", [True, False])
 async def test_another_card_is_reported_also_if_it_has_the_nodes_address(path, states, monkeypatch, is_first):
     macs = [NEW, "52:54:00:aa:00:11"][:: 1 if is_first else -1]
     path.write_text(INVENTORY.replace("{}", f"{{mac: {macs}, provisioning_ip: 10.0.100.77}}"))
-    monkeypatch.setattr(mac_learning, "sender", lambda _: "10.0.100.77")
-    monkeypatch.setattr(mac_learning, "card_of", lambda _: NEW)
-    Offers(states.path).change("n1", lambda _: Offer("mark", time.time() + 600, learns=True))
+    monkeypatch.setattr(mac_learning, "client_address", lambda _: "10.0.100.77")
+    monkeypatch.setattr(mac_learning, "mac_of_address", lambda _: NEW)
+    OfferStore(states.path).update("n1", lambda _: InstallerOffer("mark", time.time() + 600, learns=True))
     async with client_of(InventorySource(path, path.parent), None, states) as client:
         await client.get(f"/ipxe?mac={NEW}")
-    assert [each.mac for each in Arrivals(states.path).all()] == ([] if is_first else [NEW])
+    assert [each.mac for each in ArrivalStore(states.path).read_all()] == ([] if is_first else [NEW])
 
 
 async def test_an_edit_counts_at_once_and_is_read_once_for_all_who_ask(path, states, monkeypatch):

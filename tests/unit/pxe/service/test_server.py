@@ -19,9 +19,9 @@ from plasmatui.model.boot import SignalKind
 from plasmatui.pxe.service import connection as connection_module
 from plasmatui.pxe.service import server as server_module
 from plasmatui.pxe.service import transfers as transfers_module
-from plasmatui.pxe.service.files import Images
-from plasmatui.pxe.service.server import BootService, listen
-from plasmatui.pxe.service.sources import open_directory
+from plasmatui.pxe.service.files import ServedDirectory
+from plasmatui.pxe.service.server import BootService, open_listening_socket
+from plasmatui.pxe.service.sources import open_data_directory
 from plasmatui.watch.parsers import make_parser
 from tests.support.supervised import supervised_tasks
 
@@ -76,11 +76,11 @@ class Running:
 async def serving(tmp_path: Path, *, limit: float = 5.0) -> AsyncIterator[Running]:
     data = write(tmp_path / "data", {"boot/default": {"kernel": "/k"}})
     images = write(tmp_path / "images", {"initrd": OLD, "small": b"0123456789"})
-    listener = listen("127.0.0.1", 0)
+    listener = open_listening_socket("127.0.0.1", 0)
     port = listener.getsockname()[1]
     told: list[str] = []
     log = tmp_path / "access.log"
-    service = BootService(open_directory(data), Images(images), None, listener, told.append, log, limit)
+    service = BootService(open_data_directory(data), ServedDirectory(images), None, listener, told.append, log, limit)
     ready = asyncio.Event()
     task = asyncio.create_task(service.run(ready.set))
     async with asyncio.timeout(10):
@@ -198,8 +198,8 @@ async def test_a_slow_client_does_not_delay_others(running: Running) -> None:
 
 
 async def test_who_takes_nothing_is_dropped(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(connection_module, "IDLE_LIMIT", 0.3)
-    monkeypatch.setattr(server_module, "_CHECK_EVERY", 0.05)
+    monkeypatch.setattr(connection_module, "IDLE_TIMEOUT", 0.3)
+    monkeypatch.setattr(server_module, "_SLOW_CLIENT_CHECK_INTERVAL", 0.05)
     async with serving(tmp_path) as running:
         reader, writer = await running.ask(REQUEST, small=True)
         await running.logged(r'"GET /images/initrd HTTP/1.1" 200')  # while it still does not read
@@ -209,8 +209,8 @@ async def test_who_takes_nothing_is_dropped(tmp_path: Path, monkeypatch: pytest.
 
 
 async def test_who_dawdles_with_a_head_is_dropped(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(connection_module, "HEAD_LIMIT", 0.3)
-    monkeypatch.setattr(server_module, "_CHECK_EVERY", 0.05)
+    monkeypatch.setattr(connection_module, "REQUEST_HEAD_TIMEOUT", 0.3)
+    monkeypatch.setattr(server_module, "_SLOW_CLIENT_CHECK_INTERVAL", 0.05)
     async with serving(tmp_path) as running:
         silent, silent_writer = await running.connect()
         reader, writer = await running.ask(b"GET / HTTP/1.1\r\nHost: ")
@@ -286,7 +286,7 @@ async def test_a_long_body_is_no_long_head(running: Running) -> None:
 async def test_connections_have_a_limit(running: Running, monkeypatch: pytest.MonkeyPatch) -> None:
     kept = [await running.connect() for _ in range(3)]
     await running.answer(b"GET / HTTP/1.0\r\n\r\n")  # those before were taken, too
-    monkeypatch.setattr(connection_module, "MOST", 3)
+    monkeypatch.setattr(connection_module, "MAX_CONNECTIONS", 3)
     reader, writer = await running.connect()
     assert (await rest_of(reader)).startswith(b"HTTP/1.1 503 ")
     for _, each in (*kept, (reader, writer)):
@@ -325,7 +325,7 @@ async def test_requests_one_behind_the_other(running: Running) -> None:
 
 
 async def test_the_log_is_read_by_the_watch(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(transfers_module, "TELL_EVERY", 0.02)
+    monkeypatch.setattr(transfers_module, "PROGRESS_LOG_INTERVAL", 0.02)
     async with serving(tmp_path) as running:
         async with httpx.AsyncClient(base_url=running.url, headers={"user-agent": 'iPXE/1.21.1 "\n'[:-1]}) as client:
             await client.get("/ipxe", params={"mac": "52-54-00-12-34-56", "token": "secret"})
@@ -412,7 +412,7 @@ async def test_machines_that_get_nothing_are_told_once(running: Running, tmp_pat
 
 
 async def test_problems_are_told_as_they_come_and_go(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(server_module, "_SHORT", 0.01)
+    monkeypatch.setattr(server_module, "_NOTIFICATION_POLL_INTERVAL", 0.01)
     async with serving(tmp_path) as running:
         path = tmp_path / "data/boot/default"
 
@@ -441,12 +441,12 @@ async def test_problems_are_told_as_they_come_and_go(tmp_path: Path, monkeypatch
 
 async def test_a_profile_that_terraform_writes_before_its_template_causes_no_warning(tmp_path: Path) -> None:
     data, told = write(tmp_path / "data", {"groups/a.json": {"profile": "a"}, "profiles/a.json": {"id": "a"}}), []
-    service = BootService(open_directory(data), None, None, None, told.append)
+    service = BootService(open_data_directory(data), None, None, None, told.append)
 
     async def check(files: dict[str, object]) -> None:
         write(data, files)
-        await service.source.look()
-        service._tell()
+        await service.source.rescan()
+        service._report_problems()
 
     await check({f"profiles/{name}.json": {"id": name, "generic_id": name} for name in ("soon", "never")})
     await check({"generic/soon": "text"})

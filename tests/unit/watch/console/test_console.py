@@ -15,10 +15,9 @@ from plasmatui.model.boot import Signal, SignalKind
 from plasmatui.text import is_clean
 from plasmatui.watch.console.reader import ConsoleReader
 from plasmatui.watch.console.rulebook import shipped_rules
-from plasmatui.watch.console.screen import GLANCES, LINE_CAP
+from plasmatui.watch.console.screen import MAX_LINE_BYTES, MAX_OVERWRITES_PER_LINE
 
 DATA = Path(__file__).parents[3] / "data" / "consoles"
-K = SignalKind
 FIELDS = ("mac", "ip", "host", "file", "bytes", "total", "percent", "code", "server", "uuid")
 
 
@@ -31,7 +30,7 @@ def test_every_rule_has_a_valid_pattern() -> None:
 
 def read(data: bytes, wall: float | None = 5.0) -> list[Signal]:
     reader = ConsoleReader("node01", "console node01")
-    return [s for s in (*reader.feed(data, wall), *reader.flush()) if s.kind is not K.SUSPECT]
+    return [s for s in (*reader.feed(data, wall), *reader.flush()) if s.kind is not SignalKind.SUSPECT]
 
 
 def kinds(text: str | bytes) -> list[SignalKind]:
@@ -161,7 +160,15 @@ def test_evidence_is_the_line_of_the_file() -> None:
 
 def test_an_installers_shell_is_an_installer_that_is_up() -> None:
     found = read(b"[    0.000000] Linux version 6.12.1 (x)\r\n" + (DATA / "uefi-installer.raw").read_bytes())
-    assert [s.kind for s in found] == [K.KERNEL, K.INITRD, K.INITRD, K.STAGE2, K.RECOVERED, K.SSH_UP, K.LOGIN]
+    assert [s.kind for s in found] == [
+        SignalKind.KERNEL,
+        SignalKind.INITRD,
+        SignalKind.INITRD,
+        SignalKind.STAGE2,
+        SignalKind.RECOVERED,
+        SignalKind.SSH_UP,
+        SignalKind.LOGIN,
+    ]
     assert found[-1].code == "installer"
 
 
@@ -228,13 +235,13 @@ def test_prompts_and_progress_are_seen_without_a_newline() -> None:
     reader = ConsoleReader("node01", "c")
     assert reader.feed(b"iPXE initialising devices...ok\r\n", 1.0)
     (begin,) = reader.feed(b"http://h/initrd...", 2.0)
-    assert (begin.kind, begin.file, begin.percent, begin.wall) == (K.IPXE_FETCH, "http://h/initrd", None, 2.0)
+    assert (begin.kind, begin.file, begin.percent, begin.wall) == (SignalKind.IPXE_FETCH, "http://h/initrd", None, 2.0)
     (share,) = reader.feed(b" 37%", 3.0)
-    assert (share.kind, share.percent) == (K.IPXE_FETCH, 37.0)
+    assert (share.kind, share.percent) == (SignalKind.IPXE_FETCH, 37.0)
     (share,) = reader.feed(b"\x08\x08\x0838%\x08\x08\x08", 4.0)
     assert share.percent == 38.0
     (done,) = reader.feed(b"    \x08\x08\x08\x08ok\r\n", 5.0)
-    assert (done.kind, done.evidence.text) == (K.IPXE_FETCHED, "http://h/initrd... ok")
+    assert (done.kind, done.evidence.text) == (SignalKind.IPXE_FETCHED, "http://h/initrd... ok")
     assert reader.feed(b"\r\nnode07 login: ", 6.0)[0].host == "node07"
     assert reader.feed(b"root\r\n\r\nnode07 login: ", 7.0) == ()
     assert reader.flush() == ()
@@ -270,21 +277,27 @@ def test_context_that_systemd_258_announces_changes_no_signal() -> None:
 
 
 def test_memory_is_bounded(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr("plasmatui.watch.console.reader._SEEN_CAP", 64)
+    monkeypatch.setattr("plasmatui.watch.console.reader._MAX_REMEMBERED_MESSAGES", 64)
     reader = ConsoleReader("n", "c")
     for number in range(6):
-        reader.feed(f"Kernel panic - not syncing: {number} {'x' * LINE_CAP}".encode() + b"y\x08" * (GLANCES + 9), None)
+        reader.feed(
+            f"Kernel panic - not syncing: {number} {'x' * MAX_LINE_BYTES}".encode()
+            + b"y\x08" * (MAX_OVERWRITES_PER_LINE + 9),
+            None,
+        )
         reader.feed(b"\r\n" if number % 2 else b"z" * 9000, None)
     reader.feed(b"".join(b"\nPXE-E18: %d" % number for number in range(200)), None)
-    assert len(reader._boot.seen) <= 64
-    assert len(reader._screen._buffer) <= LINE_CAP
+    assert len(reader._boot.reported_messages) <= 64
+    assert len(reader._screen._line_buffer) <= MAX_LINE_BYTES
 
 
 def test_a_screen_that_is_drawn_again_says_nothing_new() -> None:
     screen = b"\x1b[2J\x1b[01;01H\x1b[44mAptio Setup Utility - (C) American Megatrends, Inc.\x1b[02;01H Main"
-    assert kinds(screen * 5) == [K.FIRMWARE, K.CONSOLE_WAITS]
+    assert kinds(screen * 5) == [SignalKind.FIRMWARE, SignalKind.CONSOLE_WAITS]
     menu = b"\x1b[9;10HNixOS (Generation 3)\x1b[12;10HReboot Into Firmware Interface\x1b[20;10H"
-    assert kinds(menu + b"Boot in 3 s.\x1b[20;10HBoot in 2 s.\x1b[20;10HBoot in 1 s." + menu) == [K.DISK_LOADER]
+    assert kinds(menu + b"Boot in 3 s.\x1b[20;10HBoot in 2 s.\x1b[20;10HBoot in 1 s." + menu) == [
+        SignalKind.DISK_LOADER
+    ]
 
 
 def test_a_row_drawn_letter_by_letter_is_one_text() -> None:
@@ -310,8 +323,8 @@ def test_debians_shell_without_a_root_is_no_installer() -> None:
         "ALERT!  UUID=12 does not exist.  Dropping to a shell!\r\n\r\n"
         "BusyBox v1.35.0 (Debian 1:1.35.0-4+b3) built-in shell (ash)\r\n\r\n(initramfs) "
     )
-    assert K.EMERGENCY in kinds(text)
-    assert K.LOGIN not in kinds(text)
+    assert SignalKind.EMERGENCY in kinds(text)
+    assert SignalKind.LOGIN not in kinds(text)
 
 
 @pytest.mark.parametrize(
@@ -319,15 +332,20 @@ def test_debians_shell_without_a_root_is_no_installer() -> None:
 )
 def test_a_quiet_kernel_is_seen_by_its_init(first: str) -> None:
     text = f"iPXE initialising devices...ok\r\nhttp://10.0.0.1/initrd... ok\r\n\r\n{first}\r\nnixos login: "
-    assert kinds(text)[-2:] == [K.INITRD, K.LOGIN]
+    assert kinds(text)[-2:] == [SignalKind.INITRD, SignalKind.LOGIN]
 
 
 def test_a_transfer_that_stands_still() -> None:
     begin = b"iPXE initialising devices...ok\r\nhttp://10.0.0.1/initrd..."
     drawn = b" 15%\b\b\b\b    \b\b\b\b"
-    assert [s.code for s in read(begin + drawn * 60) if s.kind is K.IPXE_FETCH] == ["", ""]
+    assert [s.code for s in read(begin + drawn * 60) if s.kind is SignalKind.IPXE_FETCH] == ["", ""]
     last = read(begin + drawn * 200)[-1]
-    assert (last.kind, last.code, last.percent, last.file) == (K.IPXE_FETCH, "stalled", 15.0, "http://10.0.0.1/initrd")
+    assert (last.kind, last.code, last.percent, last.file) == (
+        SignalKind.IPXE_FETCH,
+        "stalled",
+        15.0,
+        "http://10.0.0.1/initrd",
+    )
     moving = b"".join(drawn.replace(b"15", b"%2d" % n) * 40 for n in range(10, 60))
     assert "stalled" not in {s.code for s in read(begin + moving)}
 
@@ -335,17 +353,17 @@ def test_a_transfer_that_stands_still() -> None:
 def test_a_loader_that_came_whole_and_cannot_be_loaded() -> None:
     came = ">>Start PXE over IPv4.\r\n  NBP filename is undionly.kpxe\r\n  NBP file downloaded successfully.\r\n"
     failed = 'BdsDxe: failed to load Boot0001 "UEFI PXEv4 (MAC:0200000000BB)" from PciRoot(0x0): Not Found\r\n'
-    assert only(came + failed, K.BOOT_REFUSED).code == ""
+    assert only(came + failed, SignalKind.BOOT_REFUSED).code == ""
     silent = ">>Start PXE over IPv4.\r\n  PXE-E18: Server response timeout.\r\n"
-    assert K.BOOT_REFUSED not in kinds(silent + failed)
-    assert K.BOOT_REFUSED not in kinds(came + "iPXE initialising devices...ok\r\n" + failed)
+    assert SignalKind.BOOT_REFUSED not in kinds(silent + failed)
+    assert SignalKind.BOOT_REFUSED not in kinds(came + "iPXE initialising devices...ok\r\n" + failed)
 
 
 def test_an_error_over_ipv6_says_so_or_nothing() -> None:
     six = ">>Start PXE over IPv6.\r\n  PXE-E16: No valid offer received.\r\n"
-    assert only(six, K.PXE_ERROR).text == "No valid offer received. (over IPv6)"
+    assert only(six, SignalKind.PXE_ERROR).text == "No valid offer received. (over IPv6)"
     four = ">>Start PXE over IPv4.\r\n  PXE-E18: Server response timeout.\r\n"
-    assert only(four + six, K.PXE_ERROR).code == "PXE-E18"
+    assert only(four + six, SignalKind.PXE_ERROR).code == "PXE-E18"
 
 
 @pytest.mark.parametrize(
@@ -363,33 +381,37 @@ def test_firmware_names_the_card_that_it_boots_from(text: str) -> None:
 def test_ipxe_that_starts_again_counts_again() -> None:
     start = b"iPXE initialising devices...ok\r\n\r\niPXE 1.21.1+ (g1) -- Open Source Network Boot Firmware -- https://ipxe.org\r\n"
     tail = b"net0: 10.0.0.5/255.255.255.0 gw 10.0.0.1\r\nhttp://h/ipxe.efi... ok\r\n"
-    assert kinds((start + tail) * 3).count(K.IPXE_START) == 3
+    assert kinds((start + tail) * 3).count(SignalKind.IPXE_START) == 3
 
 
 FIRMWARE = [
-    ("PXE-E16: No valid offer received.", K.PXE_ERROR, "PXE-E16"),
-    ("PXE-E53: No boot filename received", K.PXE_ERROR, "PXE-E53"),
-    ("PXE-E3B: TFTP Error - File Not found", K.PXE_ERROR, "PXE-E3B"),
-    ("PXE-M0F: Exiting Intel Boot Agent.", K.PXE_ERROR, "PXE-M0F"),
-    ("  Error: Could not retrieve NBP file size from HTTP server.", K.PXE_ERROR, ""),
-    ('BdsDxe: failed to start Boot0001 "UEFI PXEv4" from PciRoot(0x0): Access Denied', K.BOOT_REFUSED, "secure-boot"),
+    ("PXE-E16: No valid offer received.", SignalKind.PXE_ERROR, "PXE-E16"),
+    ("PXE-E53: No boot filename received", SignalKind.PXE_ERROR, "PXE-E53"),
+    ("PXE-E3B: TFTP Error - File Not found", SignalKind.PXE_ERROR, "PXE-E3B"),
+    ("PXE-M0F: Exiting Intel Boot Agent.", SignalKind.PXE_ERROR, "PXE-M0F"),
+    ("  Error: Could not retrieve NBP file size from HTTP server.", SignalKind.PXE_ERROR, ""),
     (
-        'BdsDxe: failed to load Boot0001 "UEFI PXEv4" from PciRoot(0x0): Security Violation',
-        K.BOOT_REFUSED,
+        'BdsDxe: failed to start Boot0001 "UEFI PXEv4" from PciRoot(0x0): Access Denied',
+        SignalKind.BOOT_REFUSED,
         "secure-boot",
     ),
-    ("Secure Boot Violation", K.BOOT_REFUSED, "secure-boot"),
-    ('BdsDxe: failed to start Boot0001 "UEFI PXEv4" from PciRoot(0x0): Unsupported', K.BOOT_REFUSED, ""),
-    ("BdsDxe: No bootable option or device was found.", K.NO_BOOT_DEVICE, ""),
-    ("Reboot and Select proper Boot device", K.NO_BOOT_DEVICE, ""),
-    ("Press <DEL> to run Setup", K.FIRMWARE, ""),
-    ("Supermicro X11 BIOS", K.FIRMWARE, ""),
-    ("ProLiant System BIOS P89 BIOS Version 2.80", K.FIRMWARE, ""),
-    ("Dell PowerEdge R640", K.FIRMWARE, ""),
-    ("iPXE> ", K.IPXE_SHELL, ""),
-    ("Nothing to boot: No such file or directory (http://ipxe.org/2d03e13b)", K.IPXE_ERROR, "2d03e13b"),
-    ("GRUB loading.", K.DISK_LOADER, ""),
-    ('BdsDxe: starting Boot0000 "Linux Boot Manager" from HD(1,GPT)/\\EFI\\x.efi', K.DISK_LOADER, ""),
+    (
+        'BdsDxe: failed to load Boot0001 "UEFI PXEv4" from PciRoot(0x0): Security Violation',
+        SignalKind.BOOT_REFUSED,
+        "secure-boot",
+    ),
+    ("Secure Boot Violation", SignalKind.BOOT_REFUSED, "secure-boot"),
+    ('BdsDxe: failed to start Boot0001 "UEFI PXEv4" from PciRoot(0x0): Unsupported', SignalKind.BOOT_REFUSED, ""),
+    ("BdsDxe: No bootable option or device was found.", SignalKind.NO_BOOT_DEVICE, ""),
+    ("Reboot and Select proper Boot device", SignalKind.NO_BOOT_DEVICE, ""),
+    ("Press <DEL> to run Setup", SignalKind.FIRMWARE, ""),
+    ("Supermicro X11 BIOS", SignalKind.FIRMWARE, ""),
+    ("ProLiant System BIOS P89 BIOS Version 2.80", SignalKind.FIRMWARE, ""),
+    ("Dell PowerEdge R640", SignalKind.FIRMWARE, ""),
+    ("iPXE> ", SignalKind.IPXE_SHELL, ""),
+    ("Nothing to boot: No such file or directory (http://ipxe.org/2d03e13b)", SignalKind.IPXE_ERROR, "2d03e13b"),
+    ("GRUB loading.", SignalKind.DISK_LOADER, ""),
+    ('BdsDxe: starting Boot0000 "Linux Boot Manager" from HD(1,GPT)/\\EFI\\x.efi', SignalKind.DISK_LOADER, ""),
 ]
 
 
@@ -399,28 +421,32 @@ def test_what_firmware_and_loaders_say(text: str, kind: SignalKind, code: str) -
 
 
 SYSTEM = [
-    ("[    1.0] Kernel panic - not syncing: Attempted to kill init! exitcode=0x00000100", K.PANIC, ""),
-    ("[    1.0] Kernel panic - not syncing: VFS: Unable to mount root fs on unknown-block(0,0)", K.PANIC, "rootfs"),
+    ("[    1.0] Kernel panic - not syncing: Attempted to kill init! exitcode=0x00000100", SignalKind.PANIC, ""),
+    (
+        "[    1.0] Kernel panic - not syncing: VFS: Unable to mount root fs on unknown-block(0,0)",
+        SignalKind.PANIC,
+        "rootfs",
+    ),
     (
         "[    1.0][    T1] ---[ end Kernel panic - not syncing: Requested init /x failed (error -2). ]---",
-        K.PANIC,
+        SignalKind.PANIC,
         "halted",
     ),
-    ("[   12.0] Out of memory: Killed process 12 (nix) total-vm:1kB", K.OUT_OF_MEMORY, ""),
-    ("[    1.0] Initramfs unpacking failed: write error", K.OUT_OF_MEMORY, ""),
-    ("You are in emergency mode. After logging in, type", K.EMERGENCY, ""),
-    ("An error occurred in stage 1 of the boot process, which must mount the", K.EMERGENCY, ""),
-    ("[\x1b[0;1;31mFAILED\x1b[0m] Failed to start \x1b[0;1;39mDHCP client\x1b[0m.", K.UNIT_FAILED, ""),
-    ("[\x1b[0;1;31m TIME \x1b[0m] Timed out waiting for device /dev/sda1.", K.UNIT_FAILED, ""),
-    ("[\x1b[0;32m  OK  \x1b[0m] Started \x1b[0;1;39mSSH Daemon\x1b[0m.", K.SSH_UP, ""),
-    ("[\x1b[0;32m  OK  \x1b[0m] Reached target \x1b[0;1;39mMulti-User System\x1b[0m.", K.SYSTEMD, ""),
-    ('The "nixos" and "root" accounts have empty passwords.', K.LOGIN, "installer"),
-    ("[nixos@nixos:~]$ ", K.LOGIN, "installer"),
-    ("nixos login: ", K.LOGIN, "installer"),
-    ("node01 login: ", K.LOGIN, ""),
-    ("[  512.5] reboot: Restarting system", K.REBOOT, ""),
-    ("[  512.5] kexec_core: Starting new kernel", K.REBOOT, ""),
-    ("[  512.5] reboot: Power down", K.POWER_OFF, ""),
+    ("[   12.0] Out of memory: Killed process 12 (nix) total-vm:1kB", SignalKind.OUT_OF_MEMORY, ""),
+    ("[    1.0] Initramfs unpacking failed: write error", SignalKind.OUT_OF_MEMORY, ""),
+    ("You are in emergency mode. After logging in, type", SignalKind.EMERGENCY, ""),
+    ("An error occurred in stage 1 of the boot process, which must mount the", SignalKind.EMERGENCY, ""),
+    ("[\x1b[0;1;31mFAILED\x1b[0m] Failed to start \x1b[0;1;39mDHCP client\x1b[0m.", SignalKind.UNIT_FAILED, ""),
+    ("[\x1b[0;1;31m TIME \x1b[0m] Timed out waiting for device /dev/sda1.", SignalKind.UNIT_FAILED, ""),
+    ("[\x1b[0;32m  OK  \x1b[0m] Started \x1b[0;1;39mSSH Daemon\x1b[0m.", SignalKind.SSH_UP, ""),
+    ("[\x1b[0;32m  OK  \x1b[0m] Reached target \x1b[0;1;39mMulti-User System\x1b[0m.", SignalKind.SYSTEMD, ""),
+    ('The "nixos" and "root" accounts have empty passwords.', SignalKind.LOGIN, "installer"),
+    ("[nixos@nixos:~]$ ", SignalKind.LOGIN, "installer"),
+    ("nixos login: ", SignalKind.LOGIN, "installer"),
+    ("node01 login: ", SignalKind.LOGIN, ""),
+    ("[  512.5] reboot: Restarting system", SignalKind.REBOOT, ""),
+    ("[  512.5] kexec_core: Starting new kernel", SignalKind.REBOOT, ""),
+    ("[  512.5] reboot: Power down", SignalKind.POWER_OFF, ""),
 ]
 
 
@@ -439,7 +465,7 @@ def test_what_says_nothing() -> None:
         "$ dmidecode: Supermicro BIOS Version 3\r\n"
         "$ cat x: PXE-E18 and (http://ipxe.org/2d0c618e)\r\n"
     )
-    assert kinds(system + quiet) == [K.KERNEL, K.INITRD]
+    assert kinds(system + quiet) == [SignalKind.KERNEL, SignalKind.INITRD]
 
 
 def test_legacy_pxe_fields() -> None:
@@ -450,7 +476,7 @@ def test_legacy_pxe_fields() -> None:
         "PXE-E32: TFTP open timeout\r\n"
     )
     firmware, start, address, error = read(text.encode())
-    assert firmware.kind is K.FIRMWARE
+    assert firmware.kind is SignalKind.FIRMWARE
     assert (start.mac, start.uuid) == ("52:54:00:12:34:56", "11111111-2222-3333-4444-555555555555")
     assert (address.ip, address.server, address.evidence.line) == ("10.0.100.50", "10.0.100.10", 3)
     assert (error.code, error.text) == ("PXE-E32", "TFTP open timeout")
@@ -459,8 +485,8 @@ def test_legacy_pxe_fields() -> None:
 def test_host_keys_belong_to_the_boot() -> None:
     key = "SHA256:" + "Ab1+" * 10 + "xyz"
     system = f"[    0.000000] Linux version 6.12.1 (b)\r\nSSH host key fingerprint: {key} (ED25519)\r\n"
-    assert only(system, K.HOST_KEY).text == key
-    assert kinds(system * 2).count(K.HOST_KEY) == 2
+    assert only(system, SignalKind.HOST_KEY).text == key
+    assert kinds(system * 2).count(SignalKind.HOST_KEY) == 2
 
 
 def test_a_shell_of_last_resort_is_no_installer() -> None:
@@ -468,12 +494,15 @@ def test_a_shell_of_last_resort_is_no_installer() -> None:
         "[    0.000000] Linux version 6.12.1 (b)\r\nAn error occurred in stage 1 of the boot process, which must\r\n"
         "BusyBox v1.36.1 () built-in shell (ash)\r\n\r\n/ # "
     )
-    assert {*kinds(text)} == {K.KERNEL, K.EMERGENCY}
+    assert {*kinds(text)} == {SignalKind.KERNEL, SignalKind.EMERGENCY}
 
 
 def test_an_installer_is_heard_on_a_port_to_which_firmware_and_kernel_wrote_nothing():
     key = "SHA256:" + "A" * 43
     reader = ConsoleReader("node01", "console")
-    reader.lost_power()
+    reader.on_power_off()
     signals = reader.feed(f"\r\nSerial port: ttyS1\r\n256 {key} root@nixos (ED25519)\r\n".encode(), 0.0)
-    assert [(each.kind, each.text) for each in signals] == [(K.SERIAL_PORT, "ttyS1"), (K.HOST_KEY, key)]
+    assert [(each.kind, each.text) for each in signals] == [
+        (SignalKind.SERIAL_PORT, "ttyS1"),
+        (SignalKind.HOST_KEY, key),
+    ]

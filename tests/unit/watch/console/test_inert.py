@@ -5,7 +5,7 @@ from pathlib import Path
 import pytest
 
 from plasmatui.engine.boots.console_line_reader import LineReader
-from plasmatui.watch.console.line_prefilter import InertLines, Need
+from plasmatui.watch.console.line_prefilter import LineHandling, LinePrefilter
 from plasmatui.watch.console.reader import ConsoleReader
 from plasmatui.watch.console.rulebook import shipped_rules
 
@@ -34,7 +34,7 @@ CLOCKED = b"".join(
 
 
 def signals(chunks):
-    reader = ConsoleReader("n", "console", excerpt=True)
+    reader = ConsoleReader("n", "console", is_excerpt=True)
     return [*(signal for chunk in chunks for signal in reader.feed(chunk, None)), *reader.flush()]
 
 
@@ -44,14 +44,16 @@ def signals(chunks):
 def test_whole_console_gives_the_signals_of_its_single_lines(console, monkeypatch):
     data = console if isinstance(console, bytes) else console.read_bytes()
     whole = signals([data])
-    monkeypatch.setattr(ConsoleReader, "_may_skip", lambda _: False)
+    monkeypatch.setattr(ConsoleReader, "_can_skip_lines", lambda _: False)
     assert whole == signals(data.splitlines(keepends=True))
 
 
 def test_line_is_judged_once_whatever_its_numbers():
-    lines = InertLines(shipped_rules())
-    found = lines.others(b"[ 1.5] pid 12 is fine\n[ 2.2] error 5\n[30.0] ok\n[ 3.0] pid 34 is fine\n[ 3.1] error 7")
-    assert list(found) == [(1, Need.NOTE), (4, Need.NOTE)]
+    lines = LinePrefilter(shipped_rules())
+    found = lines.find_relevant_lines(
+        b"[ 1.5] pid 12 is fine\n[ 2.2] error 5\n[30.0] ok\n[ 3.0] pid 34 is fine\n[ 3.1] error 7"
+    )
+    assert list(found) == [(1, LineHandling.NOTE), (4, LineHandling.NOTE)]
     assert len(lines) == 3
 
 

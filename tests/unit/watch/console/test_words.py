@@ -7,10 +7,10 @@ import re
 from collections.abc import Iterable
 from typing import Any
 
-from plasmatui.knowledge import load, pattern
-from plasmatui.knowledge.pattern_index import Patterns, WordIndex
-from plasmatui.watch.console.line_prefilter import InertLines, Need
-from plasmatui.watch.console.rule import SYSTEM, Phase
+from plasmatui.knowledge import expand_pattern, read_yaml_file
+from plasmatui.knowledge.pattern_index import PatternIndex, PatternTable
+from plasmatui.watch.console.line_prefilter import LineHandling, LinePrefilter
+from plasmatui.watch.console.rule import SYSTEM_PHASES, ConsolePhase
 from plasmatui.watch.console.rulebook import shipped_rules
 
 _parser: Any = importlib.import_module("re._parser")
@@ -41,38 +41,40 @@ def examples(tokens: Iterable[Any]) -> list[str]:
 
 def test_every_alternative_of_every_rule_passes_the_word_index() -> None:
     rules = shipped_rules().rules
-    index, tried = WordIndex((rule.regex, rule) for rule in rules), 0
+    index, tried = PatternIndex((rule.regex, rule) for rule in rules), 0
     for rule in rules:
         for text in examples(_parser.parse(rule.regex)):
             if re.search(rule.regex, text):
                 tried += 1
-                assert any(each is rule for each in index.candidates(text.encode())), (rule.regex, text)
+                assert any(each is rule for each in index.candidates_for(text.encode())), (rule.regex, text)
     assert tried > 3 * len(rules)
 
 
 def test_no_line_that_a_rule_matches_is_inert() -> None:
     rules = shipped_rules()
-    lines = InertLines(rules)
-    for rule in rules.applying(Phase.FIRMWARE | SYSTEM | Phase.UP, of_system=False):
+    lines = LinePrefilter(rules)
+    for rule in rules.applicable_rules(ConsolePhase.FIRMWARE | SYSTEM_PHASES | ConsolePhase.UP, is_system_line=False):
         for text in map(str.rstrip, (*rule.examples, *examples(_parser.parse(rule.regex)))):
-            if re.search(rule.regex, text + " " * rule.early):
-                assert list(lines.others(text.encode())) == [(0, Need.ALL)], (rule.regex, text)
+            if re.search(rule.regex, text + " " * rule.matches_unfinished_line):
+                assert list(lines.find_relevant_lines(text.encode())) == [(0, LineHandling.ALL)], (rule.regex, text)
 
 
 def test_line_is_not_inert_for_a_rule_that_excludes_a_number() -> None:
-    assert list(InertLines(shipped_rules()).others(b"[ 1.0] dial tcp [::1]:80")) == [(0, Need.ALL)]
+    assert list(LinePrefilter(shipped_rules()).find_relevant_lines(b"[ 1.0] dial tcp [::1]:80")) == [
+        (0, LineHandling.ALL)
+    ]
 
 
 def test_every_alternative_of_every_guess_passes_the_word_index() -> None:
-    document = load("guesses")
+    document = read_yaml_file("guesses")
     written = [document["effects"], document["survived"], *(kind["match"] for kind in document["kinds"])]
-    regexes = [pattern(each, document["parts"]) for each in written]
-    patterns = Patterns(zip(regexes, regexes, strict=True))
+    regexes = [expand_pattern(each, document["parts"]) for each in written]
+    patterns = PatternTable(zip(regexes, regexes, strict=True))
     for regex in regexes:
         for text in examples(_parser.parse(regex)):
-            assert (regex in patterns.matching(text)) == bool(re.search(regex, text)), text
+            assert (regex in patterns.matching_values(text)) == bool(re.search(regex, text)), text
 
 
 def test_ordinary_kernel_line_asks_few_rules() -> None:
     line = b"[    1.204463] pci 0000:00:02.0: BAR 0 [mem 0xfebf0000-0xfebfffff]: assigned"
-    assert len(shipped_rules().candidates(line, Phase.KERNEL, of_system=True)) <= 1
+    assert len(shipped_rules().candidate_rules(line, ConsolePhase.KERNEL, is_system_line=True)) <= 1

@@ -8,8 +8,8 @@ from plasmatui.model.boot import BootTimeline, Signal
 from plasmatui.model.findings import FINDINGS
 from plasmatui.model.words import Severity, Stage
 from plasmatui.watch.rules import remedies
-from plasmatui.watch.rules.order import RULES
-from plasmatui.watch.timeline import Correlator
+from plasmatui.watch.rules.order import BOOT_RULES
+from plasmatui.watch.timeline import BootTimelineBuilder
 from tests.unit.watch.timeline.signals import (
     SERVER,
     A,
@@ -130,10 +130,10 @@ ADVICE = {text for name, text in vars(remedies).items() if name.isupper()}
 
 
 def judged(signals: list[Signal]) -> BootTimeline:
-    correlator = Correlator([A, B])
+    correlator = BootTimelineBuilder([A, B])
     for one in signals:
         correlator.feed(one, one.wall or 0.0)
-    boot = correlator.timeline("node01", at_end=True)
+    boot = correlator.current_timeline("node01", is_final=True)
     assert boot is not None
     return boot
 
@@ -162,7 +162,7 @@ def test_finding(expected: str, how: str, signals: list[Signal], reached: Stage 
 
 
 def test_every_rule_is_in_the_catalogue() -> None:
-    assert {rule.id for rule in RULES} <= set(FINDINGS)
+    assert {rule.finding_id for rule in BOOT_RULES} <= set(FINDINGS)
 
 
 GOOD: list[tuple[str, list[Signal]]] = [
@@ -243,10 +243,10 @@ def test_a_slow_loader_is_told() -> None:
 
 
 def test_first_boot_that_does_not_come_up() -> None:
-    correlator = Correlator([A])
+    correlator = BootTimelineBuilder([A])
     for one in [console(K.FIRMWARE, 10), console(K.DISK_LOADER, 20), console(K.KERNEL, 30)]:
         correlator.feed(one, one.wall or 0.0)
-    boot = correlator.timeline("node01", 2000.0)
+    boot = correlator.current_timeline("node01", 2000.0)
     assert boot is not None
     assert [f.id for f in boot.findings][:1] == ["first-boot-timeout"]
 

@@ -6,12 +6,12 @@ from pathlib import Path
 
 import pytest
 
-from plasmatui.knowledge.suspicion import kind_of, kinds, weight
+from plasmatui.knowledge.suspicion import alarm_weight, all_cause_kinds, cause_kind_of
 from plasmatui.model.catalogue import entries
-from plasmatui.offline.logs import examine
-from plasmatui.watch.console.reader import OF_SYSTEM, ConsoleReader
-from plasmatui.watch.console.rule import SYSTEM, Phase
-from plasmatui.watch.console.rulebook import listed, shipped_rules
+from plasmatui.offline.logs import read_boots_from_files
+from plasmatui.watch.console.reader import SYSTEM_LINE_RE, ConsoleReader
+from plasmatui.watch.console.rule import SYSTEM_PHASES, ConsolePhase
+from plasmatui.watch.console.rulebook import as_string_tuple, shipped_rules
 
 RULES = shipped_rules()
 BEFORE = {
@@ -30,9 +30,9 @@ QUIET = {
 """Beginnings of whole consoles, after which a kernel with `quiet` prints nothing of its own."""
 EXAMPLES = [
     pytest.param(cause, example, id=f"{code}-{index}")
-    for code, cause in RULES.causes.items()
-    for index, example in enumerate(listed(cause.written.example))
-    if not cause.written.hint
+    for code, cause in RULES.cause_by_code.items()
+    for index, example in enumerate(as_string_tuple(cause.definition.example))
+    if not cause.definition.hint
 ]
 
 
@@ -41,22 +41,25 @@ def test_every_rule_matches_its_examples():
         (rule.regex, example)
         for rule in RULES.rules
         for example in rule.examples or ("",)
-        if not re.search(rule.regex, example + " " * rule.early)
+        if not re.search(rule.regex, example + " " * rule.matches_unfinished_line)
     ]
     assert wrong == []
 
 
 def test_no_earlier_rule_hides_the_example_of_a_rule():
     def wins(rule, example, phase):
-        rules = RULES.applying(phase, of_system=bool(OF_SYSTEM.match(example.encode())))
-        final = (each for each in rules if each is rule or not each.more)
-        return next((each for each in final if re.search(each.regex, example + " " * each.early)), None) is rule
+        rules = RULES.applicable_rules(phase, is_system_line=bool(SYSTEM_LINE_RE.match(example.encode())))
+        final = (each for each in rules if each is rule or not each.allows_later_rules)
+        return (
+            next((each for each in final if re.search(each.regex, example + " " * each.matches_unfinished_line)), None)
+            is rule
+        )
 
     hidden = [
         example
         for rule in RULES.rules
         for example in rule.examples
-        if rule.phases and not any(wins(rule, example, phase) for phase in Phase if phase & rule.phases)
+        if rule.phases and not any(wins(rule, example, phase) for phase in ConsolePhase if phase & rule.phases)
     ]
     assert hidden == []
 
@@ -64,10 +67,10 @@ def test_no_earlier_rule_hides_the_example_of_a_rule():
 @pytest.mark.parametrize(("cause", "example"), EXAMPLES)
 def test_example_of_a_cause_raises_its_finding(cause, example):
     if cause.written.by == "bmc":
-        assert RULES.causes[RULES.logged_by_bmc(example)] is cause
+        assert RULES.cause_by_code[RULES.cause_of_bmc_event(example)] is cause
         return
     console = io.BytesIO(f"{BEFORE[cause.written.by]}{example}\n".encode())
-    ((boot,),) = examine([Path("-")], console, print, print).values()
+    ((boot,),) = read_boots_from_files([Path("-")], console, print, print).values()
     finding = boot.findings[0]
     assert (finding.id, finding.remedy) == (cause.entry.id, cause.written.remedy or cause.entry.remedy)
     assert example.strip() in finding.evidence[0]
@@ -80,12 +83,12 @@ def signals(text):
 
 @pytest.mark.parametrize("beginning", QUIET)
 def test_examples_of_a_system_mean_the_same_behind_a_quiet_kernel(beginning):
-    rules = [rule for rule in RULES.rules if rule.phases & SYSTEM and rule.text != "firmware" and rule.kind]
+    rules = [rule for rule in RULES.rules if rule.phases & SYSTEM_PHASES and rule.text != "firmware" and rule.kind]
     lost = [
         example
         for rule in rules
         for example in rule.examples
-        for line in (example + " " * rule.early + "\n",)
+        for line in (example + " " * rule.matches_unfinished_line + "\n",)
         for loud in ({each for each in signals(BEFORE["kernel"] + line)[1:] if each[0] is rule.kind},)
         if not loud <= set(signals(QUIET[beginning] + line))
     ]
@@ -95,7 +98,7 @@ def test_examples_of_a_system_mean_the_same_behind_a_quiet_kernel(beginning):
 @pytest.mark.parametrize("beginning", QUIET)
 def test_failure_behind_a_quiet_kernel_raises_its_finding(beginning):
     console = io.BytesIO(f'{QUIET[beginning]}Volume group "vg0" not found\r\n(initramfs) '.encode())
-    ((boot,),) = examine([Path("-")], console, print, print).values()
+    ((boot,),) = read_boots_from_files([Path("-")], console, print, print).values()
     assert (boot.outcome, boot.findings[0].id) == ("stopped", "storage-unavailable")
 
 
@@ -113,15 +116,19 @@ def test_firmware_and_loaders_are_not_taken_for_a_system(text):
 
 
 def test_codes_of_causes_are_unique():
-    assert len(RULES.causes) == sum(len(entry.console) for entry in entries())
+    assert len(RULES.cause_by_code) == sum(len(entry.console) for entry in entries())
 
 
 def test_example_of_each_guess_is_alarming_and_of_its_kind():
     assert [
-        kind.example for kind in kinds() if not weight(kind.example.encode()) or kind_of(kind.example) != kind
+        kind.example
+        for kind in all_cause_kinds()
+        if not alarm_weight(kind.example.encode()) or cause_kind_of(kind.example) != kind
     ] == []
 
 
 def test_no_guess_advises_anything_destructive():
     harmful = re.compile(r"wipe|erase|delete|remove|\brm\b|mkfs|fsck|repair|reinstall|replace|--force|\bdd\b", re.I)
-    assert [kind.cause for kind in kinds() if harmful.search(kind.remedy) or not kind.remedy.endswith(".")] == []
+    assert [
+        kind.cause for kind in all_cause_kinds() if harmful.search(kind.remedy) or not kind.remedy.endswith(".")
+    ] == []

@@ -6,7 +6,7 @@ from pathlib import Path
 import pytest
 
 from plasmatui.cli.main import run
-from plasmatui.watch.console.own_findings import MAX_BYTES, read_own_findings
+from plasmatui.watch.console.own_findings import MAX_FILE_BYTES, read_own_findings
 from plasmatui.watch.console.reader import ConsoleReader
 from plasmatui.watch.console.rulebook import Rulebook
 
@@ -64,7 +64,7 @@ def test_bad_entry_is_named_with_its_line_and_costs_only_itself(inventory, old, 
         ("findings: [\n", "findings.yaml:2: "),
         ("- a\n", "expected only `findings:`"),
         ("findings: [&a x, *a]\n", "aliases"),
-        ("#" * (MAX_BYTES + 1), "larger than 256 KiB"),
+        ("#" * (MAX_FILE_BYTES + 1), "larger than 256 KiB"),
         ("[" * 300, "more than 10 levels"),
     ],
     ids=["syntax", "form", "alias", "size", "depth"],
@@ -86,5 +86,5 @@ def test_text_with_many_gaps_cannot_hang_the_reader(inventory):
     text = "aaaa..." * 30 + "b"
     entries, problems = own(inventory, "findings:\n" + OTHER.replace("wxyz", text, 1).replace("wxyz", "a" * 120 + "b"))
     assert problems == ()
-    reader = ConsoleReader("n", "c", excerpt=True, rules=Rulebook(entries))
+    reader = ConsoleReader("n", "c", is_excerpt=True, rules=Rulebook(entries))
     assert reader.feed(b"a" * 4000 + b"\n", None) == ()

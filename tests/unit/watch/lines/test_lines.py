@@ -13,8 +13,8 @@ from hypothesis import given, settings
 from hypothesis import strategies as st
 
 from plasmatui.watch.lines.filter import LineFilter, PatternError, TextMatch
-from plasmatui.watch.lines.store import LineStore, Order, StoredLine
-from plasmatui.watch.sources.base import LogLine
+from plasmatui.watch.lines.store import LineOrder, LineStore, StoredLine
+from plasmatui.watch.sources.base import RawLogLine
 
 KINDS = {"kea": "dhcp", "hpa": "tftp", "nginx": "http"}
 _WORDS = st.sampled_from(["DISCOVER", "error", "Error", "", "10.0.0.1", "a\nb", "x" * 40, "kernel\xff"])
@@ -48,10 +48,12 @@ class Model:
     def __init__(self) -> None:
         self.lines: list[tuple[float, StoredLine]] = []
 
-    def passing(self, wanted: LineFilter, order: Order) -> list[StoredLine]:
+    def passing(self, wanted: LineFilter, order: LineOrder) -> list[StoredLine]:
         return [
             line
-            for key, line in sorted(self.lines, key=lambda item: (item[0] if order is Order.TIME else 0.0, item[1].seq))
+            for key, line in sorted(
+                self.lines, key=lambda item: (item[0] if order is LineOrder.TIME else 0.0, item[1].seq)
+            )
             if (not wanted.kinds or KINDS[line.source] in wanted.kinds)
             and (not wanted.sources or line.source in wanted.sources)
             and (wanted.nodes is None or line.node in wanted.nodes)
@@ -77,12 +79,12 @@ def fill(batches: list[tuple[str, list[tuple[str, int | None]]]]) -> tuple[LineS
         logged = []
         for text, wall in lines:
             numbers[source] += 1
-            logged.append(LogLine(source, numbers[source], text.encode("latin-1"), wall=wall))
+            logged.append(RawLogLine(source, numbers[source], text.encode("latin-1"), wall=wall))
         for seq, line in zip(store.append(source, logged, 100.0), logged, strict=True):
             wall = 100.0 if line.wall is None else float(line.wall)
             tops[source] = max(tops[source], wall)
             node = ["", "node01", "node02"][seq % 3]
-            store.own(source, line.number, node)
+            store.set_node_of_line(source, line.number, node)
             raw = line.raw.replace(b"\n", b" ")
             model.lines.append((tops[source], StoredLine(seq, source, line.number, wall, node, raw)))
         if turn % 4 == 3:
@@ -93,18 +95,23 @@ def fill(batches: list[tuple[str, list[tuple[str, int | None]]]]) -> tuple[LineS
 @pytest.mark.slow
 @settings(max_examples=150)
 @given(
-    _BATCHES, _FILTERS, st.sampled_from(Order), st.integers(0, 40), st.integers(1, 9), st.sampled_from([1100, 10**6])
+    _BATCHES,
+    _FILTERS,
+    st.sampled_from(LineOrder),
+    st.integers(0, 40),
+    st.integers(1, 9),
+    st.sampled_from([1100, 10**6]),
 )
 def test_queries_agree_with_a_list(
     batches: list[tuple[str, list[tuple[str, int | None]]]],
     wanted: LineFilter,
-    order: Order,
+    order: LineOrder,
     seq: int,
     count: int,
     block: int,
 ) -> None:
     with pytest.MonkeyPatch.context() as patch:
-        patch.setattr("plasmatui.watch.lines.store.BLOCK", block)
+        patch.setattr("plasmatui.watch.lines.store.MAX_BLOCK_BYTES", block)
         store, model = fill(batches)
     passing = model.passing(wanted, order)
     everything = model.passing(LineFilter(), order)
@@ -115,19 +122,19 @@ def test_queries_agree_with_a_list(
         place = seqs.index(seq) if seq in seqs else -1 if seq < store.next_seq else len(seqs)
         earlier = [line for line in passing if seqs.index(line.seq) < place]
         later = [line for line in passing if seqs.index(line.seq) > place]
-        assert list(await store.before(seq, count, wanted, order)) == earlier[-count:]
-        assert list(await store.after(seq, count, wanted, order)) == later[:count]
+        assert list(await store.lines_before(seq, count, wanted, order)) == earlier[-count:]
+        assert list(await store.lines_after(seq, count, wanted, order)) == later[:count]
         assert await store.search(wanted, seq, forward=True, order=order) == next(iter(later), None)
-        hits = await store.count(wanted, ticks=4)
+        hits = await store.count_matches(wanted, ticks=4)
         assert hits.total == len(passing) == sum(hits.ticks)
 
     asyncio.run(check())
-    assert [store.line(line.seq) for line in everything] == everything
+    assert [store.get_line(line.seq) for line in everything] == everything
 
 
-def many(first: int, count: int, every: int = 1000) -> list[LogLine]:
+def many(first: int, count: int, every: int = 1000) -> list[RawLogLine]:
     return [
-        LogLine(
+        RawLogLine(
             "kea",
             number,
             b"2026-11-21 04:12:%02d.%03d INFO  [kea-dhcp4.leases] DHCP4_LEASE_ALLOC 52:54:00:12:34:%02x 10.0.100.%d %s"
@@ -145,38 +152,38 @@ def many(first: int, count: int, every: int = 1000) -> list[LogLine]:
 
 
 def test_the_oldest_of_the_largest_goes_first() -> None:
-    store = LineStore(cap=2 << 20)
+    store = LineStore(max_bytes=2 << 20)
     for name, kind in KINDS.items():
         store.add_source(name, kind)
-    quiet = store.append("hpa", [LogLine("hpa", 1, b"the only line")], 1.0)[0]
+    quiet = store.append("hpa", [RawLogLine("hpa", 1, b"the only line")], 1.0)[0]
     for turn in range(100):
         store.append("kea", many(turn * 500 + 1, 500), 1.0)
-    assert store.bytes <= 2 << 20
-    counts = store.counts()
+    assert store.memory_bytes <= 2 << 20
+    counts = store.counts_by_source()
     assert counts["hpa"].lines == 1
-    assert store.line(quiet) is not None
+    assert store.get_line(quiet) is not None
     assert counts["kea"].lines + counts["kea"].dropped_lines == 50_000
-    assert store.dropped("kea") == counts["kea"].dropped_lines
+    assert store.dropped_line_count("kea") == counts["kea"].dropped_lines
     assert counts["kea"].dropped_bytes > 0
-    assert store.line(2) is None
-    store.own("kea", 2, "node01")
-    store.own("nothing", 2, "node01")
+    assert store.get_line(2) is None
+    store.set_node_of_line("kea", 2, "node01")
+    store.set_node_of_line("nothing", 2, "node01")
     first = counts["kea"].first_seq
     assert first is not None
-    kept = store.line(first)
+    kept = store.get_line(first)
     assert kept is not None
     assert kept.number == counts["kea"].dropped_lines + 1
 
 
 def test_many_consoles_stay_within_the_limit_and_keep_their_last_lines():
-    store, names = LineStore(cap=1 << 20), [f"console n{index}" for index in range(40)]
+    store, names = LineStore(max_bytes=1 << 20), [f"console n{index}" for index in range(40)]
     for day in range(20):
         for name in names:
             store.add_source(name, "console")
             store.append(name, many(day * 30 + 1, 30), 1000.0)
-            assert store.bytes <= store.cap
-            assert store.counts()[name].lines >= min(day + 1, 3) * 30
-    assert all(store.dropped(name) for name in names)
+            assert store.memory_bytes <= store.max_bytes
+            assert store.counts_by_source()[name].lines >= min(day + 1, 3) * 30
+    assert all(store.dropped_line_count(name) for name in names)
 
 
 def test_the_ruler_samples_blocks_that_are_shorter_than_its_step():
@@ -184,21 +191,21 @@ def test_the_ruler_samples_blocks_that_are_shorter_than_its_step():
     store.add_source("kea", "dhcp")
     for first in range(0, 2000, 10):
         store.append("kea", many(first, 5), 1000.0)  # the gap in the numbers begins a block
-    assert store.ruler(4) == pytest.approx((0, 5, 10, 15), abs=0.5)
+    assert store.quantile_times(4) == pytest.approx((0, 5, 10, 15), abs=0.5)
 
 
 def test_a_clock_far_ahead_is_not_believed() -> None:
     store = LineStore()
     store.add_source("kea", "dhcp")
-    seqs = store.append("kea", [LogLine("kea", 1, b"x", wall=9e9), LogLine("kea", 2, b"y", wall=1030.0)], 1000.0)
-    assert [line.wall for seq in seqs if (line := store.line(seq))] == [1000.0, 1030.0]
+    seqs = store.append("kea", [RawLogLine("kea", 1, b"x", wall=9e9), RawLogLine("kea", 2, b"y", wall=1030.0)], 1000.0)
+    assert [line.wall for seq in seqs if (line := store.get_line(seq))] == [1000.0, 1030.0]
 
 
 def test_text_is_clean_and_raw_is_not() -> None:
     store = LineStore()
     store.add_source("nginx", "http")
-    (seq,) = store.append("nginx", [LogLine("nginx", 1, b"GET \x1b]0;owned\x07/ [red]\xff")], 1.0)
-    line = store.line(seq)
+    (seq,) = store.append("nginx", [RawLogLine("nginx", 1, b"GET \x1b]0;owned\x07/ [red]\xff")], 1.0)
+    line = store.get_line(seq)
     assert line is not None
     assert line.text == "GET / [red]\N{REPLACEMENT CHARACTER}"
     assert line.raw == b"GET \x1b]0;owned\x07/ [red]\xff"
@@ -214,19 +221,19 @@ async def test_bad_patterns_are_refused(text: str) -> None:
 async def test_a_filter_over_much_leaves_the_loop_free(monkeypatch: pytest.MonkeyPatch) -> None:
     slices = itertools.count(0, 0.001)  # each takes a millisecond, on any host
     monkeypatch.setattr("plasmatui.watch.lines.store.time", SimpleNamespace(perf_counter=lambda: next(slices)))
-    store = LineStore(cap=1 << 30)
+    store = LineStore(max_bytes=1 << 30)
     store.add_source("kea", "dhcp")
     for turn in range(100):
         store.append("kea", many(turn * 2000 + 1, 2000), 1e9)
     for text, expected in (("error", 200), (r"34:(0a|0b) .*ok", 1560)):
         wanted = LineFilter(include=TextMatch(text, regex=True, ignore_case=False))
-        counting, turns = asyncio.create_task(store.count(wanted, ticks=50), name="count"), 0
+        counting, turns = asyncio.create_task(store.count_matches(wanted, ticks=50), name="count"), 0
         while not counting.done():
             await asyncio.sleep(0)
             turns += 1
         assert abs(counting.result().total - expected) <= 10
         assert turns > 10
-    task = asyncio.create_task(store.count(LineFilter(include=TextMatch("nothing like it"))), name="count")
+    task = asyncio.create_task(store.count_matches(LineFilter(include=TextMatch("nothing like it"))), name="count")
     await asyncio.sleep(0)
     task.cancel()
     with pytest.raises(asyncio.CancelledError):
@@ -235,7 +242,7 @@ async def test_a_filter_over_much_leaves_the_loop_free(monkeypatch: pytest.Monke
 
 @pytest.mark.slow
 def test_memory_beside_the_text_is_small() -> None:
-    store = LineStore(cap=1 << 30)
+    store = LineStore(max_bytes=1 << 30)
     store.add_source("kea", "dhcp")
     tracemalloc.start()
     text = 0
@@ -247,19 +254,19 @@ def test_memory_beside_the_text_is_small() -> None:
     used, _ = tracemalloc.get_traced_memory()
     tracemalloc.stop()
     assert used < text + 50_000 * 22 + (1 << 19)
-    assert store.bytes < used * 1.1
+    assert store.memory_bytes < used * 1.1
 
 
 def test_a_ruler_cuts_what_is_kept_into_parts_of_equally_many_lines() -> None:
     store = LineStore()
-    assert store.ruler(4) == ()
+    assert store.quantile_times(4) == ()
     for name, kind in KINDS.items():
         store.add_source(name, kind)
-    burst = [LogLine("kea", n, b"x", wall=1000.0 + n / 1000) for n in range(1, 901)]
-    quiet = [LogLine("hpa", n, b"y", wall=float(n)) for n in range(1, 101)]
+    burst = [RawLogLine("kea", n, b"x", wall=1000.0 + n / 1000) for n in range(1, 901)]
+    quiet = [RawLogLine("hpa", n, b"y", wall=float(n)) for n in range(1, 101)]
     store.append("kea", burst, 2000.0)
     store.append("hpa", quiet, 2000.0)
-    ruler = store.ruler(10)
+    ruler = store.quantile_times(10)
     assert len(ruler) == 10
     assert ruler[0] < 20.0
     assert all(1000.0 < wall < 1001.0 for wall in ruler[1:])

@@ -9,8 +9,8 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from plasmatui.knowledge.required_substrings import literals
-from plasmatui.watch.lines.filter import PatternError, TextMatch, finder
+from plasmatui.knowledge.required_substrings import required_substrings
+from plasmatui.watch.lines.filter import PatternError, TextMatch, compile_matcher
 
 
 @pytest.mark.parametrize(
@@ -33,7 +33,7 @@ from plasmatui.watch.lines.filter import PatternError, TextMatch, finder
     ],
 )
 def test_texts_of_a_pattern(pattern: str, texts: list[str]) -> None:
-    assert list(literals(pattern)) == [text.encode() for text in texts]
+    assert list(required_substrings(pattern)) == [text.encode() for text in texts]
 
 
 _PIECES = st.sampled_from(
@@ -47,9 +47,9 @@ def test_each_matching_line_has_one_of_the_texts(pattern: str, line: str, ignore
         found = re.search(pattern.encode(), line.encode(), re.IGNORECASE if ignore_case else 0)
     except re.error:
         return
-    texts = literals(pattern, ignore_case=ignore_case)
+    texts = required_substrings(pattern, ignore_case=ignore_case)
     raw = line.encode().lower() if ignore_case else line.encode()
     assert found is None or not texts or any(text in raw for text in texts), texts
     with contextlib.suppress(PatternError):
-        wanted = finder(TextMatch(pattern, regex=True, ignore_case=ignore_case))
+        wanted = compile_matcher(TextMatch(pattern, regex=True, ignore_case=ignore_case))
         assert wanted is None or wanted.matches(line.encode()) == (found is not None)

@@ -18,7 +18,7 @@ MAC = "52:54:00:12:34:56"
 
 
 def signals(format_: str, lines: Iterable[str], *, reference: float | None = REFERENCE) -> list[Signal]:
-    parser = make_parser(format_, "log", reference=reference)
+    parser = make_parser(format_, "log", reference_time=reference)
     return [signal for number, line in enumerate(lines, 1) for signal in parser.feed(line, number)]
 
 

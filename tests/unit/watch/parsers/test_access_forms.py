@@ -8,8 +8,8 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from plasmatui.watch.parsers.custom_access_logs import from_json, from_text
-from plasmatui.watch.parsers.timestamps import any_time
+from plasmatui.watch.parsers.custom_access_logs import parse_json_access_line, parse_text_access_line
+from plasmatui.watch.parsers.timestamps import parse_any_access_time
 from tests.unit.watch.parsers.reading import MIDNIGHT, one, read
 
 AT = 14 * 60 + 10
@@ -65,7 +65,7 @@ def test_a_request_is_read(form: str) -> None:
 def test_pythons_server_tells_neither_size_nor_agent_nor_zone() -> None:
     signal = one("nginx-access", '10.0.100.50 - - [21/Nov/2026 00:14:10] "GET /boot.ipxe HTTP/1.1" 404 -')
     assert (signal.status, signal.bytes, signal.ipxe) == (404, None, None)
-    assert signal.wall == any_time("2026-11-21T00:14:10"), "local time"
+    assert signal.wall == parse_any_access_time("2026-11-21T00:14:10"), "local time"
 
 
 @pytest.mark.parametrize(
@@ -94,8 +94,8 @@ VALUES = st.recursive(
 @pytest.mark.slow
 @given(st.text(max_size=200), st.dictionaries(st.sampled_from([*NGINX, *CADDY, *ELASTIC]), VALUES, max_size=6))
 def test_nothing_raises(text: str, fields: dict[str, object]) -> None:
-    from_text(text)
-    any_time(text)
-    from_json(text)
-    found = from_json(json.dumps(fields))
+    parse_text_access_line(text)
+    parse_any_access_time(text)
+    parse_json_access_line(text)
+    found = parse_json_access_line(json.dumps(fields))
     assert found is None or 0 <= found.status <= 999

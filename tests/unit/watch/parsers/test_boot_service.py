@@ -8,7 +8,7 @@ from plasmatui.model.boot import SignalKind
 from plasmatui.model.words import Stage
 from plasmatui.watch.identity import NodeIdentity
 from plasmatui.watch.parsers import make_parser
-from plasmatui.watch.timeline import Correlator
+from plasmatui.watch.timeline import BootTimelineBuilder
 
 STAMP = "[21/Nov/2026:00:14:1%d +0000]"
 AGENT = '"iPXE/1.21.1+git"'
@@ -61,7 +61,7 @@ def test_a_web_servers_parser_overlooks_transfers() -> None:
 
 def test_the_timeline_has_bytes_and_percent_while_it_runs() -> None:
     parser = make_parser("plasmatui-serve", "http")
-    correlator = Correlator([NodeIdentity("node01", ips=("10.0.100.50",))])
+    correlator = BootTimelineBuilder([NodeIdentity("node01", ips=("10.0.100.50",))])
     lines = [
         access(0, "GET /boot.ipxe", 132),
         access(0, "GET /ipxe?uuid=1&mac=52-54-00-12-34-56", 300),
@@ -73,7 +73,7 @@ def test_the_timeline_has_bytes_and_percent_while_it_runs() -> None:
     for number, line in enumerate(lines, 1):
         for signal in parser.feed(line, number):
             correlator.feed(signal, signal.wall or 0.0)
-    boot = correlator.timeline("node01", now=1795220054.0)
+    boot = correlator.current_timeline("node01", now=1795220054.0)
     assert boot is not None
     span = boot.stages[-1]
     assert (span.stage, span.state, span.bytes, span.total, span.percent) == (
@@ -86,7 +86,7 @@ def test_the_timeline_has_bytes_and_percent_while_it_runs() -> None:
     assert span.begin == 1795220052.0
     for signal in parser.feed(access(6, INITRD, 1000), 7):
         correlator.feed(signal, signal.wall or 0.0)
-    boot = correlator.timeline("node01", now=1795220056.0)
+    boot = correlator.current_timeline("node01", now=1795220056.0)
     assert boot is not None
     span = boot.stages[-1]
     assert (span.state, span.bytes, span.percent, span.tries) == ("done", 1000, None, 1)

@@ -1,4 +1,3 @@
-# ruff: noqa: E501  (log lines are as long as they are)
 """Access and error logs of web servers."""
 
 from __future__ import annotations
@@ -8,7 +7,7 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from plasmatui.model.boot import Signal
-from plasmatui.watch.facts import is_aside
+from plasmatui.watch.facts import is_unrelated_download
 from plasmatui.watch.parsers import make_parser
 from tests.unit.watch.parsers.reading import MIDNIGHT, one, read
 
@@ -43,7 +42,8 @@ _AT = "[21/Nov/2026:00:39:11 +0000]"
         ),
         (f'10.0.0.5 - - {_AT} "GET /a b HTTP/1.1" 404 12 "-" "-"', "ip=10.0.0.5 file=/a b bytes=12 status=404"),
         (
-            f'10.0.0.5 - - {_AT} "GET /ipxe?uuid=4C4C4544-0042-3510-8052-B4C04F4A3732&mac=52-54-00-AB-CD-EF&hostname=n1 '
+            f'10.0.0.5 - - {_AT} "GET '
+            "/ipxe?uuid=4C4C4544-0042-3510-8052-B4C04F4A3732&mac=52-54-00-AB-CD-EF&hostname=n1 "
             'HTTP/1.1" 200 12 "-" "iPXE/1.21"',
             "mac=52:54:00:ab:cd:ef ip=10.0.0.5 uuid=4c4c4544-0042-3510-8052-b4c04f4a3732 host=n1 "
             "file=/ipxe?uuid=4C4C4544-0042-3510-8052-B4C04F4A3732&mac=52-54-00-AB-CD-EF&hostname=n1 "
@@ -108,9 +108,11 @@ _WHO = 'client: 10.0.0.5, server: _, request: "GET /x HTTP/1.1", host: "10.0.100
             'text="/srv/index.html" is not found (2: No such file or directory)',
         ),
         (
-            "[error] 1#1: *7 connect() failed (111: Connection refused) while connecting to upstream, client: 10.0.0.5, "
+            "[error] 1#1: *7 connect() failed (111: "
+            "Connection refused) while connecting to upstream, client: 10.0.0.5, "
             'server: _, request: "GET /x HTTP/1.1", upstream: "http://127.0.0.1:9/x", host: "h"',
-            "http-error ip=10.0.0.5 file=/x text=connect() failed (111: Connection refused) while connecting to upstream",
+            "http-error ip=10.0.0.5 file=/x text=connect() failed (111: "
+            "Connection refused) while connecting to upstream",
         ),
         (
             "[info] 1#1: *7 client prematurely closed connection while sending response to client, client: 10.0.0.5, "
@@ -171,8 +173,10 @@ def test_what_repeats_a_line_tells_the_same(lines: list[str]) -> None:
     before: Signal | None = None
     for number, line in enumerate(lines, 1):
         fresh = make_parser("nginx-access", "web").feed(line, number)
-        if before is not None and is_aside(before) and parser.repeats(line):
-            assert [(each.ip, each.wall, is_aside(each)) for each in fresh] == [(before.ip, before.wall, True)]
+        if before is not None and is_unrelated_download(before) and parser.is_repeat_of_last_line(line):
+            assert [(each.ip, each.wall, is_unrelated_download(each)) for each in fresh] == [
+                (before.ip, before.wall, True)
+            ]
             continue
         assert parser.feed(line, number) == fresh
         before = fresh[0] if fresh else before
@@ -182,9 +186,9 @@ def test_what_repeats_a_line_tells_the_same(lines: list[str]) -> None:
 def test_a_quick_look_at_a_download_tells_what_its_signal_would(lines: list[str]) -> None:
     parser = make_parser("nginx-access", "web")
     for number, line in enumerate(lines, 1):
-        seen = parser.aside(line)
+        seen = parser.match_unrelated_download(line)
         signals = parser.feed(line, number)
-        assert seen is None or [(each.ip, each.wall, each.mac, is_aside(each)) for each in signals] == [
+        assert seen is None or [(each.ip, each.wall, each.mac, is_unrelated_download(each)) for each in signals] == [
             (*seen, "", True)
         ]
 
@@ -192,16 +196,19 @@ def test_a_quick_look_at_a_download_tells_what_its_signal_would(lines: list[str]
 def test_a_quick_look_finds_packages_and_leaves_boots() -> None:
     parser = make_parser("nginx-access", "web")
     line = '10.0.0.5 - - [21/Nov/2026:00:39:11 +0000] "GET /{} HTTP/1.1" 200 12 "-" "{}"'
-    assert parser.aside(line.format("nix/a.narinfo", "curl/8.9.1 Nix/2.24.9")) == ("10.0.0.5", 1795221551.0)
-    assert parser.aside(line.format("a/bzImage", "curl/8.9.1")) is None
-    assert parser.aside(line.format("a", "iPXE/1.21.1")) is None
+    assert parser.match_unrelated_download(line.format("nix/a.narinfo", "curl/8.9.1 Nix/2.24.9")) == (
+        "10.0.0.5",
+        1795221551.0,
+    )
+    assert parser.match_unrelated_download(line.format("a/bzImage", "curl/8.9.1")) is None
+    assert parser.match_unrelated_download(line.format("a", "iPXE/1.21.1")) is None
 
 
 def test_packages_that_a_system_fetches_repeat_each_other() -> None:
     parser = make_parser("nginx-access", "web")
     line = '10.0.0.5 - - [21/Nov/2026:00:39:11 +0000] "GET /{}.narinfo HTTP/1.1" 200 {} "-" "curl/8.9.1 Nix/2.24.9"'
-    assert not parser.repeats(line.format("a", 12))
+    assert not parser.is_repeat_of_last_line(line.format("a", 12))
     parser.feed(line.format("a", 12), 1)
-    assert parser.repeats(line.format("b", 13))
-    assert not parser.repeats(line.format("bzImage", 13))
-    assert not parser.repeats(line.format("b", 13).replace(":11 ", ":12 "))
+    assert parser.is_repeat_of_last_line(line.format("b", 13))
+    assert not parser.is_repeat_of_last_line(line.format("bzImage", 13))
+    assert not parser.is_repeat_of_last_line(line.format("b", 13).replace(":11 ", ":12 "))

@@ -1,4 +1,3 @@
-# ruff: noqa: E501  (log lines are as long as they are)
 """What holds for all parsers, whatever they are given."""
 
 from __future__ import annotations
@@ -13,7 +12,7 @@ from hypothesis import strategies as st
 
 from plasmatui.text import is_clean
 from plasmatui.watch import parsers
-from plasmatui.watch.parsers import FORMATS, UnknownFormatError, make_parser
+from plasmatui.watch.parsers import PARSEABLE_LOG_FORMATS, UnknownFormatError, make_parser
 from tests.unit.watch.parsers.reading import LOGS, REFERENCE, shown, signals
 from tests.unit.watch.parsers.test_dhcpd import LINES as DHCPD_LINES
 from tests.unit.watch.parsers.test_prefix import LAYOUTS
@@ -48,7 +47,7 @@ _LINES = st.one_of(
 )
 
 
-@pytest.mark.parametrize("format_", FORMATS)
+@pytest.mark.parametrize("format_", PARSEABLE_LOG_FORMATS)
 @settings(max_examples=40)
 @given(lines=st.lists(_LINES, max_size=12))
 def test_nothing_that_a_log_may_hold_raises_or_comes_out_unclean(format_: str, lines: list[str]) -> None:
@@ -81,14 +80,14 @@ def test_what_a_machine_says_is_cleaned(format_: str, line: str) -> None:
     assert "\x1b" not in shown(signal)
 
 
-@pytest.mark.parametrize("format_", FORMATS)
+@pytest.mark.parametrize("format_", PARSEABLE_LOG_FORMATS)
 def test_memory_is_bounded(format_: str, monkeypatch: pytest.MonkeyPatch) -> None:
     """Many clients, processes, hosts and programs leave no more behind than a fixed number of them."""
     for module in pkgutil.iter_modules(parsers.__path__, f"{parsers.__name__}."):
         for name in vars(importlib.import_module(module.name)):
             if name.endswith("_KEPT"):
                 monkeypatch.setattr(f"{module.name}.{name}", 8)
-    parser = make_parser(format_, "log", reference=REFERENCE)
+    parser = make_parser(format_, "log", reference_time=REFERENCE)
     for number in range(400):
         mac = f"52:54:00:00:{number >> 8:02x}:{number & 255:02x}"
         client = f"[hwtype=1 {mac}], cid=[no info], tid=0x{number:x}"
@@ -99,7 +98,8 @@ def test_memory_is_bounded(format_: str, monkeypatch: pytest.MonkeyPatch) -> Non
             f"Nov 21 00:00:00 vm p{number}[{number}]: x",
             f"atftpd[{number}]: Serving a to 10.0.0.1:1",
             f"in.tftpd[{number}]: RRQ from 10.0.0.1 filename a",
-            f"2026-11-21 00:00:00.000 INFO  [kea-dhcp4.x/1.{number}] DHCP4_LEASE_ALLOC {client}: lease 10.0.0.1 has been",
+            f"2026-11-21 00:00:00.000 INFO  [kea-dhcp4.x/1.{number}] DHCP4_LEASE_ALLOC {client}: "
+            "lease 10.0.0.1 has been",
             f"2026-11-21 00:00:00.000 INFO  [kea-dhcp4.x/1.{number}] EVAL_RESULT Expression ipxe evaluated to 1",
         ):
             parser.feed(line, number)
@@ -126,7 +126,8 @@ def test_several_services_in_one_log() -> None:
         "Nov 21 00:28:02 vm sshd[4]: Server listening on 0.0.0.0 port 22.",
         "Nov 21 00:28:03 vm in.tftpd[5]: RRQ from 10.0.100.51 filename ipxe.efi",
         "Nov 21 00:28:03 vm dnsmasq-tftp[6]: sent /srv/tftp/ipxe.efi to 10.0.100.51",
-        "Nov 21 00:28:04 vm kea-dhcp4[7]: INFO  [kea-dhcp4.dhcp4.0x1] DHCP4_STARTED Kea DHCPv4 server version 2.6.3 started",
+        "Nov 21 00:28:04 vm kea-dhcp4[7]: INFO  [kea-dhcp4.dhcp4.0x1] "
+        "DHCP4_STARTED Kea DHCPv4 server version 2.6.3 started",
         "Nov 21 00:28:05 vm kernel: DHCPACK on 10.0.100.51 to 52:54:00:12:34:57 via br0",
     ]
     assert [(signal.evidence.line, signal.kind.value) for signal in signals("journal", lines)] == [

@@ -14,7 +14,7 @@ QUERY = f'(query "/_/ipxe?arch=1" from {PEER})'
 
 TABLES = {
     "pixiecore": (
-        [row[0].match for row in pixiecore._LINES],
+        [row[0].match for row in pixiecore._MESSAGE_RULES],
         f"Got valid request to boot {MAC} (X64)",
         f"Offering to boot {MAC}",
         f"No boot spec for {MAC}, ignoring boot request",
@@ -30,7 +30,7 @@ TABLES = {
         f'Error getting file "kernel" {QUERY}: no such file',
     ),
     "dhcpd about itself": (
-        [row.pattern.match for row in server_messages.DHCPD],
+        [row.pattern.match for row in server_messages.DHCPD_MESSAGE_RULES],
         "No subnet declaration for eth1 (10.0.0.1).",
         "Packet from unknown subnet: 10.9.0.1",
         "send_packet: Operation not permitted",
@@ -38,11 +38,11 @@ TABLES = {
         "failover peer a: I move from normal to communications-interrupted",
     ),
     "dhcpd's refusals": (
-        [lambda text, words=words: words in text for words, _ in dhcpd._REFUSALS],
-        *(words for words, _ in dhcpd._REFUSALS),
+        [lambda text, words=words: words in text for words, _ in dhcpd._REFUSAL_TEXTS_AND_CODES],
+        *(words for words, _ in dhcpd._REFUSAL_TEXTS_AND_CODES),
     ),
     "dnsmasq about itself": (
-        [row.pattern.match for row in server_messages.DNSMASQ],
+        [row.pattern.match for row in server_messages.DNSMASQ_MESSAGE_RULES],
         "Error sending DHCP packet to 10.0.0.5: Operation not permitted",
         "warning: interface eth1 does not currently exist",
         "DHCP packet received on eth1 which has no address",
@@ -50,13 +50,13 @@ TABLES = {
         "warning: /srv/tftp inaccessible",
     ),
     "tftpd about itself": (
-        [row.pattern.match for row in server_messages.TFTPD],
+        [row.pattern.match for row in server_messages.TFTPD_MESSAGE_RULES],
         "cannot bind to local IPv4 socket: Address already in use",
         "connection refused from 10.0.0.5",
         "connect: Network is unreachable",
     ),
     "prefixes of pasted consoles": (
-        [pattern.match for pattern in recordings._WRAPPED],
+        [pattern.match for pattern in recordings._LINE_PREFIX_RES],
         *(prefix + b"iPXE" for prefix in (b"> ", b"vm-1  | ", b"Nov 21 00:44:58 vm qemu[7]: ", b"machine # ", b"    ")),
     ),
     "deployment tools": (
@@ -66,7 +66,7 @@ TABLES = {
         "[INFO ] Enumerating nodes...",
     ),
     "refusals of a join": (
-        [row.pattern.search for row in join._REFUSALS],
+        [row.pattern.search for row in join._KNOWN_REFUSALS],
         "Health check timeout after 120s",
         "Configuration file not found",
         "Join request failed: x509: unknown authority",

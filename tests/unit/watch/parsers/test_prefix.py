@@ -8,7 +8,7 @@ import time
 
 import pytest
 
-from plasmatui.watch.parsers.prefix import PrefixReader, journal_parts
+from plasmatui.watch.parsers.prefix import PrefixReader, split_journal_json
 from tests.unit.watch.parsers.reading import MIDNIGHT, REFERENCE, one, signals
 
 MESSAGE = "DHCPACK on 10.0.100.50 to 52:54:00:12:34:56 via eth0"
@@ -81,7 +81,7 @@ def _entry(**fields: object) -> str:
 
 def test_the_journals_json() -> None:
     line = _entry(SYSLOG_IDENTIFIER="dhcpd", _PID="812", MESSAGE=MESSAGE)
-    assert journal_parts(line) == (1795221515.25, "dhcpd", "812", MESSAGE)
+    assert split_journal_json(line) == (1795221515.25, "dhcpd", "812", MESSAGE)
     signal = one("dhcpd", line)
     assert signal.wall == 1795221515.25
     assert signal.evidence.text == f"dhcpd[812]: {MESSAGE}"
@@ -90,8 +90,8 @@ def test_the_journals_json() -> None:
 
 def test_a_journal_entry_that_is_bytes_or_named_otherwise() -> None:
     line = _entry(_COMM="dhcpd", MESSAGE=list(MESSAGE.encode()))
-    assert journal_parts(line) == (1795221515.25, "dhcpd", "", MESSAGE)
-    assert journal_parts(_entry(_SYSTEMD_UNIT="dhcpd.service", MESSAGE="x")) == (
+    assert split_journal_json(line) == (1795221515.25, "dhcpd", "", MESSAGE)
+    assert split_journal_json(_entry(_SYSTEMD_UNIT="dhcpd.service", MESSAGE="x")) == (
         1795221515.25,
         "dhcpd.service",
         "",
@@ -131,7 +131,7 @@ def test_the_year_that_syslog_leaves_out(
 ) -> None:
     monkeypatch.setattr(time, "time", lambda: float(calendar.timegm((2026, 12, 10, 0, 0, 0))))
     reader = PrefixReader(float(calendar.timegm((*reference, 0, 0, 0))))
-    wall = reader.wall(f"{stamp} vm dhcpd: x")
+    wall = reader.leading_time(f"{stamp} vm dhcpd: x")
     assert wall is not None
     assert time.gmtime(wall)[:3] == expected
 
@@ -139,19 +139,19 @@ def test_the_year_that_syslog_leaves_out(
 def test_a_time_without_a_zone_is_local(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setenv("TZ", "CET-1")
     time.tzset()
-    assert PrefixReader(REFERENCE).wall("Nov 21 01:38:35 vm x: y") == MIDNIGHT + AT
-    assert PrefixReader(REFERENCE).wall("2026-11-21 01:38:35.000 INFO") == MIDNIGHT + AT
-    assert PrefixReader(REFERENCE).wall("2026-11-21T00:38:35Z vm") == MIDNIGHT + AT
+    assert PrefixReader(REFERENCE).leading_time("Nov 21 01:38:35 vm x: y") == MIDNIGHT + AT
+    assert PrefixReader(REFERENCE).leading_time("2026-11-21 01:38:35.000 INFO") == MIDNIGHT + AT
+    assert PrefixReader(REFERENCE).leading_time("2026-11-21T00:38:35Z vm") == MIDNIGHT + AT
 
 
 @pytest.mark.parametrize("stamp", ["Nov 31 00:00:00", "Nov 21 24:00:00", "Xyz 21 00:00:00", "2026-13-01 00:00:00 x"])
 def test_a_time_that_cannot_be_is_none(stamp: str) -> None:
-    assert PrefixReader(REFERENCE).wall(f"{stamp} vm dhcpd: x") is None
+    assert PrefixReader(REFERENCE).leading_time(f"{stamp} vm dhcpd: x") is None
 
 
 def test_the_present_is_the_reference_when_none_is_given() -> None:
     stamp = time.strftime("%b %e %H:%M:%S", time.localtime(time.time() - 60))
-    wall = PrefixReader().wall(f"{stamp} vm dhcpd: x")
+    wall = PrefixReader().leading_time(f"{stamp} vm dhcpd: x")
     assert wall is not None
     assert abs(time.time() - 60 - wall) < 30
 

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from plasmatui.watch.parsers.wrapped import unwrap
+from plasmatui.watch.parsers.wrapped import unwrap_line
 from tests.unit.watch.parsers.reading import MIDNIGHT, REFERENCE, one, signals
 
 SAYS = "DHCPACK on 10.0.100.50 to 52:54:00:12:34:56 via eth0"
@@ -70,4 +70,4 @@ def test_what_a_client_says_does_not_pass_for_a_daemons_line(line: str) -> None:
 
 
 def test_a_line_of_nothing_known_stays_as_it_is() -> None:
-    assert unwrap("The quick brown fox", REFERENCE) is None
+    assert unwrap_line("The quick brown fox", REFERENCE) is None

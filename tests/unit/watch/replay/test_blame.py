@@ -6,7 +6,7 @@ from pathlib import Path
 import pytest
 
 from plasmatui.model.words import Severity
-from plasmatui.offline.logs import examine
+from plasmatui.offline.logs import read_boots_from_files
 
 IPXE = "iPXE initialising devices...ok\nnet0: 192.0.2.7/255.255.255.0\nhttp://192.0.2.1/boot.ipxe... ok\n"
 KERNEL = f"{IPXE}http://192.0.2.1/bzImage... ok\n"
@@ -29,7 +29,7 @@ UNDONE = (
 
 
 def boot_of(text):
-    (boots,) = examine([Path("-")], io.BytesIO(text.encode()), print, print).values()
+    (boots,) = read_boots_from_files([Path("-")], io.BytesIO(text.encode()), print, print).values()
     return boots[-1]
 
 

@@ -13,11 +13,11 @@ import pytest
 from plasmatui.cli.main import run
 from plasmatui.model.boot import BootTimeline
 from plasmatui.offline import logs as examining
-from plasmatui.offline.logs import examine
+from plasmatui.offline.logs import read_boots_from_files
 from plasmatui.watch.bundle import cache as caching
 from plasmatui.watch.bundle import recordings, serverlog
 from plasmatui.watch.bundle.bundle import read_bundle
-from plasmatui.watch.bundle.cache import NO_CACHE, Cache, MissingError
+from plasmatui.watch.bundle.cache import NO_CACHE, CacheMissError, ReplayCache
 from tests.unit.watch.replay.parts import write_rack
 
 Found = dict[str, tuple[BootTimeline, ...]]
@@ -25,34 +25,34 @@ Found = dict[str, tuple[BootTimeline, ...]]
 
 @pytest.fixture(autouse=True)
 def _small_logs_count(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(serverlog, "WORTH", 1)
-    monkeypatch.setattr(examining, "WORTH", 1)
+    monkeypatch.setattr(serverlog, "MIN_BYTES_TO_CACHE", 1)
+    monkeypatch.setattr(examining, "MIN_BYTES_TO_CACHE", 1)
 
 
-def _read(directory: Path, cache: Cache) -> tuple[Found, list[str]]:
+def _read(directory: Path, cache: ReplayCache) -> tuple[Found, list[str]]:
     told: list[str] = []
-    return examine((directory,), io.BytesIO(), told.append, told.append, cache=cache), told
+    return read_boots_from_files((directory,), io.BytesIO(), told.append, told.append, cache=cache), told
 
 
-def _unread(directory: Path, cache: Cache) -> int:
-    return sum(serverlog.unread(file, cache) for file in read_bundle(directory).files)
+def _unread(directory: Path, cache: ReplayCache) -> int:
+    return sum(serverlog.count_uncached_bytes(file, cache) for file in read_bundle(directory).files)
 
 
 @pytest.mark.parametrize("cores", [1, 2])
 def test_the_same_files_are_not_read_again(cores: int, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(recordings, "CORES", cores)
-    monkeypatch.setattr(recordings, "_LARGE", 1)
-    rack, cache = write_rack(tmp_path, 1), Cache(tmp_path / "cache")
+    monkeypatch.setattr(recordings, "CPU_COUNT", cores)
+    monkeypatch.setattr(recordings, "_MIN_PARALLEL_LOG_BYTES", 1)
+    rack, cache = write_rack(tmp_path, 1), ReplayCache(tmp_path / "cache")
     expected = _read(rack, NO_CACHE)
     assert _read(rack, cache) == expected
     assert _unread(rack, cache) == 0
-    monkeypatch.setattr(examining, "load", None)
+    monkeypatch.setattr(examining, "load_recordings", None)
     assert _read(rack, cache) == expected
 
 
 @pytest.mark.parametrize("seed", range(4))
 def test_of_a_log_that_grew_only_the_new_lines_are_read(seed: int, tmp_path: Path) -> None:
-    rack, cache = write_rack(tmp_path, seed), Cache(tmp_path / "cache")
+    rack, cache = write_rack(tmp_path, seed), ReplayCache(tmp_path / "cache")
     logs = {path: path.read_bytes() for path in (rack / "syslog", rack / "access.log")}
     for tenths in (3, 6, 10):  # most of these end in the middle of a line
         before = {path: path.stat().st_size for path in logs}
@@ -88,7 +88,7 @@ def _edited(log: Path) -> None:
 
 @pytest.mark.parametrize("change", [_rotated, _truncated, _edited])
 def test_a_changed_log_is_read_anew(change: Callable[[Path], None], tmp_path: Path) -> None:
-    rack, cache = write_rack(tmp_path, 2), Cache(tmp_path / "cache")
+    rack, cache = write_rack(tmp_path, 2), ReplayCache(tmp_path / "cache")
     _read(rack, cache)
     change(rack / "syslog")
     assert _unread(rack, cache) == (rack / "syslog").stat().st_size
@@ -97,12 +97,12 @@ def test_a_changed_log_is_read_anew(change: Callable[[Path], None], tmp_path: Pa
 
 def test_nothing_is_kept_of_standard_input(tmp_path: Path) -> None:
     log = (write_rack(tmp_path, 1) / "syslog").read_bytes()
-    assert examine((Path("-"),), io.BytesIO(log), str, str, cache=Cache(tmp_path / "cache"))
+    assert read_boots_from_files((Path("-"),), io.BytesIO(log), str, str, cache=ReplayCache(tmp_path / "cache"))
     assert not (tmp_path / "cache").exists()
 
 
 def test_damaged_files_are_ignored(tmp_path: Path) -> None:
-    rack, cache = write_rack(tmp_path, 3), Cache(tmp_path / "cache")
+    rack, cache = write_rack(tmp_path, 3), ReplayCache(tmp_path / "cache")
     expected = _read(rack, cache)
     kept = list((tmp_path / "cache").iterdir())
     assert len(kept) == 3
@@ -113,15 +113,15 @@ def test_damaged_files_are_ignored(tmp_path: Path) -> None:
 
 
 def test_files_are_private_and_bounded(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(caching, "LIMIT", 2500)
-    cache = Cache(tmp_path / "cache")
+    monkeypatch.setattr(caching, "MAX_CACHE_BYTES", 2500)
+    cache = ReplayCache(tmp_path / "cache")
     for number in range(4):
         cache.write(str(number), [b"x" * 1000])
         os.utime(tmp_path / "cache" / f"{number}.1", (number, number))
     assert sorted(path.name for path in (tmp_path / "cache").iterdir()) == ["2.1", "3.1"]
     assert list(cache.read("3")) == [b"x" * 1000]
     cache.write("large", [b"x" * 1000] * 3)
-    with pytest.raises(MissingError):
+    with pytest.raises(CacheMissError):
         list(cache.read("large"))
     assert stat.S_IMODE((tmp_path / "cache").stat().st_mode) == 0o700
     assert {stat.S_IMODE(path.stat().st_mode) for path in (tmp_path / "cache").iterdir()} == {0o600}

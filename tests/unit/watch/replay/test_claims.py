@@ -9,7 +9,7 @@ import pytest
 
 from plasmatui.cli.main import run
 from plasmatui.engine.bundle.redact import Redactor
-from plasmatui.offline.logs import examine
+from plasmatui.offline.logs import read_boots_from_files
 from plasmatui.watch.console.rulebook import shipped_rules
 
 SYSTEM = "[    0.000000] Linux version 6.6.1\n[    1.300000] Run /init as init process\n"
@@ -24,7 +24,7 @@ CURL = "curl: (23) Failure writing output to destination\n"
 
 
 def findings(text):
-    boots = examine([Path("-")], io.BytesIO(text.encode()), print, print)
+    boots = read_boots_from_files([Path("-")], io.BytesIO(text.encode()), print, print)
     return {node: [finding.id for finding in each[-1].findings] for node, each in boots.items()}
 
 

@@ -15,10 +15,10 @@ from tests.unit.watch.replay.parts import BEGIN, YEAR, write_rack
 
 def _by_processes(monkeypatch: pytest.MonkeyPatch, cores: int) -> None:
     for module in (recordings, replay):
-        monkeypatch.setattr(module, "CORES", cores)
-    monkeypatch.setattr(recordings, "_LARGE", 1)
-    monkeypatch.setattr(recordings, "_TOGETHER", 7)
-    monkeypatch.setattr(replay, "_MANY", 1)
+        monkeypatch.setattr(module, "CPU_COUNT", cores)
+    monkeypatch.setattr(recordings, "_MIN_PARALLEL_LOG_BYTES", 1)
+    monkeypatch.setattr(recordings, "_SIGNALS_PER_MESSAGE", 7)
+    monkeypatch.setattr(replay, "_MIN_PARALLEL_SIGNALS", 1)
 
 
 @pytest.mark.parametrize("begin", [BEGIN, BEGIN - 3 * YEAR], ids=["lately", "years ago"])
@@ -37,7 +37,7 @@ def test_a_process_that_fails_is_done_without(tmp_path: Path, monkeypatch: pytes
     bundle = write_rack(tmp_path, 1)
     alone = replay.replay_all(bundle)
     _by_processes(monkeypatch, 2)
-    monkeypatch.setattr(recordings, "_send", lambda *_: 1 // 0)
+    monkeypatch.setattr(recordings, "_read_log_and_send", lambda *_: 1 // 0)
     assert replay.replay_all(bundle) == alone
 
 
@@ -48,11 +48,11 @@ def test_it_does_not_matter_how_many_packages_a_system_fetches(tmp_path: Path) -
 
 def test_the_newest_boots_are_told_from_the_last_lines(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     bundle = read_bundle(write_rack(tmp_path, 3))
-    assert newest_boots.newest(bundle.files, bundle.nodes, (), tmp_path) == {}, "small logs are read at once"
-    monkeypatch.setattr(newest_boots, "LARGE", 1)
-    monkeypatch.setattr(newest_boots, "_LAST", 2500)
+    assert newest_boots.read_newest_boots(bundle.files, bundle.nodes, (), tmp_path) == {}, "small logs are read at once"
+    monkeypatch.setattr(newest_boots, "MIN_LARGE_LOG_BYTES", 1)
+    monkeypatch.setattr(newest_boots, "_TAIL_BYTES", 2500)
     (tmp_path / "ends").mkdir()
-    first = newest_boots.newest(bundle.files, bundle.nodes, (), tmp_path / "ends")
+    first = newest_boots.read_newest_boots(bundle.files, bundle.nodes, (), tmp_path / "ends")
     whole = replay.replay_bundle(bundle)
     assert first
     assert {node: (boot.begin, boot.reached) for node, boot in first.items()} == {

@@ -12,7 +12,7 @@ import pytest
 
 from plasmatui.cli.main import run
 from plasmatui.model.boot import BootTimeline
-from plasmatui.offline.logs import examine
+from plasmatui.offline.logs import read_boots_from_files
 from plasmatui.watch.bundle.bundle import BundleError
 from plasmatui.watch.identity import NodeIdentity
 
@@ -22,7 +22,7 @@ CONSOLE = (BUNDLES / "fail-kernel-404" / "serial.raw").read_bytes()
 
 
 def read(*paths: Path, stdin: bytes = b"", known: tuple[NodeIdentity, ...] = ()) -> dict[str, tuple[BootTimeline, ...]]:
-    return examine(paths, io.BytesIO(stdin), said.append, said.append, known)
+    return read_boots_from_files(paths, io.BytesIO(stdin), said.append, said.append, known)
 
 
 said: list[str] = []

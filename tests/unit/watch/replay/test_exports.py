@@ -8,8 +8,8 @@ from pathlib import Path
 
 import pytest
 
-from plasmatui.watch.bundle.log_exports import entries
-from plasmatui.watch.bundle.recognise import recognise
+from plasmatui.watch.bundle.log_exports import read_exported_entries
+from plasmatui.watch.bundle.recognise import recognise_format
 from plasmatui.watch.bundle.replay import replay_all
 from tests.unit.watch.replay.parts import IP, MAC, NODE, bundle
 
@@ -66,7 +66,7 @@ def test_an_export_reads_like_the_log(form: str, tmp_path: Path) -> None:
     (boot,) = replay_all(bundle(tmp_path, "", dnsmasq=FORMS[form]))[NODE]
     (finding,) = boot.findings
     assert (boot.reached, finding.id, int(boot.begin or 0)) == ("dhcp-loader", "tftp-file-missing", AT)
-    found = recognise(tmp_path / "dnsmasq.log")
+    found = recognise_format(tmp_path / "dnsmasq.log")
     assert found is not None
     assert found.format == ("journal" if form == "journalctl -o export" else "dnsmasq")
 
@@ -91,5 +91,5 @@ def test_a_cut_off_export_is_read_up_to_its_end(tmp_path: Path) -> None:
 def test_damaged_exports_give_no_error(text: str, tmp_path: Path) -> None:
     path = tmp_path / "log"
     path.write_text(text)
-    for _, line in entries(path, exported=True) or ():
+    for _, line in read_exported_entries(path, with_journal_export=True) or ():
         assert "DHCP" not in line

@@ -18,8 +18,8 @@ from plasmatui.watch.bundle.cache import NO_CACHE
 def test_only_missing_lines_of_boots_are_told(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch, file: str, agent: str, warned: bool
 ) -> None:
-    monkeypatch.setattr(serverlog, "SIGNALS_KEPT", 200)
-    monkeypatch.setattr(serverlog, "SIGNALS_EACH", 256)
+    monkeypatch.setattr(serverlog, "MAX_SIGNALS_PER_LOG", 200)
+    monkeypatch.setattr(serverlog, "MAX_SIGNALS_PER_MACHINE", 256)
     lines = []
     for minute in range(0, 200, 2):
         stamp = time.strftime("%d/%b/%Y:%H:%M:%S +0000", time.gmtime(1_790_000_000 + minute * 60))

@@ -8,14 +8,14 @@ from pathlib import Path
 
 import pytest
 
-from plasmatui.offline.logs import examine
+from plasmatui.offline.logs import read_boots_from_files
 
 BUNDLES = Path(__file__).parents[3] / "data" / "bundles"
 MAC, LAPTOP = "52:54:00:12:34:56", "52:54:00:00:00:99"
 
 
 def found_in(paths) -> dict:
-    return examine(paths, io.BytesIO(), lambda _: None, lambda _: None)
+    return read_boots_from_files(paths, io.BytesIO(), lambda _: None, lambda _: None)
 
 
 def lease(time: str, mac: str, ip: str = "10.0.100.50") -> str:

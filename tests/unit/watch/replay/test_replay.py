@@ -13,9 +13,9 @@ import yaml
 from plasmatui.cli.main import run
 from plasmatui.model.words import Severity, Stage
 from plasmatui.watch.bundle.bundle import BundleError, read_bundle
-from plasmatui.watch.bundle.recordings import chunks
+from plasmatui.watch.bundle.recordings import read_timing_chunks
 from plasmatui.watch.bundle.replay import replay, replay_all
-from plasmatui.watch.stages import ORDER
+from plasmatui.watch.stages import INDEX_BY_STAGE
 
 BUNDLES = Path(__file__).parents[3] / "data" / "bundles"
 
@@ -109,7 +109,11 @@ def test_a_bios_rom_has_no_loader_and_uefi_has() -> None:
     rom = replay(BUNDLES / "ok-bios-dhcpd")["node01"]
     assert Stage.TFTP_LOADER not in [span.stage for span in rom.stages]
     uefi = replay(BUNDLES / "ok-uefi-dhcpd-atftpd")["node02"]
-    wanted = [stage for stage in Stage if ORDER[Stage.FIRMWARE] <= ORDER[stage] <= ORDER[Stage.INSTALLER_UP]]
+    wanted = [
+        stage
+        for stage in Stage
+        if INDEX_BY_STAGE[Stage.FIRMWARE] <= INDEX_BY_STAGE[stage] <= INDEX_BY_STAGE[Stage.INSTALLER_UP]
+    ]
     assert [span.stage for span in uefi.stages] == wanted
     kernel = next(span for span in uefi.stages if span.stage is Stage.HTTP_KERNEL)
     assert kernel.bytes == 14_186_432
@@ -377,7 +381,7 @@ def test_a_timing_file_that_disagrees_is_left_out_and_named(tmp_path: Path, caps
 @pytest.mark.parametrize("timing", ["1.0 20\n1.5 20\n3.5 23\n", "1.0 20\n0.5 20\n2.0 23\n"], ids=["clock", "script"])
 def test_seconds_since_the_start_or_since_the_chunk_before(tmp_path: Path, timing: str) -> None:
     bundle = read_bundle(timed(tmp_path, timing))
-    assert [at for at, _ in chunks(bundle.files[0], 63, print)] == [1.0, 1.5, 3.5]
+    assert [at for at, _ in read_timing_chunks(bundle.files[0], 63, print)] == [1.0, 1.5, 3.5]
 
 
 @pytest.mark.parametrize(

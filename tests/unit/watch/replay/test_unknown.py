@@ -8,7 +8,7 @@ import pytest
 
 from plasmatui.cli.main import run
 from plasmatui.model.words import Severity
-from plasmatui.offline.logs import examine
+from plasmatui.offline.logs import read_boots_from_files
 
 KERNEL = "[    0.000000] Linux version 6.6.1\n"
 NOISE = "[    0.400000] frob 0000:00:01.0: fatal quirk, error 5\n"
@@ -21,7 +21,7 @@ ORDINARY = "".join(f"[    2.{number:06}] usb 1-{number}: new device found\n" for
 
 
 def boots(text, **options):
-    (found,) = examine([Path("-")], io.BytesIO(text.encode()), print, print, **options).values()
+    (found,) = read_boots_from_files([Path("-")], io.BytesIO(text.encode()), print, print, **options).values()
     return found
 
 

@@ -7,12 +7,26 @@ from hypothesis import given, settings
 from hypothesis import strategies as st
 
 from plasmatui.model.boot import Evidence, Signal, SignalKind
-from plasmatui.watch.bundle.signal_merging import merge, moments
+from plasmatui.watch.bundle.signal_merging import merge_signals, with_sort_times
 
-K = SignalKind
-_DHCP = [K.DHCP_DISCOVER, K.DHCP_OFFER, K.DHCP_REQUEST, K.DHCP_ACK, K.DHCP_PROXY]
-_SERVED = [K.TFTP_REQUEST, K.TFTP_DONE, K.HTTP_REQUEST]
-_SHOWN = [K.PXE_START, K.PXE_ADDRESS, K.PXE_FILE, K.PXE_ERROR, K.IPXE_START, K.IPXE_ADDRESS, K.IPXE_FETCHED, K.KERNEL]
+_DHCP = [
+    SignalKind.DHCP_DISCOVER,
+    SignalKind.DHCP_OFFER,
+    SignalKind.DHCP_REQUEST,
+    SignalKind.DHCP_ACK,
+    SignalKind.DHCP_PROXY,
+]
+_SERVED = [SignalKind.TFTP_REQUEST, SignalKind.TFTP_DONE, SignalKind.HTTP_REQUEST]
+_SHOWN = [
+    SignalKind.PXE_START,
+    SignalKind.PXE_ADDRESS,
+    SignalKind.PXE_FILE,
+    SignalKind.PXE_ERROR,
+    SignalKind.IPXE_START,
+    SignalKind.IPXE_ADDRESS,
+    SignalKind.IPXE_FETCHED,
+    SignalKind.KERNEL,
+]
 
 
 @st.composite
@@ -44,7 +58,7 @@ def recordings(draw: st.DrawFn) -> list[list[Signal]]:
 @settings(max_examples=80)
 @given(recordings())
 def test_nothing_is_lost_and_each_recording_keeps_its_order(sequences: list[list[Signal]]) -> None:
-    merged = merge(sequences)
+    merged = merge_signals(sequences)
     assert len(merged) == sum(map(len, sequences))
     for sequence in sequences:
         names = {signal.evidence.file for signal in sequence}
@@ -52,7 +66,9 @@ def test_nothing_is_lost_and_each_recording_keeps_its_order(sequences: list[list
 
 
 def test_a_log_of_whole_seconds_gives_way_to_what_comes_before_in_a_boot() -> None:
-    web = [Signal(kind=K.HTTP_REQUEST, evidence=Evidence("http", line), wall=5.0, file="/x") for line in (1, 2)]
-    lease = [Signal(kind=K.DHCP_ACK, evidence=Evidence("dhcp", 1), wall=5.7)]
-    assert merge([web, lease]) == [*lease, *web]
-    assert [int(at) for at, _ in moments(web)] == [5, 5]
+    web = [
+        Signal(kind=SignalKind.HTTP_REQUEST, evidence=Evidence("http", line), wall=5.0, file="/x") for line in (1, 2)
+    ]
+    lease = [Signal(kind=SignalKind.DHCP_ACK, evidence=Evidence("dhcp", 1), wall=5.7)]
+    assert merge_signals([web, lease]) == [*lease, *web]
+    assert [int(at) for at, _ in with_sort_times(web)] == [5, 5]

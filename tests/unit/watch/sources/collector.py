@@ -6,18 +6,18 @@ import asyncio
 from collections.abc import Callable
 from pathlib import Path
 
-from plasmatui.watch.sources.base import Batch, LogLine, Position
+from plasmatui.watch.sources.base import LineBatch, RawLogLine, SourcePosition
 
 
 class Collector:
     """An `on_batch` that keeps everything."""
 
     def __init__(self) -> None:
-        self.lines: list[LogLine] = []
+        self.lines: list[RawLogLine] = []
         self.gaps: list[str] = []
-        self.position = Position()
+        self.position = SourcePosition()
 
-    def __call__(self, batch: Batch) -> None:
+    def __call__(self, batch: LineBatch) -> None:
         self.lines.extend(batch.lines)
         self.position = batch.position
         if batch.gap:

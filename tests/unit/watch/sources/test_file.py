@@ -13,15 +13,15 @@ from pathlib import Path
 import msgspec
 import pytest
 
-from plasmatui.watch.sources.base import Position, SourceState, SourceStatus, Start
+from plasmatui.watch.sources.base import LogSourceStatus, SourcePosition, SourceStatus, StartPoint
 from plasmatui.watch.sources.file import FileSource
 from plasmatui.watch.sources.follower import is_rotation_of
 from tests.unit.watch.sources.collector import Collector, append, numbered, until
 
 
 def source(path: Path, collector: Collector, **options: object) -> FileSource:
-    options.setdefault("start", Start.BEGINNING)
-    return FileSource("kea", path, collector, look_every=0.05, **options)  # type: ignore[arg-type]
+    options.setdefault("start", StartPoint.BEGINNING)
+    return FileSource("kea", path, collector, rotation_check_interval=0.05, **options)  # type: ignore[arg-type]
 
 
 def rename(path: Path) -> None:
@@ -85,7 +85,7 @@ async def test_files_that_came_and_went_between_two_looks_are_read(tmp_path: Pat
     path, collector = tmp_path / "dhcpd.log", Collector()
     path.write_bytes(numbered(0, 10))
     (tmp_path / "dhcpd.log.9").write_bytes(b"line 999 is old\n")
-    reader = FileSource("dhcp", path, collector, start=Start.BEGINNING, look_every=0.3)
+    reader = FileSource("dhcp", path, collector, start=StartPoint.BEGINNING, rotation_check_interval=0.3)
     reader.start()
     await until(lambda: len(collector.lines) == 10)
     for turn in range(1, 4):  # three rotations at once
@@ -141,7 +141,7 @@ async def test_a_restart_goes_on_where_it_was(tmp_path: Path, meanwhile: str) ->
     reader.start()
     await until(lambda: len(first.lines) == 500)
     await reader.close()
-    stored = msgspec.json.decode(msgspec.json.encode(first.position), type=Position)
+    stored = msgspec.json.decode(msgspec.json.encode(first.position), type=SourcePosition)
     append(path, b" a log that somebody writes\n" + numbered(501, 600))
     count = 600
     if meanwhile == "copytruncate":
@@ -151,7 +151,7 @@ async def test_a_restart_goes_on_where_it_was(tmp_path: Path, meanwhile: str) ->
     for _ in range({"rename": 1, "rename twice": 2}.get(meanwhile, 0)):
         rename_chain(path)
         path.write_bytes(numbered(count, count := count + 50))
-    reader = source(path, second, position=stored, start=Start.END)
+    reader = source(path, second, position=stored, start=StartPoint.END)
     reader.start()
     await until(lambda: len(second.lines) >= count - 500)
     append(path, numbered(count, count + 1))
@@ -181,7 +181,7 @@ async def test_a_restart_that_finds_another_file_says_so(tmp_path: Path) -> None
 async def test_stop_and_start_go_on(tmp_path: Path) -> None:
     path, collector = tmp_path / "a.log", Collector()
     path.write_bytes(numbered(0, 5))
-    reader = source(path, collector, start=Start.END)
+    reader = source(path, collector, start=StartPoint.END)
     reader.start()
     await until(lambda: bool(collector.position.marks))
     await reader.stop()
@@ -223,7 +223,7 @@ async def test_unfinished_lines_wait_and_then_come(tmp_path: Path) -> None:
 
 async def test_a_missing_file_is_waited_for_and_read_from_its_begin(tmp_path: Path) -> None:
     path, collector, states = tmp_path / "later.log", Collector(), []
-    reader = source(path, collector, start=Start.END, on_state=lambda _, state: states.append(state))
+    reader = source(path, collector, start=StartPoint.END, on_state=lambda _, state: states.append(state))
     reader.start()
     await until(lambda: reader.state.status is SourceStatus.WAITING)
     assert "does not exist yet" in reader.state.reason
@@ -239,7 +239,7 @@ async def test_a_missing_file_is_waited_for_and_read_from_its_begin(tmp_path: Pa
 
 
 async def test_a_forbidden_file_is_named_with_what_to_do(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-    path, collector, states = tmp_path / "secret.log", Collector(), list[SourceState]()
+    path, collector, states = tmp_path / "secret.log", Collector(), list[LogSourceStatus]()
     path.write_bytes(numbered(0, 3))
     real = os.open
 
@@ -292,7 +292,7 @@ async def test_an_unforeseen_error_is_shown_and_the_log_is_followed_again(tmp_pa
         raise ZeroDivisionError
 
     asyncio.get_running_loop().set_exception_handler(lambda _, context: seen.append(context["exception"]))
-    reader = FileSource("a", path, broken, start=Start.BEGINNING)
+    reader = FileSource("a", path, broken, start=StartPoint.BEGINNING)
     reader.start()
     await until(lambda: bool(seen))
     assert (type(seen[0]), reader.state.status) == (ZeroDivisionError, SourceStatus.FAILED)

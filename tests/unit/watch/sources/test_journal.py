@@ -7,10 +7,10 @@ from pathlib import Path
 
 import pytest
 
-from plasmatui.watch.sources.base import Position, SourceStatus, Start
+from plasmatui.watch.sources.base import SourcePosition, SourceStatus, StartPoint
 from plasmatui.watch.sources.journal import JournalSource, field_bytes
 from plasmatui.watch.sources.process import LocalCommands
-from plasmatui.watch.sources.supervised import Pauses
+from plasmatui.watch.sources.supervised import SourceBackoff
 from tests.support.scripts import python_header
 from tests.unit.watch.sources.collector import Collector, until
 
@@ -82,7 +82,7 @@ def source(collector: Collector, **options: object) -> JournalSource:
         "tftpd-hpa.service",
         LocalCommands(),
         collector,
-        pauses=Pauses(0.02, 0.1),
+        backoff=SourceBackoff(0.02, 0.1),
         **options,  # type: ignore[arg-type]
     )
 
@@ -90,7 +90,7 @@ def source(collector: Collector, **options: object) -> JournalSource:
 async def test_reads_on_after_its_cursor_when_journalctl_ends(fake: Fake) -> None:
     fake.write([entry(n, f"RRQ from 10.0.100.5 filename {n}") for n in range(7)])
     collector = Collector()
-    reader = source(collector, start=Start.BEGINNING)
+    reader = source(collector, start=StartPoint.BEGINNING)
     reader.start()
     await until(lambda: collector.has(7))
     await reader.close()
@@ -106,7 +106,7 @@ async def test_reads_on_after_its_cursor_when_journalctl_ends(fake: Fake) -> Non
 
 async def test_starts_at_a_time_or_at_the_end(fake: Fake) -> None:
     fake.write([])
-    for start in (1234.5, Start.END):
+    for start in (1234.5, StartPoint.END):
         reader = source(Collector(), start=start)
         reader.start()
         await until(lambda: reader.state.status is SourceStatus.RUNNING)  # noqa: B023 - awaited at once
@@ -118,7 +118,7 @@ async def test_starts_at_a_time_or_at_the_end(fake: Fake) -> None:
 async def test_a_lost_cursor_is_said_and_the_time_used(fake: Fake) -> None:
     fake.write([entry(1, "one")])
     collector = Collector()
-    reader = source(collector, position=Position(5, 1_700_000_000.0, (), "s=0;i=99"))
+    reader = source(collector, position=SourcePosition(5, 1_700_000_000.0, (), "s=0;i=99"))
     reader.start()
     await until(lambda: collector.has(1))
     await reader.close()
@@ -130,7 +130,7 @@ async def test_a_lost_cursor_is_said_and_the_time_used(fake: Fake) -> None:
 async def test_binary_and_repeated_messages(fake: Fake) -> None:
     fake.write([entry(1, [104, 105, 255]), entry(2, ["a", [98]]), entry(3, None), entry(4, "two\nlines")])
     collector = Collector()
-    reader = source(collector, start=Start.BEGINNING)
+    reader = source(collector, start=StartPoint.BEGINNING)
     reader.start()
     await until(lambda: collector.has(6))
     await reader.close()
@@ -139,7 +139,7 @@ async def test_binary_and_repeated_messages(fake: Fake) -> None:
 
 @pytest.mark.parametrize("loud", [True, False])
 async def test_a_journal_that_may_not_be_read(fake: Fake, monkeypatch: pytest.MonkeyPatch, loud: bool) -> None:
-    monkeypatch.setattr("plasmatui.watch.sources.journal._LOOK", 0.1)
+    monkeypatch.setattr("plasmatui.watch.sources.journal._IDLE_CHECK_INTERVAL", 0.1)
     hint = "Hint: You are currently not seeing messages from other users and the system."
     fake.write([], hint, loud=loud)
     reader = source(Collector())

@@ -11,10 +11,10 @@ import pytest
 
 from plasmatui.inventory.inventory import LogSource as LogEntry
 from plasmatui.remote.other_host_connections import Connections
-from plasmatui.watch.sources.base import SourceStatus, Start
+from plasmatui.watch.sources.base import SourceStatus, StartPoint
 from plasmatui.watch.sources.factory import make_source
 from plasmatui.watch.sources.remote_file import RemoteFileSource
-from plasmatui.watch.sources.supervised import Pauses
+from plasmatui.watch.sources.supervised import SourceBackoff
 from tests.unit.watch.sources.collector import Collector, append, numbered, until
 from tests.unit.watch.sources.sshd import Sshd
 
@@ -39,14 +39,14 @@ async def connections(sshd: Sshd) -> AsyncIterator[Connections]:
 def source(
     sshd: Sshd, connections: Connections, path: Path, collector: Collector, **options: object
 ) -> RemoteFileSource:
-    options.setdefault("start", Start.BEGINNING)
+    options.setdefault("start", StartPoint.BEGINNING)
     return RemoteFileSource(
         "pxe01:kea",
         str(path),
         connections.commands_for(sshd.host),
         collector,
-        look_every=0.1,
-        pauses=Pauses(0.02, 0.1),
+        rotation_check_interval=0.1,
+        backoff=SourceBackoff(0.02, 0.1),
         **options,  # type: ignore[arg-type]
     )
 
@@ -120,7 +120,7 @@ async def test_a_restart_goes_on_where_it_was(sshd: Sshd, connections: Connectio
     append(path, numbered(100, 110))
     path.rename(tmp_path / "a.log.1")
     path.write_bytes(numbered(110, 120))
-    reader = source(sshd, connections, path, second, position=first.position, start=Start.END)
+    reader = source(sshd, connections, path, second, position=first.position, start=StartPoint.END)
     reader.start()
     await until(lambda: second.has(20))
     await reader.close()
@@ -131,7 +131,7 @@ async def test_a_restart_goes_on_where_it_was(sshd: Sshd, connections: Connectio
 
 async def test_a_missing_file_is_waited_for(sshd: Sshd, connections: Connections, tmp_path: Path) -> None:
     path, collector = tmp_path / "later.log", Collector()
-    reader = source(sshd, connections, path, collector, start=Start.END)
+    reader = source(sshd, connections, path, collector, start=StartPoint.END)
     reader.start()
     await until(lambda: reader.state.status is SourceStatus.WAITING)
     assert "does not exist yet" in reader.state.reason

@@ -4,7 +4,7 @@ import pytest
 from msgspec.structs import replace
 
 from plasmatui.model.words import Stage
-from plasmatui.watch.timeline import Correlator
+from plasmatui.watch.timeline import BootTimelineBuilder
 from tests.unit.watch.timeline.signals import SERVER, A, K, console, http, lease, signal, tftp
 
 (IP,) = A.ips
@@ -15,11 +15,11 @@ DISK_BOOT = [console(K.DISK_LOADER), console(K.KERNEL), console(K.LOGIN, host=A.
 
 
 def last_boot(*signals):
-    correlator = Correlator([A])
+    correlator = BootTimelineBuilder([A])
     for index, each in enumerate(signals):
         now = 1000.0 + 10 * index
         correlator.feed(replace(each, wall=now), now)
-    return correlator.timeline(A.name, now)
+    return correlator.current_timeline(A.name, now)
 
 
 def fetching(download):

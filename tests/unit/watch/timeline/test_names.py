@@ -9,7 +9,7 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from plasmatui.watch.boot_file_names import Role, _role_of, path_of, role_of
+from plasmatui.watch.boot_file_names import BootFileRole, _role_from_path_and_query, role_of, url_path_of
 
 _PARTS = (
     *("bzImage", "vmlinuz", "vmlinux", "zimage", "Image", "linux", "kernel", "initrd", "initramfs", "initrfs"),
@@ -27,29 +27,29 @@ def test_a_path_is_what_urllib_says(file: str) -> None:
         expected = unquote(parts.path + ("?" + parts.query if parts.query else "")) or file
     except ValueError:
         expected = file
-    assert path_of(file) == expected
+    assert url_path_of(file) == expected
 
 
 def test_a_name_that_tells_nothing_is_known_at_a_glance() -> None:
     random = Random(1)
     for count in range(2000):
         file = "".join(random.choices(_PARTS, k=count % 5))
-        assert role_of(file) is _role_of(file), file
-        assert role_of(file.upper()) is _role_of(file.upper()), file
+        assert role_of(file) is _role_from_path_and_query(file), file
+        assert role_of(file.upper()) is _role_from_path_and_query(file.upper()), file
 
 
 @pytest.mark.parametrize(
     ("file", "role"),
     [
-        ("http://h:9873/provision/52:54:00:a1:b2:07?stage=ipxe", Role.SCRIPT),
-        ("/provision/52:54:00:a1:b2:07?assetkey=&stage=kernel", Role.KERNEL),
-        ("/provision/52:54:00:a1:b2:07?stage=container&compress=gz", Role.INITRD),
-        ("/get.php?file=vmlinuz-6.1", Role.KERNEL),
-        ("/get.php?file=initrd.img&mac=52-54-00-a1-b2-07", Role.INITRD),
-        ("/boot.php?mac=52-54-00-a1-b2-07", Role.SCRIPT),
+        ("http://h:9873/provision/52:54:00:a1:b2:07?stage=ipxe", BootFileRole.SCRIPT),
+        ("/provision/52:54:00:a1:b2:07?assetkey=&stage=kernel", BootFileRole.KERNEL),
+        ("/provision/52:54:00:a1:b2:07?stage=container&compress=gz", BootFileRole.INITRD),
+        ("/get.php?file=vmlinuz-6.1", BootFileRole.KERNEL),
+        ("/get.php?file=initrd.img&mac=52-54-00-a1-b2-07", BootFileRole.INITRD),
+        ("/boot.php?mac=52-54-00-a1-b2-07", BootFileRole.SCRIPT),
     ],
 )
-def test_a_query_tells_the_file(file: str, role: Role) -> None:
+def test_a_query_tells_the_file(file: str, role: BootFileRole) -> None:
     assert role_of(file) is role
 
 
@@ -57,4 +57,4 @@ def test_a_query_tells_the_file(file: str, role: Role) -> None:
 @pytest.mark.parametrize("after", ["", "-6.1", ".gz", "?x"])
 def test_each_telling_name_is_known(before: str, after: str) -> None:
     for part in _PARTS:
-        assert role_of(before + part + after) is _role_of(before + part + after)
+        assert role_of(before + part + after) is _role_from_path_and_query(before + part + after)

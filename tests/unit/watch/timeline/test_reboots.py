@@ -4,8 +4,8 @@ import pytest
 
 from plasmatui.model.words import Stage
 from plasmatui.watch.console.reader import ConsoleReader
-from plasmatui.watch.rules.system import POST_TIMEOUT
-from plasmatui.watch.timeline import Correlator
+from plasmatui.watch.rules.system import SELF_TEST_TIMEOUT
+from plasmatui.watch.timeline import BootTimelineBuilder
 from tests.unit.watch.timeline.signals import A, K, console, net_boot
 
 QUIET = "<<< NixOS Stage 1 >>>\n<<< NixOS Stage 2 >>>\nnode01 login: \n"
@@ -15,7 +15,7 @@ PANIC = "[    2.100000] Kernel panic - not syncing: Attempted to kill init!\n"
 
 class Machine:
     def __init__(self, usual=None):
-        self.correlator = Correlator([A], usual)
+        self.correlator = BootTimelineBuilder([A], usual)
         self.reader = ConsoleReader(A.name, "console")
         self.now = 1000.0
 
@@ -34,7 +34,7 @@ class Machine:
         return self.reports(K.STAGE_BEGUN, code=Stage.REBOOT)
 
     def boots(self, after=0.0):
-        boots = (*self.correlator.history(A.name), self.correlator.timeline(A.name, self.now + after))
+        boots = (*self.correlator.past_timelines(A.name), self.correlator.current_timeline(A.name, self.now + after))
         return [(boot.outcome, *(finding.id for finding in boot.findings)) for boot in boots]
 
 
@@ -62,15 +62,15 @@ def test_our_reboot_without_a_console_begins_a_boot_with_the_first_request():
 @pytest.mark.parametrize("ours", [True, False])
 def test_last_line_of_the_old_system_is_no_stopped_boot(ours):
     machine = (Machine().is_rebooted() if ours else Machine()).prints(LAST_LINE)
-    assert machine.boots(after=POST_TIMEOUT - 1) == [("running",)]
-    assert machine.boots(after=POST_TIMEOUT + 1) == [("running", "stalled")]
+    assert machine.boots(after=SELF_TEST_TIMEOUT - 1) == [("running",)]
+    assert machine.boots(after=SELF_TEST_TIMEOUT + 1) == [("running", "stalled")]
     assert machine.prints(QUIET).boots()[1:] == [("healthy",)]
 
 
 def test_silent_post_is_not_stalled_even_if_earlier_boots_were_quick():
     machine = Machine(lambda node, stage: 20.0).prints("American Megatrends Inc.\n")
     assert machine.boots(after=420) == [("running",)]
-    assert machine.boots(after=POST_TIMEOUT + 1) == [("running", "stalled")]
+    assert machine.boots(after=SELF_TEST_TIMEOUT + 1) == [("running", "stalled")]
 
 
 def test_boot_id_belongs_to_the_boot_that_began_since_the_last_one():

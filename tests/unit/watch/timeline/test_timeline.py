@@ -13,21 +13,21 @@ from hypothesis import strategies as st
 from plasmatui.model.boot import BootTimeline, Evidence, Signal, SignalKind
 from plasmatui.model.words import Severity, Stage
 from plasmatui.watch import facts
-from plasmatui.watch.identity import UNKNOWN_KEPT, NodeIdentity
-from plasmatui.watch.stages import ORDER
-from plasmatui.watch.timeline import HISTORY_KEPT, Correlator
+from plasmatui.watch.identity import MAX_UNKNOWN_CLIENTS, NodeIdentity
+from plasmatui.watch.stages import INDEX_BY_STAGE
+from plasmatui.watch.timeline import MAX_PAST_BOOTS, BootTimelineBuilder
 from tests.unit.watch.timeline.signals import A, B, K, console, console_boot, http, lease, net_boot, signal, tftp
 
 
-def fed(signals: list[Signal], nodes: tuple[NodeIdentity, ...] = (A, B)) -> Correlator:
-    correlator = Correlator(nodes)
+def fed(signals: list[Signal], nodes: tuple[NodeIdentity, ...] = (A, B)) -> BootTimelineBuilder:
+    correlator = BootTimelineBuilder(nodes)
     for one in signals:
         correlator.feed(one, one.wall or 0.0)
     return correlator
 
 
-def timeline(correlator: Correlator, node: str = "node01") -> BootTimeline:
-    found = correlator.timeline(node, at_end=True)
+def timeline(correlator: BootTimelineBuilder, node: str = "node01") -> BootTimeline:
+    found = correlator.current_timeline(node, is_final=True)
     assert found is not None
     return found
 
@@ -40,7 +40,11 @@ def names(boot: BootTimeline, *, seen: bool = False) -> list[Stage]:
     return [span.stage for span in boot.stages if not (seen and span.inferred)]
 
 
-NET = [stage for stage in Stage if ORDER[Stage.FIRMWARE] <= ORDER[stage] <= ORDER[Stage.INSTALLER_UP]]
+NET = [
+    stage
+    for stage in Stage
+    if INDEX_BY_STAGE[Stage.FIRMWARE] <= INDEX_BY_STAGE[stage] <= INDEX_BY_STAGE[Stage.INSTALLER_UP]
+]
 
 
 def test_logs_alone_prove_a_boot_up_to_the_kernels_own_lease() -> None:
@@ -171,21 +175,23 @@ def test_an_address_of_a_stranger_is_nobodys() -> None:
     correlator = fed(
         [*lease(stranger, 1000.0, vendor="PXEClient:Arch:00007", arch=7), http("10.0.0.1", "/bzImage", 1001)]
     )
-    assert correlator.timeline("node01") is None
+    assert correlator.current_timeline("node01") is None
     (unknown,) = correlator.unknown_clients()
     assert (unknown.mac, unknown.ip, unknown.arch, unknown.requests) == ("52:54:00:00:00:99", "10.0.0.1", 7, 2)
 
 
 def test_unknown_clients_are_bounded() -> None:
-    asks = [signal(K.DHCP_DISCOVER, mac=f"02:00:00:00:{n >> 8:02x}:{n & 255:02x}") for n in range(UNKNOWN_KEPT + 90)]
-    assert len(fed(asks).unknown_clients()) == UNKNOWN_KEPT
+    asks = [
+        signal(K.DHCP_DISCOVER, mac=f"02:00:00:00:{n >> 8:02x}:{n & 255:02x}") for n in range(MAX_UNKNOWN_CLIENTS + 90)
+    ]
+    assert len(fed(asks).unknown_clients()) == MAX_UNKNOWN_CLIENTS
 
 
 def test_a_second_boot_begins_with_the_firmwares_question() -> None:
     correlator = fed([*net_boot(A, 1000.0), *net_boot(A, 5000.0)])
     boot = timeline(correlator)
     assert (boot.number, boot.begin) == (2, 5000.0)
-    assert [past.begin for past in correlator.history("node01")] == [1000.0]
+    assert [past.begin for past in correlator.past_timelines("node01")] == [1000.0]
 
 
 def test_a_second_boot_in_a_log_without_classes_takes_its_first_question_along() -> None:
@@ -209,7 +215,7 @@ def test_reboot_on_the_console_begins_a_boot_from_disk() -> None:
     boot = timeline(correlator)
     assert (boot.number, boot.reached, boot.outcome) == (2, Stage.FIRST_BOOT, "healthy")
     assert names(boot) == [Stage.FIRMWARE, Stage.DISK_BOOT, Stage.FIRST_BOOT]
-    assert correlator.history("node01")[0].outcome == "installer-up"
+    assert correlator.past_timelines("node01")[0].outcome == "installer-up"
 
 
 def test_renewals_of_a_running_system_change_nothing() -> None:
@@ -256,31 +262,31 @@ def test_the_boot_manager_after_a_failed_ipxe_is_the_same_boot_and_a_reset_anoth
         assert (boot.number, errors(boot)) == (1, ["http-unreachable"])
     reset = fed([*gave_up, said(K.FIRMWARE, "SeaBIOS (version 1.16)")])
     assert timeline(reset).number == 2
-    assert errors(reset.history("node01")[0]) == ["http-unreachable"]
+    assert errors(reset.past_timelines("node01")[0]) == ["http-unreachable"]
 
 
 def test_a_silent_node_is_stalled_and_says_where() -> None:
-    correlator = Correlator([A], lambda _node, stage: 20.0 if stage is Stage.HTTP_KERNEL else None)
+    correlator = BootTimelineBuilder([A], lambda _node, stage: 20.0 if stage is Stage.HTTP_KERNEL else None)
     for one in net_boot(A)[:11]:
         correlator.feed(one, one.wall or 0.0)
     correlator.feed(console(K.IPXE_FETCH, 1012.0, file="http://10.0.0.10/bzImage", percent=40.0), 1012.0)
-    assert correlator.tick(1015.0) == frozenset()
-    assert correlator.tick(1090.0) == {"node01"}
-    boot = correlator.timeline("node01", 1090.0)
+    assert correlator.check_idle_nodes(1015.0) == frozenset()
+    assert correlator.check_idle_nodes(1090.0) == {"node01"}
+    boot = correlator.current_timeline("node01", 1090.0)
     assert boot is not None
     assert [finding.id for finding in boot.findings] == ["stalled"]
     assert "http-kernel" in boot.findings[0].cause
-    assert correlator.tick(1091.0) == frozenset()
+    assert correlator.check_idle_nodes(1091.0) == frozenset()
 
 
 def test_a_rack_that_asks_for_ever_stays_small() -> None:
-    correlator = Correlator([A])
+    correlator = BootTimelineBuilder([A])
     for n in range(5000):
         correlator.feed(tftp("10.0.0.1", float(n), f"file{n}.efi"), float(n))
         correlator.feed(signal(K.DHCP_DISCOVER, float(n), mac=A.macs[0], xid=str(n)), float(n))
-    track = correlator._tracks["node01"].current
-    assert len(track.marks) <= facts.MARKS_KEPT + len(SignalKind)
-    assert len(track.exchanges) <= facts.EXCHANGES_KEPT
+    track = correlator._boots_by_node["node01"].current
+    assert len(track.signal_groups) <= facts.MAX_SIGNAL_GROUPS + len(SignalKind)
+    assert len(track.dhcp_exchanges) <= facts.MAX_DHCP_EXCHANGES
 
 
 def test_what_a_running_system_fetches_is_counted_as_one_thing() -> None:
@@ -292,7 +298,7 @@ def test_what_a_running_system_fetches_is_counted_as_one_thing() -> None:
     ]
     assert changed.count(frozenset({"node01"})) == 1
     assert timeline(correlator) == before
-    assert len(correlator._tracks["node01"].current.find(K.HTTP_REQUEST)) == 4
+    assert len(correlator._boots_by_node["node01"].current.groups_of(K.HTTP_REQUEST)) == 4
     again = http("10.0.0.1", "/boot.ipxe", 1700.0)
     correlator.feed(again, 1700.0)
     assert timeline(correlator).number == 2, "the next boot is still seen"
@@ -300,8 +306,8 @@ def test_what_a_running_system_fetches_is_counted_as_one_thing() -> None:
 
 def test_past_boots_are_given_from_a_number_on() -> None:
     correlator = fed([one for start in (1000.0, 2000.0, 3000.0) for one in net_boot(A, start)])
-    assert [boot.number for boot in correlator.history("node01")] == [1, 2]
-    assert [boot.number for boot in correlator.history("node01", after=1)] == [2]
+    assert [boot.number for boot in correlator.past_timelines("node01")] == [1, 2]
+    assert [boot.number for boot in correlator.past_timelines("node01", after_boot_number=1)] == [2]
 
 
 WALLS = st.none() | st.floats(0, 3000)
@@ -325,16 +331,16 @@ SIGNALS = st.lists(st.builds(signal, st.sampled_from(SignalKind), WALLS, st.just
 @settings(max_examples=60)
 @given(SIGNALS, st.booleans())
 def test_any_signals_keep_the_promises(signals: list[Signal], at_end: bool) -> None:
-    correlator = Correlator([A, B])
+    correlator = BootTimelineBuilder([A, B])
     for one in signals:
         assert correlator.feed(one, one.wall or 0.0) <= {"node01", "node02"}
-    correlator.tick(10_000.0)
+    correlator.check_idle_nodes(10_000.0)
     for node in ("node01", "node02"):
-        boots = list(correlator.history(node))
-        assert len(boots) <= HISTORY_KEPT
-        boot = correlator.timeline(node, 10_000.0, at_end=at_end)
+        boots = list(correlator.past_timelines(node))
+        assert len(boots) <= MAX_PAST_BOOTS
+        boot = correlator.current_timeline(node, 10_000.0, is_final=at_end)
         for one in [*boots, *([boot] if boot is not None else [])]:
-            positions = [ORDER[span.stage] for span in one.stages]
+            positions = [INDEX_BY_STAGE[span.stage] for span in one.stages]
             assert positions == sorted(set(positions))
             assert all(s.begin <= s.end for s in one.stages if s.begin is not None and s.end is not None)
             assert one.outcome in ("installer-up", "healthy", "stopped", "running")

@@ -49,7 +49,10 @@ ADDRESSES = {
         logs=dhcpd(*GIVEN[:2] * 4),
     ),
     "a second card without a cable": Ending(
-        (AMI, STARTS, "Waiting for link-up on net0... ok", SILENT, "Waiting for link-up on net1.... Down (http://ipxe.org/38086193)"),
+        (AMI, STARTS, "Waiting for link-up on net0... ok", SILENT, (
+            "Waiting for link-up on net1.... "
+            "Down (http://ipxe.org/38086193)"
+        )),
         "firmware",
         "no-dhcp-answer",
         "got no answer",
