@@ -192,7 +192,8 @@ def _check_group_after_removal(
             f". {voter_count} voters tolerate no more failures than {voter_count - 1}" if voter_count % 2 == 0 else ""
         )
         reason = f"{text}, {healthy} of them healthy{even}"
-    allowed = healthy >= needed < voter_count
+    has_quorum, survives_one_failure = healthy >= needed, voter_count > needed
+    allowed = has_quorum and survives_one_failure
     return QuorumVerdict(allowed, group.name, healthy, voter_count, needed, _remarks_about(group, reason))
 
 

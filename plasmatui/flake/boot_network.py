@@ -49,11 +49,10 @@ def boot_network_of(inventory: Inventory) -> BootNetwork | None:
 def with_recorded_network(inventory: Inventory, flake: Path | None) -> Inventory:
     """Return the inventory with what a flake has recorded in place of what this host sees."""
     inventory, pxe = without_sightings(inventory), inventory.pxe
-    if (
-        flake is None
-        or not pxe.builtin
-        or not (recorded := read_generation_record(flake).network or _recover_from_configurations(inventory, flake))
-    ):
+    if flake is None or not pxe.builtin:
+        return inventory
+    recorded = read_generation_record(flake).network or _recover_from_configurations(inventory, flake)
+    if not recorded:
         return inventory
     network = Network("provisioning", recorded.cidr, gateway=recorded.gateway, dns=recorded.dns)
     networks = {network.name: network} | inventory.networks

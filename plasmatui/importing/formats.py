@@ -265,12 +265,12 @@ def read_machines(source: SourceFile, notes: ImportNotes) -> list[ListedMachine]
                 raise
             failed = failed or error
             continue
-        better = (
-            bool(found)
-            if best is None or not best[0]
-            else accounting.addresses_of_machines(found) > accounting.addresses_of_machines(best[0])
-        )
-        if better or (best is None and failed is None):
+        if best is None or not best[0]:
+            is_better = bool(found)
+        else:
+            is_better = accounting.addresses_of_machines(found) > accounting.addresses_of_machines(best[0])
+        is_first_format = best is None and failed is None
+        if is_better or is_first_format:
             if len(notes.deferred_readers) > len(before.deferred_readers) or not _should_try_other_format(
                 file_format, found, seen, notes
             ):

@@ -247,7 +247,9 @@ def _find_bmc_owner(name: str, known: set[str]) -> tuple[str, bool]:
         own = match["own"].strip("-_. ")
         numbered = re.search("[0-9]", own) is not None  # `web-console` may be a machine, `web1-console` is not
         apart = len(own) + len(match["sure"] or "") < len(host)
-        if (own in known and (match["sure"] or numbered)) or (match["sure"] and apart and numbered):
+        is_of_listed_machine = own in known and (match["sure"] or numbered)
+        is_unmistakable = match["sure"] and apart and numbered
+        if is_of_listed_machine or is_unmistakable:
             full = own + dot + domain
             return (full if full in known else own), bool(match["sure"])
     return "", False

@@ -90,11 +90,11 @@ def plan_of_retry(plan: Plan, failed: Mapping[str, NodeRecord], number: int) -> 
     nodes = tuple(_retry_plan_of_node(node, failed[node.node]) for node in plan.nodes)
     if isinstance(plan.order, RebootOrder) and plan.order.run:
         nodes = tuple(_with_repeated_command(node, failed[node.node]) for node in nodes)
-    wiped = [
-        new.node
-        for old, new in zip(plan.nodes, nodes, strict=True)
-        if plan.confirm >= 3 and not new.skipped and (_destroys_data(new.steps) or not _destroys_data(old.steps))
-    ]
+    wiped = []
+    for old, new in zip(plan.nodes, nodes, strict=True):
+        is_wipe_done = _destroys_data(old.steps) and not _destroys_data(new.steps)
+        if plan.confirm >= 3 and not new.skipped and not is_wipe_done:
+            wiped.append(new.node)
     phrase = wiped[0] if len(wiped) == 1 else f"wipe {len(wiped)}" if wiped else ""
     level = plan.confirm if plan.confirm < 3 or wiped else 2
     return replace(plan, nodes=nodes, confirm=level, phrase=phrase, cli=f"plasmatui ops retry {number}")
@@ -117,9 +117,8 @@ def _retry_plan_of_node(plan: NodePlan, row: NodeRecord) -> NodePlan:
     """
     kept = kept_steps(plan.steps, row, plan.service)
     must_start_over = not kept and bool(kept_steps(plan.steps, replace(row, served=0), ServiceHistory()))
-    if plan.skipped and (
-        not plan.steps or must_start_over or (not kept and plan.error == "refused" and _destroys_data(plan.steps))
-    ):
+    is_refused_unprepared_wipe = not kept and plan.error == "refused" and _destroys_data(plan.steps)
+    if plan.skipped and (not plan.steps or must_start_over or is_refused_unprepared_wipe):
         return replace(plan, steps=())
     done = [step.id for step in kept if step.result is StepResult.DONE and step.effect.changes]
     steps = tuple(step for step in plan.steps if step.id not in done)

@@ -113,7 +113,7 @@ class GuidedTour:
                 f"{failing_node} stopped.", (first_key_of("nodes.evidence"), "evidence"), rewind_hint
             )
         if (work := active_operation_by_node(store).get(failing_node)) is not None and isinstance(
-            work[0].order, BootOrder
+            work.operation.order, BootOrder
         ):
             return _text_with_key_hints(f"{failing_node} is booting again.", rewind_hint)
         if lesson := self._lesson_parts():

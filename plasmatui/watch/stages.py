@@ -188,9 +188,8 @@ class BootStages:
                 SignalKind.IPXE_FETCH, SignalKind.IPXE_FETCHED, SignalKind.TFTP_REQUEST, SignalKind.TFTP_DONE
             )
         )
-        has_fetched_kernel = has_fetched_kernel or (
-            self._has_run_downloaded_loader() and not self.uses_ipxe
-        )  # GRUB was loaded from the network
+        has_loaded_grub_from_network = self._has_run_downloaded_loader() and not self.uses_ipxe
+        has_fetched_kernel = has_fetched_kernel or has_loaded_grub_from_network
         has_used_network = (
             self.uses_ipxe or self.has_network_loader or facts.fetch_level > 0
         ) and not self._has_only_tried_network()
@@ -204,9 +203,8 @@ class BootStages:
         # that its disk has started.
         has_answered = bool(self._ssh_answers) or (facts.fetch_level == 1 and facts.has_any(SignalKind.BOOT_ID))
         from_disk = facts.has_any(SignalKind.DISK_LOADER) or (has_answered and not is_installer)
-        self.is_disk_boot = (from_disk and not has_fetched_kernel) or (
-            not has_used_network and (has_node_name or (bool(self._ssh_answers) and not is_installer))
-        )
+        runs_installed_system = has_node_name or (bool(self._ssh_answers) and not is_installer)
+        self.is_disk_boot = (from_disk and not has_fetched_kernel) or (runs_installed_system and not has_used_network)
         # Only an installer says what it is. A system that is up without a sign of a network boot came from a disk.
         self._is_disk_boot_presumed = not (self.is_disk_boot or has_used_network or is_installer) and facts.has_any(
             *_SYSTEM_UP_KINDS

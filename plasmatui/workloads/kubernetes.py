@@ -309,14 +309,10 @@ class KubernetesWorkload:
         """Refuse to take the last nodes that take pods. A cluster of one node has nothing to protect."""
         listed, strangers = listing.member_by_node, listing.unknown_members.values()
         schedulable = {name for name, node in listed.items() if node.is_schedulable}
-        left = schedulable - leaving_nodes.keys() - out_of_service or any(
-            isinstance(node, KubernetesNode) and node.is_schedulable for node in strangers
-        )
-        if (
-            left
-            or schedulable.isdisjoint(leaving_nodes)
-            or len(listed) + len(listing.unreadable_by_node) + len(strangers) == 1
-        ):
+        remaining = schedulable - leaving_nodes.keys() - out_of_service
+        has_other_taker = any(isinstance(node, KubernetesNode) and node.is_schedulable for node in strangers)
+        is_single_node = len(listed) + len(listing.unreadable_by_node) + len(strangers) == 1
+        if remaining or has_other_taker or schedulable.isdisjoint(leaving_nodes) or is_single_node:
             return ()
         missing = [name for name, node in listed.items() if name not in leaving_nodes and not node.is_ready]
         why = f" ({some(missing)} NotReady)" if missing else ""

@@ -346,13 +346,11 @@ def _ask_nic(bmcs: Sequence[str], answers: Answers, questions: Questions, known_
             )
         )
     likely = [nic.name for nic in nic_by_name.values() if nic.has_carrier and not _is_bmc_network(nic, bmcs)]
-    default = (
-        next(iter(nic_by_name))
-        if len(nic_by_name) == 1
-        else likely[0]
-        if len(likely) == 1 and questions.is_interactive
-        else None
-    )
+    default = None
+    if len(nic_by_name) == 1:
+        default = next(iter(nic_by_name))
+    elif len(likely) == 1 and questions.is_interactive:
+        default = likely[0]
     if known_nic in nic_by_name:
         default = known_nic
     elif known_nic and answers.interface is None:

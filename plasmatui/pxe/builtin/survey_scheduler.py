@@ -106,7 +106,9 @@ class SurveyScheduler:
         now = time.time()
         if self.last_survey is None:
             return now - SURVEY_RETRY_INTERVAL
-        is_unexpected = inventory.pxe.proxy is None and bool(self.last_survey.dhcp_servers) == (mode is DhcpMode.DHCP)
+        has_other_server = bool(self.last_survey.dhcp_servers)
+        contradicts_mode = has_other_server if mode is DhcpMode.DHCP else not has_other_server
+        is_unexpected = inventory.pxe.proxy is None and contradicts_mode
         if mode is DhcpMode.PROXY:
             return now - BUSY_SURVEY_INTERVAL if is_unexpected else 0.0
         if waiting_since or is_unexpected:

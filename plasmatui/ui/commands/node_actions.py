@@ -168,10 +168,10 @@ class NodeActions:
         """Cancel what an operation does on these nodes, or a pending plan."""
         targets, work = self._targets(), active_operation_by_node(self._main.context.store)
         busy = [name for name in targets if name in work]
-        record = work[busy[0]][0] if busy else None
+        record = work[busy[0]].operation if busy else None
         if record is not None or self._main.context.store.pending:
             self._main.operation_actions.pending_plans.cancel(
-                record, *(name for name in busy if work[name][0] is record)
+                record, *(name for name in busy if work[name].operation is record)
             )
         else:
             self._main.last_refusal_at = monotonic()

@@ -71,8 +71,8 @@ class OperationDialogOpener:
         work = active_operation_by_node(store)
         for name in targets:
             state = store.state_of(name)
-            if name in work and not is_queued(work[name][1]):
-                reason = f"operation {work[name][0].number} ({operation_title(work[name][0])}) is working on that node"
+            if name in work and not is_queued(work[name].row):
+                reason = f"operation {work[name].operation.number} ({operation_title(work[name].operation)}) is working on that node"
             elif (condition := condition_of(state, None)) in _NO_SYSTEM_REASON_BY_CONDITION:
                 reason = _NO_SYSTEM_REASON_BY_CONDITION[condition]
             elif state.power.value is Power.OFF:

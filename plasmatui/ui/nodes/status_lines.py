@@ -105,7 +105,7 @@ def status_tab_lines(
     problem_lines += failures
     listed = explained | {each.operation for each in operation_problems}
     is_cause_shown = last_operation is not None and (
-        last_operation[1].error in boot_finding_ids or last_operation[0].number in listed
+        last_operation.row.error in boot_finding_ids or last_operation.operation.number in listed
     )
     operation_lines = (
         node_operation_lines(context, name, is_compact=is_compact, explains_failure=not is_cause_shown)
@@ -115,12 +115,12 @@ def status_tab_lines(
     if (
         is_compact
         and last_operation is not None
-        and isinstance(last_operation[0].order, BootOrder)
+        and isinstance(last_operation.operation.order, BootOrder)
         and boot
-        and not last_operation[1].question
+        and not last_operation.row.question
     ):
         operation_lines = operation_lines[:1]  # its steps only repeat the boot
-    if last_operation is not None and last_operation[1].state is OperationState.HELD:
+    if last_operation is not None and last_operation.row.state is OperationState.HELD:
         sections = [operation_lines, problem_lines, boot, detail_lines.node_overview_lines(context, name)[1:]]
     elif shows_evidence or (state.stage is not None and state.stage.outcome in ("running", "stopped")):
         sections = [
@@ -128,11 +128,11 @@ def status_tab_lines(
             operation_lines,
             detail_lines.node_overview_lines(context, name)[1:],
         ]
-    elif last_operation is not None and last_operation[1].state not in (OperationState.DONE, OperationState.CANCELLED):
+    elif last_operation is not None and last_operation.row.state not in (OperationState.DONE, OperationState.CANCELLED):
         rest = detail_lines.node_overview_lines(context, name)[1:]
         sections = (
             [boot, problem_lines, operation_lines, rest]
-            if last_operation[1].error in boot_finding_ids
+            if last_operation.row.error in boot_finding_ids
             else [problem_lines, operation_lines, rest, boot]
         )
     else:
@@ -357,7 +357,7 @@ def node_operation_lines(
     lines += report.step_record_lines(
         context.glyphs, context.clock(), replace(node, steps=steps_without_repeats), 3, short=True
     )
-    earlier = [part for part in operations_of_node(context.store, name) if part[0].number != record.number]
+    earlier = [part for part in operations_of_node(context.store, name) if part.operation.number != record.number]
     if earlier:
         lines += [text_line(("", "")), text_line((" Earlier operations", "bold"))]
         lines += [text_line(*_operation_headline_parts(context, *part)) for part in earlier[:MAX_EARLIER_OPERATIONS]]

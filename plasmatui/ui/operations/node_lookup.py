@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Iterator
+from typing import NamedTuple
 
 from plasmatui.model.operation import NodeRecord, OperationRecord, UpdateOrder
 from plasmatui.model.retries import can_start_anew as can_start_anew  # released under this module
@@ -10,30 +11,37 @@ from plasmatui.model.words import OperationState
 from plasmatui.ui.state.store import EngineStateStore
 
 
-def active_operation_by_node(store: EngineStateStore) -> dict[str, tuple[OperationRecord, NodeRecord]]:
+class NodeInOperation(NamedTuple):
+    """An operation, and the row of one of its nodes."""
+
+    operation: OperationRecord
+    row: NodeRecord
+
+
+def active_operation_by_node(store: EngineStateStore) -> dict[str, NodeInOperation]:
     """Return the nodes of unfinished operations.
 
     An operation that works on a node comes before those that wait for it.
     """
-    found: dict[str, tuple[OperationRecord, NodeRecord]] = {}
+    found: dict[str, NodeInOperation] = {}
     for record in store.running_operations:
         for node in record.nodes:
             if not node.state.ended and (node.node not in found or node.state is not OperationState.WAITING):
-                found[node.node] = (record, node)
+                found[node.node] = NodeInOperation(record, node)
     return found
 
 
-def current_or_last_operation(store: EngineStateStore, name: str) -> tuple[OperationRecord, NodeRecord] | None:
+def current_or_last_operation(store: EngineStateStore, name: str) -> NodeInOperation | None:
     """Return the operation that works on a node, else its last one."""
     parts = list(operations_of_node(store, name))
-    unended = [part for part in parts if not part[0].state.ended and not part[1].state.ended]
-    working = [part for part in unended if part[1].state is not OperationState.WAITING]
+    unended = [part for part in parts if not part.operation.state.ended and not part.row.state.ended]
+    working = [part for part in unended if part.row.state is not OperationState.WAITING]
     return next(iter(working or unended[::-1] or parts), None)
 
 
-def operations_of_node(store: EngineStateStore, name: str) -> Iterator[tuple[OperationRecord, NodeRecord]]:
+def operations_of_node(store: EngineStateStore, name: str) -> Iterator[NodeInOperation]:
     """Return a node's parts in the known operations, newest first."""
-    return reversed(store.work_index.operations_of_node(name))
+    return (NodeInOperation(*each) for each in reversed(store.work_index.operations_of_node(name)))
 
 
 def unstarted_nodes_of(record: OperationRecord) -> tuple[str, ...]:

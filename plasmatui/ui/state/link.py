@@ -87,8 +87,10 @@ class EngineLink:
     async def load_operation(self, number: int) -> OperationRecord | None:
         """Put an operation into the store with all its nodes and steps, and return it. None if there is no such one."""
         known = self.store.operations.get(number)
-        if known is not None and (not known.partial or (self.store.past is not None and not known.state.ended)):
-            return known
+        if known is not None:
+            is_running_in_the_past = self.store.past is not None and not known.state.ended
+            if not known.partial or is_running_in_the_past:
+                return known
         reply = await self.ask(wire.ListOperations(1, number))
         assert isinstance(reply, wire.Operations)
         for record in reply.operations:
