@@ -455,7 +455,7 @@ _RENAMED = {
     ("remote", "remote"): """
         answers=inconclusive_results apart=isolated_queries asking=retrying busy=reboot_blockers command=ssh_command
         command_scripts=detached_command_scripts connections=other_host_connections facts=system_facts
-        failures=connection_errors files=file_copy_commands forwards=port_forwards hostkeys=console_fingerprints
+        failures=connection_errors files=file_copy_commands forwards=port_forwards hostkeys=fingerprints
         installed_keys=installed_host_keys judge=host_key_check jumps=jump_hosts keyrules=host_key_settings
         knownhosts=known_hosts link=shared_connection logins=login_keys node_command=detached_command
         opener=connection_opener resolver=ssh_target_completion self_restart=panic_watchdog_settings

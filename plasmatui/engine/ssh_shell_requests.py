@@ -116,7 +116,7 @@ class ShellRequests:
         If its console showed fingerprints, connect first and store the matching host key, because ssh(1) does not
         accept fingerprints.
         """
-        from plasmatui.remote.console_fingerprints import Fingerprint
+        from plasmatui.remote.fingerprints import Fingerprint
         from plasmatui.remote.host_key_policy import PinnedKeys
         from plasmatui.remote.target import TargetRole
 

@@ -34,7 +34,7 @@ from plasmatui.remote.connection_errors import (
     explain_proxy_failure,
     explain_unfinished_login,
 )
-from plasmatui.remote.console_fingerprints import Fingerprint
+from plasmatui.remote.fingerprints import Fingerprint
 from plasmatui.remote.host_key_check import HostKeyChecker, is_host_key_error
 from plasmatui.remote.host_key_policy import HostKeyPolicy, KnownKeysOnly
 from plasmatui.remote.installed_host_keys import HostKeyFile

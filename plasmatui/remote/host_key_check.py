@@ -9,7 +9,7 @@ import asyncssh
 
 from plasmatui.inventory.catalogue import DEFAULT_SSH_PORT
 from plasmatui.remote.connection_errors import MAX_BANNER_CHARACTERS, ConnectError, ConnectFailure
-from plasmatui.remote.console_fingerprints import Fingerprint
+from plasmatui.remote.fingerprints import Fingerprint
 from plasmatui.remote.host_key_policy import AcceptNew, HostKeyPolicy, KnownKeysOnly, PinnedKeys
 from plasmatui.remote.host_key_settings import PresentedHostKey, why_forbidden
 from plasmatui.remote.target import SshTarget, TargetRole

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from dataclasses import dataclass
 
-from plasmatui.remote.console_fingerprints import Fingerprint
+from plasmatui.remote.fingerprints import Fingerprint
 
 
 @dataclass(frozen=True)

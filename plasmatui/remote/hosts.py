@@ -11,7 +11,7 @@ from plasmatui.inventory.inventory import Inventory
 from plasmatui.model.command import CommandError
 from plasmatui.remote.connection_errors import ConnectError, ConnectFailure
 from plasmatui.remote.connection_opener import CONNECT_LIMIT, ConnectionOpener
-from plasmatui.remote.console_fingerprints import Fingerprint, fingerprint_of
+from plasmatui.remote.fingerprints import Fingerprint, fingerprint_of
 from plasmatui.remote.host import Host
 from plasmatui.remote.host_key_policy import AcceptNew, HostKeyPolicy, KnownKeysOnly, PinnedKeys
 from plasmatui.remote.installed_host_keys import HostKeyFile

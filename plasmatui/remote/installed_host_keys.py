@@ -32,7 +32,7 @@ from plasmatui.inventory.nodesets import fold
 from plasmatui.inventory.renames import Machine, identify, machine_of, machines_of
 from plasmatui.model.command import CommandError
 from plasmatui.paths import make_directory, site_known_hosts
-from plasmatui.remote.console_fingerprints import fingerprint_of
+from plasmatui.remote.fingerprints import fingerprint_of
 from plasmatui.text import clean_line
 
 log = logging.getLogger(__name__)

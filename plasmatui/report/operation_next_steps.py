@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import shlex
-from collections.abc import Mapping
 from functools import lru_cache
 
 from msgspec.structs import replace
@@ -124,13 +123,10 @@ def recipe_after_failure(failure: FailedOperation) -> Recipe:
     return FAILED_INSTALLATION if failure.traits.installs else AFTER_FAILURE
 
 
-def step_after_failed_operation(
-    state: NodeState, failure: FailedOperation, recipe: Recipe, states: Mapping[str, NodeState] | None = None
-) -> NextStep:
+def step_after_failed_operation(state: NodeState, failure: FailedOperation, recipe: Recipe) -> NextStep:
     """Return the next step after a failed operation.
 
-    It is a retry if the operation stopped halfway and its cause is gone, else a manual step. `states` is ignored, and
-    kept for programs of version 0.10.0.
+    It is a retry if the operation stopped halfway and its cause is gone, else a manual step.
     """
     if (instead := _step_instead_of_retry(state, failure, recipe)) is not None:
         return instead

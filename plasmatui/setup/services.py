@@ -200,10 +200,6 @@ def find_engine_unit(inventory: Path) -> str | None:
     return NIXOS_ENGINE_UNIT if named and os.path.realpath(named) == os.path.realpath(inventory) else None
 
 
-def has_unit(inventory: Path) -> bool:
-    return find_engine_unit(inventory) is not None
-
-
 def needs_linger() -> bool:
     """Whether a logout would end the user's service manager, in which the engine runs nix and nixos-anywhere."""
     return logouts.logout_stops_user_manager()

@@ -48,7 +48,7 @@ from plasmatui.pxe.installers.answers import AnswersError, InstallerAnswers, mis
 from plasmatui.pxe.installers.offers import InstallerOffer, OfferPhase
 from plasmatui.pxe.render.site import FALLBACK_IMAGE
 from plasmatui.pxe.service.install_once import StateFileError
-from plasmatui.remote.console_fingerprints import MAX_FINGERPRINTS, fingerprint_of
+from plasmatui.remote.fingerprints import MAX_FINGERPRINTS, fingerprint_of
 from plasmatui.text import clean_line
 
 FILL_ANSWERS_TIMEOUT: Final = 300.0

@@ -64,7 +64,7 @@ from plasmatui.operations.runner.timeouts import BMC_CALL_TIMEOUT, POWER_CYCLE_T
 from plasmatui.pxe.iso.location import has_virtual_cd, iso_url_path
 
 if TYPE_CHECKING:
-    from plasmatui.remote.console_fingerprints import Fingerprint
+    from plasmatui.remote.fingerprints import Fingerprint
     from plasmatui.remote.waiting import FailedAttempt
 
 BOOT_TIMEOUT = 1800.0

@@ -56,7 +56,7 @@ async def _read_foreign_host_key(node: str, site: SiteAccess) -> str | None:
 
     Return None if that key belongs to the node's installed system.
     """
-    from plasmatui.remote.console_fingerprints import fingerprint_of
+    from plasmatui.remote.fingerprints import fingerprint_of
 
     hosts = site.hosts()
     shown = await hosts.read_rescue_fingerprint(node)

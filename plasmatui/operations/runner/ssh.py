@@ -32,7 +32,7 @@ def installer_host(site: SiteAccess, node: str, boot: str) -> Host:
     If the console has shown none, `host_keys: accept-new` accepts a new key, which is then valid for the boot labelled
     `boot`.
     """
-    from plasmatui.remote.console_fingerprints import Fingerprint
+    from plasmatui.remote.fingerprints import Fingerprint
     from plasmatui.remote.host_key_policy import AcceptNew, PinnedKeys
 
     keys = frozenset(Fingerprint(key) for key in site.boots.host_key_fingerprints(node))

@@ -72,7 +72,10 @@ class OperationDialogOpener:
         for name in targets:
             state = store.state_of(name)
             if name in work and not is_queued(work[name].row):
-                reason = f"operation {work[name].operation.number} ({operation_title(work[name].operation)}) is working on that node"
+                reason = (
+                    f"operation {work[name].operation.number} "
+                    f"({operation_title(work[name].operation)}) is working on that node"
+                )
             elif (condition := condition_of(state, None)) in _NO_SYSTEM_REASON_BY_CONDITION:
                 reason = _NO_SYSTEM_REASON_BY_CONDITION[condition]
             elif state.power.value is Power.OFF:

@@ -1,8 +1,8 @@
 """Widget for the console of one machine.
 
-Bytes are stored raw while the widget is hidden: it neither emulates nor draws. A visible one is updated at most `hz`
-times a second and draws only changed cells. While the user scrolls back, nothing moves: lines have absolute numbers,
-and a label counts new ones.
+Bytes are stored raw while the widget is hidden: it neither emulates nor draws. A visible one is updated at most
+`redraws_per_second` times a second and draws only changed cells. While the user scrolls back, nothing moves: lines have
+absolute numbers, and a label counts new ones.
 """
 
 from __future__ import annotations

@@ -1,7 +1,8 @@
 """A live table with many rows that redraws only changed cells.
 
 Rows are identified by key, not by position: cursor and marks stay with their rows when the order changes. Changes are
-collected and drawn at most `hz` times a second, each as the region of its cell. Hidden rows cost nothing.
+collected and drawn at most `redraws_per_second` times a second, each as the region of its cell. Hidden rows cost
+nothing.
 """
 
 from __future__ import annotations

@@ -2,7 +2,7 @@
 
 The owner adds lines in the order of their times, at either end. At its end the widget follows new lines, and inserts
 late ones at their time. When the cursor moves up, it stops following. In a flood it only draws visible lines, at most
-`hz` times a second.
+`redraws_per_second` times a second.
 """
 
 from __future__ import annotations

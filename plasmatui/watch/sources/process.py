@@ -14,7 +14,7 @@ _READ_CHUNK_BYTES: Final = 1 << 16
 _MAX_STDERR_BYTES: Final = 4096
 _EXIT_TIMEOUT: Final = 2.0
 EARLIER_LINES_TIMEOUT: Final = 15.0
-"""Seconds that `recall` may take."""
+"""Seconds that `read_earlier_lines` may take."""
 
 
 async def run_for_output(commands: Commands, argv: Sequence[str], timeout: float) -> bytes:

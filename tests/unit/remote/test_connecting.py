@@ -16,7 +16,7 @@ from plasmatui.inventory.inventory import Ssh, SshEntry
 from plasmatui.model.command import CommandError
 from plasmatui.model.node import Node
 from plasmatui.remote.connection_errors import ConnectError, ConnectFailure
-from plasmatui.remote.console_fingerprints import Fingerprint, fingerprint_of
+from plasmatui.remote.fingerprints import Fingerprint, fingerprint_of
 from plasmatui.remote.host_key_policy import AcceptNew, HostKeyPolicy, PinnedKeys
 from plasmatui.remote.hosts import Hosts
 from plasmatui.remote.other_host_connections import AT_ONCE

@@ -126,7 +126,7 @@ def test_a_unit_belongs_to_its_inventory_and_keeps_the_ports_that_it_still_needs
     inventory, old = tmp_path / "a b.yaml", HostFirewallOpening("ufw", "lan0", 8081, ())
     units = services.SystemdUnits(inventory, tmp_path, opening=UFW)
     (tmp_path / services.ENGINE_UNIT).write_text(units.text_by_unit[services.ENGINE_UNIT])
-    assert (services.has_unit(inventory), services.has_unit(tmp_path)) == (True, False)
+    assert [services.find_engine_unit(each) is not None for each in (inventory, tmp_path)] == [True, False]
     for linger in (False, True):
         script = units.install_script(linger=linger, opened=(UFW, old))
         assert (script, old.close_script() in script) == (units.install_script(linger=linger, opened=(old,)), True)

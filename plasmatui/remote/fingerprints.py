@@ -1,9 +1,7 @@
-"""Reads fingerprints of SSH host keys from the lines that a booting machine prints on its serial console.
+"""Fingerprints of SSH host keys, as `ssh-keygen -l` prints them.
 
-Two forms are recognised: the output of `ssh-keygen -l` (`256 SHA256:... root@nixos (ED25519)`, OpenSSH sshkey.c,
-`sshkey_fingerprint`; base64 without padding), and public keys (`ssh-ed25519 AAAA... root@nixos`, RFC 4253 section 6.6,
-RFC 5656, RFC 8709), which cloud-init prints between its BEGIN and END SSH HOST KEY KEYS lines. Text before them on the
-line (a time, a unit's name) is ignored.
+A fingerprint is `SHA256:` and base64 without padding (OpenSSH sshkey.c, `sshkey_fingerprint`). Public keys have the
+form `ssh-ed25519 AAAA... root@nixos` (RFC 4253 section 6.6, RFC 5656, RFC 8709).
 """
 
 from __future__ import annotations
@@ -12,27 +10,18 @@ import base64
 import binascii
 import hashlib
 import re
-from collections.abc import Iterable
 from dataclasses import dataclass
 from typing import Final
-
-from plasmatui.text import is_clean
 
 MAX_FINGERPRINTS: Final = 16
 """Maximum number of fingerprints to accept from one boot. A host has three or four keys."""
 
-_MAX_LINE_CHARS: Final = 4096
 _DIGEST_RE: Final = re.compile(r"SHA256:([A-Za-z0-9+/]{43})")
-_KEYGEN_LINE_RE: Final = re.compile(
-    r"(?:^|[\s:|>])(?P<bits>[1-9][0-9]{2,4}) (?P<digest>SHA256:[A-Za-z0-9+/]{43}) "
-    r"(?:\S.* )?\((?P<type>[A-Z0-9]+)\)[\s|]*$"
-)
 _PUBLIC_KEY_RE: Final = re.compile(
     r"(?:^|[\s:|>])(?P<type>ssh-ed25519|ssh-rsa|ecdsa-sha2-nistp(?:256|384|521)) "
     r"(?P<blob>[A-Za-z0-9+/]+={0,2})(?=[\s|]|$)"
 )
-_ECDSA_TYPE_BY_BITS: Final = {256: "ecdsa-sha2-nistp256", 384: "ecdsa-sha2-nistp384", 521: "ecdsa-sha2-nistp521"}
-_ALLOWED_RSA_BITS: Final = range(2048, 16385)
+_MIN_RSA_BITS: Final = 2048
 
 
 @dataclass(frozen=True, order=True)
@@ -56,22 +45,6 @@ class Fingerprint:
         return f"{self.sha256} ({self.algorithm})" if self.algorithm else self.sha256
 
 
-def find_fingerprints(lines: Iterable[str]) -> tuple[Fingerprint, ...]:
-    """Return the first `MAX_FINGERPRINTS` distinct SSH host key fingerprints in these console lines, in order.
-
-    Lines that are not clean, are too long, or differ in any part from OpenSSH's format are ignored. The machine prints
-    these lines itself: a fingerprint shows which key the machine has, not who controls it.
-    """
-    found: dict[str, Fingerprint] = {}
-    for line in lines:
-        if len(found) >= MAX_FINGERPRINTS:
-            break
-        fingerprint = _fingerprint_in_line(line)
-        if fingerprint is not None:
-            found.setdefault(fingerprint.sha256, fingerprint)
-    return tuple(found.values())
-
-
 def fingerprint_of(public_key: str) -> Fingerprint:
     """Return the fingerprint of a public key in OpenSSH's form, `TYPE BASE64 [COMMENT]`.
 
@@ -83,30 +56,6 @@ def fingerprint_of(public_key: str) -> Fingerprint:
     if found is None:
         raise ValueError("a public key is its type and base64, such as ssh-ed25519 AAAA...")
     return found
-
-
-def _fingerprint_in_line(line: str) -> Fingerprint | None:
-    if len(line) > _MAX_LINE_CHARS or not line.isascii() or not is_clean(line):
-        return None
-    if listed := _KEYGEN_LINE_RE.search(line):
-        algorithm = _key_type_name(listed["type"], int(listed["bits"]))
-        digest = listed["digest"]
-        return Fingerprint(digest, algorithm) if algorithm and _is_canonical_base64(digest.partition(":")[2]) else None
-    if key := _PUBLIC_KEY_RE.search(line):
-        return _fingerprint_of_blob(key["type"], key["blob"])
-    return None
-
-
-def _key_type_name(kind: str, bits: int) -> str:
-    """Return the protocol's name for the key type that ssh-keygen prints in brackets.
-
-    Return "" if type and size do not match.
-    """
-    if kind == "ED25519" and bits == 256:
-        return "ssh-ed25519"
-    if kind == "RSA" and bits in _ALLOWED_RSA_BITS:
-        return "ssh-rsa"
-    return _ECDSA_TYPE_BY_BITS.get(bits, "") if kind == "ECDSA" else ""
 
 
 def _fingerprint_of_blob(kind: str, text: str) -> Fingerprint | None:
@@ -135,7 +84,7 @@ def _is_complete_key_blob(kind: str, blob: bytes) -> bool:
     if kind == "ssh-ed25519":
         return len(fields) == 2 and len(fields[1]) == 32
     if kind == "ssh-rsa":
-        return len(fields) == 3 and len(fields[2]) * 8 >= _ALLOWED_RSA_BITS.start
+        return len(fields) == 3 and len(fields[2]) * 8 >= _MIN_RSA_BITS
     return len(fields) == 3 and fields[1] == kind.rpartition("-")[2].encode() and fields[2][:1] == b"\4"
 
 
