@@ -234,7 +234,8 @@ TREATMENTS: Final = {
     ),
     Cause.BUSY: Treatment(
         "SSH login to NODE fails, but its console is still printing.",
-        "Let a file system check or a crash dump finish. Power-cycle it only if it keeps repeating an error.",
+        "Let a file system check or a crash dump finish. If it has booted, log in on its console and check its network."
+        " Power-cycle it only if it keeps repeating an error.",
         DOWN,
         POWER_CYCLE,
     ),

@@ -112,7 +112,7 @@ def step_for_stranded_node(state: NodeState, failure: FailedOperation | None) ->
         return None
     if not footprint_of_row(failure.row_of(state.name)).has_stranded_old_system:
         return None
-    what = "Its old system cannot rejoin its cluster. A retry wipes it."
+    what = "Its old system cannot rejoin its cluster, so do not repair its services. A retry wipes it."
     basis = failure_evidence_of(state, failure)
     step = ByHand(what, recipe_after_failure(failure), (state.name,), fact=failure_sentence(failure), basis=basis)
     return with_remedy(step, remedy_of_failure(state.name, failure))
@@ -170,10 +170,12 @@ def _treatment_for(state: NodeState, cause: Cause) -> Treatment:
         return PROVEN_SYSTEM_FAILS
     if cause is Cause.LOGIN and (repair := _login_advice(state)):
         return dataclasses.replace(TREATMENTS[cause], by_hand=repair, recipe=SSH_REFUSED, same_fact_as=(LOGIN_LOST,))
-    if cause is Cause.LOGIN and state.signs.console_moves and not state.signs.answers:
+    has_only_console = cause is Cause.LOGIN and state.signs.console_moves and not state.signs.answers
+    if has_only_console or (cause is Cause.BUSY and state.signs.last_line.rstrip().endswith("login:")):
+        login = TREATMENTS[Cause.LOGIN]
         fact = "The console of NODE is still active, so only its network may have failed."
-        advice = f"{TREATMENTS[cause].by_hand} Cut its power only if you cannot log in there: that ends all its work."
-        return dataclasses.replace(TREATMENTS[cause], fact=fact, by_hand=advice, command=POWER_CYCLE, needs_bmc=True)
+        advice = f"{login.by_hand} Cut its power only if you cannot log in there: that ends all its work."
+        return dataclasses.replace(login, fact=fact, by_hand=advice, command=POWER_CYCLE, needs_bmc=True)
     treatment = TREATMENTS[cause]
     if cause is Cause.LOGIN and judge(state).verdict is not Verdict.DOWN:  # or it is news that the node lives
         return dataclasses.replace(treatment, same_fact_as=(LOGIN_LOST,))
@@ -350,6 +352,8 @@ def manual_step_for_finding(state: NodeState, faults: Sequence[Fault]) -> ByHand
     most_urgent = min(alike, key=lambda each: urgency_of(each.part))
     repair = repair_of(most_urgent.part)
     what = ACTIONS.get(id_, "") if repair is None else repair.what
+    if id_ == LOGIN_LOST:
+        what = _login_advice(state).replace("NODE", state.name) or what
     if are_monitoring_crashes(alike):
         what = FOR_CRASHED_CHECK.replace("NODE", state.name)
     step = ByHand(

@@ -258,7 +258,7 @@ def _bmc_rows(context: Context, name: str, *, is_below_faults: bool = False) -> 
     if bmc.message and all(each.finding.id != bmc.finding for each in shown):
         rows.append(("", [(bmc.message, "")]))
     if bmc.failures:
-        tries = f"{bmc.failures} attempts failed in a row"
+        tries = "the last attempt failed" if bmc.failures == 1 else f"{bmc.failures} attempts failed in a row"
         if bmc.retry_at:
             tries += f"; retrying in {units.age(bmc.retry_at - now)}"
         elif bmc.status is BmcStatus.REFUSED:

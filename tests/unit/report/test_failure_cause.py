@@ -13,7 +13,7 @@ from plasmatui.report.alert_message import AlertSubject, problem_lines
 from plasmatui.report.failure_cause import describe_failures_from_finding
 from plasmatui.report.next_steps import NextStepAdvisor
 from plasmatui.report.problems import ProblemSource, list_problems
-from tests.support.states import failure, finding, node
+from tests.support.states import STOPPED, failure, finding, node
 
 END = 100.0
 """Of the operation that `failure` returns."""
@@ -118,3 +118,19 @@ LOCK_UP = "[ 1221.624220] watchdog: BUG: soft lockup - CPU#2 stuck for 1104s! [k
 )
 def test_lock_up_is_named_only_if_nothing_answers(signs, is_named):
     assert signs.reports_lock_up is is_named
+
+
+@pytest.mark.parametrize(
+    ("fields", "has_advice"),
+    [
+        ({"signs": LifeSigns(is_silent=True, awaits_reading=True)}, True),
+        ({"signs": LifeSigns(is_silent=True), "stage": replace(STOPPED, outcome="running", begin=END)}, False),
+    ],
+    ids=["about to be checked", "booting"],
+)
+def test_alert_says_what_to_check_while_the_node_awaits_a_reading(fields, has_advice):
+    state = node("n1", "node-down", **fields)
+    advisor = NextStepAdvisor({"n1": state}, (), {}, (), END)
+    text = "\n".join(problem_lines({AlertSubject("n1", "node-down"): judge(state).worst}, END, advisor))
+    assert "Wait until" in text
+    assert ("Check its power cords" in text) is has_advice

@@ -5,7 +5,7 @@ from msgspec.structs import replace
 
 from plasmatui.base.manual_pages import help_command
 from plasmatui.cli.main import run
-from plasmatui.cli.show.next_steps import print_problems
+from plasmatui.cli.show.next_steps import next_step_lines, print_problems
 from plasmatui.model import repairs
 from plasmatui.model.diagnosis import Cause
 from plasmatui.model.expected import Expected
@@ -745,3 +745,18 @@ def test_retry_that_has_failed_names_the_cluster_in_which_a_drained_node_is_not_
     state = node("n1", expected=Expected.DRAINED, facts=NodeFacts(workloads=workloads))
     step = site(state, failed=(failure("recover", is_retry=True),)).next_step("n1")
     assert (step.parts, "n1 is not ready in kubernetes." in step.notes) == (("kubernetes",), True)
+
+
+@pytest.mark.parametrize(
+    ("last_line", "advice"), [("n1 login:", "check its network"), ("/dev/sda2: 41.0% complete", "Let a file system")]
+)
+def test_console_that_ends_in_a_login_prompt_points_to_the_network(last_line, advice):
+    signs = replace(SILENT, console_moves=True, last_line=last_line)
+    step = site(node("n1", "node-down", signs=signs)).next_step("n1")
+    assert advice in step.what
+    assert step.then.line == "power cycle n1"
+
+
+def test_command_that_ends_with_a_wait_says_where_the_step_will_be():
+    advisor = site(node("n1", "node-down", signs=replace(SILENT, awaits_reading=True)))
+    assert next_step_lines(advisor, ["n1"])[0].endswith("at the latest. Then `plasmatui nodes n1` says what to do.")
