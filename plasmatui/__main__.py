@@ -44,7 +44,7 @@ def _dispatch() -> None:
             os.write(1, f"{main_help_text()}\n".encode())
             return
     gc.disable()  # loading modules makes no garbage, and searching for it takes a tenth of a short command
-    from plasmatui.cli.direct import open_screen_directly, parse_screen_settings, try_quick_power_status
+    from plasmatui.cli.fast_paths import open_screen_directly, parse_screen_settings, try_quick_power_status
 
     code = try_quick_power_status(arguments)
     gc.freeze()  # nor is it searched at the exit

@@ -470,58 +470,115 @@ _RENAMED = {
         usual=slow_steps
     """,
     ("storage", "storage"): "expected=expected_storage unlocking=unlock_method",
-    ("base", "base"): "cards=host_nics pages=manual_pages sent=sent_commands",
-    ("certs", "certs"): "shown=server_certificate",
+    ("base", "base"): """
+        cards=host_nics launch=own_process_commands masking=secret_masking orphans=child_lifetime pages=manual_pages
+        ranking=search_ranking sent=sent_commands synonyms=search_synonyms
+    """,
+    ("certs", "certs"): "authorized=authorized_keys shown=server_certificate",
     ("cli.console", "cli.console"): "ssh_set=parallel_ssh",
-    ("cli.orders", "cli.orders"): "command=command_builder",
-    ("cli.show", "cli.show"): "ops_acts=ops_control shared_logs=duplicate_log_lines",
-    ("cli", "cli"): "troubleshooting=troubleshooting_page",
+    ("cli.orders", "cli.orders"): """
+        boot_device=bmc_commands command=command_builder following=follow_operation order=run_operation
+        records=operation_output restore=recover_cluster
+    """,
+    ("cli.show", "cli.show"): """
+        ops_acts=ops_control people=team_commands shared_logs=duplicate_log_lines systems=health_sections
+    """,
+    ("cli", "cli"): """
+        direct=fast_paths group=suggesting_group hints=global_option_hints reading=help_command screen=open_tui
+        sets=node_sets spellings=command_rewriting terminal=terminal_setup troubleshooting=troubleshooting_page
+    """,
     ("cluster", "cluster"): """
         asking_again=recheck calls=request_descriptions connecting=connect_limiter held=service_connections
-        line=keepalive_connection result=service_health shapes=untrusted_json
+        join=first_boot_join line=keepalive_connection result=service_health services=service_order
+        shapes=untrusted_json trust=tls_contexts
     """,
     ("cluster.etcd", "cluster.etcd"): "changes=membership",
-    ("flake", "flake"): "own_flake=user_flake own_modules=user_modules",
-    ("importing", "importing"): "cards=nics forms=formats into=into_inventory words=title_words",
+    ("flake", "flake"): """
+        deployed=deployed_settings edits=edit_detection generated=regeneration own_flake=user_flake
+        own_modules=user_modules records=generated_json
+    """,
+    ("importing", "importing"): """
+        accounting=address_accounting cards=nics forms=formats into=into_inventory join=merge_entries sizes=size_limits
+        unwritten=dropped_addresses words=title_words
+    """,
     ("importing.tables", "importing.tables"): "tables=text_tables",
     ("importing.tools", "importing.tools"): "clusters=cluster_managers commands=shell_scripts",
-    ("knowledge", "knowledge"): "literals=required_substrings words=pattern_index",
-    ("offline", "offline"): "places=search_targets",
+    ("knowledge", "knowledge"): "literals=required_substrings suspicion=line_suspicion words=pattern_index",
+    ("offline", "offline"): "places=search_targets records=journal_reader",
     ("pxe.builtin", "pxe.builtin"): """
-        holders=lease_holders lookout=survey_scheduler lost_cards=lost_macs observed=sightings
+        assessment=network_assessment child=dnsmasq_process holders=lease_holders lookout=survey_scheduler
+        lost_cards=lost_macs observed=router_assigned_addresses requests=dhcp_eavesdropping survey=network_survey
+        sweep=address_sweep
     """,
-    ("pxe.render", "pxe.render"): "earlier=kept_defaults",
+    ("pxe.render", "pxe.render"): """
+        arguments=kernel_arguments checkers=syntax_checkers earlier=kept_defaults fingerprints=serial_port_banner
+        nix=nix_values
+    """,
     ("pxe.service", "pxe.service"): """
-        answers=boot_source bmc_cards=bmc_listeners complaints=error_reporter machines=inventory_source meters=metrics
-        newcomers=mac_learning notices=directory_watcher once=install_once second_cards=secondary_nics
+        answers=boot_source bmc_cards=bmc_listeners complaints=error_reporter documents=lenient_json
+        folder=store_file_cache machines=inventory_source meters=metrics newcomers=mac_learning
+        notices=directory_watcher once=install_once pending=install_decision second_cards=secondary_nics
+        sources=data_directory
     """,
-    ("setup", "setup"): "environment=environment_file moving=relocation servers=ssh_servers",
-    ("trace", "trace"): "lines=transcript surprises=unexpected_answers",
+    ("setup", "setup"): """
+        environment=environment_file missing=missing_prerequisites moving=relocation servers=ssh_servers
+        services=systemd_units virtual=vm_discovery
+    """,
+    ("trace", "trace"): "lines=transcript surprises=unexpected_answers traced=request_records",
     ("ui.commands", "ui.commands"): """
-        outside=pager_and_editor pending=pending_plans real=cli_interface shown_commands=commands_with_views
+        orders=operation_dialogs outside=pager_and_editor pending=pending_plans people=team_actions real=cli_interface
+        shown_commands=commands_with_views
     """,
-    ("ui.console", "ui.console"): "recorded=recording_search",
+    ("ui.console", "ui.console"): "recorded=recording_search writer=typing_controller",
     ("ui", "ui"): "guide=setup_guide",
     ("ui.health", "ui.health"): "spark=sparkline",
     ("ui.logs", "ui.logs"): "about=line_details lanes=column_layouts",
     ("ui.nodes", "ui.nodes"): """
         faces=cell_content facts=detail_lines next_steps=suggested_actions pane=detail_pane panes=lower_panes
-        room=box_layout tail=server_log_tail tiles=console_box
+        remedies=next_step room=box_layout tail=server_log_tail ticket=ticket_text tiles=console_box
     """,
     ("ui.operations", "ui.operations"): "jobs=running_bar progress=node_lookup",
-    ("ui.screens", "ui.screens"): "barlines=bar_widgets fault=crashed_view work=toasts_and_workers",
-    ("ui.state", "ui.state"): "missed=missed_events pxe_side=pxe_state travel=time_travel",
+    ("ui.screens", "ui.screens"): """
+        barlines=bar_widgets fault=crashed_view keeper=state_persistence work=toasts_and_workers
+    """,
+    ("ui.state", "ui.state"): """
+        link=engine_connection missed=missed_events past=past_moment pxe_side=pxe_state tally=node_totals
+        travel=time_travel
+    """,
     ("ui.terminal", "ui.terminal"): "child=pty_process frames=frame_diff outside=external_viewers",
     ("ui.widgets", "ui.widgets"): """
-        cells=console_cells picture=console_line_painter place=console_scroll_position search=console_search
+        backlog=hidden_console_buffer cells=console_cells picture=console_line_painter place=console_scroll_position
+        search=console_search
     """,
     ("watch.bundle", "watch.bundle"): "brought=input_files entries=log_exports weave=signal_merging",
     ("watch.console", "watch.console"): "forms=line_patterns inert=line_prefilter telling=suspect_collector",
     ("watch", "watch"): """
-        cores=parallel_jobs names=boot_file_names newest=newest_boots roles=boot_file_roles sizes=file_sizes
+        cores=parallel_jobs names=boot_file_names newest=newest_boots offers=untaken_offers roles=boot_file_roles
+        servers=boot_server_states sizes=file_sizes span=stage_record suspects=suspect_lines
     """,
-    ("watch.parsers", "watch.parsers"): "access_forms=custom_access_logs own_words=server_messages stamps=timestamps",
-    ("watch.rules", "watch.rules"): "early=console_causes no_answer=no_dhcp_answer start=image_not_started",
+    ("watch.parsers", "watch.parsers"): """
+        access_forms=custom_access_logs own_words=server_messages stamps=timestamps wrapped=unknown_prefixes
+    """,
+    ("watch.rules", "watch.rules"): """
+        early=console_causes fetch=boot_file_failures no_answer=no_dhcp_answer order=rule_order start=image_not_started
+    """,
+    ("cli.images", "cli.images"): "reporting=progress_output",
+    ("cli.setup", "cli.setup"): """
+        adding=add_machines domains=libvirt_domains downloads=proxy_settings rack=discovered_machines
+        servers=rented_servers services=start_units
+    """,
+    ("cli.site", "cli.site"): "online=online_checklist pin=pin_certificates renamed=renamed_nodes",
+    ("journal", "journal"): "past=past_state released_steps=format1_steps",
+    ("pxe.images", "pxe.images"): """
+        access=installer_ssh_access booted=booted_version choice=image_selection chosen=one_time_image
+        contents=initrd_check repair=old_installer_repair stock=store_status
+    """,
+    ("pxe.installers", "pxe.installers"): "answers=answer_files arrivals=unexpected_requests",
+    ("pxe.iso", "pxe.iso"): "parts=build_tools",
+    ("ui.dialogs", "ui.dialogs"): """
+        act=operation_options order=operation_confirmation people=team running=running_operation sources=log_sources
+        waiting=wait_step
+    """,
 }
 """Modules by old and new folder, written as in `_MOVES`. The tables above may lead to one of their old names."""
 

@@ -16,7 +16,7 @@ import re
 import unicodedata
 from typing import Final
 
-from plasmatui.base.masking import mask_secrets
+from plasmatui.base.secret_masking import mask_secrets
 
 PLACEHOLDER: Final = "\N{REPLACEMENT CHARACTER}"
 """Replacement, one cell wide, for a character that must not reach a terminal."""

@@ -18,7 +18,7 @@ import pytest_asyncio
 from hypothesis import HealthCheck, settings
 from hypothesis.internal.conjecture import providers
 
-from plasmatui.base import logouts, masking
+from plasmatui.base import logouts, secret_masking
 from plasmatui.client import attach, connection
 from plasmatui.paths import EnginePaths
 from plasmatui.trace import private
@@ -127,7 +127,7 @@ def private_directories(monkeypatch: pytest.MonkeyPatch) -> Iterator[Path]:
     monkeypatch.setenv("PLASMATUI_SSH_CONFIG", "none")
     monkeypatch.setattr(connection, "LOGIN_UID", Path(os.devnull))
     monkeypatch.setattr(logouts, "OWN_CGROUP_PATH", Path(os.devnull))
-    monkeypatch.setattr(masking, "_registry", masking._SecretRegistry())
+    monkeypatch.setattr(secret_masking, "_registry", secret_masking._SecretRegistry())
     monkeypatch.setattr(private, "_registry", private._QuotationRegistry())
     yield Path(made.name)
     if _is_untouched(made.name):

@@ -14,8 +14,8 @@ from functools import cache
 from pathlib import Path
 
 import plasmatui
-from plasmatui.base.ranking import SearchDocument, SearchIndex
-from plasmatui.base.synonyms import SYNONYMS
+from plasmatui.base.search_ranking import SearchDocument, SearchIndex
+from plasmatui.base.search_synonyms import SYNONYMS
 
 INDEX_FILE = "README.md"
 TROUBLESHOOTING_FILE = "reference/troubleshooting.md"

@@ -6,7 +6,7 @@ import os
 from typing import Final
 from urllib.parse import unquote
 
-from plasmatui.base import masking
+from plasmatui.base import secret_masking
 
 _LOWER_CASE_PROXY_VARIABLES: Final = ("http_proxy", "https_proxy", "ftp_proxy", "all_proxy", "no_proxy")
 PROXY_VARIABLES: Final = (*_LOWER_CASE_PROXY_VARIABLES, *(name.upper() for name in _LOWER_CASE_PROXY_VARIABLES))
@@ -45,5 +45,5 @@ def mask_proxy_passwords() -> None:
         address = os.environ.get(name, "").split("://", 1)[-1]
         login = address.rpartition("@")[0]
         password = login.partition(":")[2]
-        masking.add_secret(password)
-        masking.add_secret(unquote(password))
+        secret_masking.add_secret(password)
+        secret_masking.add_secret(unquote(password))

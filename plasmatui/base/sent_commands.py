@@ -8,7 +8,7 @@ from contextlib import contextmanager
 from contextvars import ContextVar
 from typing import Final
 
-from plasmatui.base.masking import mask_secrets
+from plasmatui.base.secret_masking import mask_secrets
 
 MAX_ARGUMENT_CHARS: Final = 160
 """Characters of one argument that are kept. Of a script, that is its beginning; the arguments after it stay."""

@@ -20,7 +20,7 @@ from plasmatui.model.facts import Identity
 from plasmatui.model.power_report import PowerReport, RestorePolicy
 from plasmatui.model.words import Power, PowerAction
 from plasmatui.text import clean_line
-from plasmatui.trace import private, traced
+from plasmatui.trace import private, request_records
 
 PROGRAM_TIMEOUT: Final = 30.0
 """Default timeout in seconds for one run of a power program."""
@@ -174,7 +174,7 @@ class ProgramPowerController:
         slots = _program_slots_by_loop.setdefault(asyncio.get_running_loop(), asyncio.Semaphore(MAX_PARALLEL_PROGRAMS))
         async with slots:
             try:
-                with traced.local_command_record((name,), node=self.target.node, is_private=True) as record:
+                with request_records.local_command_record((name,), node=self.target.node, is_private=True) as record:
                     done = await process.run(
                         command,
                         timeout=timeout,

@@ -18,7 +18,7 @@ import msgspec
 from plasmatui.base.tls import allow_legacy_protocols, unverified_context
 from plasmatui.bmc.controller import BmcTarget
 from plasmatui.inventory.catalogue import DEFAULT_BMC_PORTS, DEFAULT_SSH_PORT
-from plasmatui.trace import traced
+from plasmatui.trace import request_records
 from plasmatui.trace.recording import RecordingLevel, TraceRecord
 
 PROBE_TIMEOUT: Final = 4.0
@@ -128,10 +128,10 @@ async def _read_service_root(client: httpx.AsyncClient, host: str, origin: str) 
     """
     body = b""
     for path in ("/redfish/v1/", "/redfish/v1"):
-        with traced.redfish_record(host, "GET", path, None) as record:
+        with request_records.redfish_record(host, "GET", path, None) as record:
             record.stages = (f"(probe of {origin})",)
             async with client.stream("GET", origin + path) as answer:
-                record.status, record.headers = answer.status_code, traced.redact_headers(answer.headers)
+                record.status, record.headers = answer.status_code, request_records.redact_headers(answer.headers)
                 if answer.is_redirect:
                     continue
                 async for part in answer.aiter_raw():

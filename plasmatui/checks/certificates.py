@@ -20,7 +20,7 @@ from plasmatui.certs.server_certificate import fetch_server_certificate
 from plasmatui.checks.context import CheckContext
 from plasmatui.checks.http_boot_files import os_error_text
 from plasmatui.checks.result import FAILED, OK, UNKNOWN, WARNING, SiteCheckResult, combine_results, skipped
-from plasmatui.cluster.trust import TlsConfigError, TlsContextCache
+from plasmatui.cluster.tls_contexts import TlsConfigError, TlsContextCache
 from plasmatui.inventory.inventory import Service
 from plasmatui.model.checks import CertificateSeen
 from plasmatui.text import clean_line

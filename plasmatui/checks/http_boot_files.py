@@ -13,7 +13,7 @@ from typing import TYPE_CHECKING
 from plasmatui.checks.context import CheckContext
 from plasmatui.checks.management_host import http_unit
 from plasmatui.checks.result import FAILED, OK, UNKNOWN, WARNING, SiteCheckResult, combine_results, skipped
-from plasmatui.pxe.images.choice import published_image_name
+from plasmatui.pxe.images.image_selection import published_image_name
 from plasmatui.pxe.preflight.loader import is_kernel
 from plasmatui.pxe.render.netboot import NetbootError, parse_netboot
 from plasmatui.pxe.render.site import BOOT_SCRIPT_PATH, FALLBACK_IMAGE, IMAGES_FOLDER, PxeSite, SiteError, make_site

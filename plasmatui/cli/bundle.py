@@ -13,8 +13,8 @@ import click
 from plasmatui.cli.completion import complete_node
 from plasmatui.cli.engine_link import engine_connection, expect_reply, run_async
 from plasmatui.cli.failure import EXIT_OK, EXIT_REFUSED, Failure, exit_code_of_problem
+from plasmatui.cli.node_sets import NODE_SET_SEPARATOR, select_nodes
 from plasmatui.cli.output import LiveLine, print_json, print_note, print_result, sanitise
-from plasmatui.cli.sets import NODE_SET_SEPARATOR, select_nodes
 from plasmatui.cli.settings import Settings
 from plasmatui.cli.times import parse_time_option
 from plasmatui.client.errors import EngineUnreachableError

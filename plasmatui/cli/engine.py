@@ -16,9 +16,9 @@ from plasmatui.base import pidfd
 from plasmatui.cli.engine_link import connect_to_running_engine, expect_reply, require_writable, run_async
 from plasmatui.cli.engine_link import engine_connection as connected
 from plasmatui.cli.failure import EXIT_FAILED, EXIT_OK, EXIT_UNREACHABLE, Failure
-from plasmatui.cli.group import SuggestingGroup
 from plasmatui.cli.output import print_json, print_note, print_result, sanitise
 from plasmatui.cli.settings import Settings
+from plasmatui.cli.suggesting_group import SuggestingGroup
 from plasmatui.client.errors import NOBODY, EngineUnreachableError, OtherVersionError
 from plasmatui.model import wire
 from plasmatui.model.greeting import Who
@@ -57,7 +57,7 @@ async def _start_engine(settings: Settings) -> int:
 @click.pass_obj
 def stop(settings: Settings, force: bool) -> int:
     """Stop the engine. It closes all BMC sessions first."""
-    from plasmatui.setup.services import find_engine_unit
+    from plasmatui.setup.systemd_units import find_engine_unit
 
     require_writable(settings)
     code = run_async(stop_engine(settings, force))

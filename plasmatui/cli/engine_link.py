@@ -23,7 +23,7 @@ if TYPE_CHECKING:
     from plasmatui.client import EngineClient
     from plasmatui.model.failed import FailedOperation
     from plasmatui.model.health import GroupState
-    from plasmatui.offline.records import OfflineJournalReader
+    from plasmatui.offline.journal_reader import OfflineJournalReader
     from plasmatui.report.next_steps import NextStepAdvisor
 
 T = TypeVar("T")
@@ -197,7 +197,7 @@ async def _open_stored_records(paths: EnginePaths, resume: bool) -> OfflineJourn
     """Return the journal of a stopped engine, or None if the engine has to start."""
     import asyncio
 
-    from plasmatui.offline.records import OfflineJournalReader, is_journal_readable
+    from plasmatui.offline.journal_reader import OfflineJournalReader, is_journal_readable
 
     if not await asyncio.to_thread(is_journal_readable, paths.journal):
         return None

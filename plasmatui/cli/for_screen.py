@@ -9,10 +9,10 @@ from typing import Final
 
 import click
 
+from plasmatui.cli.command_rewriting import COMMAND_ALIASES
 from plasmatui.cli.commands import command_names
+from plasmatui.cli.node_sets import fold
 from plasmatui.cli.root import root_group
-from plasmatui.cli.sets import fold
-from plasmatui.cli.spellings import COMMAND_ALIASES
 from plasmatui.client.orders import SET, kind_named, parameters
 from plasmatui.model.orders import ORDERS
 from plasmatui.ui.commands.cli_interface import CliInvocation

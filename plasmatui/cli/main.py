@@ -11,7 +11,7 @@ from typing import NoReturn
 
 import click
 
-from plasmatui.cli import hints
+from plasmatui.cli import global_option_hints
 from plasmatui.cli.failure import (
     EXIT_FAILED,
     EXIT_INTERRUPTED,
@@ -42,13 +42,13 @@ def cli(
 ) -> None:
     zone.use_kept()
     ctx.obj = Settings(inventory, sim, read_only, theme, ascii_only, not no_mouse, verbose)
-    hints.set_global_options(ctx.obj.engine_options_text)
+    global_option_hints.set_global_options(ctx.obj.engine_options_text)
     if ctx.invoked_subcommand is None:
         if verbose:
             raise click.UsageError(
                 "-v needs a command, as in `plasmatui -v power status`. For the version, use --version."
             )
-        from plasmatui.cli.screen import open_screen
+        from plasmatui.cli.open_tui import open_screen
 
         ctx.exit(open_screen(ctx.obj))
 

@@ -8,7 +8,7 @@ from collections.abc import Iterable, Mapping, Sequence
 from functools import cache
 from typing import TYPE_CHECKING, Any
 
-from plasmatui.cli.hints import with_global_options
+from plasmatui.cli.global_option_hints import with_global_options
 from plasmatui.text import clean_line
 
 if TYPE_CHECKING:
@@ -155,7 +155,7 @@ def _cell_style(cell: str) -> str:
 
 def collate_results(results: Mapping[str, str]) -> str:
     """Return one line per distinct result, with its nodes as folded ranges: `node[01-03]: off -> on`."""
-    from plasmatui.cli.sets import fold
+    from plasmatui.cli.node_sets import fold
 
     return "\n".join(f"{fold(nodes)}: {text}" for nodes, text in group_results(results))
 

@@ -10,10 +10,10 @@ from pathlib import Path
 import click
 
 from plasmatui import __version__
+from plasmatui.cli import command_rewriting
 from plasmatui.cli import help as help_
-from plasmatui.cli import spellings
 from plasmatui.cli.commands import COMMANDS, command_names
-from plasmatui.cli.group import SuggestingGroup
+from plasmatui.cli.suggesting_group import SuggestingGroup
 
 _NAMES_RESERVED_BY_PYTHON = ("import", "help")
 
@@ -31,7 +31,7 @@ class _LazyCommandGroup(SuggestingGroup):
         return command
 
     def parse_args(self, ctx: click.Context, args: list[str]) -> list[str]:
-        return super().parse_args(ctx, spellings.normalise_arguments(self, ctx, args))
+        return super().parse_args(ctx, command_rewriting.normalise_arguments(self, ctx, args))
 
     def get_help(self, ctx: click.Context) -> str:
         return help_.main_help_text()
@@ -42,7 +42,7 @@ def _declared_command(name: str) -> click.Command:
     function_name = name.replace("-", "_")
     command = getattr(module, f"{function_name}_" if name in _NAMES_RESERVED_BY_PYTHON else function_name)
     assert isinstance(command, click.Command)
-    return spellings.with_several_sets(command)
+    return command_rewriting.with_several_sets(command)
 
 
 @cache
@@ -51,7 +51,7 @@ def _operation_command(name: str) -> click.Command | None:
     from plasmatui.client.orders import kind_named
 
     kind = kind_named([name])
-    return spellings.with_several_sets(build_order_command(kind)) if kind is not None else None
+    return command_rewriting.with_several_sets(build_order_command(kind)) if kind is not None else None
 
 
 def root_group(action: Callable[..., None] | None = None) -> click.Group:

@@ -7,8 +7,8 @@ import shlex
 import click
 
 from plasmatui.cli.completion import inventory_nodes
-from plasmatui.cli.hints import with_global_options
-from plasmatui.cli.sets import ALL_NODES, fold
+from plasmatui.cli.global_option_hints import with_global_options
+from plasmatui.cli.node_sets import ALL_NODES, fold
 
 _PLACEHOLDER_NODE_NAMES = ("node01", "node02", "node03")
 

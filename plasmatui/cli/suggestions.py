@@ -10,7 +10,7 @@ from typing import Final
 import click
 
 from plasmatui.base.manual_pages import find_page
-from plasmatui.cli.spellings import COMMAND_ALIASES, SUGGESTION_BY_FOREIGN_WORD
+from plasmatui.cli.command_rewriting import COMMAND_ALIASES, SUGGESTION_BY_FOREIGN_WORD
 
 _MIN_SIMILARITY: Final = 0.75
 """Two exchanged letters in a word of four have this much. With difflib's 0.6, `rescue` is similar to `restore`."""

@@ -8,7 +8,7 @@ import subprocess
 import time
 from pathlib import Path
 
-from plasmatui.base.launch import python_module_argv
+from plasmatui.base.own_process_commands import python_module_argv
 from plasmatui.base.users import user_name
 from plasmatui.client.connection import HANDSHAKE_LIMIT as HANDSHAKE_LIMIT
 from plasmatui.client.connection import EngineClient as EngineClient

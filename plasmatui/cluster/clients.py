@@ -31,11 +31,11 @@ from plasmatui.cluster.errors import CERTIFICATE_UNTRUSTED, REQUEST_REJECTED, Se
 from plasmatui.cluster.etcd.client import EtcdClient
 from plasmatui.cluster.keepalive_connection import HttpReply
 from plasmatui.cluster.service_connections import REQUEST_TIMEOUT, ServiceConnections, UnreadableBodyError
-from plasmatui.cluster.trust import TlsConfigError, TlsContextCache
+from plasmatui.cluster.tls_contexts import TlsConfigError, TlsContextCache
 from plasmatui.cluster.untrusted_json import Json, as_object, clean_json, text_field
 from plasmatui.inventory.inventory import Inventory, Service
 from plasmatui.inventory.secrets import SecretError
-from plasmatui.trace import traced, unexpected_answers
+from plasmatui.trace import request_records, unexpected_answers
 
 MAX_BODY_BYTES: Final = 64 * 1024
 MAX_LIST_BODY_BYTES: Final = 4 * 1024 * 1024
@@ -201,7 +201,7 @@ class ClusterClients:
 
         if method != "GET":
             sent_commands.note_sent_command(f"{method} {path} to {service} on {node}")
-        with traced.service_record(
+        with request_records.service_record(
             node, service, method, path, body, is_private=service_entry.kind == "http"
         ) as record:
             try:
@@ -262,7 +262,7 @@ class ClusterClients:
         headers = {"Accept-Encoding": "identity"} | ({"Authorization": f"Bearer {token}"} if token else {})
         url = httpx.URL(self.etcd_url(node, service) + path, host=route.address)
         sent_commands.note_sent_command(f"{method} {path} to {service} on {node}")
-        with traced.service_record(node, service, method, path, is_private=True) as record:
+        with request_records.service_record(node, service, method, path, is_private=True) as record:
             try:
                 async with (
                     httpx.AsyncClient(transport=transport, trust_env=False, timeout=_STREAM_TIMEOUT) as http,

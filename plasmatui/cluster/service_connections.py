@@ -22,7 +22,7 @@ import httpx
 from plasmatui.cluster import certificate
 from plasmatui.cluster.connect_limiter import ConnectLimiter
 from plasmatui.cluster.keepalive_connection import HttpReply, KeepAliveConnection
-from plasmatui.cluster.trust import TlsContextCache
+from plasmatui.cluster.tls_contexts import TlsContextCache
 
 CONNECT_TIMEOUT: Final = 3.0
 REQUEST_TIMEOUT: Final = 5.0

@@ -22,7 +22,7 @@ from plasmatui.inventory.loader import load
 from plasmatui.model.event import BmcChanged
 from plasmatui.model.node import BmcState
 from plasmatui.model.words import BmcStatus
-from plasmatui.pxe.builtin.sightings import without_sightings
+from plasmatui.pxe.builtin.router_assigned_addresses import without_sightings
 
 log = logging.getLogger(__name__)
 

@@ -7,7 +7,7 @@ from __future__ import annotations
 
 from typing import Final
 
-from plasmatui.base.masking import mask_secrets
+from plasmatui.base.secret_masking import mask_secrets
 from plasmatui.engine.server.session import Session
 from plasmatui.engine.state.store import MAX_AUDIT_CHARS, Store
 

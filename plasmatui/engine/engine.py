@@ -82,7 +82,7 @@ from plasmatui.journal.boots import BootJournal
 from plasmatui.journal.journal import LastJournalNumbers
 from plasmatui.journal.locks import InMemoryNodeLocks
 from plasmatui.journal.memory import JournalKeyValueStore
-from plasmatui.journal.past import PastStateReader
+from plasmatui.journal.past_state import PastStateReader
 from plasmatui.journal.sqlite import SqliteJournal
 from plasmatui.model import wire
 from plasmatui.model.boot import Signal

@@ -26,7 +26,7 @@ from plasmatui.model import wire
 from plasmatui.text import clean_line
 
 if TYPE_CHECKING:
-    from plasmatui.pxe.images.stock import VerificationResult
+    from plasmatui.pxe.images.store_status import VerificationResult
     from plasmatui.pxe.render.drift import FileComparison
     from plasmatui.pxe.render.rendering import RenderableInventory
 
@@ -40,7 +40,7 @@ MAX_DIFF_LINES: Final = 4000
 MAX_DIFF_LINE_CHARS: Final = 2000
 
 _LAZY_MODULES = (
-    "plasmatui.pxe.images.stock",
+    "plasmatui.pxe.images.store_status",
     "plasmatui.pxe.images.publishing",
     "plasmatui.pxe.render.rendering",
     "plasmatui.pxe.render.drift",
@@ -96,17 +96,17 @@ class PxeRequests:
 
     async def _list_images(self) -> wire.Images:
         await asyncio.to_thread(_import_pxe_modules)
-        from plasmatui.pxe.images.booted import MAX_SEARCHED_BOOTS
-        from plasmatui.pxe.images.stock import list_images
+        from plasmatui.pxe.images.booted_version import MAX_SEARCHED_BOOTS
+        from plasmatui.pxe.images.store_status import list_images
 
         boots = {name: await self._boots.timelines(name, MAX_SEARCHED_BOOTS) for name in tuple(self._store.nodes)}
         return await asyncio.to_thread(list_images, self._assets_dir(), boots, dict(self._verified_by_version))
 
     async def _verify_image(self, session: Session, number: int, body: wire.VerifyImage) -> wire.ReplyBody:
         await asyncio.to_thread(_import_pxe_modules)
-        from plasmatui.pxe.images.stock import VerificationProgress, to_protocol_checks, verify_version
         from plasmatui.pxe.images.store import ImageStore as Images
         from plasmatui.pxe.images.store import ImageStoreError
+        from plasmatui.pxe.images.store_status import VerificationProgress, to_protocol_checks, verify_version
 
         reading = VerificationProgress()
         task = asyncio.create_task(

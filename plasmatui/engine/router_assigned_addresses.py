@@ -10,7 +10,7 @@ from plasmatui.engine.state.store import Store
 from plasmatui.inventory.inventory import BUILTIN, Inventory
 from plasmatui.model.findings import FINDINGS
 from plasmatui.model.node import Finding
-from plasmatui.pxe.builtin.sightings import Sighting, read_sightings, with_sightings, without_sightings
+from plasmatui.pxe.builtin.router_assigned_addresses import Sighting, read_sightings, with_sightings, without_sightings
 
 POLL_INTERVAL: Final = 2.0
 """Seconds between two reads of the addresses that `plasmatui serve` has observed."""

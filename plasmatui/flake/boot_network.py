@@ -16,11 +16,11 @@ from typing import Final
 
 from msgspec import structs
 
-from plasmatui.flake.deployed import read_deployed_flake
-from plasmatui.flake.records import BootNetwork, read_generation_record, write_generation_record
+from plasmatui.flake.deployed_settings import read_deployed_flake
+from plasmatui.flake.generated_json import BootNetwork, read_generation_record, write_generation_record
 from plasmatui.inventory.inventory import Inventory, Network
 from plasmatui.inventory.machines import BootWay
-from plasmatui.pxe.builtin.sightings import without_sightings
+from plasmatui.pxe.builtin.router_assigned_addresses import without_sightings
 from plasmatui.pxe.builtin.status import DhcpMode, last_status
 from plasmatui.pxe.render.kept_defaults import DEFAULTS_LINE, STATIC_ADDRESS_FLAG
 

@@ -11,9 +11,14 @@ from typing import Final
 
 from plasmatui.base.routing import is_loopback, source_ipv4_towards
 from plasmatui.flake.boot_network import with_recorded_network
-from plasmatui.flake.deployed import has_generated_header, is_generated_flake, read_deployed_flake, read_text_or_empty
+from plasmatui.flake.deployed_settings import (
+    has_generated_header,
+    is_generated_flake,
+    read_deployed_flake,
+    read_text_or_empty,
+)
+from plasmatui.flake.generated_json import read_generation_record
 from plasmatui.flake.node_configs import configurable_nodes, nftables_rule_of, services_of
-from plasmatui.flake.records import read_generation_record
 from plasmatui.inventory.inventory import Inventory, Service
 from plasmatui.inventory.openings import client_ports, is_store, service_address
 from plasmatui.pxe.render.kept_defaults import (

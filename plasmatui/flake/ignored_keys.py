@@ -9,7 +9,7 @@ from functools import cached_property
 from pathlib import Path
 from typing import Final
 
-from plasmatui.flake.deployed import is_generated_flake, read_text_or_empty
+from plasmatui.flake.deployed_settings import is_generated_flake, read_text_or_empty
 from plasmatui.inventory.builtin import with_card
 from plasmatui.inventory.checks import Check, Gathered, place_of
 from plasmatui.inventory.fields import Problems

@@ -5,15 +5,15 @@ from __future__ import annotations
 from collections.abc import Collection
 from pathlib import Path
 
-from plasmatui.flake.deployed import read_text_or_empty
-from plasmatui.flake.edits import GeneratedFileState, state_of
-from plasmatui.flake.generated import (
+from plasmatui.flake.deployed_settings import read_text_or_empty
+from plasmatui.flake.edit_detection import GeneratedFileState, state_of
+from plasmatui.flake.generated_json import read_generation_record
+from plasmatui.flake.regeneration import (
     REPLACED_FILES_FOLDER,
     generated_flake_directory,
     keep_numbered_copy,
     update_generated_flake,
 )
-from plasmatui.flake.records import read_generation_record
 from plasmatui.inventory.inventory import Inventory
 from plasmatui.inventory.secret_paths import node_secrets
 from plasmatui.pxe.render.files import WriteResult, rendered_paths_in, write_rendered_files

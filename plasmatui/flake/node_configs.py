@@ -12,7 +12,7 @@ from pathlib import Path
 
 from plasmatui.flake.boot_network import with_recorded_network
 from plasmatui.flake.console_password import SALT_PREFIX
-from plasmatui.flake.deployed import (
+from plasmatui.flake.deployed_settings import (
     DEFAULT_FLAKE_INPUTS,
     PLANNED_LAYOUT_MARKER,
     DeployedFlake,
@@ -20,9 +20,9 @@ from plasmatui.flake.deployed import (
     imported_layout_paths,
     read_deployed_flake,
 )
+from plasmatui.flake.generated_json import read_generation_record
 from plasmatui.flake.node_disks import installed_layout, name_of_layout, wanted_layout
 from plasmatui.flake.node_networks import networkd_units
-from plasmatui.flake.records import read_generation_record
 from plasmatui.flake.user_flake import FLEET_FILE
 from plasmatui.inventory import initrd
 from plasmatui.inventory.catalogue import ARCHITECTURES, DEFAULT_SSH_PORT, SERVICES
@@ -32,8 +32,6 @@ from plasmatui.inventory.inventory import NO_UNIT, Inventory, Profile, Service, 
 from plasmatui.inventory.openings import Opening, Openings
 from plasmatui.model.node import Node
 from plasmatui.nix.disks.disks import BY_ID_PREFIX
-from plasmatui.pxe.render.arguments import console_arguments
-from plasmatui.pxe.render.fingerprints import PRINT_FINGERPRINTS_SCRIPT as FINGERPRINTS
 from plasmatui.pxe.render.ipxe import RESCUE_PROFILE
 from plasmatui.pxe.render.kept_defaults import (
     DEFAULTS_LINE,
@@ -45,8 +43,10 @@ from plasmatui.pxe.render.kept_defaults import (
     find_kept_defaults,
     firewall_openings_of,
 )
-from plasmatui.pxe.render.nix import NixValue, to_nix
+from plasmatui.pxe.render.kernel_arguments import console_arguments
+from plasmatui.pxe.render.nix_values import NixValue, to_nix
 from plasmatui.pxe.render.quoting import NIX, Quoted, generated_header, render_template
+from plasmatui.pxe.render.serial_port_banner import PRINT_FINGERPRINTS_SCRIPT as FINGERPRINTS
 from plasmatui.pxe.render.site import image_profiles, require_builtin_address
 from plasmatui.text import clean_line
 

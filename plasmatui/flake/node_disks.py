@@ -6,12 +6,12 @@ import re
 from collections.abc import Collection
 from typing import Final
 
-from plasmatui.flake.deployed import PLANNED_LAYOUT_MARKER, DeployedFlake, imported_layout_paths
+from plasmatui.flake.deployed_settings import PLANNED_LAYOUT_MARKER, DeployedFlake, imported_layout_paths
 from plasmatui.inventory.disk_layouts import ALL, layout_of
 from plasmatui.inventory.inventory import Inventory
 from plasmatui.inventory.ranges import fold
 from plasmatui.model.node import Node
-from plasmatui.pxe.render.nix import to_nix
+from plasmatui.pxe.render.nix_values import to_nix
 
 _DISKS_LIST_RE: Final = re.compile(r"\bdisks = \[[^]]*\]")
 _NIX_STRING_RE: Final = re.compile(r'"([^"\n]*)"')

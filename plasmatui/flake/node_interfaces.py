@@ -6,7 +6,7 @@ from collections.abc import Mapping, Sequence
 from typing import Final
 
 from plasmatui.inventory.interfaces import DhcpIdentity, Interface, IpAddress, Route
-from plasmatui.pxe.render.nix import NixValue
+from plasmatui.pxe.render.nix_values import NixValue
 
 NetworkdSettings = dict[str, NixValue]
 

@@ -16,7 +16,7 @@ from plasmatui.flake.node_interfaces import (
 from plasmatui.inventory.inventory import Inventory, Links
 from plasmatui.model.node import Node
 from plasmatui.pxe.addresses import StaticAddress
-from plasmatui.pxe.render.nix import NixValue
+from plasmatui.pxe.render.nix_values import NixValue
 
 BOND_DEVICE = "bond0"
 

@@ -9,7 +9,7 @@ from pathlib import Path
 from typing import Final
 
 from plasmatui.base.files import write_atomic
-from plasmatui.flake.deployed import is_generated_flake, read_text_or_empty
+from plasmatui.flake.deployed_settings import is_generated_flake, read_text_or_empty
 from plasmatui.flake.user_flake import FLEET_FILE
 from plasmatui.inventory.checks import Check, place_of
 from plasmatui.inventory.fields import Problems

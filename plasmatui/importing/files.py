@@ -12,7 +12,7 @@ from typing import Final
 from plasmatui.base.textfile import detect_encoding, open_bytes
 from plasmatui.importing.documents import DocumentValue, read_documents
 from plasmatui.importing.machine import UnreadableListError
-from plasmatui.importing.sizes import check_size
+from plasmatui.importing.size_limits import check_size
 from plasmatui.importing.title_words import score_known_words
 
 MAX_FILE_BYTES: Final = 32 << 20

@@ -10,7 +10,7 @@ from dataclasses import dataclass, replace
 from pathlib import Path
 from typing import Final
 
-from plasmatui.importing import accounting, records
+from plasmatui.importing import address_accounting, records
 from plasmatui.importing.documents import ScalarValue
 from plasmatui.importing.files import SourceFile, read_source
 from plasmatui.importing.includes import describe_unread_includes
@@ -168,7 +168,7 @@ def read_machines_of_files(
                 sources.append(read_source(Path(path)))
                 found += _read_and_note_includes(sources[-1], paths, notes, progress)
             found += (machine for read in notes.deferred_readers for machine in read())
-        accounting.report_unread_addresses(found, notes)
+        address_accounting.report_unread_addresses(found, notes)
         return found
     except RangeLimitError as error:
         source = next((each for each in reversed(sources) if error.pattern in each.text), sources[-1])
@@ -249,7 +249,7 @@ def read_machines(source: SourceFile, notes: ImportNotes) -> list[ListedMachine]
     Raises:
         UnreadableError: its format is not known, it is damaged, or it contains no machine.
     """
-    seen = notes.addresses_by_file[source.name] = accounting.addresses_in_source(source)
+    seen = notes.addresses_by_file[source.name] = address_accounting.addresses_in_source(source)
     before = notes.copy()
     best: tuple[list[ListedMachine], ImportNotes] | None = None
     failed: UnreadableListError | None = None
@@ -268,7 +268,9 @@ def read_machines(source: SourceFile, notes: ImportNotes) -> list[ListedMachine]
         if best is None or not best[0]:
             is_better = bool(found)
         else:
-            is_better = accounting.addresses_of_machines(found) > accounting.addresses_of_machines(best[0])
+            is_better = address_accounting.addresses_of_machines(found) > address_accounting.addresses_of_machines(
+                best[0]
+            )
         is_first_format = best is None and failed is None
         if is_better or is_first_format:
             if len(notes.deferred_readers) > len(before.deferred_readers) or not _should_try_other_format(
@@ -313,6 +315,6 @@ def _should_try_other_format(
     """Whether another format may do better: no entry has a name, or a loose guess lost a third of the addresses."""
     if not any(machine.name or machine.id for machine in found):
         return True
-    return file_format.is_loose and len(accounting.find_unread_addresses(seen, found, notes)) * 3 > len(
+    return file_format.is_loose and len(address_accounting.find_unread_addresses(seen, found, notes)) * 3 > len(
         {each.value for each in seen}
     )

@@ -13,8 +13,8 @@ from typing import Final
 
 from plasmatui.base.hostnames import canonical_host
 from plasmatui.importing import values, write
+from plasmatui.importing.dropped_addresses import report_unwritten_addresses
 from plasmatui.importing.machine import ImportNotes, ListedMachine
-from plasmatui.importing.unwritten import report_unwritten_addresses
 from plasmatui.inventory.checks import HOMES
 from plasmatui.inventory.fields import Problems, Section
 from plasmatui.inventory.inventory import Inventory

@@ -6,7 +6,7 @@ import re
 from dataclasses import replace
 from typing import Final
 
-from plasmatui.importing.accounting import find_addresses
+from plasmatui.importing.address_accounting import find_addresses
 from plasmatui.importing.files import SourceFile
 from plasmatui.importing.machine import AddressOccurrence, ImportNotes, ListedMachine, UnreadableListError
 from plasmatui.importing.tables import layout, ods, rows, xlsx

@@ -6,7 +6,7 @@ import contextlib
 import os
 from collections.abc import Iterator
 
-from plasmatui.base import masking
+from plasmatui.base import secret_masking
 from plasmatui.inventory.initrd import DISK_KEY
 from plasmatui.inventory.inventory import Inventory
 from plasmatui.inventory.secret_paths import console_password_file, node_secrets
@@ -18,7 +18,7 @@ def mask_all(inventory: Inventory) -> None:
 
     Blocks. Commands are not run for this: they may ask a person, and their output is masked once it is read.
     """
-    masking.exempt_from_masking(
+    secret_masking.exempt_from_masking(
         (inventory.cluster, inventory.domain, *inventory.nodes, *inventory.profiles, *inventory.services)
     )
     for secret in set(secrets_in(inventory)):
@@ -31,7 +31,7 @@ def mask_all(inventory: Inventory) -> None:
 def mask_unnamed(inventory: Inventory) -> None:
     """Have `unnamed_secrets` masked. They can appear and change while the inventory stays the same."""
     for secret in unnamed_secrets(inventory):
-        masking.add_secret(secret)
+        secret_masking.add_secret(secret)
 
 
 def unnamed_secrets(inventory: Inventory) -> Iterator[str]:

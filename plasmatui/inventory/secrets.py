@@ -9,7 +9,7 @@ from collections.abc import Iterator, Mapping
 from dataclasses import dataclass, fields, is_dataclass
 from pathlib import Path
 
-from plasmatui.base import masking
+from plasmatui.base import secret_masking
 from plasmatui.base.proxies import proxy_hint
 
 COMMAND_LIMIT = 10.0
@@ -68,7 +68,7 @@ class Secret:
                 prints nothing, or the value has several lines.
         """
         value = self._read()
-        masking.add_secret(value)
+        secret_masking.add_secret(value)
         return value
 
     def _read(self) -> str:

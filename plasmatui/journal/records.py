@@ -14,7 +14,7 @@ import msgspec
 from msgspec.structs import replace
 
 from plasmatui import __version__
-from plasmatui.journal.released_steps import current_step_name, upgrade_node_record
+from plasmatui.journal.format1_steps import current_step_name, upgrade_node_record
 from plasmatui.model.operation import (
     RECORD_FORMAT,
     NodeRecord,

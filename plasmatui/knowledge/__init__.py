@@ -7,7 +7,7 @@ Imports no other part of plasmatui: the user of each folder gives the entries th
 | `findings/` | `model/catalogue.py` |
 | `console/` | `watch/console/rulebook.py` |
 | `nix/` | `nix/failure_rules.py` |
-| `guesses.yaml` | `suspicion.py` |
+| `guesses.yaml` | `line_suspicion.py` |
 | `formats.yaml` | `log_formats` |
 | `topics.yaml`, `moved_sections.yaml` | `base/manual_pages.py` |
 

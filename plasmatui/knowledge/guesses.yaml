@@ -1,4 +1,4 @@
-# Kinds of causes, for lines that no rule knows. `suspicion.py` explains the keys. The first kind that fits a line counts,
+# Kinds of causes, for lines that no rule knows. `line_suspicion.py` explains the keys. The first kind that fits a line counts,
 # and case is ignored. A guess may be wrong, so a remedy only looks and checks: it never erases, repairs or replaces.
 # A pattern needs the words of the reason itself: a line that only names a disk, TLS or DHCP does not blame it.
 parts:

@@ -11,7 +11,7 @@ from collections.abc import Sequence
 from dataclasses import dataclass, replace
 from typing import Final
 
-from plasmatui.knowledge.suspicion import find_suspicious_lines
+from plasmatui.knowledge.line_suspicion import find_suspicious_lines
 from plasmatui.model.words import Stage
 from plasmatui.nix.output_lines import is_noise
 from plasmatui.nix.rules.failure_rule_types import FailurePlace, LineSource

@@ -12,14 +12,14 @@ from typing import Final
 
 import msgspec
 
-from plasmatui.knowledge.pattern_index import compile_cached
-from plasmatui.knowledge.suspicion import (
+from plasmatui.knowledge.line_suspicion import (
     GUESS_FALLBACK_ADVICE,
     cause_kind_of,
     find_suspicious_lines,
     guess_cause_and_remedy,
 )
-from plasmatui.knowledge.suspicion import without_time_and_program as without_stamp
+from plasmatui.knowledge.line_suspicion import without_time_and_program as without_stamp
+from plasmatui.knowledge.pattern_index import compile_cached
 from plasmatui.model.findings import FINDINGS
 from plasmatui.model.words import Stage
 from plasmatui.nix import failure_output_analysis

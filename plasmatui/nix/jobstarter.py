@@ -13,7 +13,7 @@ import subprocess
 import threading
 from typing import Final
 
-from plasmatui.base.launch import python_module_argv
+from plasmatui.base.own_process_commands import python_module_argv
 from plasmatui.nix.jobscope import systemd_scope_prefixes
 from plasmatui.text import clean_line, decode
 

@@ -11,7 +11,7 @@ from pathlib import Path
 
 from plasmatui.base import process
 from plasmatui.model.command import CommandError
-from plasmatui.trace import traced
+from plasmatui.trace import request_records
 
 MAX_OUTPUT_BYTES = 16 * 1024 * 1024
 """Maximum bytes of a program's result that are read."""
@@ -46,7 +46,7 @@ async def run_local(
     Raises:
         CommandError: "program-missing": it cannot be started.
     """
-    record = traced.local_command_record(argv, is_private=bool(stdin))
+    record = request_records.local_command_record(argv, is_private=bool(stdin))
 
     def on_err(data: bytes) -> None:
         record.set_answer(None, errors=record.errors + data)

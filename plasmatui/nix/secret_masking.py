@@ -6,10 +6,10 @@ from collections.abc import Iterable
 from pathlib import Path
 from typing import Final
 
-from plasmatui.base import masking
+from plasmatui.base import secret_masking
 
 MAX_SECRET_FILE_BYTES: Final = 4096
-STARS: Final = masking.MASK_TEXT.encode()
+STARS: Final = secret_masking.MASK_TEXT.encode()
 
 
 class OutputMasker:
@@ -17,8 +17,8 @@ class OutputMasker:
 
     def __init__(self, files: Iterable[str], texts: Iterable[bytes] = ()) -> None:
         lines = {line.strip() for name in files for line in _read_secret_file(name).splitlines()}
-        forms = {form for line in lines for form in masking.encodings_of(line)}
-        forms |= {text for text in texts if len(text) >= masking.MIN_SECRET_CHARS}
+        forms = {form for line in lines for form in secret_masking.encodings_of(line)}
+        forms |= {text for text in texts if len(text) >= secret_masking.MIN_SECRET_CHARS}
         self._secrets = sorted(forms, key=len, reverse=True)
         self._held_back = b""
 

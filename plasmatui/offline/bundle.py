@@ -23,7 +23,7 @@ from plasmatui.inventory.inventory import Inventory
 from plasmatui.journal.sqlite import SqliteJournal
 from plasmatui.model import wire
 from plasmatui.model.node_entry import Node
-from plasmatui.offline.records import is_journal_readable
+from plasmatui.offline.journal_reader import is_journal_readable
 from plasmatui.paths import EnginePaths
 
 

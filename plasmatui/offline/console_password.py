@@ -6,7 +6,7 @@ import os
 from typing import Final
 
 from plasmatui.flake.console_password import CONSOLE_HASH_FILE, hash_password, is_our_hash, read_password
-from plasmatui.flake.deployed import read_text_or_empty
+from plasmatui.flake.deployed_settings import read_text_or_empty
 from plasmatui.inventory.checks import Check, place_of
 from plasmatui.inventory.fields import Problems
 from plasmatui.inventory.inventory import Inventory

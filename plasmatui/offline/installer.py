@@ -17,9 +17,9 @@ import socksio
 from plasmatui import units
 from plasmatui.inventory.catalogue import ARCHITECTURES
 from plasmatui.offline.proxy_transport import ProxyTransport
-from plasmatui.pxe.images.access import grant_access, keys_that_fit, write_script
 from plasmatui.pxe.images.boot_files import CHUNK_BYTES, INITRD_ERROR_BYTES, ImageError, read_initrd
-from plasmatui.pxe.images.contents import check_initrd_contents
+from plasmatui.pxe.images.initrd_check import check_initrd_contents
+from plasmatui.pxe.images.installer_ssh_access import grant_access, keys_that_fit, write_script
 from plasmatui.pxe.images.store import BUILD_RECORD_FILE, INITRD_FILE, KERNEL_FILE, BuildRecord
 from plasmatui.pxe.render.command_line import CommandLineTooLongError
 from plasmatui.pxe.render.netboot import NetbootError, parse_netboot

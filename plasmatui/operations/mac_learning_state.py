@@ -17,7 +17,7 @@ from typing import TYPE_CHECKING, Final
 
 from plasmatui.inventory.inventory import Inventory
 from plasmatui.inventory.text.splice import EditError, Value
-from plasmatui.pxe.installers.arrivals import Arrival
+from plasmatui.pxe.installers.unexpected_requests import Arrival
 
 if TYPE_CHECKING:
     from plasmatui.inventory.text.edit import Editor

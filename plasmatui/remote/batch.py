@@ -19,7 +19,7 @@ from plasmatui.remote.inconclusive_results import (
 from plasmatui.remote.login_shell import CommandNotRunError
 from plasmatui.remote.ssh_command import BatchScript
 from plasmatui.text import last_lines
-from plasmatui.trace import traced
+from plasmatui.trace import request_records
 
 if TYPE_CHECKING:
     from plasmatui.remote.host import Host
@@ -105,7 +105,7 @@ async def run_batch(
     errors = ([b""] * len(outputs) + ran.err.split(f"{end}\n".encode())[:-1])[-len(outputs) :]
     results = [Completed(int(status), out, err) for (status, out), err in zip(outputs, errors, strict=False)]
     for argv, result in zip(programs, results, strict=False):
-        with traced.ssh_record(host.node, argv) as record:
+        with request_records.ssh_record(host.node, argv) as record:
             record.set_answer(result.status, result.out, result.err)
     for argv, result in zip(programs, results, strict=False):
         if isinstance(argv, MustProduceOutput | MustSucceed) and failed_without_reason(result):

@@ -38,7 +38,7 @@ from plasmatui.remote.target import SshTarget
 from plasmatui.remote.tracing import traced_program
 from plasmatui.remote.waiting import AttemptCallback, wait_until_down, wait_until_up
 from plasmatui.text import clean_line, decode, last_lines
-from plasmatui.trace import traced
+from plasmatui.trace import request_records
 from plasmatui.trace.recording import withheld_from_trace
 
 MAX_OUTPUT_BYTES: Final = 16 * 1024 * 1024
@@ -542,7 +542,7 @@ class Host:
             if self._closed_reason:
                 raise CommandError("ssh-refused", f"ssh to {self._target}: {self._closed_reason}", lasting=True)
             declared = self._declared_target
-            with traced.login_record("ssh", self.node):
+            with request_records.login_record("ssh", self.node):
                 target = await self._opener.resolve(declared)
                 remembered = self.host_key if isinstance(self.trust, AcceptNew) else ""
                 try:

@@ -9,7 +9,7 @@ from functools import lru_cache
 
 from plasmatui.remote.channel import OutputCallback, OutputCollector
 from plasmatui.remote.ssh_command import BatchScript
-from plasmatui.trace import traced
+from plasmatui.trace import request_records
 from plasmatui.trace.recording import TraceRecord
 
 
@@ -24,7 +24,7 @@ async def traced_program(
     collected = output if isinstance(output, OutputCollector) else None
     batch = argv if isinstance(argv, BatchScript) else None
     command = _batch_argv_for_trace(tuple(map(tuple, batch.programs))) if batch else argv
-    with traced.ssh_record(node, command, is_private=has_input or collected is None) as record:
+    with request_records.ssh_record(node, command, is_private=has_input or collected is None) as record:
         try:
             yield record
         finally:

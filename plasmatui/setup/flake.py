@@ -13,11 +13,11 @@ from plasmatui.base import process
 from plasmatui.base.files import write_atomic
 from plasmatui.certs.sshkeys import login_keys
 from plasmatui.flake.console_password import CONSOLE_HASH_FILE, hash_password, read_password
-from plasmatui.flake.deployed import is_generated_flake, read_text_or_empty
+from plasmatui.flake.deployed_settings import is_generated_flake, read_text_or_empty
 from plasmatui.flake.firewall import GeneratedFirewall
 from plasmatui.flake.firewall_warnings import missing_rule_warnings, offline_lockout_warnings
-from plasmatui.flake.generated import update_generated_flake
 from plasmatui.flake.git import track_in_git
+from plasmatui.flake.regeneration import update_generated_flake
 from plasmatui.flake.user_modules import DEFAULT_MODULE_FILE, write_default_module
 from plasmatui.inventory.secret_paths import console_password_file
 from plasmatui.inventory.secrets import SecretError

@@ -10,7 +10,7 @@ import subprocess
 from typing import Final
 
 from plasmatui.inventory.inventory import Inventory
-from plasmatui.pxe.builtin.child import find_dnsmasq
+from plasmatui.pxe.builtin.dnsmasq_process import find_dnsmasq
 
 _QUERY_TIMEOUT: Final = 30.0
 _MIN_DNSMASQ_WITHOUT_NET_ADMIN: Final = (2, 91)

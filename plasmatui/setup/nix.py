@@ -27,7 +27,7 @@ from plasmatui.nix.tools import (
 )
 from plasmatui.paths import state_root
 from plasmatui.setup.host import output_of, version_in
-from plasmatui.setup.services import engine_search_path, user_name
+from plasmatui.setup.systemd_units import engine_search_path, user_name
 
 _NIX_DEBIAN_PACKAGE: Final = "nix-setup-systemd"
 _NIX_DAEMON_GROUP: Final = "nix-users"

@@ -11,7 +11,7 @@ from plasmatui.paths import is_there
 from plasmatui.pxe.iso.location import host_nics_facing_bmcs
 from plasmatui.pxe.render.quoting import nix_string
 from plasmatui.setup.files import SetupFiles
-from plasmatui.setup.services import FOLDER_VARIABLES, user_name
+from plasmatui.setup.systemd_units import FOLDER_VARIABLES, user_name
 
 NIXOS_MARKER_FILE: Final = Path("/etc/NIXOS")
 

@@ -24,7 +24,7 @@ from plasmatui.remote.known_hosts import default_known_hosts
 from plasmatui.setup.flake import SSH_TIMEOUT, DiskCandidate, UnreadableDisksError, read_disk_candidates
 from plasmatui.setup.host import output_of
 from plasmatui.text import clean_line
-from plasmatui.trace import traced
+from plasmatui.trace import request_records
 
 _DESTINATION_RE: Final = re.compile(r"(?:ssh://(?:(\w[\w.-]*)@)?|(\w[\w.-]*)@)([\w\[][\w.:\[\]-]*)/?", re.ASCII)
 _CONNECT_TIMEOUT: Final = 30
@@ -161,7 +161,7 @@ class SshSession:
 
     async def _run(self, *argv: str) -> process.FinishedProcess:
         try:
-            with traced.ssh_record(self.host, argv) as record:
+            with request_records.ssh_record(self.host, argv) as record:
                 done = await process.run((*self._ssh_argv, shlex.join(argv)), timeout=SSH_TIMEOUT)
                 record.set_answer(done.exit_code, done.stdout, done.stderr)
         except TimeoutError:

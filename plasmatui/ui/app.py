@@ -23,7 +23,7 @@ from plasmatui.ui.console.feeds import ConsoleSubscriptions
 from plasmatui.ui.context import Context, ContextApp
 from plasmatui.ui.options import SwitchInventoryResult, TuiOptions
 from plasmatui.ui.screens.main import MainScreen
-from plasmatui.ui.state.link import EngineLink
+from plasmatui.ui.state.engine_connection import EngineLink
 from plasmatui.ui.state.store import EngineStateStore
 from plasmatui.ui.terminal import crash
 from plasmatui.ui.terminal.ascii_filter import AsciiFilter

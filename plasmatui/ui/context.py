@@ -21,9 +21,9 @@ from plasmatui.report.problems import ListedProblem, split_by_next_step
 from plasmatui.ui import themes
 from plasmatui.ui.commands.action import Action
 from plasmatui.ui.commands.keymap import Keymap
-from plasmatui.ui.state.past import why_unavailable_in_past
+from plasmatui.ui.state.node_totals import NodeTally
+from plasmatui.ui.state.past_moment import why_unavailable_in_past
 from plasmatui.ui.state.store import EngineStateStore
-from plasmatui.ui.state.tally import NodeTally
 from plasmatui.ui.terminal.pacing import PacedApp
 from plasmatui.ui.terminal.toasts import MAX_PAST_NOTICES, PastToast
 from plasmatui.ui.terminal.typeahead import TypeAheadApp
@@ -31,7 +31,7 @@ from plasmatui.ui.terminal.typeahead import TypeAheadApp
 if TYPE_CHECKING:
     from plasmatui.ui.console.feeds import ConsoleSubscriptions
     from plasmatui.ui.options import TuiOptions
-    from plasmatui.ui.state.link import EngineLink
+    from plasmatui.ui.state.engine_connection import EngineLink
 
 
 class Context(Struct, eq=False):

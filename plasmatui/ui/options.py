@@ -62,7 +62,7 @@ def _default_cli_commands() -> CliCommands:
     """
     import pkgutil
 
-    commands: CliCommands = pkgutil.resolve_name("plasmatui.cli.screen:real_commands")()
+    commands: CliCommands = pkgutil.resolve_name("plasmatui.cli.open_tui:real_commands")()
     return commands
 
 

@@ -16,7 +16,7 @@ from plasmatui.watch.console.phases import TEXT_INSTALLER_RUNS
 from plasmatui.watch.facts import BootFacts, DhcpExchange, SignalGroup, is_boot_client
 from plasmatui.watch.file_sizes import ServedFileSizes
 from plasmatui.watch.rules.ipxe_errors import IpxeErrno, describe_image_status, failed_with, is_nothing_to_boot
-from plasmatui.watch.span import StageRecord
+from plasmatui.watch.stage_record import StageRecord
 
 INDEX_BY_STAGE = {stage: index for index, stage in enumerate(Stage)}
 

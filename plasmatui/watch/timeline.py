@@ -11,6 +11,7 @@ from itertools import takewhile
 from plasmatui.model.boot import BootTimeline, Signal, SignalKind, UnknownClient
 from plasmatui.model.facts import Identity as IdentityReading
 from plasmatui.model.words import Severity, Stage
+from plasmatui.watch.boot_server_states import BootServerStates
 from plasmatui.watch.boots import belongs_to_previous_boot, is_interrupted_download, is_old_panic, starts_new_boot
 from plasmatui.watch.console.rulebook import Rulebook, shipped_rules
 from plasmatui.watch.dead_end import found_no_boot_device, has_crashed, is_dead_end, is_halted, resets_itself
@@ -18,9 +19,8 @@ from plasmatui.watch.facts import BootFacts
 from plasmatui.watch.identity import NodeIdentity, NodeResolver
 from plasmatui.watch.rules.diagnosis import BootCase, diagnose_boot
 from plasmatui.watch.rules.other_system import suspect_other_system
-from plasmatui.watch.servers import BootServerStates
 from plasmatui.watch.stages import INDEX_BY_STAGE, BootStages, to_stage_spans
-from plasmatui.watch.suspects import GoodBootLines
+from plasmatui.watch.suspect_lines import GoodBootLines
 
 MAX_PAST_BOOTS = 8
 """Past boots that are kept per node."""
@@ -297,7 +297,7 @@ class BootTimelineBuilder:
     def _build_timeline(
         self, node: str, node_boots: _NodeBoots, facts: BootFacts, now: float | None, *, is_final: bool
     ) -> BootTimeline:
-        from plasmatui.watch.rules.order import BOOT_RULES  # they are loaded with the first boot
+        from plasmatui.watch.rules.rule_order import BOOT_RULES  # they are loaded with the first boot
 
         stages = BootStages(node, facts, self._servers.file_sizes)
         idle_seconds = max(0.0, now - facts.last_received_at) if now is not None and facts.last_received_at else 0.0

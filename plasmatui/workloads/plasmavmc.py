@@ -15,7 +15,7 @@ from plasmatui.cluster import balancer, vms
 from plasmatui.cluster.clients import ClusterClients
 from plasmatui.cluster.errors import ServiceError
 from plasmatui.cluster.service_health import ServiceHealth
-from plasmatui.cluster.services import confirm_service_stopped
+from plasmatui.cluster.service_order import confirm_service_stopped
 from plasmatui.cluster.vms import VM_SERVICE, MigrationStatus, Vm, VmList, VmMove, VmPlacement
 from plasmatui.model.command import CommandError
 from plasmatui.model.consequences import Work

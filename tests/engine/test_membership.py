@@ -12,7 +12,7 @@ from typing import Any, cast
 import pytest
 from msgspec import structs
 
-import plasmatui.cluster.services  # noqa: F401 - imported later, it would keep the fakes of `cluster` for good
+import plasmatui.cluster.service_order  # noqa: F401 - imported later, it would keep the fakes of `cluster` for good
 from plasmatui.bmc.controller import BmcError
 from plasmatui.cluster import members as cluster_members
 from plasmatui.cluster.raft import RaftGroup, RaftGroupMember

@@ -18,7 +18,7 @@ from plasmatui.engine.state.past_state_requests import ReplayedState, replay_eve
 from plasmatui.engine.state.records_as_of import boot_at, boots_at, operation_at
 from plasmatui.engine.state.reducer import persistent_node_state
 from plasmatui.engine.state.store import Store
-from plasmatui.journal.past import PastStateReader
+from plasmatui.journal.past_state import PastStateReader
 from plasmatui.model import event as events
 from plasmatui.model import wire
 from plasmatui.model.bmc import BootDevice, Device

@@ -23,7 +23,7 @@ from plasmatui.model.boot import BootTimeline, Evidence, StageSpan
 from plasmatui.model.checks import CheckState
 from plasmatui.model.pxe import DriftState, ImageState
 from plasmatui.model.words import Stage
-from plasmatui.pxe.images import stock as stocks
+from plasmatui.pxe.images import store_status as stocks
 from plasmatui.pxe.images.publishing import deploy
 from plasmatui.pxe.images.store import ImageStore
 from tests.engine.conftest import Start

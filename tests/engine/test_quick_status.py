@@ -8,7 +8,7 @@ import sys
 import pytest
 
 from plasmatui.bmc.controller import BmcError
-from plasmatui.cli import direct
+from plasmatui.cli import fast_paths
 from plasmatui.cli.show import power_status
 from plasmatui.model.words import Power
 from tests.support.quickloop import in_thread
@@ -18,7 +18,7 @@ from tests.support.quickloop import in_thread
 def quick(private_directories, capsys):
     async def give(line):
         (path := private_directories / "inventory.yaml").touch()
-        code = await in_thread(direct.try_quick_power_status, ["-i", str(path), *line.split()])
+        code = await in_thread(fast_paths.try_quick_power_status, ["-i", str(path), *line.split()])
         return code, "".join(capsys.readouterr())
 
     return give

@@ -14,7 +14,7 @@ from plasmatui.cluster.etcd.membership import peer_url_of
 from plasmatui.cluster.raft import node_of_member
 from plasmatui.engine.health import service_routes
 from plasmatui.engine.health.service_routes import ServiceRoutes
-from plasmatui.flake.generated import update_generated_flake
+from plasmatui.flake.regeneration import update_generated_flake
 from plasmatui.inventory.loader import load
 from plasmatui.model.command import Completed
 from plasmatui.operations.runner.firewall_notes import firewall_warnings

@@ -9,7 +9,7 @@ from unittest.mock import Mock
 import pytest
 import pytest_asyncio
 
-from plasmatui.base import masking, process
+from plasmatui.base import process, secret_masking
 from plasmatui.bmc.controller import BmcError
 from plasmatui.bmc.fleet_controller import FleetController
 from plasmatui.bmc.fleet_member import Clock
@@ -108,7 +108,7 @@ async def test_a_power_cut_is_one_message(watch):
 
 
 async def test_a_failing_hook_is_a_problem_and_loses_nothing(watch):
-    masking.add_secret("tr0ub4dor&3")
+    secret_masking.add_secret("tr0ub4dor&3")
     watch.failure = "mail ended with status 1: tr0ub4dor&3"
     for evidence in (("tr0ub4dor&3\n~!command",), ()):
         watch.machines.set_finding("n002", "identity-mismatch", evidence)

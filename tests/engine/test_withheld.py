@@ -12,7 +12,7 @@ import pytest
 
 from plasmatui.client import EngineClient, EngineError
 from plasmatui.engine.process.process_setup import make_directories
-from plasmatui.journal import past
+from plasmatui.journal import past_state
 from plasmatui.journal.records import read_record
 from plasmatui.journal.schema import prepare_schema
 from plasmatui.model import wire
@@ -224,7 +224,7 @@ async def test_a_word_of_another_version_costs_nothing_else(start: Start, privat
 async def test_a_moment_is_told_although_another_version_wrote_some_of_it(
     start: Start, private_directories: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr(past, "MAX_EVENTS_PER_READ", 2)  # several in a row that cannot be read fill one
+    monkeypatch.setattr(past_state, "MAX_EVENTS_PER_READ", 2)  # several in a row that cannot be read fill one
     paths = engine_paths(private_directories / "inventory.yaml")
     write(paths, b"")
     pack = msgspec.msgpack.encode

@@ -20,11 +20,11 @@ from pathlib import Path
 from plasmatui.base.host_nics import read_nic
 from plasmatui.inventory.loader import load
 from plasmatui.paths import boot_states
+from plasmatui.pxe.builtin.network_survey import survey_network
 from plasmatui.pxe.builtin.status import BootServerStatus, DhcpMode, read_status, status_after_survey
 from plasmatui.pxe.builtin.supervisor import RESTART_INTERVAL
-from plasmatui.pxe.builtin.survey import survey_network
-from plasmatui.pxe.installers.arrivals import ArrivalStore
 from plasmatui.pxe.installers.offers import InstallerOffer, OfferStore
+from plasmatui.pxe.installers.unexpected_requests import ArrivalStore
 from plasmatui.pxe.preflight.tftp import fetch
 from plasmatui.setup.host import serve_capabilities
 from tests.support import dhcp_lab

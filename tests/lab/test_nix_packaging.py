@@ -12,7 +12,7 @@ import pytest
 
 import plasmatui
 from plasmatui.inventory.builtin import IPXE_VARIABLE
-from plasmatui.setup import services
+from plasmatui.setup import systemd_units
 from tests.support.realnix import private_nix
 
 pytestmark = [pytest.mark.lab, pytest.mark.needs("nix-instantiate")]
@@ -118,13 +118,13 @@ def test_the_built_in_servers_get_their_programs_and_ports(evaluated):
 
 def test_modules_engine_is_defined_like_the_one_that_setup_installs(evaluated, monkeypatch):
     monkeypatch.setenv("HOME", "/var/lib/plasmatui")
-    monkeypatch.setattr(services, "SELINUX_ENFORCE_FILE", Path("/absent"))
+    monkeypatch.setattr(systemd_units, "SELINUX_ENFORCE_FILE", Path("/absent"))
     written = configparser.ConfigParser(interpolation=None)
     written.optionxform = str
     written.read_string(
-        services.SystemdUnits(Path("/etc/rack.yaml"), Path("/environment")).text_by_unit[services.ENGINE_UNIT]
+        systemd_units.SystemdUnits(Path("/etc/rack.yaml"), Path("/environment")).text_by_unit[systemd_units.ENGINE_UNIT]
     )
-    module = evaluated["config"]["systemd"]["services"][services.NIXOS_ENGINE_UNIT.removesuffix(".service")]
+    module = evaluated["config"]["systemd"]["services"][systemd_units.NIXOS_ENGINE_UNIT.removesuffix(".service")]
 
     of_the_site = {"User", "Group", "ExecStart", "Environment", "EnvironmentFile"}
     only_for_systemctl = {"ExecReload", "TimeoutStopSec"}
@@ -136,4 +136,6 @@ def test_modules_engine_is_defined_like_the_one_that_setup_installs(evaluated, m
     assert module["unitConfig"]["RequiresMountsFor"] == [written["Unit"]["RequiresMountsFor"]]
     assert module["wantedBy"] == [written["Install"]["WantedBy"]]
     not_on_nixos = {"/usr/local/bin", "/usr/bin", "/bin"}
-    assert set(services.engine_search_path().split(":")) - {f"{each}/bin" for each in module["path"]} == not_on_nixos
+    assert (
+        set(systemd_units.engine_search_path().split(":")) - {f"{each}/bin" for each in module["path"]} == not_on_nixos
+    )

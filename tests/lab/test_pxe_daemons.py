@@ -12,9 +12,9 @@ from pathlib import Path
 import pytest
 
 from plasmatui.inventory.loader import load
-from plasmatui.pxe.render.checkers import check_syntax
 from plasmatui.pxe.render.output import RenderRequest, render_outputs
 from plasmatui.pxe.render.site import make_site
+from plasmatui.pxe.render.syntax_checkers import check_syntax
 from plasmatui.sim.servers.tls import Authority
 from tests.support.pxe_clients import INVENTORY
 from tests.support.serving import certify

@@ -10,8 +10,8 @@ from typing import Any
 
 import pytest
 
-from plasmatui.flake.generated import update_generated_flake
 from plasmatui.flake.output import render_all_outputs
+from plasmatui.flake.regeneration import update_generated_flake
 from plasmatui.inventory.catalogue import DISK_LAYOUTS
 from plasmatui.inventory.loader import TFTP_SERVERS, load
 from plasmatui.nix.flake import ConfigurationLocation

@@ -13,7 +13,7 @@ from pathlib import Path
 import pytest
 
 from plasmatui.flake import firewall
-from plasmatui.flake.generated import update_generated_flake
+from plasmatui.flake.regeneration import update_generated_flake
 from plasmatui.inventory.loader import load
 from plasmatui.model.operation import AddOrder, ProvisionOrder, UpdateOrder
 from plasmatui.model.words import OperationState

@@ -28,8 +28,8 @@ from plasmatui.nix.disks.partition_label_clashes import label_clashes
 from plasmatui.nix.flake import ConfigurationLocation
 from plasmatui.nix.install_configuration import configuration_argv, parse_configuration
 from plasmatui.offline.installer import RELEASE_URL
-from plasmatui.pxe.images.access import KEYS_CREDENTIAL
-from plasmatui.pxe.render import fingerprints
+from plasmatui.pxe.images.installer_ssh_access import KEYS_CREDENTIAL
+from plasmatui.pxe.render import serial_port_banner
 from plasmatui.pxe.render.output import RenderRequest, render_outputs
 from plasmatui.pxe.render.site import make_site
 from tests.lab.jump import installer as stand_in
@@ -226,7 +226,7 @@ def test_generated_system_comes_up_on_its_card_and_its_serial_port(evaluate, tmp
     grub = Path(os.environ["PLASMATUI_NIXPKGS"], "nixos/modules/system/boot/loader/grub/grub.nix").read_text()
     assert (configuration.has_efibootmgr, "optional cfg.efiSupport efibootmgr" in grub) == (True, True)
     assert it.handle_grub["efiInstallAsRemovable"]  # the path that our boot entry names
-    assert fingerprints.PRINT_FINGERPRINTS_SCRIPT in it.prints
+    assert serial_port_banner.PRINT_FINGERPRINTS_SCRIPT in it.prints
     old = Disk("sdb", "/dev/sdb", parts=((it.root.removeprefix("/dev/disk/by-partlabel/"), "ext4"),))
     assert list(label_clashes(configuration.layout, [old])) == [(old, ["disk-main-root"])]
 

@@ -12,7 +12,7 @@ import shlex
 import pytest
 
 from plasmatui.certs.sshkeys import create_key_if_missing
-from plasmatui.flake.records import RECORD_FILE
+from plasmatui.flake.generated_json import RECORD_FILE
 from plasmatui.nix import shadowed_networks
 from plasmatui.nix.flake import ConfigurationLocation
 from plasmatui.nix.install_configuration import configuration_argv, parse_configuration

@@ -20,11 +20,11 @@ from plasmatui.model.operation import BootOrder, ProvisionOrder
 from plasmatui.model.words import OperationState, PowerAction, Stage
 from plasmatui.pxe.service import transfers
 from plasmatui.pxe.service.boot_source import BootConfigSource
+from plasmatui.pxe.service.data_directory import open_data_directory
 from plasmatui.pxe.service.files import ServedDirectory
 from plasmatui.pxe.service.install_once import InstallStateStore
 from plasmatui.pxe.service.inventory_source import InventorySource
 from plasmatui.pxe.service.server import BootService, open_listening_socket
-from plasmatui.pxe.service.sources import open_data_directory
 from plasmatui.sim.bmc.boot_flags import BootFlags
 from plasmatui.sim.rack import Rack, RackOptions
 from plasmatui.sim.servers.boot_files import make_initrd, make_kernel

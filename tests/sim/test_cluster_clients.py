@@ -12,11 +12,11 @@ import pytest_asyncio
 
 from plasmatui.cluster import balancer, vms
 from plasmatui.cluster.clients import ClusterClients
+from plasmatui.cluster.first_boot_join import JoinState, confirm_with_member_list, join_progress_from_lines
 from plasmatui.cluster.health import ServiceHealthChecker, node_health
-from plasmatui.cluster.join import JoinState, confirm_with_member_list, join_progress_from_lines
 from plasmatui.cluster.members import read_all_raft_groups, read_raft_group, remove_member
 from plasmatui.cluster.quorum import check_quorum
-from plasmatui.cluster.services import confirm_service_started, confirm_service_stopped
+from plasmatui.cluster.service_order import confirm_service_started, confirm_service_stopped
 from plasmatui.inventory import catalogue
 from plasmatui.inventory.inventory import Inventory, Profile, Service
 from plasmatui.model.node import Node

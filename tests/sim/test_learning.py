@@ -30,9 +30,9 @@ from plasmatui.operations.power import address_learning
 from plasmatui.operations.power.address_learning import NicOwnership, ownership_of
 from plasmatui.paths import boot_states
 from plasmatui.pxe.builtin import status
-from plasmatui.pxe.builtin.sightings import sightings_file
+from plasmatui.pxe.builtin.router_assigned_addresses import sightings_file
 from plasmatui.pxe.builtin.status import BootServerFault, BootServerStatus, DhcpMode
-from plasmatui.pxe.installers.arrivals import Arrival, ArrivalStore
+from plasmatui.pxe.installers.unexpected_requests import Arrival, ArrivalStore
 from plasmatui.pxe.service.files import ServedDirectory
 from plasmatui.pxe.service.install_once import InstallStateStore
 from plasmatui.pxe.service.inventory_source import InventorySource

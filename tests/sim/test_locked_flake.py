@@ -14,7 +14,7 @@ import pytest
 
 from plasmatui.cli.failure import EXIT_REFUSED
 from plasmatui.client import EngineClient, EngineError
-from plasmatui.flake.generated import update_generated_flake
+from plasmatui.flake.regeneration import update_generated_flake
 from plasmatui.inventory.loader import load
 from plasmatui.model import wire
 from plasmatui.model.operation import ProvisionOrder, ReprovisionOrder, UpdateOrder

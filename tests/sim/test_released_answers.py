@@ -6,7 +6,7 @@ import json
 
 import pytest
 
-from plasmatui.cli.orders.boot_device import _boot_json
+from plasmatui.cli.orders.bmc_commands import _boot_json
 from plasmatui.model.bmc import BootDevice, Device
 from plasmatui.model.operation import BootDeviceOrder, NodeRecord
 from plasmatui.model.words import OperationState

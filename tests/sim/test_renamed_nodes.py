@@ -10,7 +10,7 @@ import pytest
 
 from plasmatui.cli.main import run
 from plasmatui.client import EngineError
-from plasmatui.flake.generated import update_generated_flake
+from plasmatui.flake.regeneration import update_generated_flake
 from plasmatui.inventory.loader import load
 from plasmatui.model import wire
 from plasmatui.model.operation import UpdateOrder

@@ -22,9 +22,9 @@ from plasmatui.inventory.loader import load
 from plasmatui.model.operation import BootOrder, NodePlan
 from plasmatui.operations.power.netboot_check import check_netboot_plans
 from plasmatui.paths import boot_states
-from plasmatui.pxe.builtin import lease_holders, supervisor, survey, survey_scheduler
+from plasmatui.pxe.builtin import lease_holders, network_survey, supervisor, survey_scheduler
+from plasmatui.pxe.builtin.dhcp_eavesdropping import DhcpRequestListener
 from plasmatui.pxe.builtin.leases import LEASES_FILE
-from plasmatui.pxe.builtin.requests import DhcpRequestListener
 from plasmatui.pxe.builtin.settings import HOSTS_FILE
 from plasmatui.pxe.builtin.status import BootServerFault, BootServerStatus, read_status
 from plasmatui.pxe.installers.offers import InstallerOffer, OfferStore
@@ -126,9 +126,9 @@ class Network:
         for module in ("inventory.builtin", "pxe.builtin.supervisor", "pxe.builtin.survey_scheduler"):
             patch.setattr(f"plasmatui.{module}.read_nic", lambda _: self.card)
         patch.setattr("plasmatui.inventory.builtin.name_servers", lambda: (IPv4Address(NAME_SERVER),))
-        patch.setattr(survey, "probe_dhcp_servers", self._probe)
-        patch.setattr(survey, "sweep_addresses", self._sweep)
-        patch.setattr(survey, "_is_dhcp_client", lambda _: asyncio.sleep(0, self.by_dhcp))
+        patch.setattr(network_survey, "probe_dhcp_servers", self._probe)
+        patch.setattr(network_survey, "sweep_addresses", self._sweep)
+        patch.setattr(network_survey, "_is_dhcp_client", lambda _: asyncio.sleep(0, self.by_dhcp))
         patch.setattr(supervisor, "DnsmasqProcess", SimpleNamespace(start=self._start))
         patch.setattr(supervisor, "dhcp_port_fault", lambda *_: None)
         patch.setattr(supervisor, "tftp_port_fault", lambda _: self.tftp_fault)

@@ -16,7 +16,7 @@ from unittest import mock
 import pytest
 
 from plasmatui import units
-from plasmatui.cli import hints
+from plasmatui.cli import global_option_hints
 from tests.support.modules import import_all
 
 MADE_AT_FIRST_USE = {"plasmatui.bmc.ipmi.decoders._thread_pool"}
@@ -68,7 +68,7 @@ def _settings_of_commands_undone() -> Iterator[None]:
     with (
         mock.patch.dict(os.environ),
         mock.patch.object(units, "_display_zone", units._display_zone),
-        mock.patch.object(hints, "_get_global_options", hints._get_global_options),
+        mock.patch.object(global_option_hints, "_get_global_options", global_option_hints._get_global_options),
         contextlib.chdir("."),
     ):
         yield

@@ -18,7 +18,7 @@ SIGNALS = (
 
 def main():
     words = sys.argv[2:] if sys.argv[1:2] == ["-P"] else sys.argv[1:]
-    if words[:1] == ["-c"] and "runpy" in words[1] and len(words) > 3:  # see plasmatui/base/launch.py
+    if words[:1] == ["-c"] and "runpy" in words[1] and len(words) > 3:  # see plasmatui/base/own_process_commands.py
         words = ["-m", *words[3:]]
     if words[:1] == ["-m"] and words[1].startswith("plasmatui"):
         starter = socket.socket(socket.AF_UNIX, socket.SOCK_SEQPACKET)

@@ -65,7 +65,7 @@ def metrics() -> Names:
 
 def steps() -> Names:
     """Ids of the steps of operations, former ones among them."""
-    table = importlib.import_module("plasmatui.journal.released_steps").STEPS
+    table = importlib.import_module("plasmatui.journal.format1_steps").STEPS
     return {name: [] for now, former in table.items() for name in (now, *former)}
 
 

@@ -16,12 +16,12 @@ from textual._compositor import Compositor
 from textual.keys import _character_to_key
 from textual.pilot import Pilot
 
-from plasmatui.base.launch import python_module_argv
+from plasmatui.base.own_process_commands import python_module_argv
 from plasmatui.model.operation import OperationRecord
 from plasmatui.model.words import Role
 from plasmatui.ui.app import PlasmatuiApp
 from plasmatui.ui.dialogs import base
-from plasmatui.ui.dialogs.act import ActDialog
+from plasmatui.ui.dialogs.operation_options import ActDialog
 from plasmatui.ui.lines import Line
 from plasmatui.ui.options import TuiOptions
 from plasmatui.ui.screens.main import MainScreen

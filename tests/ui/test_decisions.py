@@ -7,7 +7,7 @@ from unittest.mock import AsyncMock, Mock
 from plasmatui.model import wire
 from plasmatui.model.node import NodeState
 from plasmatui.model.operation import UpdateOrder
-from plasmatui.ui.dialogs.order import OrderDialog
+from plasmatui.ui.dialogs.operation_confirmation import OrderDialog
 from plasmatui.ui.health import lines
 
 

@@ -39,8 +39,8 @@ from plasmatui.paths import state_root
 from plasmatui.report.node_summary import last_event_text
 from plasmatui.report.operation import group_by_failure_reason
 from plasmatui.report.slow_steps import describe_if_slow
-from plasmatui.ui.dialogs.order import ALREADY_ANSWERED_MESSAGE
-from plasmatui.ui.dialogs.running import PlanChangedDialog
+from plasmatui.ui.dialogs.operation_confirmation import ALREADY_ANSWERED_MESSAGE
+from plasmatui.ui.dialogs.running_operation import PlanChangedDialog
 from plasmatui.ui.nodes.detail_lines import node_detail_lines
 from tests.ui.fake import NOW, FakeWorld
 

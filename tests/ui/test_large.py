@@ -15,8 +15,8 @@ from plasmatui.model.words import OperationState, Power
 from plasmatui.report.conditions import activity_by_node
 from plasmatui.ui.nodes.table import NodeTable
 from plasmatui.ui.state import work_index
+from plasmatui.ui.state.node_totals import NodeTally
 from plasmatui.ui.state.store import EngineStateStore
-from plasmatui.ui.state.tally import NodeTally
 from tests.support.turns import no_long_turns
 from tests.ui.clusters import cluster
 from tests.ui.fake import NOW, FakeWorld, rack

@@ -11,12 +11,12 @@ from plasmatui.model import wire
 from plasmatui.model.node import PowerState
 from plasmatui.model.operation import DrainOrder, NodeRecord, OperationRecord, Pace, StepRecord
 from plasmatui.model.words import OperationState, Power
-from plasmatui.ui.state import link
+from plasmatui.ui.state import engine_connection
 from tests.ui.fake import NOW, FakeWorld
 
 
 async def test_losing_the_engine_is_shown_and_everything_comes_back(cockpit, monkeypatch) -> None:
-    monkeypatch.setattr(link, "FIRST_RECONNECT_DELAY", 0.01)
+    monkeypatch.setattr(engine_connection, "FIRST_RECONNECT_DELAY", 0.01)
     world = FakeWorld()
     world.recording = {"node01": b"before\r\n"}
     async with cockpit(world) as ui:
@@ -41,7 +41,7 @@ async def test_losing_the_engine_is_shown_and_everything_comes_back(cockpit, mon
 
 
 async def test_back_off_and_retry_by_key(cockpit, monkeypatch) -> None:
-    monkeypatch.setattr(link, "FIRST_RECONNECT_DELAY", 3600.0)
+    monkeypatch.setattr(engine_connection, "FIRST_RECONNECT_DELAY", 3600.0)
     async with cockpit() as ui:
         ui.world.lose("gone")
         await ui.settle(lambda: "next try in 3600s" in ui.text())
@@ -56,7 +56,7 @@ async def test_back_off_and_retry_by_key(cockpit, monkeypatch) -> None:
 async def test_a_crashed_engine_is_replaced_while_operations_run(
     cockpit, monkeypatch, dismissed: bool, starts: list[bool]
 ) -> None:
-    monkeypatch.setattr(link, "FIRST_RECONNECT_DELAY", 0.01)
+    monkeypatch.setattr(engine_connection, "FIRST_RECONNECT_DELAY", 0.01)
     running = OperationRecord(1, DrainOrder(), "anna", "", NOW, OperationState.RUNNING, (NodeRecord("node01"),), Pace())
     world = FakeWorld()
     world.operations[1] = running
@@ -87,8 +87,8 @@ async def test_an_engine_that_is_being_started_is_no_error(cockpit, monkeypatch)
 
 
 async def test_an_engine_that_never_was_there(cockpit, monkeypatch) -> None:
-    monkeypatch.setattr(link, "FIRST_RECONNECT_DELAY", 0.01)
-    monkeypatch.setattr(link, "MAX_RECONNECT_DELAY", 0.01)
+    monkeypatch.setattr(engine_connection, "FIRST_RECONNECT_DELAY", 0.01)
+    monkeypatch.setattr(engine_connection, "MAX_RECONNECT_DELAY", 0.01)
     world = FakeWorld()
     world.down = True
     async with cockpit(world) as ui:
@@ -100,8 +100,8 @@ async def test_an_engine_that_never_was_there(cockpit, monkeypatch) -> None:
 
 async def test_why_no_engine_started_stands_in_place_of_the_nodes(cockpit, monkeypatch) -> None:
     """And goes on standing there while it is only looked for; the nodes come when it answers."""
-    monkeypatch.setattr(link, "FIRST_RECONNECT_DELAY", 0.01)
-    monkeypatch.setattr(link, "MAX_RECONNECT_DELAY", 0.01)
+    monkeypatch.setattr(engine_connection, "FIRST_RECONNECT_DELAY", 0.01)
+    monkeypatch.setattr(engine_connection, "MAX_RECONNECT_DELAY", 0.01)
     world = FakeWorld()
     world.down = True
     connect = world.connect
@@ -132,8 +132,8 @@ async def test_the_order_of_delays_doubles_up_to_a_limit(monkeypatch) -> None:
 
     tries: list[float] = []
     enough = asyncio.Event()
-    monkeypatch.setattr(link, "FIRST_RECONNECT_DELAY", 0.01)
-    monkeypatch.setattr(link, "MAX_RECONNECT_DELAY", 0.04)
+    monkeypatch.setattr(engine_connection, "FIRST_RECONNECT_DELAY", 0.01)
+    monkeypatch.setattr(engine_connection, "MAX_RECONNECT_DELAY", 0.04)
     store = EngineStateStore(lambda: NOW)
 
     async def connect(start: bool):
@@ -149,7 +149,7 @@ async def test_the_order_of_delays_doubles_up_to_a_limit(monkeypatch) -> None:
         real(self, reason, retry_at)
 
     monkeypatch.setattr(EngineStateStore, "mark_offline", offline)
-    task = asyncio.create_task(link.EngineLink(store, connect).run())
+    task = asyncio.create_task(engine_connection.EngineLink(store, connect).run())
     async with asyncio.timeout(10):
         await enough.wait()
     task.cancel()
@@ -160,7 +160,7 @@ async def test_the_order_of_delays_doubles_up_to_a_limit(monkeypatch) -> None:
 
 
 async def test_a_slow_client_is_told_and_connects_again(cockpit, monkeypatch) -> None:
-    monkeypatch.setattr(link, "FIRST_RECONNECT_DELAY", 0.01)
+    monkeypatch.setattr(engine_connection, "FIRST_RECONNECT_DELAY", 0.01)
     async with cockpit() as ui:
         assert ui.world.of(wire.Watch) == [wire.Watch(summaries=True)]
         ui.world.engine.on_lost("this client reads too slowly")
@@ -169,7 +169,7 @@ async def test_a_slow_client_is_told_and_connects_again(cockpit, monkeypatch) ->
 
 
 async def test_writing_ends_with_the_connection(cockpit, monkeypatch) -> None:
-    monkeypatch.setattr(link, "FIRST_RECONNECT_DELAY", 3600.0)
+    monkeypatch.setattr(engine_connection, "FIRST_RECONNECT_DELAY", 3600.0)
     async with cockpit() as ui:
         await ui.press("c", "i")
         await ui.settle(lambda: ui.main.view.tile.console.writing)
@@ -199,7 +199,7 @@ async def test_a_notice_that_ends_and_returns_gets_another_toast(cockpit) -> Non
 
 
 async def test_a_long_reason_is_shown_in_full(cockpit, monkeypatch) -> None:
-    monkeypatch.setattr(link, "FIRST_RECONNECT_DELAY", 3600.0)
+    monkeypatch.setattr(engine_connection, "FIRST_RECONNECT_DELAY", 3600.0)
     reason = "\n".join(f"inventory.yaml:{line}:1: error: expected a name, found [/]" for line in range(1, 8))
     async with cockpit() as ui:
         ui.world.lose(reason)
@@ -212,7 +212,7 @@ async def test_a_long_reason_is_shown_in_full(cockpit, monkeypatch) -> None:
 async def test_a_directory_that_is_not_ours_is_said(cockpit, monkeypatch) -> None:
     from plasmatui.paths import UnsafeDirectoryError
 
-    monkeypatch.setattr(link, "FIRST_RECONNECT_DELAY", 3600.0)
+    monkeypatch.setattr(engine_connection, "FIRST_RECONNECT_DELAY", 3600.0)
     world = FakeWorld()
     world.down = True
 

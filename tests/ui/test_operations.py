@@ -28,7 +28,7 @@ from plasmatui.model.words import OperationState, PowerAction, StepResult
 from plasmatui.ui.commands.operations import undo_action_of
 from plasmatui.ui.dialogs import base
 from plasmatui.ui.dialogs.commandlog import CommandLogDialog
-from plasmatui.ui.dialogs.running import AnswerDialog, RetryDialog
+from plasmatui.ui.dialogs.running_operation import AnswerDialog, RetryDialog
 from tests.ui import pipelines
 from tests.ui.fake import NOW, FakeWorld
 from tests.ui.pipelines import INSTALL

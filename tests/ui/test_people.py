@@ -10,7 +10,7 @@ from plasmatui.model.node import NodeLock, NodeNote
 from plasmatui.model.operation import InstallOrder, PowerOrder, ReprovisionOrder
 from plasmatui.model.words import PowerAction, Role
 from plasmatui.ui.commands.actions import ACTIONS, BY_ID
-from plasmatui.ui.dialogs.people import LockDialog, NoteDialog, WhoDialog
+from plasmatui.ui.dialogs.team import LockDialog, NoteDialog, WhoDialog
 from tests.ui.fake import NOW, FakeWorld
 
 LOCK = NodeLock("ben", 1001, "new [/] disk", NOW - 600)

@@ -5,7 +5,7 @@ from __future__ import annotations
 import pytest
 from msgspec.structs import replace
 
-from plasmatui.cli.orders.records import operation_lines
+from plasmatui.cli.orders.operation_output import operation_lines
 from plasmatui.model.event import AuditLine
 from plasmatui.model.operation import ProvisionOrder, RebootOrder, UpdateOrder
 from plasmatui.model.step import Phase, PhaseRecord

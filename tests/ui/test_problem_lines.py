@@ -25,10 +25,10 @@ from plasmatui.report.lines import to_plain_text
 from plasmatui.report.next_step_text import describe_next_step
 from plasmatui.report.node_summary import node_status
 from plasmatui.report.problems import list_problems
-from plasmatui.ui.dialogs.running import RetryDialog
+from plasmatui.ui.dialogs.running_operation import RetryDialog
 from plasmatui.ui.lines import wrap_line
+from plasmatui.ui.nodes.next_step import next_step_for_selection
 from plasmatui.ui.nodes.problem_rows import problem_box_rows
-from plasmatui.ui.nodes.remedies import next_step_for_selection
 from plasmatui.ui.nodes.status_lines import status_tab_lines
 from plasmatui.ui.nodes.summary import problem_box_lines as problem_lines_of_box
 from tests.support.states import FAILED_IAM, LOST_MAINS, finding, node

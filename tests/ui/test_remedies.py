@@ -26,8 +26,8 @@ from plasmatui.model.why_off import OffReason, WhyOff
 from plasmatui.model.words import BmcStatus, Health, Lifecycle, OperationState, Power, PowerAction, Severity, Stage
 from plasmatui.operations.runner.hazard_check import with_hazard_notes
 from plasmatui.report.operation_next_steps import command_step
-from plasmatui.ui.dialogs.waiting import WaitingDialog
-from plasmatui.ui.nodes.remedies import RESCUE, command_after_manual_step, next_step_for_selection, step_label
+from plasmatui.ui.dialogs.wait_step import WaitingDialog
+from plasmatui.ui.nodes.next_step import RESCUE, command_after_manual_step, next_step_for_selection, step_label
 from plasmatui.ui.screens.docs import DocsScreen
 from tests.support.states import LOST_MAINS
 from tests.ui.fake import NOW, FakeWorld

@@ -13,7 +13,7 @@ from plasmatui.model.words import BmcStatus, Health, Lifecycle, Power, PowerActi
 from plasmatui.paths import state_root
 from plasmatui.ui.commands.actions import ACTIONS
 from plasmatui.ui.commands.command_line import CommandLine
-from plasmatui.ui.commands.orders import OperationDialogOpener
+from plasmatui.ui.commands.operation_dialogs import OperationDialogOpener
 from tests.ui.clusters import cluster
 from tests.ui.fake import NOW, rack
 from tests.ui.pipelines import UPDATE, in_waves, operation

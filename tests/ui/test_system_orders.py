@@ -28,7 +28,7 @@ from plasmatui.model.operation import (
 from plasmatui.model.orders.own import OwnOrder
 from plasmatui.model.words import OperationState, RebootRule
 from plasmatui.ui.dialogs.generations import GenerationsDialog
-from plasmatui.ui.dialogs.running import PlanChangedDialog, RetryDialog
+from plasmatui.ui.dialogs.running_operation import PlanChangedDialog, RetryDialog
 
 KEYS = [
     ("B i", BootOrder()),

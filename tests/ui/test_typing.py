@@ -15,11 +15,11 @@ from plasmatui.model import wire
 from plasmatui.model.node import ConsoleState, PenHolder
 from plasmatui.model.words import ConsoleStatus
 from plasmatui.ui.commands import key_pause
-from plasmatui.ui.console import typing_stopped, writer
+from plasmatui.ui.console import typing_controller, typing_stopped
 from plasmatui.ui.dialogs import base
 from plasmatui.ui.dialogs.base import ConfirmDialog
 from plasmatui.ui.screens import main
-from plasmatui.ui.state import link
+from plasmatui.ui.state import engine_connection
 from tests.ui.conftest import Cockpit
 from tests.ui.fake import NOW, FakeWorld
 
@@ -61,9 +61,9 @@ class Hands:
 @pytest.fixture
 def hands(monkeypatch: pytest.MonkeyPatch) -> Hands:
     made = Hands()
-    for module in (typing_stopped, writer):
+    for module in (typing_stopped, typing_controller):
         monkeypatch.setattr(module, "KeyPause", made.wait_for_pause)
-    for module in (typing_stopped, writer, main):
+    for module in (typing_stopped, typing_controller, main):
         monkeypatch.setattr(module, "monotonic", lambda: made.now)
     return made
 
@@ -121,7 +121,7 @@ async def by_a_dialog(ui: Cockpit) -> None:
 
 async def by_a_refusal(ui: Cockpit) -> None:
     def refuse(engine: Any, body: Any) -> Any:
-        raise link.EngineError(wire.Problem("locked", "node01 is locked by anna"))
+        raise engine_connection.EngineError(wire.Problem("locked", "node01 is locked by anna"))
 
     ui.world.answers[wire.ConsoleWrite] = refuse
 
@@ -241,7 +241,7 @@ async def test_a_click_on_another_tile_is_no_order_either(cockpit, hands: Hands)
 
 async def test_who_may_not_write_and_types_orders_nothing(cockpit) -> None:
     def refuse(engine: Any, body: Any) -> Any:
-        raise link.EngineError(wire.Problem("locked", "node01 is locked by anna"))
+        raise engine_connection.EngineError(wire.Problem("locked", "node01 is locked by anna"))
 
     world = FakeWorld()
     world.answers[wire.ConsolePen] = refuse

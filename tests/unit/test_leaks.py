@@ -54,7 +54,7 @@ def test_new_method():
 def test_settings_are_undone_and_a_stand_in_that_stays_fails_its_own_file(tmp_path):
     for name, text in FILES.items():
         (tmp_path / name).write_text(
-            f"import os, pytest\nfrom plasmatui import units\nfrom plasmatui.cli import hints\n{text}"
+            f"import os, pytest\nfrom plasmatui import units\nfrom plasmatui.cli import global_option_hints\n{text}"
         )
     (tmp_path / "pytest.ini").touch()
     done = subprocess.run(

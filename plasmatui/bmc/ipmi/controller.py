@@ -26,7 +26,7 @@ from plasmatui.bmc.ipmi.status_codes import (
     SessionLostError,
 )
 from plasmatui.model.quirks import OPEN_SESSION_LEVEL
-from plasmatui.trace import traced
+from plasmatui.trace import request_records
 from plasmatui.trace.recording import TraceRecord
 
 COMMAND_TIMEOUT: Final = 6.0
@@ -97,7 +97,7 @@ class IpmiController(IpmiControllerBase):
         timeout = timeout or self.target.timeout or COMMAND_TIMEOUT
         async with self._exclusive_access():
             session = await self._ensure_session()
-            with traced.ipmi_record(self.target.node, netfn, command, data) as record:
+            with request_records.ipmi_record(self.target.node, netfn, command, data) as record:
                 try:
                     reply = await session.exchange(
                         netfn, command, data, timeout=timeout, lun=lun, bridge=bridge, retransmit_for=retransmit_for
@@ -154,7 +154,7 @@ class IpmiController(IpmiControllerBase):
             self._drop_session("the session was lost")
             old = None
         try:
-            with traced.login_record("ipmi", self.target.node) as record:
+            with request_records.login_record("ipmi", self.target.node) as record:
                 session = await self._log_in(record)
         except BmcError as error:
             if old is not None and error.id != "bmc-unreachable":  # the BMC is there, perhaps without a free session

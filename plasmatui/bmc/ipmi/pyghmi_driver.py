@@ -12,13 +12,13 @@ import math
 from collections.abc import Callable
 from typing import Any, Final
 
-from plasmatui.base.launch import python_module_argv
+from plasmatui.base.own_process_commands import python_module_argv
 from plasmatui.bmc.controller import BmcError, BmcTarget, Console
 from plasmatui.bmc.ipmi.controller_base import IPMI_PORT, IpmiControllerBase
 from plasmatui.bmc.ipmi.sol import MAX_QUEUED_BYTES
 from plasmatui.bmc.ipmi.status_codes import ADMINISTRATOR, IpmiReply
 from plasmatui.text import clean_line
-from plasmatui.trace import traced
+from plasmatui.trace import request_records
 
 REQUEST_TIMEOUT: Final = 30.0
 """Seconds for a request, unless the inventory sets a longer `timeout`. pyghmi usually gives up before."""
@@ -65,7 +65,7 @@ class PyghmiController(IpmiControllerBase):
         If `retransmit_for` is set, the command is never retransmitted, because pyghmi would repeat it for many seconds.
         """
         request = {"netfn": netfn, "command": command, "data": data.hex(), "lun": lun, "bridge": bridge}
-        with traced.ipmi_record(self.target.node, netfn, command, data) as record:
+        with request_records.ipmi_record(self.target.node, netfn, command, data) as record:
             answer = await self._run_request({"do": "command", **request, "retry": retransmit_for == math.inf})
             reply = IpmiReply(answer["code"], bytes.fromhex(answer["data"]))
             record.set_answer(reply.code, reply.data)
@@ -127,7 +127,7 @@ class PyghmiController(IpmiControllerBase):
 
     async def _exchange(self, request: dict[str, object] | None) -> dict[str, Any]:
         if self._reader_task is None or self._reader_task.done():
-            with traced.login_record("ipmi", self.target.node):
+            with request_records.login_record("ipmi", self.target.node):
                 await self._start_worker_and_log_in()
         if request is None:
             return {}

@@ -16,8 +16,8 @@ from collections.abc import Callable
 from io import FileIO
 from typing import Final
 
-from plasmatui.base.masking import mask_secrets
 from plasmatui.base.proxies import environment_without_proxy
+from plasmatui.base.secret_masking import mask_secrets
 from plasmatui.bmc.controller import BmcError, Console
 from plasmatui.bmc.lines.console_stream import ConsoleStream
 from plasmatui.trace import private

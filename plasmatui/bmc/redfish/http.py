@@ -22,7 +22,7 @@ from typing import Final
 
 import httpx
 
-from plasmatui.base import masking
+from plasmatui.base import secret_masking
 from plasmatui.base.hostnames import is_same_host
 from plasmatui.base.tls import exception_chain
 from plasmatui.bmc.controller import BmcError, BmcTarget, InPostError, PasswordChangeRequiredError
@@ -34,7 +34,7 @@ from plasmatui.bmc.retries import HTTP_TIMEOUT
 from plasmatui.model.command import CommandError
 from plasmatui.model.quirks import IN_POST_MESSAGE, PASSWORD_CHANGE_MESSAGES, TEMPORARY_MESSAGES, TEMPORARY_STATUS
 from plasmatui.text import clean_line
-from plasmatui.trace import traced, unexpected_answers
+from plasmatui.trace import request_records, unexpected_answers
 from plasmatui.trace.recording import TraceRecord, withheld_from_trace
 
 HTTPS_PORT: Final = 443
@@ -362,10 +362,10 @@ class RedfishHttp:
         headers: Mapping[str, str],
     ) -> RedfishResponse:
         if isinstance(body, _LoginBody):
-            record = traced.redfish_login_record(self._target.node, path, self._target.username)
+            record = request_records.redfish_login_record(self._target.node, path, self._target.username)
         else:
-            record = traced.redfish_record(self._target.node, method, path, body)
-        record.request_headers = traced.redact_headers(headers)
+            record = request_records.redfish_record(self._target.node, method, path, body)
+        record.request_headers = request_records.redact_headers(headers)
         with record:
             return await self._send(client, method, path, body, headers, record)
 
@@ -434,7 +434,7 @@ class RedfishHttp:
         finally:
             record.set_answer(response.status_code, bytes(data))
             if record.keeps_output:
-                record.headers = traced.redact_headers(response.headers)
+                record.headers = request_records.redact_headers(response.headers)
         return bytes(data)
 
     async def _read_body_into(self, data: bytearray, response: httpx.Response, what: str) -> bool:
@@ -609,7 +609,7 @@ def _should_try_basic_auth(response: RedfishResponse, error: BmcError) -> bool:
 
 def _basic_auth_header(username: str, password: str) -> dict[str, str]:
     encoded = base64.b64encode(f"{username}:{password}".encode()).decode()
-    masking.add_secret(encoded)  # a refusal may quote the header
+    secret_masking.add_secret(encoded)  # a refusal may quote the header
     return {"Authorization": f"Basic {encoded}"}
 
 

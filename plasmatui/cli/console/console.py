@@ -9,7 +9,7 @@ import click
 from plasmatui.cli.completion import complete_node
 from plasmatui.cli.engine_link import engine_connection, run_async
 from plasmatui.cli.failure import EXIT_USAGE, Failure
-from plasmatui.cli.sets import select_one_node
+from plasmatui.cli.node_sets import select_one_node
 from plasmatui.cli.settings import Settings
 
 

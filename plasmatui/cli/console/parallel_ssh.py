@@ -13,8 +13,8 @@ import msgspec
 from plasmatui.cli.console.piped_input import PipedInput
 from plasmatui.cli.engine_link import engine_connection, run_async
 from plasmatui.cli.failure import EXIT_FAILED, EXIT_USAGE, Failure, exit_code_of_results
+from plasmatui.cli.node_sets import fold
 from plasmatui.cli.output import LiveLine, collate_results, json_error, print_json, print_note, print_verbatim, sanitise
-from plasmatui.cli.sets import fold
 from plasmatui.cli.settings import Settings
 from plasmatui.client.connection import EngineClient
 from plasmatui.client.errors import EngineUnreachableError

@@ -13,8 +13,8 @@ from plasmatui.cli.console.parallel_ssh import run_on_node_set
 from plasmatui.cli.console.ssh_child import exit_like_child, run_child
 from plasmatui.cli.engine_link import connect_to_running_engine, engine_connection, expect_reply, run_async
 from plasmatui.cli.failure import EXIT_FAILED, EXIT_OK, Failure
+from plasmatui.cli.node_sets import select_nodes, select_one_node
 from plasmatui.cli.output import print_note, print_verbatim, sanitise
-from plasmatui.cli.sets import select_nodes, select_one_node
 from plasmatui.cli.settings import Settings
 from plasmatui.client.errors import EngineError, EngineUnreachableError
 from plasmatui.model import wire

@@ -8,7 +8,7 @@ import subprocess
 from collections.abc import Sequence
 from typing import Final
 
-from plasmatui.base.orphans import terminate_with_parent_hook
+from plasmatui.base.child_lifetime import terminate_with_parent_hook
 
 _FORWARDED_SIGNALS: Final = (signal.SIGHUP, signal.SIGINT, signal.SIGQUIT, signal.SIGTERM)
 

@@ -11,12 +11,12 @@ import click
 
 from plasmatui.cli.completion import complete_node
 from plasmatui.cli.failure import EXIT_FAILED, EXIT_OK, EXIT_REFUSED, EXIT_SOME_FAILED, EXIT_USAGE, Failure
-from plasmatui.cli.group import SuggestingGroup
 from plasmatui.cli.images.listing import image_check_json, image_check_lines
-from plasmatui.cli.images.reporting import show_byte_progress, store_errors_as_failures
+from plasmatui.cli.images.progress_output import show_byte_progress, store_errors_as_failures
 from plasmatui.cli.images.signing import prepare_signing
 from plasmatui.cli.output import print_json, print_note, print_result, sanitise
 from plasmatui.cli.settings import Settings
+from plasmatui.cli.suggesting_group import SuggestingGroup
 
 if TYPE_CHECKING:
     from plasmatui.inventory.inventory import Inventory, Pxe

@@ -8,8 +8,8 @@ from pathlib import Path
 from plasmatui import units
 from plasmatui.base.files import write_atomic
 from plasmatui.cli.failure import EXIT_FAILED, EXIT_USAGE, Failure
+from plasmatui.cli.node_sets import select_one_node
 from plasmatui.cli.output import print_note, print_result, sanitise
-from plasmatui.cli.sets import select_one_node
 from plasmatui.inventory.inventory import Inventory
 from plasmatui.inventory.machines import BootWay
 from plasmatui.pxe.iso import IsoError

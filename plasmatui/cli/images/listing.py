@@ -35,7 +35,7 @@ async def _query_booted_versions(settings: Settings, store: ImageStore) -> Boote
 
     from plasmatui.client import EngineClient, EngineError, EngineUnreachableError
     from plasmatui.paths import engine_paths
-    from plasmatui.pxe.images.booted import MAX_SEARCHED_BOOTS, booted_version
+    from plasmatui.pxe.images.booted_version import MAX_SEARCHED_BOOTS, booted_version
     from plasmatui.pxe.images.store import ImageStoreError
 
     try:
@@ -59,7 +59,7 @@ def print_versions(
     versions: Sequence[StoredVersion], booted: BootedVersionByNode | None, node_count: int | None, bits_per_second: int
 ) -> None:
     """Print the table of versions. `node_count` and `bits_per_second` give the download time."""
-    from plasmatui.pxe.images.stock import describe_version
+    from plasmatui.pxe.images.store_status import describe_version
 
     plan = [] if node_count is None else [f"{node_count} NODES"]
     nodes_by_version: dict[str, list[str]] = {}

@@ -14,11 +14,11 @@ from plasmatui import units
 from plasmatui.base.users import user_name
 from plasmatui.cli.completion import complete_node_set
 from plasmatui.cli.failure import EXIT_FAILED, EXIT_OK, EXIT_USAGE, Failure
-from plasmatui.cli.group import SuggestingGroup
 from plasmatui.cli.images.serve_rpc import RpcOptions, RpcService, why_rpc_unavailable
 from plasmatui.cli.images.serve_tls import https_context
 from plasmatui.cli.output import format_table, print_json, print_note, print_result, print_verbatim, sanitise
 from plasmatui.cli.settings import Settings
+from plasmatui.cli.suggesting_group import SuggestingGroup
 
 if TYPE_CHECKING:
     import socket
@@ -157,7 +157,7 @@ def _run_boot_servers(
 
     from plasmatui.inventory import builtin
     from plasmatui.pxe.builtin.supervisor import DnsmasqSupervisor
-    from plasmatui.pxe.images.repair import repair_installers
+    from plasmatui.pxe.images.old_installer_repair import repair_installers
     from plasmatui.pxe.images.store import ImageStore as ImageStore
     from plasmatui.pxe.installers.offers import OfferStore
     from plasmatui.pxe.service.inventory_source import InventorySource
@@ -280,7 +280,7 @@ def _open_source_and_images(locations: ServeLocations) -> tuple[BootConfigSource
     default_address = DEFAULT_LISTEN_ADDRESS
     images = locations.images_path
     if locations.data_path is not None:
-        from plasmatui.pxe.service.sources import open_data_directory
+        from plasmatui.pxe.service.data_directory import open_data_directory
 
         try:
             source = open_data_directory(locations.data_path)
@@ -463,8 +463,8 @@ def _describe_boot_file(files: ServedDirectory | None, path: str) -> str:
 
 
 def _boots_from_disk_since(locations: ServeLocations, source: BootConfigSource, mac: str | None) -> float | None:
+    from plasmatui.pxe.service.install_decision import boots_from_disk_since
     from plasmatui.pxe.service.install_once import StateFileError
-    from plasmatui.pxe.service.pending import boots_from_disk_since
 
     if mac is None or (
         locations.data_path is not None and not (locations.installs_once and _boot_states_path(locations).exists())
@@ -550,7 +550,7 @@ def _macs_of_argument(locations: ServeLocations, machine: str) -> tuple[str, ...
             EXIT_USAGE, f"{machine!r} is not a MAC address", "a data directory has no node names, so give a MAC address"
         )
     from plasmatui.cli.inventories import load_inventory
-    from plasmatui.cli.sets import select_nodes
+    from plasmatui.cli.node_sets import select_nodes
 
     nodes = load_inventory(locations.settings).nodes
     macs = tuple(mac for name in select_nodes(machine, tuple(nodes.values())) for mac in nodes[name].macs)

@@ -11,9 +11,9 @@ import click
 from plasmatui import units
 from plasmatui.backups.manifest import Backup, BackupError, NodeManifest, find_backups, read_backup
 from plasmatui.cli.failure import EXIT_FAILED, EXIT_OK, EXIT_SOME_FAILED, EXIT_USAGE, Failure
+from plasmatui.cli.node_sets import fold
 from plasmatui.cli.orders.command_builder import build_order_command
 from plasmatui.cli.output import LiveLine, format_table, print_json, print_note, print_result, sanitise
-from plasmatui.cli.sets import fold
 from plasmatui.cli.settings import RemoteInventoryError, Settings
 from plasmatui.model.operation import BackupOrder
 

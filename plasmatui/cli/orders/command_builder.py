@@ -11,11 +11,11 @@ import click
 from plasmatui.cli.completion import complete_node_set
 from plasmatui.cli.failure import EXIT_USAGE, Failure
 from plasmatui.cli.help import NODE_SET_HELP
+from plasmatui.cli.node_sets import ALL_NODES
+from plasmatui.cli.orders.operation_output import NodeJsonBuilder, node_outcome_json
 from plasmatui.cli.orders.options import OrderOptions, destructive_order_options, order_options
-from plasmatui.cli.orders.order import run_order
-from plasmatui.cli.orders.records import NodeJsonBuilder, node_outcome_json
+from plasmatui.cli.orders.run_operation import run_order
 from plasmatui.cli.set_examples import example_command_line
-from plasmatui.cli.sets import ALL_NODES
 from plasmatui.cli.settings import Settings
 from plasmatui.client.orders import SET, made, missing_quotes, name_of, parameters
 from plasmatui.model.order import BaseOrder

@@ -12,10 +12,10 @@ import click
 import msgspec
 
 from plasmatui.cli.failure import EXIT_FAILED, EXIT_REFUSED, EXIT_USAGE, Failure
+from plasmatui.cli.node_sets import fold
+from plasmatui.cli.orders.operation_output import REFUSAL_ERROR_IDS, flake_json
 from plasmatui.cli.orders.options import OrderOptions
-from plasmatui.cli.orders.records import REFUSAL_ERROR_IDS, flake_json
 from plasmatui.cli.output import colour_lines, group_results, json_error, print_json, print_note, print_result, sanitise
-from plasmatui.cli.sets import fold
 from plasmatui.model.operation import (
     InstallOrder,
     NodePlan,

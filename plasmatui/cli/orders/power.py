@@ -7,12 +7,12 @@ from typing import Any
 import click
 
 from plasmatui.cli.completion import complete_node_set
-from plasmatui.cli.group import SuggestingGroup
 from plasmatui.cli.orders.command_builder import build_order_command
 from plasmatui.cli.output import print_verbatim
 from plasmatui.cli.settings import Settings
 from plasmatui.cli.show.hardware import query_nodes
 from plasmatui.cli.show.power_status import format_power_status
+from plasmatui.cli.suggesting_group import SuggestingGroup
 from plasmatui.model.node import NodeState
 from plasmatui.model.operation import NodeRecord, PowerOrder
 from plasmatui.model.words import Power, PowerAction

@@ -11,7 +11,7 @@ from collections.abc import Iterator
 from pathlib import Path
 from typing import IO
 
-from plasmatui.base.launch import python_module_argv
+from plasmatui.base.own_process_commands import python_module_argv
 from plasmatui.cli.failure import EXIT_FAILED, Failure
 from plasmatui.cli.output import print_note
 from plasmatui.paths import EnginePaths, UnsafeDirectoryError, boot_states, engine_paths, make_private, runtime_root

@@ -9,16 +9,16 @@ from collections.abc import Sequence
 from plasmatui.cli.engine_link import engine_connection, expect_reply, run_async
 from plasmatui.cli.failure import EXIT_FAILED, EXIT_USAGE, Failure, exit_code_of_results
 from plasmatui.cli.inventories import InvalidInventoryFailure, load_valid_inventory
+from plasmatui.cli.node_sets import fold, select_nodes
 from plasmatui.cli.output import LiveLine, print_note, print_result, sanitise
-from plasmatui.cli.sets import fold, select_nodes
 from plasmatui.cli.settings import Settings
 from plasmatui.cli.setup.disks import ask_disks
 from plasmatui.cli.setup.questions import Questions
 from plasmatui.cli.setup.steps import write_errors_as_failures
-from plasmatui.cli.site.renamed import move_renamed_folders
+from plasmatui.cli.site.renamed_nodes import move_renamed_folders
 from plasmatui.client import EngineError
-from plasmatui.flake.deployed import is_generated_flake
-from plasmatui.flake.generated import generated_flake_directory, uses_generated_flake
+from plasmatui.flake.deployed_settings import is_generated_flake
+from plasmatui.flake.regeneration import generated_flake_directory, uses_generated_flake
 from plasmatui.importing.tools.nixfiles import flake_at
 from plasmatui.inventory.inventory import Inventory, InventoryError
 from plasmatui.inventory.text.edit import Editor, Value

@@ -16,10 +16,10 @@ from typing import Final
 from plasmatui.base.hostnames import canonical_host
 from plasmatui.cli.failure import EXIT_FAILED, EXIT_USAGE, Failure
 from plasmatui.cli.output import LiveLine, print_note, sanitise
-from plasmatui.cli.setup.domains import ask_domains, list_domains
+from plasmatui.cli.setup.discovered_machines import SetupMachines, parse_node_names, unused_node_names
+from plasmatui.cli.setup.libvirt_domains import ask_domains, list_domains
 from plasmatui.cli.setup.questions import NONE_ANSWER, Answers, Questions
-from plasmatui.cli.setup.rack import SetupMachines, parse_node_names, unused_node_names
-from plasmatui.cli.setup.servers import ask_servers
+from plasmatui.cli.setup.rented_servers import ask_servers
 from plasmatui.cli.site.discover import (
     find_bmcs,
     keep_working_bmcs,
@@ -32,8 +32,8 @@ from plasmatui.cli.site.discover import (
 from plasmatui.cli.verbose import run_traced, with_verbose_hint
 from plasmatui.importing.files import read_source
 from plasmatui.importing.formats import read_machines_of_files
-from plasmatui.importing.join import common_domain_of, join_entries
 from plasmatui.importing.machine import ImportNotes, ListedMachine, UnreadableListError
+from plasmatui.importing.merge_entries import common_domain_of, join_entries
 from plasmatui.importing.title_words import is_title
 from plasmatui.importing.tools.nixfiles import flake_at
 from plasmatui.importing.write import BMC_PASSWORD_VARIABLE, PasswordReferences, SharedBmcLogin
@@ -51,7 +51,7 @@ from plasmatui.offline.search_targets import (
 )
 from plasmatui.setup.files import SetupFiles
 from plasmatui.setup.ssh_servers import parse_destinations
-from plasmatui.setup.virtual import is_libvirt_uri
+from plasmatui.setup.vm_discovery import is_libvirt_uri
 
 _ADDRESS_LINE_RE: Final = re.compile(r"[\w+]+://[^\s,;]+|[\w\[:][\w.:/\[\]-]*[\w\]]")
 """A line that is meant to be one address. Lists for `import` have several words in some line, or a key's colon."""

@@ -12,7 +12,7 @@ from plasmatui.inventory.inventory import Inventory
 from plasmatui.inventory.loader import load
 from plasmatui.paths import make_private
 from plasmatui.setup.files import SetupFiles
-from plasmatui.setup.missing import find_missing_prerequisites
+from plasmatui.setup.missing_prerequisites import find_missing_prerequisites
 from plasmatui.setup.nix import (
     NixInstallPlan,
     missing_program_advice,

@@ -10,12 +10,12 @@ from click.core import ParameterSource
 from plasmatui.cli.completion import complete_node_set
 from plasmatui.cli.engine_link import refresh_running_engine, require_writable, run_async
 from plasmatui.cli.failure import EXIT_OK, EXIT_SOME_FAILED
-from plasmatui.cli.group import SuggestingGroup
 from plasmatui.cli.images.images import INSTALLER_SOURCE_VARIABLE
+from plasmatui.cli.node_sets import ALL_NODES
 from plasmatui.cli.output import print_note
-from plasmatui.cli.sets import ALL_NODES
 from plasmatui.cli.settings import Settings
 from plasmatui.cli.setup.questions import Answers, Questions
+from plasmatui.cli.suggesting_group import SuggestingGroup
 
 _PORT_TYPE = click.IntRange(1, 65535)
 _yes_option = click.option(
@@ -100,7 +100,7 @@ def setup(context: click.Context, /, no_screen: bool, yes: bool, **given: Any) -
     questions = Questions(yes=yes)
     settings, complete = set_up_site(settings, Answers(**given), questions)
     if questions.is_interactive and not no_screen:
-        from plasmatui.cli.screen import open_screen
+        from plasmatui.cli.open_tui import open_screen
 
         questions.pause()
         return open_screen(settings)

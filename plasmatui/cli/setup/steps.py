@@ -19,15 +19,15 @@ from plasmatui.cli.images.images import INSTALLER_SOURCE_VARIABLE
 from plasmatui.cli.inventories import load_valid_inventory
 from plasmatui.cli.output import format_table, print_note, sanitise
 from plasmatui.cli.settings import NoInventoryError, Settings
-from plasmatui.cli.setup.adding import add_machines
-from plasmatui.cli.setup.domains import virsh_default_lines
+from plasmatui.cli.setup.add_machines import add_machines
+from plasmatui.cli.setup.discovered_machines import SetupMachines
+from plasmatui.cli.setup.libvirt_domains import virsh_default_lines
 from plasmatui.cli.setup.machines import ask_firmware, ask_machines, names_ssh_logins, save_passwords
 from plasmatui.cli.setup.network import offer_network_update
 from plasmatui.cli.setup.nix import finish_nix_setup, offer_nix
 from plasmatui.cli.setup.questions import NONE_ANSWER, Answers, Questions
-from plasmatui.cli.setup.rack import SetupMachines
-from plasmatui.cli.setup.servers import ARM_PROFILE, authorize_site_key
-from plasmatui.cli.setup.services import RootScriptDeclinedError, start_services
+from plasmatui.cli.setup.rented_servers import ARM_PROFILE, authorize_site_key
+from plasmatui.cli.setup.start_units import RootScriptDeclinedError, start_services
 from plasmatui.cli.setup.without_dhcp import ask_addresses, check_isos, may_answer_dhcp
 from plasmatui.importing import write
 from plasmatui.inventory.inventory import BUILTIN, NO_DHCP, Inventory, Pxe
@@ -36,14 +36,14 @@ from plasmatui.inventory.secrets import secrets_in
 from plasmatui.inventory.sections.consoles import NO_CONSOLE
 from plasmatui.inventory.text.edit import EditError, Value, checked
 from plasmatui.paths import UnsafeDirectoryError, is_there
-from plasmatui.pxe.images.repair import repair_installers
+from plasmatui.pxe.images.old_installer_repair import repair_installers
 from plasmatui.pxe.images.store import ImageStore
 from plasmatui.setup.environment_file import EnvironmentFile
 from plasmatui.setup.files import SetupFiles, setting_lines
 from plasmatui.setup.host import find_free_port
-from plasmatui.setup.missing import find_missing_prerequisites, usable_images
+from plasmatui.setup.missing_prerequisites import find_missing_prerequisites, usable_images
 from plasmatui.setup.relocation import copy_host_keys_to_site, corrected_paths, walk_settings
-from plasmatui.setup.services import ENGINE_UNIT, UnitFileError, find_engine_unit
+from plasmatui.setup.systemd_units import ENGINE_UNIT, UnitFileError, find_engine_unit
 
 _ACCEPT_NEW: Final = "accept-new"
 

@@ -10,7 +10,7 @@ from plasmatui.cli.failure import EXIT_FAILED, EXIT_OK
 from plasmatui.cli.output import print_note, print_result, sanitise
 from plasmatui.cli.settings import Settings
 from plasmatui.cli.setup.questions import Questions
-from plasmatui.cli.setup.services import run_as_root, show_script, stop_idle_engine
+from plasmatui.cli.setup.start_units import run_as_root, show_script, stop_idle_engine
 from plasmatui.cli.setup.steps import inventory_path_for_setup, write_errors_as_failures
 from plasmatui.inventory import builtin
 from plasmatui.inventory.inventory import InventoryError
@@ -21,7 +21,7 @@ from plasmatui.pxe.builtin.leases import read_leases
 from plasmatui.pxe.builtin.status import DhcpMode, last_status
 from plasmatui.setup.files import SetupFiles
 from plasmatui.setup.nix import tools_profile_path
-from plasmatui.setup.services import NIXOS_ENGINE_UNIT, SystemdUnits, find_engine_unit
+from plasmatui.setup.systemd_units import NIXOS_ENGINE_UNIT, SystemdUnits, find_engine_unit
 
 
 def undo_setup(settings: Settings, questions: Questions) -> int:

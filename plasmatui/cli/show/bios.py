@@ -6,8 +6,8 @@ import click
 
 from plasmatui.cli.completion import complete_node_set
 from plasmatui.cli.failure import exit_code_of_results
+from plasmatui.cli.node_sets import ALL_NODES
 from plasmatui.cli.output import colour_lines, json_error, print_json, print_note, print_result, sanitise
-from plasmatui.cli.sets import ALL_NODES
 from plasmatui.cli.settings import Settings
 from plasmatui.cli.show.hardware import query_nodes
 from plasmatui.model.words import without_node

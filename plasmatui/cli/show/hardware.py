@@ -9,8 +9,8 @@ import click
 from plasmatui.cli.completion import complete_node_set
 from plasmatui.cli.engine_link import engine_connection, run_async
 from plasmatui.cli.failure import exit_code_of_results
+from plasmatui.cli.node_sets import select_nodes
 from plasmatui.cli.output import LiveLine, colour_lines, json_error, print_json, print_note, print_result, sanitise
-from plasmatui.cli.sets import select_nodes
 from plasmatui.cli.settings import Settings
 from plasmatui.model import wire
 from plasmatui.model.words import without_node

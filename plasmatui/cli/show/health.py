@@ -14,17 +14,17 @@ from plasmatui import units
 from plasmatui.cli.completion import complete_node_set
 from plasmatui.cli.engine_link import EngineStateWatcher, engine_connection, expect_reply, run_async
 from plasmatui.cli.failure import EXIT_FAILED, EXIT_OK, EXIT_SOME_FAILED
+from plasmatui.cli.node_sets import ALL_NODES, expand_plain_names, fold, select_nodes
 from plasmatui.cli.output import LiveLine, colour_lines, format_table, json_error, print_json, print_note, print_result
-from plasmatui.cli.sets import ALL_NODES, expand_plain_names, fold, select_nodes
 from plasmatui.cli.settings import Settings
-from plasmatui.cli.show.next_steps import print_problems, with_next_steps_json
-from plasmatui.cli.show.systems import (
+from plasmatui.cli.show.health_sections import (
     judgement_json,
     listed_findings,
     node_problem_lines,
     node_system_json,
     replication_json,
 )
+from plasmatui.cli.show.next_steps import print_problems, with_next_steps_json
 from plasmatui.cli.show.workloads import cluster_lines, cordon_lines, workloads_json
 from plasmatui.model import wire
 from plasmatui.model.evidence import OF_SERVICES

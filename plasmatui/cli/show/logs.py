@@ -11,8 +11,8 @@ from plasmatui import units
 from plasmatui.cli.completion import complete_node_set
 from plasmatui.cli.engine_link import engine_connection, expect_reply, run_async
 from plasmatui.cli.failure import EXIT_OK
+from plasmatui.cli.node_sets import select_nodes
 from plasmatui.cli.output import colour_parts, print_json, print_note, print_verbatim, sanitise
-from plasmatui.cli.sets import select_nodes
 from plasmatui.cli.settings import Settings
 from plasmatui.cli.show.duplicate_log_lines import LogDeduplicator
 from plasmatui.cli.times import parse_time_option

@@ -6,9 +6,9 @@ import shlex
 from collections.abc import Collection, Iterable
 from typing import Any, Final
 
-from plasmatui.cli.hints import with_global_options
+from plasmatui.cli.global_option_hints import with_global_options
+from plasmatui.cli.node_sets import fold
 from plasmatui.cli.output import print_note, sanitise
-from plasmatui.cli.sets import fold
 from plasmatui.model.next_step import ByHand, NextStep, Run, Wait
 from plasmatui.model.node import Finding
 from plasmatui.report.failure_cause import describe_failures_from_finding, describe_present_position, without_told_facts

@@ -21,11 +21,11 @@ from plasmatui.cli.engine_link import (
     run_async,
 )
 from plasmatui.cli.failure import EXIT_OK
+from plasmatui.cli.node_sets import ALL_NODES, select_nodes
 from plasmatui.cli.output import LiveLine, format_table, print_json, print_note, print_result, sanitise
-from plasmatui.cli.sets import ALL_NODES, select_nodes
 from plasmatui.cli.settings import Settings
+from plasmatui.cli.show.health_sections import judgement_json
 from plasmatui.cli.show.next_steps import print_problems, remedy_with_step, with_next_steps_json
-from plasmatui.cli.show.systems import judgement_json
 from plasmatui.cli.show.workloads import workloads_cell, workloads_json
 from plasmatui.cli.times import at_option, parse_at_option, report_shown_time
 from plasmatui.model import wire

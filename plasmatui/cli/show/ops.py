@@ -12,20 +12,20 @@ import msgspec
 from plasmatui import units
 from plasmatui.cli.engine_link import EngineStateWatcher, engine_connection, expect_reply, open_record_source, run_async
 from plasmatui.cli.failure import EXIT_OK
-from plasmatui.cli.group import SuggestingGroup
-from plasmatui.cli.orders.following import interruption_failure
-from plasmatui.cli.orders.order import fetch_operation, follow_across_restarts
-from plasmatui.cli.orders.records import (
+from plasmatui.cli.orders.follow_operation import interruption_failure
+from plasmatui.cli.orders.operation_output import (
     hold_messages_by_node,
     node_outcome_json,
     operation_json,
     print_operation,
     print_outcome,
 )
+from plasmatui.cli.orders.run_operation import fetch_operation, follow_across_restarts
 from plasmatui.cli.output import format_table, print_json, print_note, print_verbatim, sanitise
 from plasmatui.cli.settings import Settings
 from plasmatui.cli.show.ops_control import cancel, hold, release, resume, retry
 from plasmatui.cli.show.ops_log import log
+from plasmatui.cli.suggesting_group import SuggestingGroup
 from plasmatui.cli.verbose import exchange_printer, failed_exchanges
 from plasmatui.model import wire
 from plasmatui.model.exchange import Exchange

@@ -7,12 +7,22 @@ import click
 from plasmatui.cli.completion import complete_node, complete_node_set
 from plasmatui.cli.engine_link import engine_connection, expect_reply, require_writable, run_async
 from plasmatui.cli.failure import EXIT_OK, EXIT_REFUSED, EXIT_USAGE, Failure
+from plasmatui.cli.node_sets import fold, select_nodes
+from plasmatui.cli.orders.operation_output import (
+    hold_messages,
+    hold_messages_by_node,
+    node_outcome_json,
+    operation_json,
+)
 from plasmatui.cli.orders.options import OrderOptions, retry_options
-from plasmatui.cli.orders.order import check_override_cluster_name, confirm_and_start, fetch_operation, request_plan
 from plasmatui.cli.orders.plans import print_plan
-from plasmatui.cli.orders.records import hold_messages, hold_messages_by_node, node_outcome_json, operation_json
+from plasmatui.cli.orders.run_operation import (
+    check_override_cluster_name,
+    confirm_and_start,
+    fetch_operation,
+    request_plan,
+)
 from plasmatui.cli.output import print_json, print_note, print_result, sanitise
-from plasmatui.cli.sets import fold, select_nodes
 from plasmatui.cli.settings import Settings
 from plasmatui.model import wire
 from plasmatui.model.operation import OperationRecord, Plan

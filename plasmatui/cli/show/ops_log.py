@@ -18,7 +18,7 @@ from plasmatui.cli.engine_link import (
     run_async,
 )
 from plasmatui.cli.failure import EXIT_INTERRUPTED, EXIT_OK, EXIT_USAGE, Failure
-from plasmatui.cli.orders.order import fetch_operation
+from plasmatui.cli.orders.run_operation import fetch_operation
 from plasmatui.cli.output import print_json, print_note, print_verbatim, sanitise
 from plasmatui.cli.settings import Settings
 from plasmatui.model import wire

@@ -15,10 +15,10 @@ from typing import IO, Protocol
 import msgspec
 
 from plasmatui import __version__
-from plasmatui.cli import hints
+from plasmatui.cli import global_option_hints
 from plasmatui.cli.failure import Failure, exit_code_of_results
+from plasmatui.cli.node_sets import select_nodes
 from plasmatui.cli.output import LiveLine, collate_results, json_error, json_text, sanitise
-from plasmatui.cli.sets import select_nodes
 from plasmatui.cli.settings import Settings
 from plasmatui.model.node_entry import Node
 from plasmatui.model.protocol import MAX_FRAME, PROTOCOL
@@ -50,7 +50,7 @@ def format_power_status(answers: Mapping[str, PowerAnswer], as_json: bool) -> tu
     code = exit_code_of_results(sum(answer.problem is not None for answer in answers.values()), len(answers))
     if as_json:
         return json_text({"nodes": {name: _power_json(answer) for name, answer in answers.items()}}), code
-    return hints.with_global_options(
+    return global_option_hints.with_global_options(
         collate_results({name: _power_text(name, answer) for name, answer in answers.items()})
     ), code
 
@@ -128,12 +128,12 @@ def print_power_status_quickly(settings: Settings, node_set: str, as_json: bool)
         live.clear()
     if answers.keys() != set(names):
         return None
-    hints.set_global_options(settings.engine_options_text)
+    global_option_hints.set_global_options(settings.engine_options_text)
     for notice in welcome.notices:
-        sys.stderr.write(hints.with_global_options(f"plasmatui: {sanitise(notice)}\n"))
+        sys.stderr.write(global_option_hints.with_global_options(f"plasmatui: {sanitise(notice)}\n"))
     for answer in answers.values():
         if answer.warning:
-            sys.stderr.write(hints.with_global_options(f"{sanitise(answer.warning)}\n"))
+            sys.stderr.write(global_option_hints.with_global_options(f"{sanitise(answer.warning)}\n"))
     text, code = format_power_status({name: answers[name] for name in names}, as_json)
     sys.stdout.write(f"{text}\n")
     sys.stdout.flush()

@@ -11,8 +11,8 @@ import click
 from plasmatui.cli.completion import complete_node
 from plasmatui.cli.engine_link import engine_connection, expect_reply, run_async
 from plasmatui.cli.failure import EXIT_OK
+from plasmatui.cli.node_sets import select_one_node
 from plasmatui.cli.output import colour_lines, print_json, print_result, sanitise
-from plasmatui.cli.sets import select_one_node
 from plasmatui.cli.settings import Settings
 from plasmatui.cli.times import at_option, parse_at_option
 from plasmatui.model import wire

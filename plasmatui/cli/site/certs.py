@@ -11,12 +11,12 @@ import click
 from plasmatui.cli.completion import complete_node_set
 from plasmatui.cli.engine_link import engine_connection, expect_reply, require_writable, run_async
 from plasmatui.cli.failure import EXIT_FAILED, EXIT_OK, EXIT_SOME_FAILED, EXIT_USAGE, Failure
-from plasmatui.cli.group import SuggestingGroup
 from plasmatui.cli.inventories import load_inventory
+from plasmatui.cli.node_sets import ALL_NODES, select_nodes
 from plasmatui.cli.orders.command_builder import build_order_command
 from plasmatui.cli.output import format_table, print_json, print_note, print_result, sanitise
-from plasmatui.cli.sets import ALL_NODES, select_nodes
 from plasmatui.cli.settings import Settings
+from plasmatui.cli.suggesting_group import SuggestingGroup
 from plasmatui.model import wire
 from plasmatui.model.checks import CertificateSeen
 from plasmatui.model.operation import CertsRotateOrder

@@ -29,7 +29,7 @@ def check(settings: Settings, online: bool, only: tuple[str, ...], dhcp_probe: s
     Lists every error with its location. Contacts no machine without --online.
     """
     if online:
-        from plasmatui.cli.site.online import check_online
+        from plasmatui.cli.site.online_checklist import check_online
 
         return check_online(settings, only, dhcp_probe, as_json)
     if only or dhcp_probe is not None:

@@ -143,7 +143,7 @@ def keep_working_bmcs(found: Sequence[DiscoveredBmc]) -> tuple[DiscoveredBmc, ..
 def _with_virtual_bmc_names(found: tuple[DiscoveredBmc, ...]) -> tuple[DiscoveredBmc, ...]:
     from plasmatui.base.host_nics import list_nics
     from plasmatui.offline.discovery import VIRTUAL_BMC_MAKER
-    from plasmatui.setup.virtual import virtual_bmc_names
+    from plasmatui.setup.vm_discovery import virtual_bmc_names
 
     local_addresses = {"localhost", "127.0.0.1", "::1", *(str(card.address.ip) for card in list_nics())}
     local = [each for each in found if each.driver == "ipmi" and each.address in local_addresses]

@@ -61,8 +61,8 @@ def import_(
     Reads spreadsheets and files of other tools. FILE may be - for standard input, or a flake, which nix evaluates.
     """
     from plasmatui.importing.formats import IMPORT_FORMATS, formats_named, read_machines_of_files
-    from plasmatui.importing.join import common_domain_of, join_entries
     from plasmatui.importing.machine import ImportNotes, UnreadableListError
+    from plasmatui.importing.merge_entries import common_domain_of, join_entries
     from plasmatui.importing.tables.columns import COLUMN_ROLES
     from plasmatui.importing.write import (
         DEFAULT_IPMI_FIRMWARE,

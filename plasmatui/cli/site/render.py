@@ -14,11 +14,11 @@ from plasmatui.cli.settings import Settings
 
 if TYPE_CHECKING:
     from plasmatui.inventory.inventory import Diagnostic, Inventory
-    from plasmatui.pxe.render.checkers import SyntaxCheckResult
     from plasmatui.pxe.render.files import WriteResult
     from plasmatui.pxe.render.netboot import NetbootScript
     from plasmatui.pxe.render.output import RenderedFile, RenderRequest
     from plasmatui.pxe.render.site import PxeSite
+    from plasmatui.pxe.render.syntax_checkers import SyntaxCheckResult
 
 
 @click.command()
@@ -109,7 +109,7 @@ def _invalid_inventory_failure(diagnostics: tuple[Diagnostic, ...]) -> Failure:
 def _build_render_request(
     inventory: Inventory, site: PxeSite, only: tuple[str, ...], images: Path | None, pending: str | None
 ) -> RenderRequest:
-    from plasmatui.cli.sets import select_nodes
+    from plasmatui.cli.node_sets import select_nodes
     from plasmatui.flake.output import ALL_RENDERERS_BY_OUTPUT
     from plasmatui.pxe.render.output import EXTERNAL_SERVER_OUTPUTS, RenderRequest
 
@@ -162,7 +162,7 @@ def _read_image_scripts(directory: Path, site: PxeSite) -> dict[str, NetbootScri
 def _prepare_output(settings: Settings, inventory: Inventory, output: Path, only: tuple[str, ...]) -> None:
     """Check and prepare an output directory inside the site, which rendering changes as `setup flake` does."""
     from plasmatui.cli.engine_link import require_writable
-    from plasmatui.cli.site.renamed import move_renamed_folders
+    from plasmatui.cli.site.renamed_nodes import move_renamed_folders
     from plasmatui.flake.in_place import outputs_in_use
 
     in_use = outputs_in_use(inventory, output)
@@ -189,7 +189,7 @@ def _write_outputs(
 
 
 def _check_outputs(files: tuple[RenderedFile, ...]) -> tuple[SyntaxCheckResult, ...]:
-    from plasmatui.pxe.render.checkers import check_syntax
+    from plasmatui.pxe.render.syntax_checkers import check_syntax
 
     return check_syntax(files)
 
@@ -234,12 +234,12 @@ def _print_render_result(
 
 
 def _print_manual_flake_steps(request: RenderRequest) -> None:
-    from plasmatui.flake.deployed import find_replaced_flake, read_deployed_flake
+    from plasmatui.flake.deployed_settings import find_replaced_flake, read_deployed_flake
     from plasmatui.flake.firewall import GeneratedFirewall
     from plasmatui.flake.firewall_warnings import missing_rule_warnings
-    from plasmatui.flake.generated import generated_flake_directory
     from plasmatui.flake.node_configs import configurable_nodes, describe_user_provided_services
     from plasmatui.flake.node_disks import layout_notes
+    from plasmatui.flake.regeneration import generated_flake_directory
 
     flake = find_replaced_flake(request.inventory, request.kept) if request.kept else None
     deployed = read_deployed_flake(flake)

@@ -9,12 +9,12 @@ import click
 from plasmatui.cli.completion import complete_node_set
 from plasmatui.cli.engine_link import engine_connection, run_async
 from plasmatui.cli.failure import exit_code_of_results
-from plasmatui.cli.group import SuggestingGroup
 from plasmatui.cli.inventories import load_inventory
+from plasmatui.cli.node_sets import ALL_NODES, fold, select_nodes
 from plasmatui.cli.orders.command_builder import build_order_command
 from plasmatui.cli.output import LiveLine, collate_results, json_error, print_json, print_note, print_result, sanitise
-from plasmatui.cli.sets import ALL_NODES, fold, select_nodes
 from plasmatui.cli.settings import Settings
+from plasmatui.cli.suggesting_group import SuggestingGroup
 from plasmatui.model import wire
 from plasmatui.model.operation import SshKeysRotateOrder
 

@@ -24,7 +24,7 @@ from plasmatui.base.tls import exception_chain, verifying_context
 from plasmatui.cluster.certificate import peer_certificate_expiry as certificate_end
 from plasmatui.cluster.endpoint import ServiceEndpoint, ServiceRoute
 from plasmatui.text import clean_line
-from plasmatui.trace import traced
+from plasmatui.trace import request_records
 
 EtcdJson: TypeAlias = dict[str, Any]
 
@@ -178,7 +178,9 @@ class EtcdClient:
         Raises:
             EtcdError: it does not answer.
         """
-        with traced.service_record(self.node_by_endpoint.get(endpoint, ""), "etcd", "GET", "/health") as record:
+        with request_records.service_record(
+            self.node_by_endpoint.get(endpoint, ""), "etcd", "GET", "/health"
+        ) as record:
             async with self._open_response("GET", endpoint.rstrip("/") + "/health", None, READ_TIMEOUT) as answer:
                 data = await _read_body(answer)
             record.set_answer(answer.status_code, data)
@@ -243,7 +245,7 @@ class EtcdClient:
     async def _post(
         self, member_url: str, path: str, body: EtcdJson, timeout: float, headers: Mapping[str, str]
     ) -> EtcdJson:
-        with traced.service_record(
+        with request_records.service_record(
             self.node_by_endpoint.get(member_url, ""), "etcd", "POST", f"/v3/{path}", body
         ) as record:
             async with self._open_response("POST", f"{member_url}/v3/{path}", body, timeout, headers) as answer:

@@ -8,7 +8,7 @@ import time
 from collections.abc import Awaitable, Callable, Iterator, Sequence
 
 from plasmatui.bmc.controller import BmcError
-from plasmatui.knowledge.suspicion import WEIGHT_ERROR, WEIGHT_FATAL
+from plasmatui.knowledge.line_suspicion import WEIGHT_ERROR, WEIGHT_FATAL
 from plasmatui.model.bmc import SelEntry
 from plasmatui.model.boot import BootTimeline, Evidence, Signal, SignalKind
 from plasmatui.watch.console.rulebook import Rulebook

@@ -40,8 +40,8 @@ from plasmatui.model.words import ConsoleStatus, Health, Lifecycle, Power, Stage
 from plasmatui.watch.console.rulebook import Rulebook, shipped_rules
 from plasmatui.watch.facts import CODE_STILL_RUNNING
 from plasmatui.watch.identity import NodeIdentity, NodeResolver, identity_of
-from plasmatui.watch.offers import BootOffer, BootOfferTracker
 from plasmatui.watch.timeline import BootTimelineBuilder
+from plasmatui.watch.untaken_offers import BootOffer, BootOfferTracker
 
 MIN_EVALUATION_INTERVAL = 0.1
 """Shortest time in seconds between two evaluations of the nodes with new signals. It grows when evaluation is slow."""

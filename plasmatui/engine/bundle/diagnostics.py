@@ -18,14 +18,14 @@ from plasmatui.model import wire
 from plasmatui.model.exchange import Exchange
 from plasmatui.nix.tools import tool_path
 from plasmatui.paths import EnginePaths
-from plasmatui.trace import files, private, traced
+from plasmatui.trace import files, private, request_records
 from plasmatui.trace.recording import TraceRecord
 from plasmatui.trace.versions import program_versions
 
 BMC_TIMEOUT: Final = 10.0
 """Seconds for which a bundle waits for the BMCs, which may be the very thing that is broken."""
 
-_GET_DEVICE_ID_REQUEST: Final = traced.ipmi_record("", 0x06, 0x01, b"").request
+_GET_DEVICE_ID_REQUEST: Final = request_records.ipmi_record("", 0x06, 0x01, b"").request
 
 _OWN_NIX_CALL_RE: Final = re.compile(
     r"(?:\S*/)?nix --extra-experimental-features 'nix-command flakes' (?:build|copy|eval) "

@@ -11,7 +11,7 @@ from collections.abc import Iterable, Iterator, Mapping
 
 import msgspec
 
-from plasmatui.base.masking import encodings_of
+from plasmatui.base.secret_masking import encodings_of
 from plasmatui.inventory.inventory import Inventory
 from plasmatui.inventory.masked import unnamed_secrets
 from plasmatui.inventory.secrets import SecretError, secrets_in

@@ -391,7 +391,7 @@ class ServiceMonitor:
 
     def _publish_node_results(self, node: str, found: tuple[ServiceHealth, ...]) -> None:
         from plasmatui.cluster.health import node_health
-        from plasmatui.cluster.services import stop_steps
+        from plasmatui.cluster.service_order import stop_steps
         from plasmatui.engine.health.service_states import (
             SERVICE_FINDINGS,
             drain_findings,

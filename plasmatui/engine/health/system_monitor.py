@@ -91,7 +91,7 @@ MAX_JOIN_LOG_LINES: Final = 200
 MAX_FAILURES_SHOWN: Final = 8
 _LAZY_MODULES: Final = (
     "plasmatui.remote.hosts",
-    "plasmatui.cluster.join",
+    "plasmatui.cluster.first_boot_join",
     "plasmatui.operations.disk_unlock.unattended_unlock",
 )
 
@@ -676,13 +676,13 @@ class SystemMonitor:
 
     def _raft_groups_to_join(self, node: str) -> list[str]:
         """Return the raft groups that a systemd unit makes the node join at its first boot."""
-        from plasmatui.cluster.join import JOIN_UNIT_BY_GROUP
+        from plasmatui.cluster.first_boot_join import JOIN_UNIT_BY_GROUP
 
         return [group for group in JOIN_UNIT_BY_GROUP if group in self._services_of(node)]
 
 
 def _raft_join_journalctl_argv(groups: list[str]) -> tuple[str, ...]:
-    from plasmatui.cluster.join import JOIN_UNIT_BY_GROUP
+    from plasmatui.cluster.first_boot_join import JOIN_UNIT_BY_GROUP
 
     units = [f"--unit={JOIN_UNIT_BY_GROUP[group]}" for group in groups]
     return (
@@ -691,7 +691,7 @@ def _raft_join_journalctl_argv(groups: list[str]) -> tuple[str, ...]:
 
 
 def _parse_raft_join_logs(groups: list[str], output: str) -> tuple[JoinSeen, ...]:
-    from plasmatui.cluster.join import JoinState, join_progress_from_lines
+    from plasmatui.cluster.first_boot_join import JoinState, join_progress_from_lines
 
     found = [join_progress_from_lines(group, output.splitlines()) for group in groups]
     return tuple(

@@ -39,7 +39,7 @@ async def read_node_journal(request: wire.AskJournal, inventory: Inventory, host
 
 
 def _units_of_service(request: wire.AskJournal, inventory: Inventory) -> tuple[str, ...]:
-    from plasmatui.cluster.join import JOIN_UNIT_BY_GROUP
+    from plasmatui.cluster.first_boot_join import JOIN_UNIT_BY_GROUP
 
     node = inventory.nodes.get(request.node)
     profile = inventory.profiles.get(node.profile) if node is not None else None

@@ -17,9 +17,9 @@ from typing import Final
 
 from plasmatui import units
 from plasmatui.engine.identity.folder_move_decisions import NodeDirectory, decide_moves
-from plasmatui.flake.deployed import has_generated_header, machine_of_configuration, read_text_or_empty
+from plasmatui.flake.deployed_settings import has_generated_header, machine_of_configuration, read_text_or_empty
+from plasmatui.flake.generated_json import RECORD_FILE
 from plasmatui.flake.git import track_moves_in_git
-from plasmatui.flake.records import RECORD_FILE
 from plasmatui.inventory.inventory import Inventory
 from plasmatui.inventory.renames import Machine, machine_of
 from plasmatui.inventory.secret_paths import node_secrets
@@ -195,7 +195,7 @@ def move_folders(inventory: Inventory, moves: Mapping[str, str], machine_lookup:
 def _plan_directories(
     inventory: Inventory, moves: Mapping[str, str], machine_lookup: MachineLookup
 ) -> list[_DirectoryPlan]:
-    from plasmatui.flake.generated import (  # too slow for every start of an engine
+    from plasmatui.flake.regeneration import (  # too slow for every start of an engine
         generated_flake_directory,
         uses_generated_flake,
     )

@@ -21,7 +21,7 @@ from plasmatui.engine.identity.rename_tracker import (
 )
 from plasmatui.engine.interfaces import ProblemError
 from plasmatui.engine.state.store import Store
-from plasmatui.flake.deployed import source_inventory_name
+from plasmatui.flake.deployed_settings import source_inventory_name
 from plasmatui.inventory.copies import original_of
 from plasmatui.inventory.inventory import Inventory
 from plasmatui.inventory.ranges import fold

@@ -48,7 +48,7 @@ LATE_IMPORTS = (
     "plasmatui.cluster.dns",
     "plasmatui.engine.boots.log_feed",
     "plasmatui.engine.boots.console_line_reader",
-    "plasmatui.watch.rules.order",
+    "plasmatui.watch.rules.rule_order",
 )
 """Modules that are imported after `LATE_IMPORT_DELAY`, in addition to the modules of all operations."""
 

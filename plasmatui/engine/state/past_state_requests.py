@@ -20,7 +20,7 @@ from plasmatui.engine.state.monitored_time import MonitoredTime
 from plasmatui.engine.state.records_as_of import boots_at, operations_at
 from plasmatui.engine.state.reducer import reduce
 from plasmatui.engine.state.store import Store
-from plasmatui.journal.past import PastStateReader
+from plasmatui.journal.past_state import PastStateReader
 from plasmatui.model import wire
 from plasmatui.model.event import Event, GroupsSeen, NodesKnown, ServicesSeen
 from plasmatui.model.health import GroupState, NodeServices

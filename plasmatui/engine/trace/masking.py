@@ -11,7 +11,7 @@ from typing import Final
 
 from msgspec.structs import replace
 
-from plasmatui.base import masking
+from plasmatui.base import secret_masking
 from plasmatui.engine.bundle.redact import Redactor
 from plasmatui.model.exchange import Exchange
 from plasmatui.text import decode
@@ -84,17 +84,20 @@ def mask_exchange(exchange: Exchange, redactor: Redactor) -> Exchange:
 
 def _mask_truncated_secret(text: str) -> str:
     """Mask the end of an answer that was cut off inside a known secret."""
-    forms = masking.masked_texts()
+    forms = secret_masking.masked_texts()
     begun = (
-        size for form in forms for size in range(masking.MIN_SECRET_CHARS, len(form)) if text.endswith(form[:size])
+        size
+        for form in forms
+        for size in range(secret_masking.MIN_SECRET_CHARS, len(form))
+        if text.endswith(form[:size])
     )
     size = max(begun, default=0)
-    return text[:-size] + masking.MASK_TEXT if size else text
+    return text[:-size] + secret_masking.MASK_TEXT if size else text
 
 
 def _mask_text(text: str, redactor: Redactor) -> str:
     valid = text.encode(errors="replace").decode()  # JSON and file names can hold lone surrogates
-    return text and redactor.redact_text(masking.mask_secrets(withhold_private_text(valid)))
+    return text and redactor.redact_text(secret_masking.mask_secrets(withhold_private_text(valid)))
 
 
 def _mask_coloured_text(text: str, redactor: Redactor) -> str:
@@ -106,7 +109,7 @@ def _mask_coloured_text(text: str, redactor: Redactor) -> str:
 
 
 def _mask_hex_dump(text: str, redactor: Redactor) -> str:
-    known = masking.mask_secrets(bytes.fromhex(text).decode(errors="surrogateescape"))
+    known = secret_masking.mask_secrets(bytes.fromhex(text).decode(errors="surrogateescape"))
     return redactor.redact_bytes(known.encode(errors="surrogateescape")).hex(" ")
 
 
@@ -115,7 +118,9 @@ def _mask_json_or_text(text: str, redactor: Redactor) -> str:
         return _mask_lines(text, redactor)
     try:
         value = json.loads(text, strict=False)
-        return masking.mask_secrets(json.dumps(_mask_json_value(value, redactor, is_secret=False), ensure_ascii=False))
+        return secret_masking.mask_secrets(
+            json.dumps(_mask_json_value(value, redactor, is_secret=False), ensure_ascii=False)
+        )
     except (ValueError, RecursionError):
         return _mask_lines(_JSON_PROPERTY_RE.sub(_mask_property_match, text), redactor)
 
@@ -140,12 +145,12 @@ def _mask_json_line(line: str, redactor: Redactor) -> str:
 
 
 def _mask_property_match(found: re.Match[str]) -> str:
-    return found[1] + masking.MASK_TEXT if SECRET_NAME_RE.search(found[2]) else found[0]
+    return found[1] + secret_masking.MASK_TEXT if SECRET_NAME_RE.search(found[2]) else found[0]
 
 
 def _mask_json_value(value: object, redactor: Redactor, *, is_secret: bool) -> object:
     if isinstance(value, str):
-        return masking.MASK_TEXT if is_secret and value else _mask_coloured_text(value, redactor)
+        return secret_masking.MASK_TEXT if is_secret and value else _mask_coloured_text(value, redactor)
     if isinstance(value, list):
         return [_mask_json_value(each, redactor, is_secret=is_secret) for each in value]
     if isinstance(value, dict):

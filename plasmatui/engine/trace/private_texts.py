@@ -12,7 +12,7 @@ from typing import Final
 import msgspec
 
 from plasmatui.base.files import write_atomic
-from plasmatui.base.masking import mask_secrets
+from plasmatui.base.secret_masking import mask_secrets
 from plasmatui.trace import private
 from plasmatui.trace.private import PrivateQuotation
 

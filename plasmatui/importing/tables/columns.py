@@ -9,8 +9,8 @@ from functools import cached_property
 from typing import Final
 
 from plasmatui.importing import values
-from plasmatui.importing.join import machine_name_of_bmc
 from plasmatui.importing.machine import ImportNotes
+from plasmatui.importing.merge_entries import machine_name_of_bmc
 from plasmatui.importing.tables.layout import UUID_RE, TableBlock
 from plasmatui.importing.tables.text_tables import SheetRow
 from plasmatui.importing.title_words import concepts_in, is_title, normalise_text

@@ -12,7 +12,7 @@ from typing import Final
 from xml.parsers import expat
 
 from plasmatui.importing.machine import UnreadableListError
-from plasmatui.importing.sizes import MAX_CELLS as MAX_CELLS
+from plasmatui.importing.size_limits import MAX_CELLS as MAX_CELLS
 from plasmatui.importing.tables.text_tables import MAX_ROWS, SheetRow
 
 MAX_PART_BYTES: Final = 64 << 20

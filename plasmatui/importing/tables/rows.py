@@ -8,9 +8,9 @@ from dataclasses import dataclass, replace
 from typing import Final
 
 from plasmatui.importing import values
-from plasmatui.importing.accounting import find_addresses
-from plasmatui.importing.join import machine_name_of_bmc
+from plasmatui.importing.address_accounting import find_addresses
 from plasmatui.importing.machine import ImportNotes, ListedBmc, ListedMachine
+from plasmatui.importing.merge_entries import machine_name_of_bmc
 from plasmatui.importing.ranges import expand_addresses, expand_if_range, expand_machine_range
 from plasmatui.importing.tables.columns import ColumnsByRole, TableColumn, assign_column_roles, describe_column_roles
 from plasmatui.importing.tables.layout import TableBlock, find_table_blocks, rack_of_heading_row

@@ -25,8 +25,8 @@ from plasmatui.importing.documents import (
     scalar_at,
 )
 from plasmatui.importing.files import SourceFile
-from plasmatui.importing.join import is_bmc_name
 from plasmatui.importing.machine import ImportNotes, ListedMachine
+from plasmatui.importing.merge_entries import is_bmc_name
 from plasmatui.importing.ranges import expand_names
 from plasmatui.importing.records import machine_name_in, machines_of_records
 from plasmatui.importing.title_words import NON_MACHINE_KIND_RE, concepts_in

@@ -9,8 +9,8 @@ from typing import Final
 from plasmatui.importing import values
 from plasmatui.importing.documents import MappingValue, ScalarValue, list_at, mapping_at, scalar_at
 from plasmatui.importing.files import SourceFile
-from plasmatui.importing.join import machine_name_of_bmc
 from plasmatui.importing.machine import ImportNotes, ListedBmc, ListedMachine
+from plasmatui.importing.merge_entries import machine_name_of_bmc
 from plasmatui.importing.records import machines_of_records
 
 # --- Nagios -----------------------------------------------------------------------------------------------------------

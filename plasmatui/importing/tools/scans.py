@@ -14,8 +14,8 @@ from typing import Final
 from plasmatui.importing import values
 from plasmatui.importing.documents import DocumentValue, ListValue, MappingValue, mapping_at, scalar_at
 from plasmatui.importing.files import SourceFile
-from plasmatui.importing.join import machine_name_of_bmc
 from plasmatui.importing.machine import ImportNotes, ListedBmc, ListedMachine
+from plasmatui.importing.merge_entries import machine_name_of_bmc
 
 _IPMI_PORT: Final = "623"
 

@@ -207,7 +207,7 @@ async def _why_unhealthy(work: NodeWork, service: str) -> str:
     If the guard is overridden, its raft group is not checked: the other members may be the unhealthy ones.
     """
     from plasmatui.cluster.health import ServiceHealthChecker
-    from plasmatui.cluster.services import confirm_service_started
+    from plasmatui.cluster.service_order import confirm_service_started
 
     clients = work.site.cluster()
     checks = ServiceHealthChecker(clients)

@@ -144,7 +144,7 @@ def services_to_rotate(node: str, site: SiteAccess) -> tuple[str, ...]:
 
     Those in `CERTIFICATE_RESTART_ORDER` come first.
     """
-    from plasmatui.cluster.services import CERTIFICATE_RESTART_ORDER
+    from plasmatui.cluster.service_order import CERTIFICATE_RESTART_ORDER
 
     names = [
         service.name

@@ -16,7 +16,7 @@ from pathlib import Path
 from msgspec.structs import replace
 
 from plasmatui import units
-from plasmatui.certs.authorized import has_key, with_key, without_key
+from plasmatui.certs.authorized_keys import has_key, with_key, without_key
 from plasmatui.certs.sshkeys import (
     KeyFileError,
     create_key_if_missing,
@@ -24,7 +24,7 @@ from plasmatui.certs.sshkeys import (
     public_key_line,
     read_provisioning_key,
 )
-from plasmatui.flake.generated import uses_generated_flake
+from plasmatui.flake.regeneration import uses_generated_flake
 from plasmatui.inventory.nodesets import fold
 from plasmatui.inventory.text.edit import EditError
 from plasmatui.model.command import CommandError

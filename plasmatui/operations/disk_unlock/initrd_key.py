@@ -91,7 +91,7 @@ async def _warn_if_key_differs(work: NodeWork) -> None:
 
     The node's key is kept, because another management host may trust it.
     """
-    from plasmatui.flake.deployed import read_text_or_empty
+    from plasmatui.flake.deployed_settings import read_text_or_empty
     from plasmatui.nix.age_recipients import ssh_public_key_of
 
     file = Path(work.site.inventory().secrets, work.node, initrd.HOST_KEY)

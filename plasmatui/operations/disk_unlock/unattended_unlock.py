@@ -13,7 +13,7 @@ from dataclasses import dataclass, field
 from pathlib import Path
 from typing import TYPE_CHECKING, Final
 
-from plasmatui.base import masking
+from plasmatui.base import secret_masking
 from plasmatui.inventory import initrd
 from plasmatui.inventory.inventory import Inventory, OwnCommand
 from plasmatui.model.command import CommandError
@@ -81,7 +81,7 @@ def read_unlock_keys(inventory: Inventory, node: str) -> UnlockKeys:
         raise CommandError("secrets", f"{host_key} is not an SSH private key without a passphrase")
     if not passphrase:
         raise CommandError("secrets", f"{disk_key} is not one line of text")
-    masking.add_secret(passphrase.decode(errors="surrogateescape"))
+    secret_masking.add_secret(passphrase.decode(errors="surrogateescape"))
     return UnlockKeys(public, passphrase, disk_key)
 
 

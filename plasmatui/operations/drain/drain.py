@@ -45,7 +45,7 @@ from plasmatui.remote.units import read_units
 from plasmatui.workloads.preview import add_drain_to_plan
 
 if TYPE_CHECKING:
-    from plasmatui.cluster.services import ClusterConfirmation, ServiceStep
+    from plasmatui.cluster.service_order import ClusterConfirmation, ServiceStep
 
 QUERY_TIMEOUT = 60.0
 SERVICE_STEP_TIMEOUT = 300.0
@@ -76,7 +76,7 @@ def plan_steps(order: DrainOrder, node: str, site: SiteAccess) -> tuple[Step, ..
 
     A node that is off is only cordoned.
     """
-    from plasmatui.cluster.services import stop_steps
+    from plasmatui.cluster.service_order import stop_steps
 
     if node in order.off:
         still = Step("see-off", "Check that it is still off", site.bmcs.describe_call(node, "power"), QUERY_TIMEOUT)
@@ -89,7 +89,7 @@ def plan_steps(order: DrainOrder, node: str, site: SiteAccess) -> tuple[Step, ..
 
 def drain_steps(order: DrainOrder, node: str, site: SiteAccess) -> tuple[Step, ...]:
     """Return the steps that move the node's workloads away and stop its services."""
-    from plasmatui.cluster.services import start_steps, stop_steps
+    from plasmatui.cluster.service_order import start_steps, stop_steps
 
     services = services_of(node, site)
     found = list(cordon_steps(node, site))
@@ -102,7 +102,7 @@ def drain_steps(order: DrainOrder, node: str, site: SiteAccess) -> tuple[Step, .
 
 def stop_service_steps(node: str, site: SiteAccess) -> tuple[Step, ...]:
     """Return the steps of `stop_services`."""
-    from plasmatui.cluster.services import stop_steps
+    from plasmatui.cluster.service_order import stop_steps
 
     stops = stop_steps(services_of(node, site), site.inventory())
     return tuple(_service_step(step, node, "stop", Effect.STOPS_SERVICE, Phase.DRAIN) for step in stops)
@@ -110,7 +110,7 @@ def stop_service_steps(node: str, site: SiteAccess) -> tuple[Step, ...]:
 
 def undrain_steps(order: UndrainOrder, node: str, site: SiteAccess) -> tuple[Step, ...]:
     """Return the steps that start the node's services and uncordon it."""
-    from plasmatui.cluster.services import start_steps
+    from plasmatui.cluster.service_order import start_steps
 
     starts = start_steps(services_of(node, site), site.inventory())
     found = [_service_step(step, node, "start", Effect.STARTS_SERVICE, Phase.UNDRAIN) for step in starts]
@@ -243,7 +243,7 @@ async def _drain_while_off(work: NodeWork) -> None:
 
 async def is_drained_and_stopped(node: str, site: SiteAccess) -> bool:
     """Whether a node was drained and no service has started since. A node that does not answer counts as drained."""
-    from plasmatui.cluster.services import stop_steps
+    from plasmatui.cluster.service_order import stop_steps
 
     units = [step.unit for step in stop_steps(services_of(node, site), site.inventory())]
     if not site.state(node).is_drained:
@@ -273,7 +273,7 @@ async def stop_services(work: NodeWork, *, restores: bool = False) -> None:
     Set `restores` if the node was drained before this operation started its services, so that stopping them only
     restores its earlier state.
     """
-    from plasmatui.cluster.services import stop_steps
+    from plasmatui.cluster.service_order import stop_steps
 
     for step in stop_steps(services_of(work.node, work.site), work.site.inventory()):
         await work.run_change_step(f"stop-{step.service}", partial(_stop_service, work, step), restores=restores)
@@ -287,7 +287,7 @@ async def stop_services(work: NodeWork, *, restores: bool = False) -> None:
 )
 async def undrain(work: NodeWork, order: UndrainOrder) -> None:
     """Bring the node back into service."""
-    from plasmatui.cluster.services import start_steps
+    from plasmatui.cluster.service_order import start_steps
 
     await undrain_power_on.power_on_if_off(work, order)
     if work.is_planned("see-running"):
@@ -316,7 +316,7 @@ async def _stop_service(work: NodeWork, step: ServiceStep) -> None:
         NodeFailedError: "quorum-lost": the group lost its majority, and the service can still be started again;
             "service-unhealthy": the service does not stop.
     """
-    from plasmatui.cluster.services import ClusterConfirmation, confirm_service_stopped
+    from plasmatui.cluster.service_order import ClusterConfirmation, confirm_service_stopped
 
     if work.site.inventory().services[step.service].kind == "etcd":
         await transfer_etcd_leadership(work, step.service)
@@ -360,7 +360,7 @@ async def _start_service(work: NodeWork, step: ServiceStep) -> None:
         NodeFailedError: "service-unhealthy", with what was seen instead, shortly before the step's timeout.
     """
     from plasmatui.cluster.health import ServiceHealthChecker
-    from plasmatui.cluster.services import confirm_service_started
+    from plasmatui.cluster.service_order import confirm_service_started
 
     clients = work.site.cluster()
     checks = ServiceHealthChecker(clients)

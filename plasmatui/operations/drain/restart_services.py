@@ -95,7 +95,7 @@ async def _start_services(work: NodeWork, services: tuple[str, ...]) -> None:
         CommandError: the node does not answer, or a service does not start.
     """
     from plasmatui.cluster.health import ServiceHealthChecker
-    from plasmatui.cluster.services import confirm_service_started, start_steps
+    from plasmatui.cluster.service_order import confirm_service_started, start_steps
 
     host, clients = system_host(work), work.site.cluster()
     steps = start_steps(services, work.site.inventory())

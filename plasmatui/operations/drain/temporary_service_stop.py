@@ -70,7 +70,7 @@ async def copy_while_majority_holds(work: NodeWork, service: Service, copying: C
 
 async def _abort_if_majority_lost(work: NodeWork, group: str, copying: CancellableCopy) -> None:
     from plasmatui.cluster.members import read_raft_group
-    from plasmatui.cluster.services import check_group_works_without
+    from plasmatui.cluster.service_order import check_group_works_without
 
     missed = 0
     await asyncio.sleep(MAJORITY_POLL_INTERVAL)
@@ -115,7 +115,7 @@ async def wait_for_healthy_service(work: NodeWork, service: Service) -> None:
         NodeFailedError: "service-unhealthy".
     """
     from plasmatui.cluster.health import ServiceHealthChecker
-    from plasmatui.cluster.services import confirm_service_started
+    from plasmatui.cluster.service_order import confirm_service_started
 
     clients = work.site.cluster()
     checks = ServiceHealthChecker(clients)

@@ -44,7 +44,7 @@ from plasmatui.operations.power.virtual_cd import eject_if_kernel_runs
 from plasmatui.operations.runner.errors import ANSWER_STOP, NodeCancelledError, NodeFailedError, message_with_remedy
 from plasmatui.operations.runner.node_work import NodeWork
 from plasmatui.operations.runner.site_access import SiteAccess
-from plasmatui.pxe.installers.answers import AnswersError, InstallerAnswers, missing_boot_files, render_answers
+from plasmatui.pxe.installers.answer_files import AnswersError, InstallerAnswers, missing_boot_files, render_answers
 from plasmatui.pxe.installers.offers import InstallerOffer, OfferPhase
 from plasmatui.pxe.render.site import FALLBACK_IMAGE
 from plasmatui.pxe.service.install_once import StateFileError

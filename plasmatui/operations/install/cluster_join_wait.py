@@ -29,7 +29,7 @@ from plasmatui.operations.runner.ssh import system_host
 from plasmatui.remote.units import read_unit
 
 if TYPE_CHECKING:
-    from plasmatui.cluster.join import JoinProgress
+    from plasmatui.cluster.first_boot_join import JoinProgress
 
 FIRST_BOOT_TIMEOUT = 900.0
 """Seconds to wait for the systemd units that join the cluster at the first boot. Their own health check gives up after
@@ -48,7 +48,7 @@ MAX_JOURNAL_LINES = 500
 
 def join_steps(node: str, site: SiteAccess) -> tuple[Step, ...]:
     """Return the steps that watch the first boot of a node with this profile; none for a profile without services."""
-    from plasmatui.cluster.join import JOIN_UNIT_BY_GROUP
+    from plasmatui.cluster.first_boot_join import JOIN_UNIT_BY_GROUP
 
     services, groups = services_of(node, site), voting_groups_of(node, site)
     found: list[Step] = []
@@ -100,7 +100,7 @@ def join_steps(node: str, site: SiteAccess) -> tuple[Step, ...]:
 
 def _groups_with_join_unit(groups: Iterable[str]) -> tuple[str, ...]:
     """Return those of `groups` that a node joins through a systemd unit at its first boot."""
-    from plasmatui.cluster.join import JOIN_UNIT_BY_GROUP
+    from plasmatui.cluster.first_boot_join import JOIN_UNIT_BY_GROUP
 
     return tuple(group for group in groups if group in JOIN_UNIT_BY_GROUP)
 
@@ -143,7 +143,7 @@ async def wait_for_join(work: NodeWork) -> None:
 
 async def _restart_failed_join_units(work: NodeWork, groups: tuple[str, ...]) -> None:
     """Start the failed join units again, and leave the others alone."""
-    from plasmatui.cluster.join import JOIN_UNIT_BY_GROUP
+    from plasmatui.cluster.first_boot_join import JOIN_UNIT_BY_GROUP
 
     host = system_host(work)
     for group in groups:
@@ -158,7 +158,7 @@ async def _wait_for_join_units(work: NodeWork, groups: tuple[str, ...]) -> None:
     Raises:
         NodeFailedError: "join-refused" or "first-boot-timeout", with the unit's own message.
     """
-    from plasmatui.cluster.join import JoinState
+    from plasmatui.cluster.first_boot_join import JoinState
 
     async for _ in PollLoop(POLL_INTERVAL):
         found = [await _read_join_progress(work, group) for group in groups]
@@ -171,7 +171,7 @@ async def _wait_for_join_units(work: NodeWork, groups: tuple[str, ...]) -> None:
 
 
 async def _read_join_progress(work: NodeWork, group: str) -> JoinProgress:
-    from plasmatui.cluster.join import JOIN_UNIT_BY_GROUP, JoinProgress, join_progress_from_lines
+    from plasmatui.cluster.first_boot_join import JOIN_UNIT_BY_GROUP, JoinProgress, join_progress_from_lines
 
     argv = (
         "journalctl",
@@ -200,7 +200,7 @@ async def _wait_for_non_voter_join(work: NodeWork, groups: tuple[str, ...]) -> s
 
     Failed join units are restarted if necessary. Groups whose join unit has logged nothing are skipped.
     """
-    from plasmatui.cluster.join import JoinState
+    from plasmatui.cluster.first_boot_join import JoinState
 
     found = [await _read_join_progress(work, group) for group in groups]
     joins = tuple(each.group for each in found if each.state is not JoinState.UNKNOWN)
@@ -250,7 +250,7 @@ async def _wait_for_membership(work: NodeWork, groups: tuple[str, ...]) -> str:
         NodeFailedError: "join-refused", shortly before the step's timeout.
     """
     from plasmatui.cluster.members import read_raft_group
-    from plasmatui.cluster.services import check_node_has_joined
+    from plasmatui.cluster.service_order import check_node_has_joined
 
     votes = voting_groups_of(work.node, work.site)
     async for _ in PollLoop(POLL_INTERVAL, JOIN_TIMEOUT * 0.95):

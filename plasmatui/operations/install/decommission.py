@@ -127,7 +127,7 @@ def manual_cleanup_tasks(inventory: Inventory, node: str) -> tuple[str, ...]:
     from plasmatui.certs.files import (
         list_local_certificates,  # cryptography is too slow to import at every engine start
     )
-    from plasmatui.flake.generated import generated_flake_directory, uses_generated_flake
+    from plasmatui.flake.regeneration import generated_flake_directory, uses_generated_flake
 
     for certificate in list_local_certificates(inventory, (node,)):
         if certificate.node == node and not certificate.problem:

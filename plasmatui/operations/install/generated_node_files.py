@@ -10,9 +10,9 @@ import asyncio
 import contextlib
 from pathlib import Path
 
-from plasmatui.flake.deployed import layouts_in, read_text_or_empty
-from plasmatui.flake.edits import CONFLICT_ADVICE, GeneratedFileState, conflict_message, state_of
-from plasmatui.flake.generated import render_flake_files, uses_generated_flake
+from plasmatui.flake.deployed_settings import layouts_in, read_text_or_empty
+from plasmatui.flake.edit_detection import CONFLICT_ADVICE, GeneratedFileState, conflict_message, state_of
+from plasmatui.flake.regeneration import render_flake_files, uses_generated_flake
 from plasmatui.inventory.inventory import Inventory
 from plasmatui.nix.hardware import GENERATED_FILE_MARKER
 from plasmatui.operations.install.hardware import HARDWARE_FILE

@@ -208,7 +208,7 @@ def _login_obstacles_or_refuse(
 
 
 def _find_obstacles(configuration: Configuration, connection: CurrentConnection) -> Iterator[LoginObstacle]:
-    from plasmatui.certs.authorized import has_key
+    from plasmatui.certs.authorized_keys import has_key
 
     if configuration.access is None:
         return
@@ -241,7 +241,7 @@ def _describe_lost_settings(access: ssh_lockout_prediction.AccessSettings, netwo
 
 
 def _is_generated_rented_server(node: str, inventory: Inventory) -> bool:
-    from plasmatui.flake.generated import uses_generated_flake
+    from plasmatui.flake.regeneration import uses_generated_flake
 
     return inventory.is_ssh_only(node) and node not in inventory.configurations and uses_generated_flake(inventory)
 

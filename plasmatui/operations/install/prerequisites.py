@@ -12,8 +12,8 @@ from typing import TYPE_CHECKING
 
 import msgspec
 
-from plasmatui.flake.generated import layout_to_install
 from plasmatui.flake.ignored_keys import IgnoredKeyFinder
+from plasmatui.flake.regeneration import layout_to_install
 from plasmatui.inventory import initrd
 from plasmatui.model.command import CommandError
 from plasmatui.model.consequences import DiskLayout

@@ -26,9 +26,9 @@ from plasmatui.operations.runner.errors import ANSWER_STOP, STOP_CHOICE, NodeCan
 from plasmatui.operations.runner.node_work import NodeWork
 from plasmatui.operations.runner.polling import PollLoop
 from plasmatui.operations.runner.site_access import SiteAccess
-from plasmatui.pxe.builtin.sightings import without_sightings
+from plasmatui.pxe.builtin.router_assigned_addresses import without_sightings
 from plasmatui.pxe.builtin.status import DhcpMode, last_status
-from plasmatui.pxe.installers.arrivals import Arrival
+from plasmatui.pxe.installers.unexpected_requests import Arrival
 
 CONSOLE_MAC_TIMEOUT: Final = 8.0
 """Seconds to wait for a NIC's MAC to appear on a node's console. iPXE prints the MAC before it sends its boot request,

@@ -13,7 +13,7 @@ from plasmatui.model.findings import FINDINGS
 from plasmatui.model.node import Finding
 from plasmatui.operations.runner.errors import NodeFailedError
 from plasmatui.operations.runner.node_work import NodeWork
-from plasmatui.watch.offers import BootOffer
+from plasmatui.watch.untaken_offers import BootOffer
 
 NO_REQUEST_AFTER_OFFER_FINDING: Final = "nothing-after-offer"
 

@@ -31,7 +31,7 @@ from plasmatui.pxe.builtin.status import (
     read_status,
     status_after_survey,
 )
-from plasmatui.pxe.images.choice import find_missing_image_file, why_image_is_unusable
+from plasmatui.pxe.images.image_selection import find_missing_image_file, why_image_is_unusable
 from plasmatui.pxe.render.ipxe import parse_pending_machines
 from plasmatui.pxe.render.site import SiteError, make_site
 

@@ -19,8 +19,8 @@ from plasmatui.operations.runner.errors import NodeFailedError
 from plasmatui.operations.runner.node_work import NodeWork
 from plasmatui.operations.runner.ssh import running_installer_host
 from plasmatui.operations.runner.timeouts import BMC_CALL_TIMEOUT
-from plasmatui.pxe.images.choice import why_login_would_fail
-from plasmatui.pxe.images.chosen import ChosenImage, find_image
+from plasmatui.pxe.images.image_selection import why_login_would_fail
+from plasmatui.pxe.images.one_time_image import ChosenImage, find_image
 from plasmatui.pxe.images.store import ImageStore, ImageStoreError
 from plasmatui.remote.retrying import run_with_retries
 

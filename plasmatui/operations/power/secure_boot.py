@@ -17,7 +17,7 @@ from plasmatui.inventory.inventory import Inventory
 from plasmatui.model.bios import SECURE_BOOT, same_value
 from plasmatui.model.operation import NodePlan, Order
 from plasmatui.operations.runner.site_access import SiteAccess
-from plasmatui.pxe.images.choice import published_image_name
+from plasmatui.pxe.images.image_selection import published_image_name
 from plasmatui.pxe.images.signing import certificate_fingerprint
 from plasmatui.pxe.images.store import ImageStore, ImageStoreError
 

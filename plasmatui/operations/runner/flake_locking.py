@@ -62,8 +62,8 @@ async def lock_flake_for_order(order: Order, nodes: tuple[str, ...], site: SiteA
     others = all(node in inventory.nodes and inventory.installer_of(node) for node in nodes)
     if nodes and others and not isinstance(order, UpdateOrder):
         return with_flake(order, None), ""  # their own installers build nothing
-    from plasmatui.flake.deployed import layouts_in
-    from plasmatui.flake.generated import copies_with_lost_edits, files_to_install, make_draft
+    from plasmatui.flake.deployed_settings import layouts_in
+    from plasmatui.flake.regeneration import copies_with_lost_edits, files_to_install, make_draft
 
     if isinstance(order, UpdateOrder):  # its nodes are installed, whoever has done that
         installed = await asyncio.to_thread(layouts_in, inventory.flake_directory, nodes)
@@ -284,7 +284,7 @@ def _with_nixpkgs_date_and_origin(flake: LockedFlake) -> LockedFlake:
 
     The plan uses these to suggest `--renew-lock`.
     """
-    from plasmatui.flake.deployed import is_generated_flake
+    from plasmatui.flake.deployed_settings import is_generated_flake
     from plasmatui.nix import lockfile
 
     try:

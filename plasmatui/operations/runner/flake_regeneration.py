@@ -29,7 +29,7 @@ async def regenerate_flake(
     Return whether it is a generated flake that
     is now up to date, and a note for the user. For a read-only plan, only check and write nothing. Raises
     `EditConflictError`."""
-    from plasmatui.flake.generated import (
+    from plasmatui.flake.regeneration import (
         generated_flake_directory,
         make_draft,
         update_generated_flake,

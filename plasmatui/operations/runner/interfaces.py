@@ -19,7 +19,7 @@ from plasmatui.model.operation import NodeRecord, OperationRecord, Origin
 from plasmatui.model.step import Step
 from plasmatui.model.wire import Problem
 from plasmatui.model.words import Power, PowerAction, Stage
-from plasmatui.watch.offers import BootOffer
+from plasmatui.watch.untaken_offers import BootOffer
 
 
 class BmcAccess(Protocol):

@@ -8,14 +8,14 @@ import time
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from pathlib import Path
 
-from plasmatui.base import masking
+from plasmatui.base import secret_masking
 from plasmatui.model.command import CommandError
 from plasmatui.model.operation import SHOWN_OUTPUT
 from plasmatui.nix import job as jobs
 from plasmatui.nix.job import Job, JobResult
 from plasmatui.operations.runner.errors import NodeCancelledError, NodeFailedError, explain_hanging_step
 from plasmatui.operations.runner.node_work import NodeWork
-from plasmatui.trace import traced
+from plasmatui.trace import request_records
 from plasmatui.trace.recording import MAX_STDERR_BYTES
 
 STALL_CHECK_INTERVAL = 1.0
@@ -81,12 +81,12 @@ class StepJob:
         Raises: as `follow`, and `CommandError` if the job cannot be started.
         """
         directory = next(itertools.filterfalse(Path.exists, _attempt_directories(self._base_directory)))
-        hide, largest = ([], 0) if parsed else (masking.masked_texts(), SHOWN_OUTPUT)
+        hide, largest = ([], 0) if parsed else (secret_masking.masked_texts(), SHOWN_OUTPUT)
         self._job = await jobs.start_job(
             directory, argv, env, remove=remove, mask=mask, hide=hide, max_log_bytes=largest, may_share_scope=not parsed
         )
         # Output that we do not parse is that of the user's own command.
-        with traced.local_command_record(argv if parsed else argv[:1], is_private=not parsed) as record:
+        with request_records.local_command_record(argv if parsed else argv[:1], is_private=not parsed) as record:
             try:
                 ending = await self._follow(self._job)
                 record.status = ending.code

@@ -411,7 +411,7 @@ def _installer_digest(inventory: Inventory, node: str) -> str:
     installer = inventory.installer_of(node) if node in inventory.nodes else None
     if installer is None:
         return ""
-    from plasmatui.pxe.installers.answers import installer_digest
+    from plasmatui.pxe.installers.answer_files import installer_digest
 
     return installer_digest(installer)
 

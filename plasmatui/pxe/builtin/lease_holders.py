@@ -18,8 +18,8 @@ from typing import Final
 
 from plasmatui.inventory.inventory import Inventory
 from plasmatui.inventory.machines import BootWay
+from plasmatui.pxe.builtin.address_sweep import ARP_VERIFY_SECONDS, sweep_addresses
 from plasmatui.pxe.builtin.leases import Lease, end_lease
-from plasmatui.pxe.builtin.sweep import ARP_VERIFY_SECONDS, sweep_addresses
 from plasmatui.pxe.render.site import PxeMachine, PxeSite
 
 _IGNORED_REQUEST_RE: Final = re.compile(r"DHCP(?:DISCOVER|REQUEST)\(\S+\) (?:[\d.]+ )?(\S+) ignored$")

@@ -10,7 +10,7 @@ from typing import Final
 from plasmatui.inventory.inventory import Inventory
 from plasmatui.inventory.machines import BootWay
 from plasmatui.pxe.builtin.leases import Lease
-from plasmatui.pxe.builtin.survey import MAX_POOL_SIZE, default_pool
+from plasmatui.pxe.builtin.network_survey import MAX_POOL_SIZE, default_pool
 from plasmatui.pxe.render.lint import fixed_addresses
 from plasmatui.pxe.render.site import PxeSite
 

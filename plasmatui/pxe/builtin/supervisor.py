@@ -22,9 +22,9 @@ from plasmatui.base.files import write_atomic
 from plasmatui.base.host_nics import read_nic
 from plasmatui.inventory.builtin import log_file
 from plasmatui.inventory.inventory import Inventory, Pxe
-from plasmatui.pxe.builtin import settings, sightings
-from plasmatui.pxe.builtin.assessment import assess_status, choose_mode
-from plasmatui.pxe.builtin.child import (
+from plasmatui.pxe.builtin import router_assigned_addresses, settings
+from plasmatui.pxe.builtin.dhcp_eavesdropping import DhcpRequestListener
+from plasmatui.pxe.builtin.dnsmasq_process import (
     NO_PRIVILEGE_FAULT,
     DnsmasqProcess,
     dhcp_port_fault,
@@ -35,7 +35,8 @@ from plasmatui.pxe.builtin.child import (
 from plasmatui.pxe.builtin.lease_holders import LeaseHolders
 from plasmatui.pxe.builtin.leases import Lease, end_lease, read_leases
 from plasmatui.pxe.builtin.lost_macs import LostMacTracker
-from plasmatui.pxe.builtin.requests import DhcpRequestListener
+from plasmatui.pxe.builtin.network_assessment import assess_status, choose_mode
+from plasmatui.pxe.builtin.network_survey import NetworkSurvey
 from plasmatui.pxe.builtin.status import (
     MAX_SURVEY_AGE_SECONDS,
     BootServerFault,
@@ -46,12 +47,11 @@ from plasmatui.pxe.builtin.status import (
     no_address_fault,
     write_status,
 )
-from plasmatui.pxe.builtin.survey import NetworkSurvey
 from plasmatui.pxe.builtin.survey_scheduler import SurveyScheduler, is_about_probe
 from plasmatui.pxe.images.signing import open_signer, sign_loaders
 from plasmatui.pxe.images.store import ImageStoreError
-from plasmatui.pxe.installers.arrivals import ArrivalStore
 from plasmatui.pxe.installers.offers import InstallerOffer, OfferStore
+from plasmatui.pxe.installers.unexpected_requests import ArrivalStore
 from plasmatui.pxe.render.quoting import UnquotableTextError
 from plasmatui.pxe.render.site import PxeSite
 from plasmatui.pxe.service.accesslog import AccessLog
@@ -204,7 +204,7 @@ class DnsmasqSupervisor:
                 requests = DhcpRequestListener(self._source, ArrivalStore(self._offers.state_file))
                 stack.callback((await requests.listen(self._pxe.interface)).close)
             else:
-                sightings.sightings_file(self._pxe).unlink(missing_ok=True)
+                router_assigned_addresses.sightings_file(self._pxe).unlink(missing_ok=True)
             next_try = time.monotonic() + RESTART_INTERVAL
             while child.exit_code is None:
                 if child.has_started:
@@ -297,7 +297,7 @@ class DnsmasqSupervisor:
                 and surveys.last_survey is not None
                 and surveys.last_ended_at != self._status.surveyed
             ):
-                sightings.record_sweep_answers(inventory, surveys.last_survey.mac_by_address)
+                router_assigned_addresses.record_sweep_answers(inventory, surveys.last_survey.mac_by_address)
             self._lost_macs.update(self._current_site())
             site = self._lost_macs.with_lost_macs(self._current_site(), is_learning=answer_unknown)
             self._lease_holders.update(inventory, site, leases, booting)

@@ -14,8 +14,10 @@ from typing import Final
 from plasmatui.base.background import BackgroundJob, start_supervised
 from plasmatui.base.host_nics import is_empty_bridge, read_nic
 from plasmatui.inventory.inventory import Inventory, Pxe
-from plasmatui.pxe.builtin.child import NO_PRIVILEGE_FAULT
+from plasmatui.pxe.builtin.address_sweep import ARP_VERIFY_SECONDS, MAX_SWEEP_ADDRESSES
+from plasmatui.pxe.builtin.dnsmasq_process import NO_PRIVILEGE_FAULT
 from plasmatui.pxe.builtin.leases import read_leases
+from plasmatui.pxe.builtin.network_survey import NetworkSurvey, survey_network
 from plasmatui.pxe.builtin.pool import assigned_addresses, local_pool_addresses
 from plasmatui.pxe.builtin.status import (
     MAX_SURVEY_AGE_SECONDS,
@@ -24,8 +26,6 @@ from plasmatui.pxe.builtin.status import (
     no_address_fault,
     survey_request_file,
 )
-from plasmatui.pxe.builtin.survey import NetworkSurvey, survey_network
-from plasmatui.pxe.builtin.sweep import ARP_VERIFY_SECONDS, MAX_SWEEP_ADDRESSES
 from plasmatui.pxe.preflight.dhcp import OFFER_WAIT_SECONDS
 from plasmatui.pxe.render.site import PxeSite
 

@@ -10,7 +10,6 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import Final
 
-from plasmatui.pxe.images.access import lacks_keys
 from plasmatui.pxe.images.boot_files import (
     INITRD_ERROR_BYTES,
     INITRD_WARNING_BYTES,
@@ -20,6 +19,7 @@ from plasmatui.pxe.images.boot_files import (
     read_initrd,
     read_kernel,
 )
+from plasmatui.pxe.images.installer_ssh_access import lacks_keys
 from plasmatui.pxe.images.store import (
     BUILD_RECORD_FILE,
     INITRD_FILE,

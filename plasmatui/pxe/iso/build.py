@@ -16,7 +16,7 @@ from plasmatui.model.node import Node
 from plasmatui.pxe.images.signing import open_signer
 from plasmatui.pxe.images.store import ImageStoreError
 from plasmatui.pxe.iso import IsoError
-from plasmatui.pxe.iso.parts import AUTOEXEC_SCRIPT_FILE, IsoLoaders, find_iso_loaders
+from plasmatui.pxe.iso.build_tools import AUTOEXEC_SCRIPT_FILE, IsoLoaders, find_iso_loaders
 from plasmatui.pxe.iso.script import iso_script
 from plasmatui.text import clean_line
 

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections import defaultdict
 
 from plasmatui.pxe.render import dnsmasq, firewall, kea, tftp
-from plasmatui.pxe.render.nix import NixValue, to_nix
+from plasmatui.pxe.render.nix_values import NixValue, to_nix
 from plasmatui.pxe.render.quoting import (
     NIX,
     Quoted,

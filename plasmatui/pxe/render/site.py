@@ -14,7 +14,7 @@ from plasmatui.inventory.builtin import IPXE_DIRECTORIES, IPXE_VARIABLE
 from plasmatui.inventory.inventory import Https, Inventory, Network, Pxe
 from plasmatui.model.node import Node
 from plasmatui.pxe.render.arch import ARCHITECTURES, FirmwareArchitecture
-from plasmatui.pxe.render.arguments import DEFAULT_CONSOLE_ARGUMENTS, node_arguments
+from plasmatui.pxe.render.kernel_arguments import DEFAULT_CONSOLE_ARGUMENTS, node_arguments
 
 HTTP_PREFIX = "/boot/"
 """URL path of the HTTP root."""

@@ -13,9 +13,9 @@ from pathlib import Path
 from typing import Any, Final
 
 from plasmatui.base.files import sync_directory, write_atomic
-from plasmatui.pxe.service.documents import InvalidDocumentError, JsonDocument
-from plasmatui.pxe.service.folder import MAX_STORE_FILE_BYTES
+from plasmatui.pxe.service.lenient_json import InvalidDocumentError, JsonDocument
 from plasmatui.pxe.service.matchbox import read_selector
+from plasmatui.pxe.service.store_file_cache import MAX_STORE_FILE_BYTES
 
 MAX_NAME_BYTES: Final = 250
 """Most bytes of a name. With `.json`, it fits into the 255 bytes of a file's name."""

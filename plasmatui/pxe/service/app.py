@@ -26,9 +26,9 @@ from plasmatui.base.background import CrashTracker
 from plasmatui.base.macs import parse_go_mac
 from plasmatui.model.boot import WAITING_SCRIPT
 from plasmatui.pxe.images.store import ImageStoreError
-from plasmatui.pxe.installers.answers import ANSWERS_ROUTE
-from plasmatui.pxe.installers.arrivals import ArrivalStore
+from plasmatui.pxe.installers.answer_files import ANSWERS_ROUTE
 from plasmatui.pxe.installers.offers import OfferStore
+from plasmatui.pxe.installers.unexpected_requests import ArrivalStore
 from plasmatui.pxe.render.quoting import UnquotableTextError
 from plasmatui.pxe.render.site import BOOT_SCRIPT_PATH
 from plasmatui.pxe.service import architectures
@@ -42,6 +42,7 @@ from plasmatui.pxe.service.boot_source import (
 from plasmatui.pxe.service.butane import ButaneConverter, ButaneError
 from plasmatui.pxe.service.error_reporter import RequestErrorReporter
 from plasmatui.pxe.service.files import FileResponse, ServedDirectory, not_found
+from plasmatui.pxe.service.install_decision import boots_from_disk_since
 from plasmatui.pxe.service.install_once import INSTALLED, InstallStateStore, StateFileError
 from plasmatui.pxe.service.installations import InstallerEndpoints
 from plasmatui.pxe.service.inventory_source import InventorySource
@@ -50,7 +51,6 @@ from plasmatui.pxe.service.mac_learning import UnknownMachineGate
 from plasmatui.pxe.service.metrics import BootServiceMetrics
 from plasmatui.pxe.service.neighbours import local_boot_server_states
 from plasmatui.pxe.service.peers import client_address, server_address
-from plasmatui.pxe.service.pending import boots_from_disk_since
 from plasmatui.pxe.service.query import BootQuery, make_query, parse_query
 from plasmatui.pxe.service.ranges import CacheValidators, plan_response
 from plasmatui.pxe.service.scripts import grub_menu, pixiecore_json

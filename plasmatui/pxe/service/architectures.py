@@ -7,7 +7,7 @@ from typing import Final
 
 import msgspec
 
-from plasmatui.pxe.images.choice import published_architecture
+from plasmatui.pxe.images.image_selection import published_architecture
 from plasmatui.pxe.installers.offers import OfferStore
 from plasmatui.pxe.service.inventory_source import InventorySource
 from plasmatui.pxe.service.query import BootQuery

@@ -12,10 +12,10 @@ from typing import Any, Final
 
 from plasmatui.base.macs import parse_mac
 from plasmatui.pxe.service.boot_source import BootChoice, BootConfig, ConfigResponse, ScriptOptions, StoreProblem
-from plasmatui.pxe.service.documents import InvalidDocumentError, JsonDocument, format_like_go, is_true_in_go
-from plasmatui.pxe.service.folder import StoredFile, StoreFolder
+from plasmatui.pxe.service.lenient_json import InvalidDocumentError, JsonDocument, format_like_go, is_true_in_go
 from plasmatui.pxe.service.query import BootQuery
 from plasmatui.pxe.service.scripts import script_without_menu
+from plasmatui.pxe.service.store_file_cache import StoredFile, StoreFolder
 
 _CONFIG_KINDS: Final = ("boot", "cloud")
 _DIRECTORIES: Final = tuple(f"{kind}{below}" for kind in _CONFIG_KINDS for below in ("", "/uuid", "/mac"))

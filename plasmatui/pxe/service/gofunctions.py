@@ -8,7 +8,7 @@ from collections.abc import Callable, Mapping
 from typing import Any, Final
 from urllib.parse import quote_plus
 
-from plasmatui.pxe.service.documents import format_like_go, is_true_in_go, json_type_name
+from plasmatui.pxe.service.lenient_json import format_like_go, is_true_in_go, json_type_name
 
 
 class GoTemplateError(Exception):

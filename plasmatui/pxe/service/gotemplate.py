@@ -10,9 +10,9 @@ from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from typing import Any, Final
 
-from plasmatui.pxe.service.documents import InvalidDocumentError, format_like_go, is_true_in_go, json_type_name
 from plasmatui.pxe.service.gofunctions import GO_FUNCTION_BY_NAME, GoTemplateError
 from plasmatui.pxe.service.gotokens import ActionToken, TemplatePiece, number_value, split_template, string_value
+from plasmatui.pxe.service.lenient_json import InvalidDocumentError, format_like_go, is_true_in_go, json_type_name
 
 _BLOCK_KEYWORDS: Final = frozenset({"if", "with", "range"})
 _MAX_NESTING_DEPTH: Final = 64

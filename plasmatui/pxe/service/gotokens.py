@@ -9,7 +9,7 @@ from collections.abc import Iterator
 from dataclasses import dataclass
 from typing import Final
 
-from plasmatui.pxe.service.documents import InvalidDocumentError
+from plasmatui.pxe.service.lenient_json import InvalidDocumentError
 
 _TOKEN_RE: Final = re.compile(
     r"""(?P<space>\s+)

@@ -14,9 +14,9 @@ from starlette.responses import PlainTextResponse, Response
 
 from plasmatui.model.boot import WAITING_SCRIPT
 from plasmatui.model.node import Node
-from plasmatui.pxe.installers.answers import REPORT_DONE_PATH, REPORT_FAILURE_PATH
-from plasmatui.pxe.installers.arrivals import REQUEST_HOLD_SECONDS
+from plasmatui.pxe.installers.answer_files import REPORT_DONE_PATH, REPORT_FAILURE_PATH
 from plasmatui.pxe.installers.offers import InstallerOffer, OfferPhase, OfferStore
+from plasmatui.pxe.installers.unexpected_requests import REQUEST_HOLD_SECONDS
 from plasmatui.pxe.service.error_reporter import RequestErrorReporter
 from plasmatui.pxe.service.files import not_found
 from plasmatui.pxe.service.inventory_source import InventorySource

@@ -14,13 +14,13 @@ import msgspec
 from plasmatui.inventory.inventory import Https, Inventory, InventoryError
 from plasmatui.inventory.loader import load
 from plasmatui.model.node import Node
-from plasmatui.pxe.images.choice import image_name
-from plasmatui.pxe.images.chosen import find_image
+from plasmatui.pxe.images.image_selection import image_name
+from plasmatui.pxe.images.one_time_image import find_image
 from plasmatui.pxe.images.store import ImageStore
-from plasmatui.pxe.installers.answers import missing_boot_files
-from plasmatui.pxe.render.arguments import multi_nic_arguments, node_arguments
+from plasmatui.pxe.installers.answer_files import missing_boot_files
 from plasmatui.pxe.render.command_line import REPORT_ARGUMENT_CHARS, CommandLineTooLongError
 from plasmatui.pxe.render.ipxe import RESCUE_PROFILE, image_parameters, render_boot_script
+from plasmatui.pxe.render.kernel_arguments import multi_nic_arguments, node_arguments
 from plasmatui.pxe.render.netboot import NetbootError, NetbootScript, parse_netboot
 from plasmatui.pxe.render.site import FALLBACK_IMAGE, IMAGES_FOLDER, PxeMachine, PxeSite, SiteError, make_site
 from plasmatui.pxe.service.boot_source import BootChoice, BootConfig, ConfigResponse, ScriptOptions, StoreProblem

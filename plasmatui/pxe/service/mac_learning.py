@@ -16,8 +16,8 @@ from starlette.requests import Request
 from starlette.responses import PlainTextResponse, Response
 
 from plasmatui.model.boot import WAITING_SCRIPT
-from plasmatui.pxe.installers.arrivals import REQUEST_HOLD_SECONDS, Arrival, ArrivalStore
 from plasmatui.pxe.installers.offers import OfferStore
+from plasmatui.pxe.installers.unexpected_requests import REQUEST_HOLD_SECONDS, Arrival, ArrivalStore
 from plasmatui.pxe.service.boot_source import BOOTSTRAP_SCRIPT
 from plasmatui.pxe.service.inventory_source import InventorySource
 from plasmatui.pxe.service.neighbours import mac_of_address

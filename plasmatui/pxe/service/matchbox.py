@@ -14,12 +14,12 @@ from typing import Any, Final
 from plasmatui.base.macs import parse_go_mac
 from plasmatui.pxe.service.boot_source import BootChoice, BootConfig, ConfigResponse, ScriptOptions, StoreProblem
 from plasmatui.pxe.service.butane import find_butane
-from plasmatui.pxe.service.documents import InvalidDocumentError, JsonDocument
-from plasmatui.pxe.service.folder import StoredFile, StoreFolder
 from plasmatui.pxe.service.gofunctions import StringMap
+from plasmatui.pxe.service.lenient_json import InvalidDocumentError, JsonDocument
 from plasmatui.pxe.service.payloads import ConfigTemplate, PayloadError, format_as_environment, render_config_response
 from plasmatui.pxe.service.query import BootQuery
 from plasmatui.pxe.service.scripts import script_without_menu
+from plasmatui.pxe.service.store_file_cache import StoredFile, StoreFolder
 
 _TEMPLATE_FOLDERS: Final = ("ignition", "cloud", "generic")
 _DIRECTORIES: Final = ("groups", "profiles", *_TEMPLATE_FOLDERS)

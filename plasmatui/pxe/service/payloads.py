@@ -9,9 +9,9 @@ from typing import Any, Final
 
 from plasmatui.inventory.text.tree import parse
 from plasmatui.pxe.service.boot_source import JSON_CONTENT_TYPE, ConfigResponse
-from plasmatui.pxe.service.documents import InvalidDocumentError, format_like_go
 from plasmatui.pxe.service.gofunctions import GoTemplateError
 from plasmatui.pxe.service.gotemplate import GoTemplate
+from plasmatui.pxe.service.lenient_json import InvalidDocumentError, format_like_go
 
 _RAW_IGNITION_SUFFIXES: Final = (".ign", ".ignition")
 _BUTANE_VARIANT_RE: Final = re.compile(r"^variant\s*:", re.MULTILINE)

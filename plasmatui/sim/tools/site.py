@@ -14,7 +14,7 @@ from pathlib import Path
 
 import msgspec
 
-from plasmatui.base.launch import python_module_argv
+from plasmatui.base.own_process_commands import python_module_argv
 from plasmatui.sim.host.builds import STORE, Build, decode_builds
 
 PROGRAMS = ("nix", "nixos-anywhere", "nixos-rebuild", "ssh")

@@ -13,7 +13,7 @@ from plasmatui.report.checks import check_state_part
 from plasmatui.report.images import image_version_cells
 from plasmatui.report.lines import TextLine, TextPart, text_line
 from plasmatui.ui.context import Context
-from plasmatui.ui.dialogs.sources import source_status_parts
+from plasmatui.ui.dialogs.log_sources import source_status_parts
 from plasmatui.ui.state.pxe_state import PxePollRequest
 
 SERVICE_LINE, SOURCE_LINE, IMAGE_LINE, FILE_LINE, CLIENT_LINE, PLACEHOLDER_LINE = (

@@ -34,7 +34,7 @@ from plasmatui.ui.context import app_of
 from plasmatui.ui.dialogs.base import ConfirmDialog
 from plasmatui.ui.screens.filtering import FilteringView
 from plasmatui.ui.shell_text import split_shell_lines
-from plasmatui.ui.state.past import why_unavailable_in_past
+from plasmatui.ui.state.past_moment import why_unavailable_in_past
 from plasmatui.ui.terminal.bell import NOTIFY_METHODS
 from plasmatui.units import Zone
 

@@ -17,10 +17,10 @@ from plasmatui.model.words import Role
 from plasmatui.report.operation import awaits_answer
 from plasmatui.text import shown
 from plasmatui.ui.commands.actions import BY_ID
-from plasmatui.ui.nodes import remedies
+from plasmatui.ui.nodes import next_step
 from plasmatui.ui.nodes.detail_lines import address_of
 from plasmatui.ui.nodes.fault_lines import fault_lines_for_dialog, off_reasons_shown_by
-from plasmatui.ui.nodes.ticket import ticket_text
+from plasmatui.ui.nodes.ticket_text import ticket_text
 from plasmatui.ui.nodes.unit_log import failed_units
 from plasmatui.ui.operations.node_lookup import active_operation_by_node
 from plasmatui.ui.prompt import PromptSpec
@@ -57,13 +57,13 @@ class NodeActions:
 
     def is_fix_read_only(self) -> bool:
         """Whether the key for faults would change nothing, so that everybody may press it."""
-        return not isinstance(remedies.next_step_for_selection(self._main.context, self._targets()), Run)
+        return not isinstance(next_step.next_step_for_selection(self._main.context, self._targets()), Run)
 
     def action_retry(self) -> None:
         """Do the next step for the selected nodes."""
         context, targets = self._main.context, self._targets()
-        if (step := remedies.next_step_for_selection(context, targets)) is not None:
-            self.open_next_step(step, partial(remedies.next_step_for_selection, context, targets), targets)
+        if (step := next_step.next_step_for_selection(context, targets)) is not None:
+            self.open_next_step(step, partial(next_step.next_step_for_selection, context, targets), targets)
         elif targets:
             self._main.last_refusal_at = monotonic()
             worst, listing = (
@@ -97,7 +97,7 @@ class NodeActions:
     def _wait_for_step(
         self, wait: Wait, get_current_step: Callable[[], NextStep | None], selection: tuple[str, ...]
     ) -> None:
-        from plasmatui.ui.dialogs.waiting import WaitingDialog
+        from plasmatui.ui.dialogs.wait_step import WaitingDialog
 
         def waited(step: NextStep | None) -> None:
             if step is not None:
@@ -107,18 +107,18 @@ class NodeActions:
 
     def _open_dialog_for_step(self, step: Run, selection: tuple[str, ...]) -> None:
         self._main.context.meant = frozenset(selection)
-        if step.name == remedies.RETRY_COMMAND:
+        if step.name == next_step.RETRY_COMMAND:
             retry = self._main.operation_actions.retry_by_number(int(step.options[0]), selection or step.nodes)
             self._main.spawn(retry, step.line)
         else:
             self._main.run_command_line(step.line)
 
     def _open_manual_step(self, step: ByHand, selection: tuple[str, ...]) -> None:
-        context, offer = self._main.context, remedies.command_after_manual_step(step)
+        context, offer = self._main.context, next_step.command_after_manual_step(step)
         open_recipe = partial(self._open_recipe, step.recipe, step.nodes[0], step)
         if offer is None or context.why_disabled(BY_ID["nodes.retry"]):
             open_recipe()
-        elif offer.name == remedies.RELEASE_COMMAND:  # its dialog names who has held the operation
+        elif offer.name == next_step.RELEASE_COMMAND:  # its dialog names who has held the operation
             if (record := context.store.operations.get(int(offer.options[0]))) is not None:
                 self._main.operation_actions.release(record)
         else:
@@ -142,7 +142,7 @@ class NodeActions:
     def action_rescue(self) -> None:
         targets = self._targets()
         if len(targets) == 1 and self._main.context.store.state_of(targets[0]).in_rescue:
-            self._open_recipe(remedies.RESCUE, targets[0])
+            self._open_recipe(next_step.RESCUE, targets[0])
             return
         self._main.setup_guide.offer_prerequisites(
             "boot", targets, lambda: self._main.operation_dialogs.open_dialog("boot", targets, BootOrder())

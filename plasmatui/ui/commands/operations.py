@@ -52,7 +52,7 @@ class OperationActions:
     async def _send_start_request(self, request: wire.StartOrder | wire.RetryOperation) -> None:
         reply = await self._main.context.link.ask(request)
         if isinstance(reply, wire.PlanChanged):
-            from plasmatui.ui.dialogs.running import PlanChangedDialog
+            from plasmatui.ui.dialogs.running_operation import PlanChangedDialog
 
             self._main.app.push_screen(PlanChangedDialog(reply, request), self.start)
             return
@@ -82,7 +82,7 @@ class OperationActions:
 
     def cancel(self, record: OperationRecord, nodes: tuple[str, ...] = ()) -> None:
         """Ask whether to cancel an operation, or only these nodes of it."""
-        from plasmatui.ui.dialogs.running import cancel_dialog
+        from plasmatui.ui.dialogs.running_operation import cancel_dialog
 
         if self._is_running_or_warn(record, "there is nothing to cancel"):
             open_ = {node.node for node in record.nodes if not node.state.ended}
@@ -96,14 +96,14 @@ class OperationActions:
 
     def hold(self, record: OperationRecord) -> None:
         """Ask whether to hold an operation."""
-        from plasmatui.ui.dialogs.running import hold_dialog
+        from plasmatui.ui.dialogs.running_operation import hold_dialog
 
         if self._is_running_or_warn(record, "only a running operation can be held"):
             self._confirm_and_send(hold_dialog(self._main.context, record), wire.HoldOperation(record.number))
 
     def release(self, record: OperationRecord) -> None:
         """Ask whether to continue a held operation."""
-        from plasmatui.ui.dialogs.running import release_dialog
+        from plasmatui.ui.dialogs.running_operation import release_dialog
 
         if not record.held:
             self._refuse(record, "is not held")
@@ -114,7 +114,7 @@ class OperationActions:
 
     def retry(self, record: OperationRecord, *, is_loaded: bool = False, only: tuple[str, ...] = ()) -> None:
         """Ask whether to retry the failed nodes, or `only` some of them if these can begin anew."""
-        from plasmatui.ui.dialogs.running import RetryDialog
+        from plasmatui.ui.dialogs.running_operation import RetryDialog
 
         counts = count_nodes_by_state(record)
         if not record.state.ended and not can_start_anew(record):
@@ -153,7 +153,7 @@ class OperationActions:
 
     def open_question(self, record: OperationRecord, name: str = "") -> None:
         """Open the question that a held node asks: this node, or the first with a question."""
-        from plasmatui.ui.dialogs.running import AnswerDialog
+        from plasmatui.ui.dialogs.running_operation import AnswerDialog
 
         def answered(request: wire.ReleaseOperation | None) -> None:
             if request is not None:

@@ -18,7 +18,7 @@ from plasmatui.report.operation import operation_title
 from plasmatui.ui.context import app_of
 
 if TYPE_CHECKING:
-    from plasmatui.ui.dialogs.order import OperationDialogResult, OrderDialog
+    from plasmatui.ui.dialogs.operation_confirmation import OperationDialogResult, OrderDialog
     from plasmatui.ui.screens.host import MainScreenServices
     from plasmatui.ui.terminal.bell import AttentionNotifier
 
@@ -130,8 +130,8 @@ class PendingPlanActions:
         self._main.spawn(self._load_and_show_dialog(pending), "open plan")
 
     async def _load_and_show_dialog(self, pending: wire.PendingPlan) -> None:
-        from plasmatui.ui.dialogs.act import ActDialog
-        from plasmatui.ui.dialogs.running import RetryDialog
+        from plasmatui.ui.dialogs.operation_options import ActDialog
+        from plasmatui.ui.dialogs.running_operation import RetryDialog
 
         def answered(outcome: OperationDialogResult | None) -> None:
             if outcome is pending:  # it goes on waiting

@@ -13,7 +13,7 @@ from plasmatui.report.faults import faults_to_show, fits_on_tile
 from plasmatui.report.lines import TextLine, text_line
 from plasmatui.report.repair_next_steps import manual_section_for_fault
 from plasmatui.ui.context import Context
-from plasmatui.ui.nodes.remedies import next_step_lines
+from plasmatui.ui.nodes.next_step import next_step_lines
 from plasmatui.ui.screens.docs import ManualLocation
 
 EXAMPLE_NODE: Final = "node07"

@@ -16,7 +16,7 @@ from typing import Protocol
 from plasmatui.base.background import BackgroundJob, start_supervised
 from plasmatui.client import EngineError, EngineUnreachableError
 from plasmatui.model import wire
-from plasmatui.ui.state.link import EngineLink
+from plasmatui.ui.state.engine_connection import EngineLink
 
 HISTORY_BYTES = 65536
 """Past bytes that are fetched when a console is opened."""

@@ -12,7 +12,7 @@ from textual.containers import Container
 from plasmatui.model.words import Power
 from plasmatui.report.lines import TextPart
 from plasmatui.ui.console.tile import ConsoleTile
-from plasmatui.ui.console.writer import COMMAND_BY_PREFIXED_KEY, ConsoleTypingController
+from plasmatui.ui.console.typing_controller import COMMAND_BY_PREFIXED_KEY, ConsoleTypingController
 from plasmatui.ui.nodes.columns import natural_sort_key
 from plasmatui.ui.prompt import PromptSpec
 from plasmatui.ui.screens.base import View

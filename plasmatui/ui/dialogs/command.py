@@ -9,7 +9,7 @@ from typing import Final
 from textual import events
 from textual.widget import Widget
 
-from plasmatui.base.launch import python_module_argv
+from plasmatui.base.own_process_commands import python_module_argv
 from plasmatui.model.command import escaped
 from plasmatui.ui.console.vt import TerminalEmulator
 from plasmatui.ui.dialogs.base import Dialog

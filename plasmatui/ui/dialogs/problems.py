@@ -29,10 +29,10 @@ from plasmatui.ui.dialogs.lists import ListDialog
 from plasmatui.ui.lines import LinesPane
 from plasmatui.ui.nodes.failure_lines import failed_node_records, failure_lines
 from plasmatui.ui.nodes.fault_lines import affected_operation_lines, fault_detail_lines
+from plasmatui.ui.nodes.next_step import next_step_for_problem, next_step_lines
 from plasmatui.ui.nodes.problem_rows import problem_list_rows
-from plasmatui.ui.nodes.remedies import next_step_for_problem, next_step_lines
 from plasmatui.ui.nodes.summary import describe_unread_nodes
-from plasmatui.ui.nodes.ticket import problem_text
+from plasmatui.ui.nodes.ticket_text import problem_text
 from plasmatui.ui.screens.toasts_and_workers import spawn_worker
 from plasmatui.ui.terminal import clipboard
 

@@ -434,7 +434,7 @@ class LogsView(View):
         self._prompt_for_filter_pattern("without ", "exclude")
 
     def action_sources(self) -> None:
-        from plasmatui.ui.dialogs.sources import SourcesDialog
+        from plasmatui.ui.dialogs.log_sources import SourcesDialog
 
         def chosen(names: tuple[str, ...] | None) -> None:
             if names is not None:

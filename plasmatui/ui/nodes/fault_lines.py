@@ -28,7 +28,7 @@ from plasmatui.report.finding import with_nodes_in_remedy
 from plasmatui.report.lines import TextLine, text_line
 from plasmatui.report.lost_majority import QUORUM_LOSS_SYMPTOMS, QUORUM_LOST, voter_lines
 from plasmatui.ui.context import Context
-from plasmatui.ui.nodes.remedies import (
+from plasmatui.ui.nodes.next_step import (
     evidence_lines,
     next_step_for_selection,
     next_step_key_for,

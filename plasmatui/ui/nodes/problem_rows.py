@@ -17,7 +17,7 @@ from plasmatui.report.lost_majority import QUORUM_LOST
 from plasmatui.report.problems import ListedProblem, ProblemSource
 from plasmatui.ui.context import Context
 from plasmatui.ui.lines import truncate_line, wrap_line
-from plasmatui.ui.nodes.remedies import next_step_for_problem, next_step_for_selection, step_label
+from plasmatui.ui.nodes.next_step import next_step_for_problem, next_step_for_selection, step_label
 
 _MAX_SAMPLED_NODES = 8
 """Nodes of a problem from which the words for its step are taken."""

@@ -20,7 +20,7 @@ from plasmatui.ui.context import context_of
 from plasmatui.ui.lines import LinesPane, truncate_line
 from plasmatui.ui.screens.toasts_and_workers import spawn_worker
 from plasmatui.ui.state.log_feed import LogSubscription
-from plasmatui.ui.state.tally import shows_stopped_boot
+from plasmatui.ui.state.node_totals import shows_stopped_boot
 from plasmatui.ui.terminal.pacing import set_low_priority_timer
 from plasmatui.ui.widgets.boxes import Frames, set_frame_title
 

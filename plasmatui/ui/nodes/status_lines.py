@@ -36,7 +36,7 @@ from plasmatui.ui.nodes.fault_lines import (
     fault_lines_include_step,
     step_without_pane_facts,
 )
-from plasmatui.ui.nodes.remedies import (
+from plasmatui.ui.nodes.next_step import (
     next_step_for_selection,
     next_step_key_for,
     next_step_lines,

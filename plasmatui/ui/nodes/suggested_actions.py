@@ -30,7 +30,7 @@ from plasmatui.report.conditions import (
 )
 from plasmatui.report.operation import awaits_answer
 from plasmatui.ui.context import Context
-from plasmatui.ui.nodes.remedies import next_step_for_selection, step_label
+from plasmatui.ui.nodes.next_step import next_step_for_selection, step_label
 from plasmatui.ui.nodes.unit_log import failed_units
 
 ActionSuggestion = tuple[str, str]

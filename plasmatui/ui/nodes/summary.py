@@ -20,9 +20,9 @@ from plasmatui.report.node_summary import silenced_parts_label
 from plasmatui.report.problems import ListedProblem
 from plasmatui.report.system_labels import most_common
 from plasmatui.ui.context import Context
+from plasmatui.ui.nodes.next_step import next_step_for_problem, next_step_for_selection, next_step_lines
 from plasmatui.ui.nodes.problem_rows import problem_box_rows, problem_with_step_below
-from plasmatui.ui.nodes.remedies import next_step_for_problem, next_step_for_selection, next_step_lines
-from plasmatui.ui.state.tally import NodeTally
+from plasmatui.ui.state.node_totals import NodeTally
 
 _NAME_COLUMN_WIDTH = 11
 """Width of the first column beside the grid."""

@@ -23,7 +23,7 @@ from plasmatui.report.lines import TextLine, TextPart, text_line
 from plasmatui.report.operation import count_nodes_by_state, is_held, operation_title
 from plasmatui.report.phase_table import PhaseTableRow
 from plasmatui.ui.context import Context
-from plasmatui.ui.nodes.remedies import RETRY_COMMAND, next_step_for_selection, next_step_lines, step_advice_lines
+from plasmatui.ui.nodes.next_step import RETRY_COMMAND, next_step_for_selection, next_step_lines, step_advice_lines
 from plasmatui.ui.operations.running_bar import progress_bar_parts
 from plasmatui.ui.widgets.drawing import fit_to_width
 

@@ -7,10 +7,10 @@ from typing import TYPE_CHECKING, Protocol
 from plasmatui.ui.screens.host import MainScreenServices
 
 if TYPE_CHECKING:
+    from plasmatui.ui.commands.operation_dialogs import OperationDialogOpener
     from plasmatui.ui.commands.operations import OperationActions
-    from plasmatui.ui.commands.orders import OperationDialogOpener
     from plasmatui.ui.commands.pager_and_editor import PagerAndEditor
-    from plasmatui.ui.commands.people import CollaborationActions
+    from plasmatui.ui.commands.team_actions import CollaborationActions
     from plasmatui.ui.nodes.view import NodesView
     from plasmatui.ui.setup_guide import SetupGuideLine
     from plasmatui.ui.state.time_travel import TimeTravel

@@ -74,4 +74,4 @@ def __getattr__(name: str) -> object:
     """Keep the old path of `Keeper`, whose module imports this one."""
     if name != "Keeper":
         raise AttributeError(f"module {__name__!r} has no attribute {name!r}")
-    return importlib.import_module("plasmatui.ui.screens.keeper").ScreenStateKeeper
+    return importlib.import_module("plasmatui.ui.screens.state_persistence").ScreenStateKeeper

@@ -9,7 +9,7 @@ import msgspec
 
 from plasmatui.model import wire
 from plasmatui.model.boot import LogFilter, LogLine
-from plasmatui.ui.state.link import EngineLink
+from plasmatui.ui.state.engine_connection import EngineLink
 
 LINES_PER_PAGE = 500
 MAX_BACKLOG_LINES = 50_000

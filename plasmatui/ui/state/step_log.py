@@ -9,7 +9,7 @@ from typing import Final
 
 from plasmatui.model import wire
 from plasmatui.model.boot import LogLine
-from plasmatui.ui.state.link import EngineLink
+from plasmatui.ui.state.engine_connection import EngineLink
 
 PAGE_BYTES: Final = 200_000
 """Bytes per request for older lines."""

@@ -28,13 +28,13 @@ from plasmatui.ui.console.recording_search import MAX_RESULT_ROWS
 from plasmatui.ui.console.vt import TerminalEmulator
 from plasmatui.ui.terminal.internals import clear_line_cache
 from plasmatui.ui.terminal.keyboard import raw_bytes_of
-from plasmatui.ui.widgets.backlog import ConsoleBacklog
 from plasmatui.ui.widgets.console_cells import changed_cell_range
 from plasmatui.ui.widgets.console_line_painter import ConsoleLineAppearance, ConsoleLinePainter, place_notice
 from plasmatui.ui.widgets.console_scroll_position import ConsoleScrollPosition, compacted_menu_rows
 from plasmatui.ui.widgets.console_search import ConsoleSearch
 from plasmatui.ui.widgets.drag import DragSelection
 from plasmatui.ui.widgets.drawing import RedrawThrottle
+from plasmatui.ui.widgets.hidden_console_buffer import ConsoleBacklog
 from plasmatui.ui.widgets.wrapping import rewrap_console_rows, text_width
 
 _LINES_PER_WHEEL_STEP: Final = 3  # lines per turn of the wheel

@@ -21,7 +21,7 @@ from plasmatui.watch.console.rulebook import Rulebook, shipped_rules
 from plasmatui.watch.facts import DHCP_KINDS, is_boot_client
 from plasmatui.watch.identity import ADDRESS_PROOF_KINDS, NodeIdentity
 from plasmatui.watch.parsers import PARSEABLE_LOG_FORMATS, make_parser
-from plasmatui.watch.suspects import CODE_LAST_LINE
+from plasmatui.watch.suspect_lines import CODE_LAST_LINE
 
 CONSOLE_FORMAT: Final = "console"
 MAX_MACHINES: Final = 4000

@@ -13,6 +13,7 @@ import msgspec
 
 from plasmatui.model.boot import BootTimeline, Signal, SignalKind
 from plasmatui.watch.boot_file_names import url_path_of
+from plasmatui.watch.boot_server_states import BootServerStates
 from plasmatui.watch.bundle.bundle import Bundle, read_bundle
 from plasmatui.watch.bundle.ownership import SignalOwners
 from plasmatui.watch.bundle.recordings import MIN_UNIX_TIMESTAMP, ParsedRecording, WarningCallback, load_recordings
@@ -21,7 +22,6 @@ from plasmatui.watch.console.rulebook import Rulebook
 from plasmatui.watch.identity import NodeIdentity
 from plasmatui.watch.parallel_jobs import CPU_COUNT, JobError, start_job
 from plasmatui.watch.rules.unknown import timeline_of_server_problems
-from plasmatui.watch.servers import BootServerStates
 from plasmatui.watch.timeline import BootTimelineBuilder
 
 _MIN_PARALLEL_SIGNALS: Final = 20_000

@@ -12,9 +12,9 @@ from enum import IntEnum
 from itertools import compress
 from typing import Final
 
+from plasmatui.knowledge.line_suspicion import WEIGHT_BY_ALARMING_PATTERN
 from plasmatui.knowledge.pattern_index import PatternIndex, compile_cached
 from plasmatui.knowledge.required_substrings import REGEX_ELEMENT_RE
-from plasmatui.knowledge.suspicion import WEIGHT_BY_ALARMING_PATTERN
 from plasmatui.text import clean_line, decode
 from plasmatui.watch.console.line_patterns import (
     BIOS_WRAP_COLUMNS,

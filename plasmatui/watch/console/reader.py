@@ -29,7 +29,7 @@ from plasmatui.watch.console.rulebook import Rulebook, shipped_rules
 from plasmatui.watch.console.screen import MAX_LINE_BYTES, SerialLineSplitter
 from plasmatui.watch.console.suspect_collector import SuspectCollector, SuspiciousLine
 from plasmatui.watch.facts import CODE_DOWNLOAD_STALLED
-from plasmatui.watch.suspects import CODE_BEFORE_PROMPT, CODE_LAST_LINE
+from plasmatui.watch.suspect_lines import CODE_BEFORE_PROMPT, CODE_LAST_LINE
 
 _STALLED_DOWNLOAD_RE: Final = re.compile(rb"^ *((?:https?|tftp)://[^\s.]+(?:\.[^\s.]++)*)\.{12,} *$")
 """A download without data for over ten seconds: iPXE prints one dot per second (src/core/monojob.c)."""

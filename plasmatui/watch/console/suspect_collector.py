@@ -8,7 +8,7 @@ from functools import lru_cache
 from itertools import count
 from typing import Final, NamedTuple
 
-from plasmatui.knowledge.suspicion import (
+from plasmatui.knowledge.line_suspicion import (
     WEIGHT_ERROR,
     WEIGHT_ODD,
     alarm_weight,

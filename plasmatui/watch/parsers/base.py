@@ -9,7 +9,7 @@ from typing import ClassVar, Final
 from plasmatui.model.boot import Evidence, Signal
 from plasmatui.text import clean_line
 from plasmatui.watch.parsers.prefix import LogLineParts, PrefixReader, convert_docker_json_line, split_journal_json
-from plasmatui.watch.parsers.wrapped import UnwrappedLine, is_known_daemon, unwrap_json_line, unwrap_line
+from plasmatui.watch.parsers.unknown_prefixes import UnwrappedLine, is_known_daemon, unwrap_json_line, unwrap_line
 
 Signals = tuple[Signal, ...]
 

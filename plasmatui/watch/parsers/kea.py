@@ -28,7 +28,7 @@ from plasmatui.watch.parsers.server_messages import (
     VIRTUAL_INTERFACE_PATTERN,
     make_server_signal,
 )
-from plasmatui.watch.parsers.wrapped import find_timestamp
+from plasmatui.watch.parsers.unknown_prefixes import find_timestamp
 
 _LOGGER_PREFIX: Final = "[kea-dhcp4."
 _CLIENT_RE: Final = re.compile(

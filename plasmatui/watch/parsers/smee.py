@@ -17,7 +17,7 @@ from plasmatui.model.boot import Evidence, Signal, SignalKind
 from plasmatui.text import clean_line
 from plasmatui.watch.parsers.base import LineParser, Signals, strip_ipv4_mapping
 from plasmatui.watch.parsers.server_messages import TROUBLE_CANNOT_SEND, make_server_signal
-from plasmatui.watch.parsers.wrapped import find_timestamp
+from plasmatui.watch.parsers.unknown_prefixes import find_timestamp
 
 JsonLogFields = Mapping[str, object]
 _MAC_RE: Final = re.compile(r"[0-9a-f]{2}(?::[0-9a-f]{2}){5}", re.ASCII)

@@ -8,7 +8,7 @@ from __future__ import annotations
 from datetime import datetime
 from functools import partial
 
-from plasmatui.knowledge.suspicion import cause_kind_of
+from plasmatui.knowledge.line_suspicion import cause_kind_of
 from plasmatui.model.boot import SignalKind
 from plasmatui.model.words import Severity, Stage
 from plasmatui.watch.console.phases import TEXT_INSTALLER_RUNS

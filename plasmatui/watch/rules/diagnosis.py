@@ -11,7 +11,7 @@ from collections.abc import Callable
 from dataclasses import dataclass, field
 from functools import lru_cache
 
-from plasmatui.knowledge.suspicion import (
+from plasmatui.knowledge.line_suspicion import (
     alarm_weight,
     cause_kind_of,
     guess_cause_and_remedy,
@@ -24,12 +24,12 @@ from plasmatui.model.findings import FINDINGS
 from plasmatui.model.node import Finding
 from plasmatui.model.words import Severity, Stage
 from plasmatui.watch.boot_file_names import BootFileRole
+from plasmatui.watch.boot_server_states import BootServerStates
 from plasmatui.watch.console.rulebook import Rulebook, shipped_rules
 from plasmatui.watch.facts import SERVER_LOG_KINDS, SignalGroup
-from plasmatui.watch.servers import BootServerStates
-from plasmatui.watch.span import StageRecord
+from plasmatui.watch.stage_record import StageRecord
 from plasmatui.watch.stages import BootStages
-from plasmatui.watch.suspects import CODE_LAST_LINE, GoodBootLines, rank_suspects
+from plasmatui.watch.suspect_lines import CODE_LAST_LINE, GoodBootLines, rank_suspects
 
 MAX_EVIDENCE_LINES = 6
 MAX_SUSPECTS_SHOWN = 3

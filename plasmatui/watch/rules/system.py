@@ -13,7 +13,7 @@ from plasmatui.watch.facts import SERVER_LOG_KINDS, SignalGroup
 from plasmatui.watch.rules import diagnosis, remedies
 from plasmatui.watch.rules.diagnosis import BootCase, DiagnosisRule, RuleMatch, may_be_cause
 from plasmatui.watch.stages import INDEX_BY_STAGE
-from plasmatui.watch.suspects import CODE_BEFORE_PROMPT
+from plasmatui.watch.suspect_lines import CODE_BEFORE_PROMPT
 
 MAX_CLOCK_SKEW_SECONDS = 60.0
 """Two clocks may differ by this many seconds before it is reported."""

@@ -2,11 +2,12 @@
 
 from __future__ import annotations
 
-from plasmatui.knowledge.suspicion import GUESS_FALLBACK_ADVICE, WEIGHT_ERROR, WEIGHT_FATAL, guess_cause_and_remedy
+from plasmatui.knowledge.line_suspicion import GUESS_FALLBACK_ADVICE, WEIGHT_ERROR, WEIGHT_FATAL, guess_cause_and_remedy
 from plasmatui.model.boot import BootTimeline, Signal, SignalKind
 from plasmatui.model.findings import FINDINGS
 from plasmatui.model.node import Finding
 from plasmatui.model.words import Severity, Stage
+from plasmatui.watch.boot_server_states import BootServerStates
 from plasmatui.watch.rules import remedies
 from plasmatui.watch.rules.diagnosis import (
     MAX_SUSPECTS_SHOWN,
@@ -19,8 +20,7 @@ from plasmatui.watch.rules.diagnosis import (
     quote_as_sentence,
 )
 from plasmatui.watch.rules.no_dhcp_answer import REMEDY_BY_SERVER_TROUBLE
-from plasmatui.watch.servers import BootServerStates
-from plasmatui.watch.suspects import CODE_LAST_LINE
+from plasmatui.watch.suspect_lines import CODE_LAST_LINE
 
 MAX_SERVER_PROBLEMS = 5
 MAX_LINES_BEFORE_LOG_END = 20

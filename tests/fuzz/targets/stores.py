@@ -21,7 +21,7 @@ from plasmatui.backups.manifest import SUFFIX_BY_CODEC, BackupError, BackupPart,
 from plasmatui.backups.verify import format_sha256sums, verify_part
 from plasmatui.journal.boots import BootJournal
 from plasmatui.journal.memory import JournalKeyValueStore
-from plasmatui.journal.past import PastStateReader
+from plasmatui.journal.past_state import PastStateReader
 from plasmatui.journal.schema import prepare_schema
 from plasmatui.journal.sqlite import SqliteJournal
 from plasmatui.model.boot import Evidence, Signal, SignalKind

@@ -22,10 +22,10 @@ from plasmatui.bmc.redfish.tls import TlsContexts
 from plasmatui.cluster import clients, health
 from plasmatui.cluster.errors import ServiceError
 from plasmatui.inventory.secrets import Secret
+from plasmatui.pxe.service.data_directory import open_data_directory
 from plasmatui.pxe.service.files import ServedDirectory
 from plasmatui.pxe.service.install_once import InstallStateStore
 from plasmatui.pxe.service.server import BootService, open_listening_socket
-from plasmatui.pxe.service.sources import open_data_directory
 from plasmatui.text import is_clean
 from tests.fuzz.target import Target
 from tests.fuzz.targets import hostile

@@ -11,7 +11,7 @@ from plasmatui.ui.commands.keymap import load_keymap
 from plasmatui.ui.context import Context
 from plasmatui.ui.dialogs.problems import problem_lines
 from plasmatui.ui.nodes.fault_lines import fault_lines_for_dialog
-from plasmatui.ui.nodes.remedies import next_step_for_selection
+from plasmatui.ui.nodes.next_step import next_step_for_selection
 from plasmatui.ui.nodes.status_lines import status_tab_lines
 from plasmatui.ui.state.store import EngineStateStore
 from tests.support.operator import Operator

@@ -9,7 +9,7 @@ import traceback
 from collections import Counter, defaultdict
 
 from plasmatui.cli import main
-from plasmatui.cli.orders import order as cli_order
+from plasmatui.cli.orders import run_operation as cli_order
 from plasmatui.model.operation import DecommissionOrder, ReprovisionOrder
 from plasmatui.model.step import Effect
 from plasmatui.model.words import Lifecycle

@@ -17,9 +17,9 @@ from textual.screen import Screen
 from textual.strip import Strip
 
 from plasmatui.ui.console.vt import TerminalEmulator
-from plasmatui.ui.widgets import backlog
-from plasmatui.ui.widgets.backlog import MAX_BACKLOG_BYTES
+from plasmatui.ui.widgets import hidden_console_buffer
 from plasmatui.ui.widgets.console import ConsoleView
+from plasmatui.ui.widgets.hidden_console_buffer import MAX_BACKLOG_BYTES
 from tests.ui.conftest import send
 
 
@@ -273,8 +273,8 @@ async def test_what_came_before_the_first_screen_is_shown() -> None:
 
 
 async def test_bytes_that_are_expensive_to_emulate_do_not_block_keys(monkeypatch: pytest.MonkeyPatch) -> None:
-    ticks = itertools.count(0, backlog._TIME_SLICE_SECONDS / 2)  # work takes no simulated time
-    monkeypatch.setattr(backlog, "time", SimpleNamespace(monotonic=lambda: next(ticks)))
+    ticks = itertools.count(0, hidden_console_buffer._TIME_SLICE_SECONDS / 2)  # work takes no simulated time
+    monkeypatch.setattr(hidden_console_buffer, "time", SimpleNamespace(monotonic=lambda: next(ticks)))
     view = Watched("n1")
     async with ConsoleApp(view).run_test(size=(80, 25)) as pilot:
         view.feed(b"\x1b[2Jx\x1b[9999T\x1b[9999S" * 1_000 + b"\r\nend")

@@ -14,7 +14,7 @@ from plasmatui.backups.manifest import (
     find_backups,
     write_json,
 )
-from plasmatui.cli.orders import restore
+from plasmatui.cli.orders import recover_cluster
 from plasmatui.cli.settings import Settings
 from plasmatui.model.operation import RecoverClusterOrder
 
@@ -70,8 +70,8 @@ def test_default_nodes_of_a_recovery_are_those_of_the_chosen_backup(tmp_path):
     store(backups / "whole", "2026-11-01T00:00:00+00:00", node01=(ETCD,), node02=(ETCD,))
     store(backups / "x-one-node", node03=(ETCD,))
     store(backups / "y-other-cluster", cluster="test", other=(part("etcd", ("other",)),))
-    with click.Context(restore.recover_cluster, obj=Settings(inventory)):
-        assert restore._nodes_of_backup(RecoverClusterOrder(str(backups))) == "node[01-02]"
+    with click.Context(recover_cluster.recover_cluster, obj=Settings(inventory)):
+        assert recover_cluster._nodes_of_backup(RecoverClusterOrder(str(backups))) == "node[01-02]"
 
 
 @pytest.mark.parametrize(

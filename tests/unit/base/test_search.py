@@ -7,7 +7,7 @@ import pytest
 
 from plasmatui import knowledge
 from plasmatui.base.manual_pages import ManualPage, find_page, search_manual
-from plasmatui.base.synonyms import SYNONYMS
+from plasmatui.base.search_synonyms import SYNONYMS
 
 
 def headings_found(folder: Path, text: str, query: str) -> list[str]:

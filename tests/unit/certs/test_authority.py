@@ -16,7 +16,7 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from plasmatui.certs import rotate
-from plasmatui.certs.authorized import has_key, with_key, without_key
+from plasmatui.certs.authorized_keys import has_key, with_key, without_key
 from plasmatui.certs.files import list_local_certificates
 from plasmatui.certs.issue import (
     CertificateIssueError,

@@ -17,7 +17,7 @@ from plasmatui.checks.automatic_restart import (
     summarize_verdicts,
 )
 from plasmatui.checks.automatic_restart import check_after_panic as check_after_panic
-from plasmatui.cli.site.online import exit_code_of_checks
+from plasmatui.cli.site.online_checklist import exit_code_of_checks
 from plasmatui.model.command import Completed
 from plasmatui.remote.panic_watchdog_settings import parse_auto_reboot_settings
 from plasmatui.storage import unlock_method

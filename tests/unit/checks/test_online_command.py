@@ -8,7 +8,7 @@ from pathlib import Path
 import pytest
 
 from plasmatui.cli.main import run
-from plasmatui.cli.site import online
+from plasmatui.cli.site import online_checklist
 from plasmatui.model.checks import CHECKS, CheckAnswer, CheckState
 from plasmatui.pxe.preflight import dhcp
 from plasmatui.pxe.preflight.dhcp import DhcpOffer, IPv4Address
@@ -40,7 +40,7 @@ def answer(index: int, state: CheckState, reason: str = "", fix: str = "") -> Ch
     ],
 )  # fmt: skip
 def test_exit_code(states: tuple[CheckState, ...], code: int) -> None:
-    assert online.exit_code_of_checks([answer(index, state) for index, state in enumerate(states)]) == code
+    assert online_checklist.exit_code_of_checks([answer(index, state) for index, state in enumerate(states)]) == code
 
 
 def test_groups_with_failures_come_first_and_texts_are_clean() -> None:
@@ -92,7 +92,7 @@ def test_dhcp_servers_are_named_without_an_engine(
         return tuple(DhcpOffer(IPv4Address(each), address, address, "ipxe.efi") for each in offers)
 
     monkeypatch.setattr(dhcp, "probe_dhcp_servers", probe)
-    monkeypatch.setattr(online, "engine_connection", None)  # it is not asked
+    monkeypatch.setattr(online_checklist, "engine_connection", None)  # it is not asked
     code = run([*inventory, "--online", "--only", "dhcp-servers", "--dhcp-probe", "eth0", "--json"])
     found = json.loads(capsys.readouterr().out)["results"]
     assert [each["state"] for each in found] == [state]

@@ -114,7 +114,7 @@ def test_examples_are_understood(monkeypatch: pytest.MonkeyPatch) -> None:
     for path, command in commands():
         if not isinstance(command, click.Group) or (path and command.invoke_without_command):  # `setup` is both
             monkeypatch.setattr(command, "callback", lambda *_, **__: 0)
-    monkeypatch.setattr("plasmatui.cli.screen.open_screen", lambda _: 0)
+    monkeypatch.setattr("plasmatui.cli.open_tui.open_screen", lambda _: 0)
     monkeypatch.setattr("os.access", lambda *_, **__: True)  # this host may have an example's log, closed to this user
     pages = [ROOT / "README.md", *(page for page in (ROOT / "docs").rglob("*.md") if page.name != "troubleshooting.md")]
     text = "\n".join(page.read_text() for page in pages)

@@ -16,7 +16,7 @@ import pytest
 import plasmatui
 from plasmatui.cli.main import cli as program
 from plasmatui.cli.main import run
-from plasmatui.cli.orders import order
+from plasmatui.cli.orders import run_operation
 from plasmatui.model import wire
 from plasmatui.paths import crash_dir, make_private
 from tests.unit.cli.conftest import Cli
@@ -93,7 +93,7 @@ def test_engine_that_dies_while_a_command_waits(cli: Cli, engine: Served) -> Non
 def test_an_operation_is_followed_in_the_next_engine(
     cli: Cli, engine: Served, monkeypatch: pytest.MonkeyPatch, most: int, goodbye: str
 ) -> None:
-    monkeypatch.setattr(order, "MAX_ENGINE_RESTARTS", most)
+    monkeypatch.setattr(run_operation, "MAX_ENGINE_RESTARTS", most)
     engine.stall()
 
     def crash() -> None:

@@ -6,7 +6,7 @@ from pathlib import Path
 
 import pytest
 
-from plasmatui.cli import hints
+from plasmatui.cli import global_option_hints
 from plasmatui.cli.settings import Settings
 from tests.unit.cli.conftest import Cli
 from tests.unit.cli.served import Served
@@ -34,8 +34,8 @@ def test_commands_name_the_inventory_in_use(
     ],
 )
 def test_options_in_commands(settings: Settings, options: str, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(hints, "_get_global_options", settings.engine_options_text)
-    assert hints.with_global_options("see `plasmatui ops show 3`; plasmatui restart-bmc n1") == (
+    monkeypatch.setattr(global_option_hints, "_get_global_options", settings.engine_options_text)
+    assert global_option_hints.with_global_options("see `plasmatui ops show 3`; plasmatui restart-bmc n1") == (
         f"see `plasmatui {options}ops show 3`; plasmatui {options}restart-bmc n1"
     )
 
@@ -52,5 +52,5 @@ def test_options_in_commands(settings: Settings, options: str, monkeypatch: pyte
     ],
 )
 def test_other_texts_stay(text: str, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(hints, "_get_global_options", Settings(sim=12).engine_options_text)
-    assert hints.with_global_options(text) == text
+    monkeypatch.setattr(global_option_hints, "_get_global_options", Settings(sim=12).engine_options_text)
+    assert global_option_hints.with_global_options(text) == text

@@ -12,7 +12,7 @@ import pytest
 
 from plasmatui.base import textfile
 from plasmatui.cli.main import run
-from plasmatui.cli.sets import expand_plain_names
+from plasmatui.cli.node_sets import expand_plain_names
 from plasmatui.inventory import loader, ranges
 from plasmatui.inventory.nodesets import NodeSetError, resolve
 from plasmatui.model.node import Node

@@ -10,7 +10,7 @@ from typing import IO
 
 import pytest
 
-from plasmatui.cli.orders import following
+from plasmatui.cli.orders import follow_operation
 from plasmatui.model import wire
 from plasmatui.model.operation import NodeRecord, OperationRecord, OperationSummary, Pace, ProvisionOrder, StepRecord
 from plasmatui.model.words import OperationState, StepResult
@@ -75,16 +75,16 @@ def test_show_has_progress_evidence_and_what_to_do(cli: Cli, engine: Served) -> 
 
 
 def test_progress_line_begins_with_what_moves(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(following.time, "time", lambda: 112.0)
+    monkeypatch.setattr(follow_operation.time, "time", lambda: 112.0)
     running = (NodeRecord(name, RUNNING, (WIPE,)) for name in ("node01", "node03"))
-    line = following.progress_line(provisioning(*running, NodeRecord("node02", OperationState.HELD)))
+    line = follow_operation.progress_line(provisioning(*running, NodeRecord("node02", OperationState.HELD)))
     assert line == "operation 1, 12s: 0 of 3 done, 1 HELD, 2 running, node01 12s (usually 1m30s): 43%  formatting"
 
 
 def test_progress_line_does_not_count_cancelled_nodes_as_failed() -> None:
     states = (OperationState.DONE, OperationState.FAILED, OperationState.CANCELLED, OperationState.CANCELLED)
     record = provisioning(*(NodeRecord(f"node0{number}", state) for number, state in enumerate(states)))
-    assert "1 of 4 done, 1 failed, 2 cancelled" in following.progress_line(record)
+    assert "1 of 4 done, 1 failed, 2 cancelled" in follow_operation.progress_line(record)
 
 
 def test_list_shows_operations_on_other_hosts(cli: Cli, engine: Served) -> None:

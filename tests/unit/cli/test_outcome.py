@@ -6,7 +6,7 @@ import json
 
 import pytest
 
-from plasmatui.cli.orders.records import print_outcome
+from plasmatui.cli.orders.operation_output import print_outcome
 from plasmatui.model.operation import NodePlan, NodeRecord, OperationRecord, Pace, Plan, PowerOrder
 from plasmatui.model.words import OperationState, PowerAction
 from plasmatui.report.next_steps import NextStepAdvisor

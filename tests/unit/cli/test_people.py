@@ -11,7 +11,7 @@ from pathlib import Path
 import msgspec
 import pytest
 
-from plasmatui.cli.show.people import _parse_future_time
+from plasmatui.cli.show.team_commands import _parse_future_time
 from plasmatui.journal.memory import JournalKeyValueStore
 from plasmatui.journal.sqlite import SqliteJournal
 from plasmatui.model import wire

@@ -13,7 +13,7 @@ from pathlib import Path
 import click
 import pytest
 
-from plasmatui.cli import spellings
+from plasmatui.cli import command_rewriting
 from plasmatui.cli.main import cli as program
 from plasmatui.cli.main import run
 from plasmatui.cli.rack.rack import is_rack_running, rack_directory
@@ -52,7 +52,7 @@ def end_rack(size: int) -> None:
     ],
 )
 def test_number_of_sim_is_optional(given: list[str], meant: list[str]) -> None:
-    assert spellings.normalise_arguments(program, click.Context(program), given) == meant
+    assert command_rewriting.normalise_arguments(program, click.Context(program), given) == meant
 
 
 @pytest.mark.slow

@@ -7,7 +7,7 @@ from types import SimpleNamespace
 import pytest
 
 from plasmatui.cli.main import run
-from plasmatui.cli.orders import order
+from plasmatui.cli.orders import run_operation
 from plasmatui.client import EngineUnreachableError
 from plasmatui.paths import config_dir
 from plasmatui.paths.remote import Remote
@@ -85,8 +85,8 @@ async def test_a_lost_link_is_not_called_the_end_of_the_engine(monkeypatch, caps
         raise EngineUnreachableError("gone")
 
     for name in ("follow_operation", "engine_connection"):
-        monkeypatch.setattr(order, name, lost)
+        monkeypatch.setattr(run_operation, name, lost)
     watcher = SimpleNamespace(client=SimpleNamespace(dismissed=False))
     with pytest.raises(EngineUnreachableError):
-        await order.follow_across_restarts(SimpleNamespace(remote=remote), watcher, SimpleNamespace(number=1))
+        await run_operation.follow_across_restarts(SimpleNamespace(remote=remote), watcher, SimpleNamespace(number=1))
     assert text in capsys.readouterr().err

@@ -12,15 +12,15 @@ import pytest
 
 from plasmatui import units
 from plasmatui.base.times import parse_user_time
+from plasmatui.cli import command_rewriting, quick_completion
 from plasmatui.cli import help as help_
-from plasmatui.cli import quick_completion, spellings
 from plasmatui.cli.commands import command_names
 from plasmatui.cli.failure import Failure
 from plasmatui.cli.main import cli as program
 from plasmatui.cli.main import run
-from plasmatui.cli.sets import NODE_SET_SEPARATOR, select_nodes
+from plasmatui.cli.node_sets import NODE_SET_SEPARATOR, select_nodes
 from plasmatui.cli.settings import NoInventoryError, Settings
-from plasmatui.cli.show.people import _parse_future_time
+from plasmatui.cli.show.team_commands import _parse_future_time
 from plasmatui.inventory import values
 from plasmatui.inventory.near import close_to
 from plasmatui.model.node import Node
@@ -55,7 +55,7 @@ ROOT = Path(__file__).parents[3]
     ],
 )  # fmt: skip
 def test_spelling_becomes_the_usual_one(typed, usual):
-    assert spellings.normalise_arguments(program, click.Context(program), typed.split()) == usual.split()
+    assert command_rewriting.normalise_arguments(program, click.Context(program), typed.split()) == usual.split()
 
 
 def test_help_has_groups_of_existing_commands_and_fits_80_columns(capsys):
@@ -79,11 +79,11 @@ def test_help_shows_a_command_that_no_group_lists(monkeypatch):
     assert "  drain             Take SET out of service." in help_.main_help_text()
 
 
-@pytest.mark.parametrize("word", spellings.SUGGESTION_BY_FOREIGN_WORD)
+@pytest.mark.parametrize("word", command_rewriting.SUGGESTION_BY_FOREIGN_WORD)
 def test_word_of_another_tool_is_suggested_and_not_run(word, capsys):
     assert run([word]) == 2
-    assert f"Did you mean {spellings.SUGGESTION_BY_FOREIGN_WORD[word]!r}" in capsys.readouterr().err
-    assert run([*spellings.SUGGESTION_BY_FOREIGN_WORD[word].split(), "--help"]) == 0
+    assert f"Did you mean {command_rewriting.SUGGESTION_BY_FOREIGN_WORD[word]!r}" in capsys.readouterr().err
+    assert run([*command_rewriting.SUGGESTION_BY_FOREIGN_WORD[word].split(), "--help"]) == 0
 
 
 def test_several_sets_are_resolved_one_by_one():

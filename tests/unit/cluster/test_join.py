@@ -8,7 +8,7 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from plasmatui.cluster.join import (
+from plasmatui.cluster.first_boot_join import (
     JoinLine,
     JoinProgress,
     JoinState,

@@ -9,7 +9,7 @@ import pytest
 from plasmatui.cluster.balancer import set_backend_state
 from plasmatui.cluster.health import ServiceHealthChecker
 from plasmatui.cluster.raft import RaftGroup, RaftGroupMember
-from plasmatui.cluster.services import (
+from plasmatui.cluster.service_order import (
     check_node_has_joined,
     confirm_service_started,
     confirm_service_stopped,

@@ -10,7 +10,7 @@ from markdown_it import MarkdownIt
 
 from plasmatui.base.manual_pages import all_pages
 from plasmatui.cli.main import cli
-from plasmatui.cli.sets import NODE_SET_SEPARATOR
+from plasmatui.cli.node_sets import NODE_SET_SEPARATOR
 
 SHELL_LANGUAGES = {"", "sh", "bash", "shell", "console"}
 HERE_DOCUMENT = re.compile(r"""(?ms)<<-? ?['"]?(\w+)['"]?([^\n]*)\n.*?^\1$""")

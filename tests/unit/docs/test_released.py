@@ -18,7 +18,7 @@ HELP = {
     "commands": "Keep the command or option; one that has a new name keeps the old one as a second, hidden name.",
     "exit codes": "Scripts compare these numbers: take a new number for a new meaning.",
     "metrics": "Dashboards and alerts ask for these names: keep them beside new ones.",
-    "steps": "Write the old id beside the new one in STEPS (plasmatui/journal/released_steps.py).",
+    "steps": "Write the old id beside the new one in STEPS (plasmatui/journal/format1_steps.py).",
     "actions": "Write the old id with the new one into FORMER (plasmatui/ui/commands/actions.py).",
     "findings": "Alerts and `plasmatui explain` name these ids: keep them.",
     "routes": "Machines boot from these addresses: keep them.",

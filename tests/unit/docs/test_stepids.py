@@ -10,8 +10,8 @@ from pathlib import Path
 import pytest
 
 import plasmatui
-from plasmatui.journal import released_steps as stepids
-from plasmatui.journal.released_steps import STEPS, current_step_name
+from plasmatui.journal import format1_steps as stepids
+from plasmatui.journal.format1_steps import STEPS, current_step_name
 
 SOURCES = [
     path for name in ("operations", "workloads") for path in (Path(plasmatui.__file__).parent / name).rglob("*.py")
@@ -47,7 +47,7 @@ def test_every_released_step_still_has_its_id() -> None:
     known = [id_ for id_ in STEPS if "*" not in id_ and not id_.startswith("hook-")]
     gone = [id_ for id_ in known if not any(re.fullmatch(each, id_) for each in patterns)]
     assert set(gone) <= {"activate", "choose"}, (  # no order has needed these since 0.2.0
-        f"{gone}: write the old name of a renamed step beside the new one in plasmatui/journal/released_steps.py; "
+        f"{gone}: write the old name of a renamed step beside the new one in plasmatui/journal/format1_steps.py; "
         "else an engine that is updated during an operation does it again"
     )
 

@@ -11,8 +11,8 @@ import pytest
 
 from plasmatui.importing.files import read_source
 from plasmatui.importing.formats import detect_format, read_machines, read_machines_of_files
-from plasmatui.importing.join import common_domain_of, join_entries
 from plasmatui.importing.machine import ImportNotes, UnreadableListError
+from plasmatui.importing.merge_entries import common_domain_of, join_entries
 from plasmatui.importing.write import render_inventory
 from plasmatui.inventory.loader import load
 from tests.unit.importing.sheets import xlsx

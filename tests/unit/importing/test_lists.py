@@ -8,8 +8,8 @@ from pathlib import Path
 import pytest
 
 from plasmatui.importing.formats import read_machines_of_files
-from plasmatui.importing.join import common_domain_of, join_entries
 from plasmatui.importing.machine import ImportNotes
+from plasmatui.importing.merge_entries import common_domain_of, join_entries
 from plasmatui.importing.write import render_inventory
 from plasmatui.inventory.inventory import Inventory
 from plasmatui.inventory.loader import load

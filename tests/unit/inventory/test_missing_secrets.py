@@ -6,7 +6,7 @@ import shutil
 
 import pytest
 
-from plasmatui.base.masking import MASK_TEXT, mask_secrets
+from plasmatui.base.secret_masking import MASK_TEXT, mask_secrets
 from plasmatui.engine.bundle.redact import Redactor
 from plasmatui.inventory.loader import load
 from plasmatui.inventory.masked import mask_all

@@ -7,7 +7,7 @@ from types import SimpleNamespace
 import msgspec
 import pytest
 
-from plasmatui.journal.released_steps import upgrade_node_record
+from plasmatui.journal.format1_steps import upgrade_node_record
 from plasmatui.model.operation import NodeRecord, StepRecord
 from plasmatui.model.words import OperationState, StepResult
 from plasmatui.operations.health_gate.gate import record_baseline_health

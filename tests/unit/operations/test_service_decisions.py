@@ -7,7 +7,7 @@ from unittest.mock import AsyncMock, Mock
 import pytest
 
 from plasmatui.cluster.raft import STATUS_NEVER_STARTED
-from plasmatui.cluster.services import ClusterConfirmation
+from plasmatui.cluster.service_order import ClusterConfirmation
 from plasmatui.model.step import Effect, Step
 from plasmatui.operations.backup import node_data
 from plasmatui.operations.drain import cordon_workloads, drain
@@ -82,7 +82,7 @@ def test_stopping_a_unit_that_is_no_service_of_the_inventory_disturbs_no_workloa
 def test_drain_that_stops_services_plans_how_to_start_them_again(monkeypatch, stops, steps):
     for name in ("services_of", "cordon_steps", "stop_service_steps"):
         monkeypatch.setattr(drain, name, lambda *_: ())
-    monkeypatch.setattr("plasmatui.cluster.services.stop_steps", lambda *_: stops)
-    monkeypatch.setattr("plasmatui.cluster.services.start_steps", lambda *_: [])
+    monkeypatch.setattr("plasmatui.cluster.service_order.stop_steps", lambda *_: stops)
+    monkeypatch.setattr("plasmatui.cluster.service_order.start_steps", lambda *_: [])
     monkeypatch.setattr(drain, "restart_services_step", lambda *_: "start again")
     assert drain.drain_steps(Mock(), "n1", Mock()) == steps

@@ -5,7 +5,7 @@ from unittest.mock import AsyncMock, MagicMock, Mock
 
 import pytest
 
-from plasmatui.cluster.services import ClusterConfirmation
+from plasmatui.cluster.service_order import ClusterConfirmation
 from plasmatui.operations.backup import node_data
 from plasmatui.operations.credentials import certificate_state
 from plasmatui.operations.drain import drain
@@ -36,7 +36,7 @@ async def test_operations_agree_on_a_unit(monkeypatch, unit, meaning):
     snapshot = UnitsSnapshot(loaded={} if unit is None else {"app.service": unit})
     for module in (units, drain, certificate_state):
         monkeypatch.setattr(module, "read_units", AsyncMock(return_value=snapshot))
-    monkeypatch.setattr("plasmatui.cluster.services.stop_steps", lambda *_: (APP,))
+    monkeypatch.setattr("plasmatui.cluster.service_order.stop_steps", lambda *_: (APP,))
     monkeypatch.setattr(node_data, "real_path", AsyncMock(return_value=APP.data))
     monkeypatch.setattr(node_data, "directory_bytes", AsyncMock(return_value=1))
     monkeypatch.setattr(plasmavmc, "confirm_service_stopped", AsyncMock(return_value=ClusterConfirmation(True, "")))
@@ -54,7 +54,7 @@ async def test_operations_agree_on_a_unit(monkeypatch, unit, meaning):
 
 
 def test_drain_that_an_earlier_version_has_planned_is_still_the_same_plan(monkeypatch):
-    monkeypatch.setattr("plasmatui.cluster.services.stop_steps", lambda *_: (APP,))
+    monkeypatch.setattr("plasmatui.cluster.service_order.stop_steps", lambda *_: (APP,))
     monkeypatch.setattr(drain, "drain_steps", lambda *_: ())
     (step,) = drain.plan_steps(drain.DrainOrder(), "n1", MagicMock())
     assert _command_as_in_0_10(step.command) == "ssh n1 systemctl is-active app.service"

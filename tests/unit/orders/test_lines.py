@@ -9,7 +9,7 @@ import msgspec
 import pytest
 
 from plasmatui.cli.main import run
-from plasmatui.cli.orders import order as giving
+from plasmatui.cli.orders import run_operation as giving
 from plasmatui.client.orders import kind_named, parameters, parse
 from plasmatui.model.operation import Order
 from plasmatui.model.orders import ORDERS

@@ -24,7 +24,7 @@ from plasmatui.model.access import role_of_order
 from plasmatui.model.orders.blink import BlinkOrder
 from plasmatui.operations.runner.plans import command_line
 from plasmatui.ui.commands.actions import BY_ID
-from plasmatui.cli.screen import real_commands
+from plasmatui.cli.open_tui import real_commands
 
 
 def test_seen():

@@ -13,7 +13,7 @@ import pytest
 import yaml
 
 from plasmatui.inventory.loader import load
-from plasmatui.pxe.installers.answers import render_answers
+from plasmatui.pxe.installers.answer_files import render_answers
 from tests.unit.pxe.test_answers import INVENTORY, URL
 
 DOCS = Path(__file__).parents[3] / "docs"

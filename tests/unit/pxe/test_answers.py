@@ -13,7 +13,7 @@ from plasmatui.flake.node_configs import configurable_nodes
 from plasmatui.inventory.inventory import InventoryError
 from plasmatui.inventory.loader import load
 from plasmatui.inventory.report import check
-from plasmatui.pxe.installers.answers import MAX_TEMPLATE_BYTES, AnswersError, InstallerAnswers, render_answers
+from plasmatui.pxe.installers.answer_files import MAX_TEMPLATE_BYTES, AnswersError, InstallerAnswers, render_answers
 from plasmatui.pxe.render.ipxe import render_boot_script
 from plasmatui.pxe.render.lint import RENDERABLE_CHECK
 from plasmatui.pxe.render.site import make_site

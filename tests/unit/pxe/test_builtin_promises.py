@@ -21,7 +21,7 @@ from plasmatui.inventory.loader import load
 from plasmatui.paths import boot_states
 from plasmatui.pxe.builtin import settings, status
 from plasmatui.pxe.builtin.status import BootServerFault, DhcpMode
-from plasmatui.pxe.installers.arrivals import ArrivalStore
+from plasmatui.pxe.installers.unexpected_requests import ArrivalStore
 from plasmatui.pxe.render.site import make_site
 from tests.support.builtin_servers import NAME_SERVER, NEW, NODE, NODES, ROUTER, Network
 
@@ -400,7 +400,7 @@ async def test_beside_a_router_a_second_cable_changes_neither_address_nor_card(n
 async def test_a_node_keeps_its_address_whichever_of_its_cards_answers_arp(network, monkeypatch, cards):
     network.routers = [ROUTER]
     await network.edit(TWO_CABLES)
-    monkeypatch.setattr("plasmatui.pxe.builtin.sightings._RECENT_SIGHTING_SECONDS", 0)
+    monkeypatch.setattr("plasmatui.pxe.builtin.router_assigned_addresses._RECENT_SIGHTING_SECONDS", 0)
     async with network.serving():
         network.request_of_router(NODE, "10.0.100.77")
     network.devices = dict(zip(("10.0.100.77", "10.0.100.78"), cards, strict=True))

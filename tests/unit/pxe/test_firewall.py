@@ -6,7 +6,7 @@ import pytest
 
 from plasmatui.base import routing
 from plasmatui.flake.firewall_warnings import FIREWALL_CHECK
-from plasmatui.flake.generated import update_generated_flake
+from plasmatui.flake.regeneration import update_generated_flake
 from plasmatui.inventory.loader import load
 from plasmatui.inventory.report import check
 from plasmatui.pxe.render.kept_defaults import find_kept_defaults, kept_flake_default_notices

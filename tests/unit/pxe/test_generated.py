@@ -9,8 +9,8 @@ from types import SimpleNamespace
 import pytest
 
 from plasmatui.cli.main import run
-from plasmatui.flake.edits import is_same_but_for_format
-from plasmatui.flake.generated import (
+from plasmatui.flake.edit_detection import is_same_but_for_format
+from plasmatui.flake.regeneration import (
     REPLACED_FILES_FOLDER,
     copies_with_lost_edits,
     files_to_install,

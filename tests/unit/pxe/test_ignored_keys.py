@@ -8,12 +8,12 @@ from pathlib import Path
 import pytest
 
 from plasmatui.base.host_nics import HostNic
-from plasmatui.flake.deployed import GENERATED_MARKER
+from plasmatui.flake.deployed_settings import GENERATED_MARKER
 from plasmatui.flake.ignored_keys import IGNORED_KEYS_CHECK, IgnoredKeyFinder
 from plasmatui.inventory.loader import load
 from plasmatui.inventory.report import check
 from plasmatui.nix.disks.layout import Layout, LayoutPart
-from plasmatui.pxe.iso import IsoError, parts
+from plasmatui.pxe.iso import IsoError, build_tools
 
 DEBIAN = 'install: {kernel: linux, initrd: initrd, args: "url={answers}", answers: preseed.cfg}'
 PRESEED = "# no LUKS here\nd-i passwd/root-password-crypted password x\n"
@@ -118,11 +118,11 @@ def test_an_address_that_the_user_has_set_in_the_generated_flake_counts(write, t
 
 def test_the_iso_of_a_node_without_a_bmc_follows_its_own_firmware(write, monkeypatch):
     monkeypatch.setattr("shutil.which", lambda program: program)
-    monkeypatch.setattr(parts, "_existing_files", lambda _, names: [Path(names[0])])
-    monkeypatch.setattr(parts, "_supports_autoexec", lambda _: False)
-    assert parts.find_iso_loaders(load(write("firmware: bios", "firmware: uefi")), "a").uefi is None
+    monkeypatch.setattr(build_tools, "_existing_files", lambda _, names: [Path(names[0])])
+    monkeypatch.setattr(build_tools, "_supports_autoexec", lambda _: False)
+    assert build_tools.find_iso_loaders(load(write("firmware: bios", "firmware: uefi")), "a").uefi is None
     with pytest.raises(IsoError, match="too old"):
-        parts.find_iso_loaders(load(write("firmware: uefi", "firmware: bios")), "a")
+        build_tools.find_iso_loaders(load(write("firmware: uefi", "firmware: bios")), "a")
 
 
 @pytest.mark.parametrize("kind", ["luks", "filesystem"])

@@ -20,7 +20,7 @@ from plasmatui.inventory.inventory import InventoryError
 from plasmatui.inventory.loader import load
 from plasmatui.model.operation import NodePlan
 from plasmatui.operations.power.iso_check import skip_nodes_without_iso
-from plasmatui.pxe.iso import IsoError, location, parts
+from plasmatui.pxe.iso import IsoError, build_tools, location
 from plasmatui.pxe.iso.script import iso_script
 from plasmatui.pxe.service import bmc_listeners, isos
 from plasmatui.pxe.service.install_once import InstallStateStore
@@ -46,7 +46,7 @@ NEEDS = pytest.mark.needs("xorriso", "mformat", "/usr/lib/ISOLINUX/isolinux.bin"
 def site(tmp_path, monkeypatch):
     """Return a function that writes the inventory with some texts replaced, and loads it."""
     write(tmp_path, {"ipxe/ipxe.efi": b"MZ file:autoexec.ipxe", "ipxe/ipxe.lkrn": b"kernel"})
-    monkeypatch.setattr(parts, "IPXE_DIRECTORIES", ())
+    monkeypatch.setattr(build_tools, "IPXE_DIRECTORIES", ())
     monkeypatch.setenv("PLASMATUI_IPXE", str(tmp_path / "ipxe"))
 
     def make(*changes: tuple[str, str]):
@@ -118,22 +118,22 @@ async def test_the_installer_gets_the_address_on_the_card_that_booted(site, tmp_
 
 def test_loaders_are_searched_in_each_directory_and_a_missing_one_is_named(site, tmp_path, monkeypatch) -> None:
     write(tmp_path, {f"syslinux/{name}": b"" for name in ("isolinux.bin", "ldlinux.c32", "isohdpfx.bin")})
-    monkeypatch.setenv(parts.SYSLINUX_VARIABLE, str(tmp_path / "syslinux"))
-    monkeypatch.setattr(parts.shutil, "which", lambda program: program)
+    monkeypatch.setenv(build_tools.SYSLINUX_VARIABLE, str(tmp_path / "syslinux"))
+    monkeypatch.setattr(build_tools.shutil, "which", lambda program: program)
     inventory = site()
     inventory = replace(inventory, pxe=replace(inventory.pxe, tftp=replace(inventory.pxe.tftp, root=str(tmp_path))))
-    assert parts.find_iso_loaders(inventory, "node01").uefi == tmp_path / "ipxe/ipxe.efi"
+    assert build_tools.find_iso_loaders(inventory, "node01").uefi == tmp_path / "ipxe/ipxe.efi"
     (tmp_path / "ipxe/ipxe.lkrn").unlink()
     with pytest.raises(IsoError, match=r"ipxe\.lkrn is not installed"):
-        parts.find_iso_loaders(inventory, "node01")
+        build_tools.find_iso_loaders(inventory, "node01")
 
 
 @NEEDS
 def test_an_old_ipxe_is_refused_unless_the_machine_has_a_bios(site, tmp_path) -> None:
     (tmp_path / "ipxe/ipxe.efi").write_bytes(b"MZ 1.0.0+git-20190125")
     with pytest.raises(IsoError, match=r"ipxe\.efi is too old"):
-        parts.find_iso_loaders(site(), "node01")
-    assert parts.find_iso_loaders(site(("worker: {}", "worker: {firmware: bios}")), "node01").uefi is None
+        build_tools.find_iso_loaders(site(), "node01")
+    assert build_tools.find_iso_loaders(site(("worker: {}", "worker: {firmware: bios}")), "node01").uefi is None
 
 
 @NEEDS

@@ -5,8 +5,8 @@ import subprocess
 import pytest
 
 from plasmatui.certs.sshkeys import create_key_if_missing
-from plasmatui.flake.generated import layout_to_install, update_generated_flake
 from plasmatui.flake.ignored_keys import IGNORED_KEYS_CHECK
+from plasmatui.flake.regeneration import layout_to_install, update_generated_flake
 from plasmatui.flake.user_modules import DEFAULT_MODULE_FILE, unused_modules
 from plasmatui.inventory.loader import load
 from plasmatui.inventory.report import check

@@ -14,7 +14,7 @@ from hypothesis import strategies as st
 
 from plasmatui.inventory.inventory import Inventory
 from plasmatui.pxe.render import quoting
-from plasmatui.pxe.render.nix import to_nix
+from plasmatui.pxe.render.nix_values import to_nix
 from plasmatui.pxe.render.output import RENDERER_BY_DHCP_SERVER, RENDERER_BY_OUTPUT, RenderRequest
 from plasmatui.pxe.render.quoting import ConfigLanguage, UnquotableTextError, generated_header
 from plasmatui.pxe.render.site import PxeMachine, PxeSite

@@ -4,7 +4,7 @@ from types import SimpleNamespace
 
 import pytest
 
-from plasmatui.flake.generated import render_flake_files
+from plasmatui.flake.regeneration import render_flake_files
 from plasmatui.inventory.loader import load
 from plasmatui.operations.power.address_learning import AddressLearner
 from plasmatui.pxe.rpc.store import GROUPS_FOLDER, MatchboxStoreError, path_of

@@ -11,8 +11,8 @@ from pathlib import Path
 import pytest
 
 from plasmatui.base.host_nics import HostNic
-from plasmatui.flake.deployed import layouts_in
-from plasmatui.flake.generated import update_generated_flake
+from plasmatui.flake.deployed_settings import layouts_in
+from plasmatui.flake.regeneration import update_generated_flake
 from plasmatui.inventory import builtin
 from plasmatui.inventory.loader import load
 from plasmatui.pxe.builtin.status import BootServerStatus, DhcpMode, write_status

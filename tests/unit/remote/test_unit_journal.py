@@ -16,7 +16,7 @@ from plasmatui.remote.unit_crash_detection import UNIT_FAILURE_MESSAGE_ID, UNIT_
 from plasmatui.remote.unit_journal import MAX_LINE_LENGTH, MAX_LINES, NO_PERMISSION_MESSAGE, read_journal
 from plasmatui.remote.units import parse_units
 from plasmatui.text import is_clean
-from plasmatui.trace import traced
+from plasmatui.trace import request_records
 from plasmatui.trace.recording import RecordingLevel
 
 HINT = b"Hint: You are currently not seeing messages from other users and the system.\n"
@@ -48,7 +48,7 @@ async def test_flood_is_limited_cleaned_and_ends_with_the_newest_line():
     assert all(is_clean(line) and len(line) <= MAX_LINE_LENGTH for line in lines)
     argv = node.run.call_args_list[0].args[0]
     assert f"--lines={MAX_LINES}" in argv
-    assert traced.ssh_record("n1", argv).keep is not RecordingLevel.ALL
+    assert request_records.ssh_record("n1", argv).keep is not RecordingLevel.ALL
 
 
 @pytest.mark.parametrize(("error", "sudo"), [(b"", [False, False]), (HINT, [False, None, None])])
@@ -98,7 +98,7 @@ async def test_real_script_drops_our_own_sudo_calls_and_keeps_all_others(tmp_pat
     (tmp_path / "journalctl").chmod(0o755)
 
     def run(argv, **_):
-        assert traced.ssh_record("n1", argv).keep is not RecordingLevel.ALL
+        assert request_records.ssh_record("n1", argv).keep is not RecordingLevel.ALL
         done = subprocess.run(argv, env={"PATH": f"{tmp_path}:{os.environ['PATH']}", **login}, capture_output=True)
         return Completed(done.returncode, done.stdout, done.stderr)
 

@@ -17,7 +17,7 @@ from plasmatui.cli.main import run
 from plasmatui.offline.discovery import DiscoveredBmc
 from plasmatui.paths import config_dir
 from plasmatui.pxe.builtin.status import BootServerStatus, DhcpMode
-from plasmatui.setup import firewall, nixos, services
+from plasmatui.setup import firewall, nixos, systemd_units
 from tests.support.images import write_release
 
 CARDS = (HostNic("lan0", IPv4Interface("192.0.2.2/24")), HostNic("bmc0", IPv4Interface("198.51.100.2/24")))
@@ -96,10 +96,10 @@ def host(tmp_path, monkeypatch, capfd):
     monkeypatch.setenv("PLASMATUI_INSTALLER_SOURCE", str(write_release(tmp_path / "release")))
     monkeypatch.delenv("PLASMATUI_BMC_PASSWORD", raising=False)
     monkeypatch.setattr("plasmatui.cli.settings.SYSTEM_INVENTORY", tmp_path / "absent")
-    monkeypatch.setattr(services, "UNITS_DIRECTORY", host.units)
-    monkeypatch.setattr(services, "SYSTEMD_RUNTIME_DIRECTORY", host.units)
-    monkeypatch.setattr(services, "needs_linger", lambda: False)
-    monkeypatch.setattr(services, "SELINUX_ENFORCE_FILE", tmp_path / "enforce")
+    monkeypatch.setattr(systemd_units, "UNITS_DIRECTORY", host.units)
+    monkeypatch.setattr(systemd_units, "SYSTEMD_RUNTIME_DIRECTORY", host.units)
+    monkeypatch.setattr(systemd_units, "needs_linger", lambda: False)
+    monkeypatch.setattr(systemd_units, "SELINUX_ENFORCE_FILE", tmp_path / "enforce")
     monkeypatch.setattr(nixos, "NIXOS_MARKER_FILE", tmp_path / "NIXOS")
     monkeypatch.setattr(firewall, "UFW_SETTINGS_FILE", tmp_path / "ufw.conf")
     monkeypatch.setattr("plasmatui.setup.host.is_port_taken", lambda port, _: port in host.taken_ports)
@@ -108,5 +108,5 @@ def host(tmp_path, monkeypatch, capfd):
     monkeypatch.setattr("plasmatui.inventory.builtin.read_nic", {card.name: card for card in CARDS}.get)
     monkeypatch.setattr("plasmatui.offline.discovery.search_for_bmcs", search)
     monkeypatch.setattr("plasmatui.cli.setup.machines.read_bmcs_with_login", log_on)
-    monkeypatch.setattr("plasmatui.cli.setup.services.read_status", lambda _: host.status)
+    monkeypatch.setattr("plasmatui.cli.setup.start_units.read_status", lambda _: host.status)
     return host

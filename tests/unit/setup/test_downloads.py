@@ -7,7 +7,7 @@ from types import SimpleNamespace
 import pytest
 
 from plasmatui.base import process, proxies
-from plasmatui.cli.setup.downloads import save_download_settings
+from plasmatui.cli.setup.proxy_settings import save_download_settings
 from plasmatui.inventory.inventory import Inventory
 from plasmatui.inventory.secrets import Secret, SecretError
 from plasmatui.nix.tools import nix_environment

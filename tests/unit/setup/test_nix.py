@@ -9,7 +9,7 @@ import shutil
 import pytest
 
 from plasmatui.inventory.loader import load
-from plasmatui.setup.missing import find_missing_prerequisites
+from plasmatui.setup.missing_prerequisites import find_missing_prerequisites
 from plasmatui.setup.nix import tools_profile_path, with_nix_group
 from tests.unit.setup.conftest import OPTIONS
 

@@ -12,7 +12,7 @@ from plasmatui.cli.main import run
 from plasmatui.inventory.loader import load
 from plasmatui.paths import engine_paths
 from plasmatui.pxe.builtin.status import NOT_RUNNING_FAULT, BootServerStatus
-from plasmatui.setup.services import ENGINE_UNIT
+from plasmatui.setup.systemd_units import ENGINE_UNIT
 from tests.unit.remote.rig import another_key
 from tests.unit.setup.conftest import CARDS, OPTIONS, PASSWORD
 from tests.unit.setup.test_virtual import URI, libvirt, uuid
@@ -122,7 +122,7 @@ def test_a_moved_folder_gets_the_units_and_uses_its_own_files(host, monkeypatch,
     host.taken_ports = {8080}
     statuses = [BootServerStatus(faults=(NOT_RUNNING_FAULT,))]
     monkeypatch.setattr(
-        "plasmatui.cli.setup.services.read_status",
+        "plasmatui.cli.setup.start_units.read_status",
         lambda _: host.status if str(new) in (host.units / ENGINE_UNIT).read_text() else statuses[0],
     )
     assert host.setup(*BASIC, "-i", str(new / "inventory.yaml")) == 0

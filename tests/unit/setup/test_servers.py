@@ -13,8 +13,8 @@ from plasmatui.flake.ignored_keys import IGNORED_KEYS_CHECK
 from plasmatui.inventory.loader import load
 from plasmatui.inventory.report import check
 from plasmatui.model import wire
-from plasmatui.setup import services
-from plasmatui.setup.missing import find_missing_prerequisites
+from plasmatui.setup import systemd_units
+from plasmatui.setup.missing_prerequisites import find_missing_prerequisites
 from plasmatui.setup.ssh_servers import SshDestination, parse_destinations
 from tests.unit.setup.conftest import OPTIONS
 
@@ -71,7 +71,7 @@ def test_new_site_gets_the_network_a_key_an_engine_and_a_flake_but_no_boot_serve
     assert (inventory.is_ssh_only("web1"), inventory.pxe.builtin) == (True, False)
     assert inventory.nodes["web1"].disks == ("/dev/disk/by-id/ata-A", "/dev/disk/by-id/ata-B")
     assert inventory.firmware["web1"] == ("uefi" if Path("/sys/firmware/efi").is_dir() else "bios")
-    assert [path.name for path in host.units.iterdir()] == [services.ENGINE_UNIT]
+    assert [path.name for path in host.units.iterdir()] == [systemd_units.ENGINE_UNIT]
     assert authorized(host) == [f"{' '.join(login_keys(inventory)[0].split()[:2])} plasmatui"]
     missing = find_missing_prerequisites(inventory)
     assert (missing.nodes_without_flake, missing.nodes_without_image, missing.needs_first_boot) == (
@@ -181,7 +181,7 @@ def test_login_beside_other_words_gets_an_error_that_shows_the_right_form(text):
 def test_setup_on_nixos_ends_when_the_modules_unit_runs_for_this_inventory(host, server):
     (host.root / "NIXOS").touch()
     host.program("systemctl", 'test "$3" = plasmatui.service')
-    unit = host.units / services.NIXOS_ENGINE_UNIT
+    unit = host.units / systemd_units.NIXOS_ENGINE_UNIT
     command = '[Service]\nExecStart="/nix/store/a/bin/plasmatui" "-i" "{}" "engine" "run"\n'
     unit.write_text(command.format("/etc/plasmatui/another.yaml"))
     assert host.setup(*SERVER, "--names", "web1") == 3

@@ -16,9 +16,9 @@ from plasmatui.inventory.text.edit import EditError
 from plasmatui.pxe.builtin.status import BootServerFault, BootServerStatus
 from plasmatui.setup.files import SetupFiles
 from plasmatui.setup.flake import UnreadableDisksError, read_disk_candidates
-from plasmatui.setup.missing import MissingPrerequisites, find_missing_prerequisites
+from plasmatui.setup.missing_prerequisites import MissingPrerequisites, find_missing_prerequisites
 from plasmatui.setup.relocation import walk_settings
-from plasmatui.setup.services import ENGINE_UNIT, SERVE_UNIT, SystemdUnits
+from plasmatui.setup.systemd_units import ENGINE_UNIT, SERVE_UNIT, SystemdUnits
 from tests.unit.setup.conftest import OPTIONS, PASSWORD
 
 OWN = """\
@@ -263,7 +263,9 @@ def test_units_start_a_program_from_nix_by_the_script_in_its_profile(tmp_path, m
     script.parent.mkdir(parents=True)
     script.touch(0o755)
     monkeypatch.setenv("HOME", str(tmp_path))
-    monkeypatch.setattr("plasmatui.setup.services.__file__", "/nix/store/abc-plasmatui/lib/plasmatui/setup/services.py")
+    monkeypatch.setattr(
+        "plasmatui.setup.systemd_units.__file__", "/nix/store/abc-plasmatui/lib/plasmatui/setup/systemd_units.py"
+    )
     unit = SystemdUnits(tmp_path / "inventory.yaml", tmp_path / "environment").text_by_unit[SERVE_UNIT]
     assert shlex.split(unit.partition("ExecStart=")[2].splitlines()[0])[:2] == [str(script), "-i"]
 

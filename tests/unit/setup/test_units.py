@@ -8,10 +8,10 @@ import pytest
 
 from plasmatui.base import logouts
 from plasmatui.cli.failure import Failure
-from plasmatui.cli.setup import services as step
+from plasmatui.cli.setup import start_units as step
 from plasmatui.model import wire
 from plasmatui.pxe.builtin.status import NOT_RUNNING_FAULT, BootServerFault, BootServerStatus, DhcpMode
-from plasmatui.setup import services
+from plasmatui.setup import systemd_units
 from plasmatui.setup.firewall import HostFirewallOpening
 
 PXE = SimpleNamespace(interface="lan0", http_port=8080, http_only=False, builtin=True)
@@ -55,9 +55,9 @@ def test_what_root_runs_and_what_the_user_reads(tmp_path, monkeypatch, capsys, f
     record = SimpleNamespace(opened=[], linger=False)
     files = SimpleNamespace(inventory=tmp_path, environment_file=tmp_path, record=record, save_record=lambda: None)
     for owner, name, value in (
-        (services, "UNITS_DIRECTORY", tmp_path),
-        (services, "SYSTEMD_RUNTIME_DIRECTORY", tmp_path if facts.systemd else tmp_path / "none"),
-        (services.SystemdUnits, "are_current", lambda _: facts.current),
+        (systemd_units, "UNITS_DIRECTORY", tmp_path),
+        (systemd_units, "SYSTEMD_RUNTIME_DIRECTORY", tmp_path if facts.systemd else tmp_path / "none"),
+        (systemd_units.SystemdUnits, "are_current", lambda _: facts.current),
         (step.host, "serve_capabilities", lambda _: ("CAP",)),
         (step.host, "is_port_taken", lambda *_: facts.status is READY),
         (step.nixos, "is_nixos", lambda: facts.nixos),
@@ -104,9 +104,9 @@ def test_only_an_engine_without_operations_is_stopped(monkeypatch, engine, stops
 def test_a_user_whose_name_a_shell_would_misread_is_named_by_number(monkeypatch, name, written):
     monkeypatch.setattr(logouts, "account_name", lambda: name)
     monkeypatch.setattr(os, "geteuid", lambda: 4242)
-    assert (services.user_name(), services.root_command("true")[0]) == (written, "sudo")
+    assert (systemd_units.user_name(), systemd_units.root_command("true")[0]) == (written, "sudo")
     monkeypatch.setattr(os, "geteuid", lambda: 0)
-    assert services.root_command("true")[0] == "sh"
+    assert systemd_units.root_command("true")[0] == "sh"
 
 
 @pytest.mark.parametrize(
@@ -117,19 +117,19 @@ def test_lingering_is_asked_for_only_where_a_logout_would_end_jobs(tmp_path, mon
     monkeypatch.setattr(logouts, "LOGIND_SEATS_PATH", tmp_path if logind else tmp_path / "none")
     monkeypatch.setattr(logouts, "LINGER_DIRECTORY", tmp_path)
     (tmp_path / ("anna" if lingers else "ben")).touch()
-    assert services.needs_linger() is needed
+    assert systemd_units.needs_linger() is needed
 
 
 def test_a_unit_belongs_to_its_inventory_and_keeps_the_ports_that_it_still_needs(tmp_path, monkeypatch):
-    monkeypatch.setattr(services, "UNITS_DIRECTORY", tmp_path)
+    monkeypatch.setattr(systemd_units, "UNITS_DIRECTORY", tmp_path)
     monkeypatch.setattr("plasmatui.setup.firewall._is_installed", lambda _: True)
     inventory, old = tmp_path / "a b.yaml", HostFirewallOpening("ufw", "lan0", 8081, ())
-    units = services.SystemdUnits(inventory, tmp_path, opening=UFW)
-    (tmp_path / services.ENGINE_UNIT).write_text(units.text_by_unit[services.ENGINE_UNIT])
-    assert [services.find_engine_unit(each) is not None for each in (inventory, tmp_path)] == [True, False]
+    units = systemd_units.SystemdUnits(inventory, tmp_path, opening=UFW)
+    (tmp_path / systemd_units.ENGINE_UNIT).write_text(units.text_by_unit[systemd_units.ENGINE_UNIT])
+    assert [systemd_units.find_engine_unit(each) is not None for each in (inventory, tmp_path)] == [True, False]
     for linger in (False, True):
         script = units.install_script(linger=linger, opened=(UFW, old))
         assert (script, old.close_script() in script) == (units.install_script(linger=linger, opened=(old,)), True)
         assert ("linger" in script, "linger" in units.removal_script(linger=linger)) == (linger, linger)
-    with pytest.raises(services.UnitFileError, match="control character"):
-        services.SystemdUnits(Path("/a\nExecStart=/b"), tmp_path)
+    with pytest.raises(systemd_units.UnitFileError, match="control character"):
+        systemd_units.SystemdUnits(Path("/a\nExecStart=/b"), tmp_path)

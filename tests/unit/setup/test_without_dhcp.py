@@ -9,7 +9,7 @@ from plasmatui.inventory.loader import load
 from plasmatui.offline.discovery import DiscoveredBmc
 from plasmatui.pxe.addresses import static_address_of
 from plasmatui.pxe.iso import IsoError, build, location
-from plasmatui.setup.services import SERVE_UNIT
+from plasmatui.setup.systemd_units import SERVE_UNIT
 from tests.unit.setup.conftest import CARDS, OPTIONS
 from tests.unit.setup.test_host import calls, enable_ufw
 

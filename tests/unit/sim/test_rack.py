@@ -12,8 +12,8 @@ import pytest
 import yaml
 
 from plasmatui.cli.failure import Failure
+from plasmatui.cli.open_tui import _tour_nodes
 from plasmatui.cli.rack.control import send_rack_commands
-from plasmatui.cli.screen import _tour_nodes
 from plasmatui.cli.settings import Settings
 from plasmatui.inventory.loader import load
 from plasmatui.model.words import PowerAction

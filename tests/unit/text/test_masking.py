@@ -9,7 +9,7 @@ from urllib.parse import quote
 
 import pytest
 
-from plasmatui.base import masking
+from plasmatui.base import secret_masking
 from plasmatui.text import clean_line
 
 SECRET = 'it\'s a "Pass42"/ü'
@@ -21,50 +21,50 @@ def as_bash_traces(text):
 
 @pytest.mark.parametrize("form", [str, shlex.quote, as_bash_traces, json.dumps, lambda text: quote(text, safe="")])
 def test_quoted_secret_is_masked(form):
-    masking.add_secret(SECRET)
+    secret_masking.add_secret(SECRET)
     quoted = form(SECRET)
-    assert "Pass42" not in masking.mask_secrets(f"curl {quoted} failed")
+    assert "Pass42" not in secret_masking.mask_secrets(f"curl {quoted} failed")
 
 
 @pytest.mark.parametrize("user", ["a:", "ab:", "abc:"])
 def test_basic_authentication_is_masked(user):
-    masking.add_secret(SECRET)
+    secret_masking.add_secret(SECRET)
     header = base64.b64encode((user + SECRET).encode()).decode()
-    assert len(masking.mask_secrets(header).replace("*", "")) <= 12
+    assert len(secret_masking.mask_secrets(header).replace("*", "")) <= 12
 
 
 def test_short_and_everyday_passwords_leave_the_output_readable():
     for secret in ("on", "password", "ADMIN"):
-        masking.add_secret(secret)
-    assert masking.mask_secrets("ADMIN: wrong password on node01…") == "ADMIN: wrong password on node01…"
+        secret_masking.add_secret(secret)
+    assert secret_masking.mask_secrets("ADMIN: wrong password on node01…") == "ADMIN: wrong password on node01…"
 
 
 @pytest.mark.parametrize("others", [0, 1000])
 def test_cleaned_text_has_no_secret_although_it_is_coloured_or_cut(others):
     for number in range(others):
-        masking.add_secret(f"Pass-{number:04}")
-    masking.add_secret("Pass42-long")
+        secret_masking.add_secret(f"Pass-{number:04}")
+    secret_masking.add_secret("Pass42-long")
     assert clean_line("a Pass42-long b \x1b[31mPass\x1b[0m42-long") == "a ******** b ********"
     assert clean_line("login with Pass42-long", 16) == "login with ****…"
 
 
 def test_plain_word_is_masked_where_it_stands_alone_and_damages_no_name():
     for secret in ("homelab", "1234"):
-        masking.add_secret(secret)
+        secret_masking.add_secret(secret)
     names = "/nix/store/a1234b-nixos-system-homelab-1 n1.homelab.org 12345"
     assert clean_line(names) == names
     assert "homelab" not in clean_line("ipmitool -Phomelab -P homelab pw=homelab http://a:homelab@b 'homelab'.")
 
 
 def test_names_of_the_inventory_are_never_masked():
-    masking.exempt_from_masking(["rack7-node01"])
+    secret_masking.exempt_from_masking(["rack7-node01"])
     for secret in ("rack7", "rack"):
-        masking.add_secret(secret)
+        secret_masking.add_secret(secret)
     assert clean_line("rack7-node01 -P rack") == "rack7-node01 -P ********"
 
 
 def test_a_password_that_is_a_word_leaves_our_sentences_alone():
-    masking.add_secret("secret")
+    secret_masking.add_secret("secret")
     assert clean_line("the secret cannot be read", own=True) == "the secret cannot be read"
     assert "secret" not in clean_line("the secret cannot be read"), "text from outside"
     assert "secret" not in clean_line("ipmitool -P secret; PASS=secret 'secret' login: secret", own=True)

@@ -10,7 +10,7 @@ FATAL_ERROR = """\
 Fatal Python error: Segmentation fault
 
 Current thread 0x00007f0a2bfff6c0 (most recent call first):
-  File "/opt/plasmatui/flake/records.py", line 57 in read_record
+  File "/opt/plasmatui/flake/generated_json.py", line 57 in read_record
 
 Extension modules: msgspec._core (total: 1)
 """

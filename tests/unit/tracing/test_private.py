@@ -6,7 +6,7 @@ import shlex
 import msgspec
 import pytest
 
-from plasmatui.base import masking
+from plasmatui.base import secret_masking
 from plasmatui.engine.bundle.diagnostics import _without_possibly_private_args
 from plasmatui.engine.bundle.public_fields import public_json, unclassified_text_fields
 from plasmatui.engine.bundle.user_command_redaction import (
@@ -75,7 +75,7 @@ def test_our_command_with_the_same_program_stays_whole():
     ],
 )
 def test_arguments_are_withheld_after_they_were_masked_cleaned_or_cut(argv):
-    masking.add_secret("known-one")
+    secret_masking.add_secret("known-one")
     line = private.format_private_command(argv)
     for text in (line, clean_line(f"step: {line}", 100), private.program_name(argv)):
         assert "hunter2" not in private.withhold_private_text(text)
@@ -93,7 +93,7 @@ async def test_quotations_outlive_the_engine(tmp_path, monkeypatch):
     paths.state.mkdir(parents=True)
     keeper = RecentExchanges(paths, lambda *_: None)
     keeper.start()
-    masking.add_secret("known-one")
+    secret_masking.add_secret("known-one")
     line = private.format_private_command(("plug", "known-one", *PLUG))
     await keeper.close()
     assert "known-one" not in (paths.state / private_texts.PRIVATE_TEXTS_FILE).read_text()

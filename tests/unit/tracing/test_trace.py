@@ -6,7 +6,7 @@ import logging
 
 import pytest
 
-from plasmatui.base import masking
+from plasmatui.base import secret_masking
 from plasmatui.engine.bundle.redact import Redactor
 from plasmatui.engine.bundle.stacks import collect_stack_traces
 from plasmatui.engine.trace.buffer import ExchangeBuffer, estimate_bytes
@@ -21,7 +21,7 @@ from plasmatui.nix.raid_status import MDSTAT_ARGV
 from plasmatui.nix.running_network import READ_NETWORK_ARGV
 from plasmatui.paths import engine_paths
 from plasmatui.remote.system_facts import FACTS_ARGV
-from plasmatui.trace import files, recording, traced, unexpected_answers
+from plasmatui.trace import files, recording, request_records, unexpected_answers
 from plasmatui.trace.recording import MAX_OUTPUT_BYTES, RequestCause, caused_by, withheld_from_trace
 from plasmatui.trace.transcript import ExchangeFormatter
 
@@ -35,22 +35,22 @@ def answered(record, output, status=0):
 @pytest.mark.parametrize(
     "record",
     [
-        traced.ssh_record("n1", ("journalctl", "--unit=backup")),
-        traced.ssh_record("n1", ("sh", "-c", "uptime; /usr/bin/journalctl -n 3")),
-        traced.ssh_record("n1", ("systemctl", "--no-pager", "status", "backup")),
-        traced.ssh_record("n1", ("systemctl", "show", "--property=Id,Environment", "backup")),
-        traced.ssh_record("n1", ("cat", "/proc/uptime", "/etc/fstab")),
-        traced.ssh_record("n1", ("cat", "/proc/cmdline")),
-        traced.ssh_record("n1", ("cat", "relative/file")),
-        traced.ssh_record("n1", ("tail", "/sys/fs/pstore/console-0")),
-        traced.ssh_record("n1", ("tee",), is_private=True),
-        traced.local_command_record(("kubectl", "get", "--raw", "/api/v1/pods")),
-        traced.local_command_record(("nix", "eval", ".#n1.config", "--apply", "config: config.services")),
-        traced.service_record("n1", "consul", "PUT", "/v1/acl/bootstrap"),
-        traced.service_record("n1", "etcd", "POST", "/v3/auth/authenticate", {"password": "private"}),
-        traced.service_record("n1", "etcd", "POST", "/v3/kv/put", {"value": "private"}),
-        traced.redfish_record("n1", "PATCH", "/Bios/Settings", {"Attributes": {"AdminPwd": "private"}}),
-        traced.ipmi_record("n1", 0x06, 0x47, b"private"),
+        request_records.ssh_record("n1", ("journalctl", "--unit=backup")),
+        request_records.ssh_record("n1", ("sh", "-c", "uptime; /usr/bin/journalctl -n 3")),
+        request_records.ssh_record("n1", ("systemctl", "--no-pager", "status", "backup")),
+        request_records.ssh_record("n1", ("systemctl", "show", "--property=Id,Environment", "backup")),
+        request_records.ssh_record("n1", ("cat", "/proc/uptime", "/etc/fstab")),
+        request_records.ssh_record("n1", ("cat", "/proc/cmdline")),
+        request_records.ssh_record("n1", ("cat", "relative/file")),
+        request_records.ssh_record("n1", ("tail", "/sys/fs/pstore/console-0")),
+        request_records.ssh_record("n1", ("tee",), is_private=True),
+        request_records.local_command_record(("kubectl", "get", "--raw", "/api/v1/pods")),
+        request_records.local_command_record(("nix", "eval", ".#n1.config", "--apply", "config: config.services")),
+        request_records.service_record("n1", "consul", "PUT", "/v1/acl/bootstrap"),
+        request_records.service_record("n1", "etcd", "POST", "/v3/auth/authenticate", {"password": "private"}),
+        request_records.service_record("n1", "etcd", "POST", "/v3/kv/put", {"value": "private"}),
+        request_records.redfish_record("n1", "PATCH", "/Bios/Settings", {"Attributes": {"AdminPwd": "private"}}),
+        request_records.ipmi_record("n1", 0x06, 0x47, b"private"),
     ],
     ids=lambda record: record.request,
 )
@@ -64,30 +64,32 @@ def test_output_that_may_hold_unknown_secrets_is_not_recorded(record):
     [LSBLK_ARGV, FACTS_ARGV, READ_NETWORK_ARGV, MDSTAT_ARGV, READ_HARDWARE_ARGV, ("systemctl", "is-active", "sshd")],
 )
 def test_facts_about_a_machine_are_recorded(argv):
-    assert answered(traced.ssh_record("n1", argv), b"fact").output == b"fact"
+    assert answered(request_records.ssh_record("n1", argv), b"fact").output == b"fact"
 
 
 def test_withheld_command_leaves_only_its_label():
     with withheld_from_trace("hook"):
-        record = answered(traced.ssh_record("n1", ("echo", "private")), b"private", status=3)
+        record = answered(request_records.ssh_record("n1", ("echo", "private")), b"private", status=3)
     assert (record.request, record.status, record.output) == ("(hook)", 3, b"")
 
 
 def test_masked_json_stays_valid():
-    masking.add_secret('known "one"')
+    secret_masking.add_secret('known "one"')
     body = {"Password": None, "SNMP": {"CommunityStrings": ["unknown"]}, "Name": 'a known "one"', "Odd": "\ud800"}
-    exchange = to_masked_exchange(answered(traced.redfish_record("n1", "GET", "/", None), json.dumps(body).encode()))
-    stars = masking.MASK_TEXT
+    exchange = to_masked_exchange(
+        answered(request_records.redfish_record("n1", "GET", "/", None), json.dumps(body).encode())
+    )
+    stars = secret_masking.MASK_TEXT
     expected = {"Password": None, "SNMP": {"CommunityStrings": [stars]}, "Name": f"a {stars}", "Odd": "?"}
     assert json.loads(exchange.output) == expected
 
 
 def test_secret_is_masked_in_ipmi_data_and_at_a_cut():
-    masking.add_secret("Factory-Secret-1")
-    fru = to_masked_exchange(answered(traced.ipmi_record("n1", 0x0A, 0x11, b""), b"\xffFactory-Secret-1"))
+    secret_masking.add_secret("Factory-Secret-1")
+    fru = to_masked_exchange(answered(request_records.ipmi_record("n1", 0x0A, 0x11, b""), b"\xffFactory-Secret-1"))
     assert bytes.fromhex(fru.output) == b"\xff********"
     cut = to_masked_exchange(
-        answered(traced.ssh_record("n1", ("ls",)), b"." * (MAX_OUTPUT_BYTES - 14) + b"Factory-Secret-1")
+        answered(request_records.ssh_record("n1", ("ls",)), b"." * (MAX_OUTPUT_BYTES - 14) + b"Factory-Secret-1")
     )
     assert "Factory" not in cut.output
 
@@ -95,7 +97,7 @@ def test_secret_is_masked_in_ipmi_data_and_at_a_cut():
 def test_printed_answer_has_no_control_sequences():
     assert (
         ExchangeFormatter()
-        .format_exchange(to_masked_exchange(answered(traced.ssh_record("n1", ("ls",)), b"\x1b[2Jfile")))
+        .format_exchange(to_masked_exchange(answered(request_records.ssh_record("n1", ("ls",)), b"\x1b[2Jfile")))
         .endswith("  < file")
     )
 
@@ -107,10 +109,10 @@ async def test_the_answer_behind_an_error_is_marked_and_neither_a_routine_refusa
         lines.extend(transcript.format_exchange(to_masked_exchange(record)).splitlines())
 
     recording.subscribe(listener)
-    with pytest.raises(asyncio.CancelledError), traced.ipmi_record("n1", 0x00, 0x01, b""):
+    with pytest.raises(asyncio.CancelledError), request_records.ipmi_record("n1", 0x00, 0x01, b""):
         raise asyncio.CancelledError
-    answered(traced.ipmi_record("n1", 0x04, 0x2D, b"\x01"), b"", 0xCB)
-    answered(traced.ipmi_record("n1", 0x00, 0x02, b"\x01"), b"", 0xFF)
+    answered(request_records.ipmi_record("n1", 0x04, 0x2D, b"\x01"), b"", 0xCB)
+    answered(request_records.ipmi_record("n1", 0x00, 0x02, b"\x01"), b"", 0xFF)
     unexpected_answers.report_bmc_failure("n1", "it refuses")
     recording.unsubscribe(listener)
     assert "completion code 0xff (unspecified error)" in lines[-3]
@@ -120,11 +122,11 @@ async def test_the_answer_behind_an_error_is_marked_and_neither_a_routine_refusa
 
 def test_busy_nodes_and_frequent_requests_displace_nothing_else():
     buffer = ExchangeBuffer(50_000)
-    buffer.add(answered(traced.ssh_record("quiet", ("lsblk",)), b"disks"))
+    buffer.add(answered(request_records.ssh_record("quiet", ("lsblk",)), b"disks"))
     for number in range(500):
-        buffer.add(answered(traced.ssh_record("quiet", ("uptime",)), b"%d" % number))
-        buffer.add(answered(traced.ssh_record("quiet", ("true",)), b""))
-        buffer.add(answered(traced.ssh_record("busy", ("ls", str(number))), b"x" * 1000))
+        buffer.add(answered(request_records.ssh_record("quiet", ("uptime",)), b"%d" % number))
+        buffer.add(answered(request_records.ssh_record("quiet", ("true",)), b""))
+        buffer.add(answered(request_records.ssh_record("busy", ("ls", str(number))), b"x" * 1000))
     kept = [(each.output, each.count) for each in buffer.records(["quiet"])]
     assert kept == [(b"disks", 1), (b"497", 1), (b"498", 1), (b"499", 1), (b"", 500)]
     assert sum(map(estimate_bytes, buffer.records())) == buffer.total_bytes <= 50_000
@@ -134,11 +136,11 @@ async def test_polls_displace_neither_a_command_nor_a_surprise(tmp_path):
     keeper = RecentExchanges(engine_paths(tmp_path / "inventory.yaml"), lambda *_: None)
     keeper.start()
     with caused_by(RequestCause(client=1)):
-        answered(traced.ssh_record("n1", ("uptime",)), b"asked")
-    answered(traced.ssh_record("n1", ("uptime",)), b"odd")
+        answered(request_records.ssh_record("n1", ("uptime",)), b"asked")
+    answered(request_records.ssh_record("n1", ("uptime",)), b"odd")
     assert "`uptime`" in unexpected_answers.report_not_understood(b"odd", "no load")
     for number in range(100):
-        answered(traced.ssh_record("n1", ("uptime", str(number))), b"x" * 100_000)
+        answered(request_records.ssh_record("n1", ("uptime", str(number))), b"x" * 100_000)
     kept = keeper.records(["n1"])
     await keeper.close()
     assert [(each.output, each.problem) for each in kept[:2]] == [(b"asked", ""), (b"odd", "not understood: no load")]
@@ -147,7 +149,7 @@ async def test_polls_displace_neither_a_command_nor_a_surprise(tmp_path):
 def test_stored_file_is_bounded_and_tolerates_damage(tmp_path):
     path = tmp_path / files.TRACE_FILE
     path.write_bytes(b'{"begin\n\xff\n')
-    large = to_masked_exchange(answered(traced.ssh_record("n1", ("ls",)), b"x" * 200_000))
+    large = to_masked_exchange(answered(request_records.ssh_record("n1", ("ls",)), b"x" * 200_000))
     files.append_exchanges(path, [large] * 20)
     assert files.read_exchanges(path) == [large] * 9
 

@@ -12,8 +12,8 @@ from plasmatui.model.event import FindingCleared
 from plasmatui.model.node import Node
 from plasmatui.operations.power import firewall_detection
 from plasmatui.operations.runner.errors import NodeFailedError
-from plasmatui.watch.offers import BootOfferTracker
 from plasmatui.watch.parsers.dnsmasq import DnsmasqParser
+from plasmatui.watch.untaken_offers import BootOfferTracker
 
 MAC, OTHER, SERVER = "52:54:00:12:00:01", "52:54:00:12:00:02", "192.168.122.1"
 FIRMWARE = "7 vendor class: PXEClient:Arch:00007:UNDI:003016"

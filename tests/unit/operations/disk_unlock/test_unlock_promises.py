@@ -8,7 +8,7 @@ from types import SimpleNamespace
 import asyncssh
 import pytest
 
-from plasmatui.cli.orders import following
+from plasmatui.cli.orders import follow_operation
 from plasmatui.inventory import initrd
 from plasmatui.inventory.loader import load
 from plasmatui.model.command import CommandError, Completed
@@ -290,7 +290,9 @@ async def test_a_script_leaves_the_question_open_for_as_long_as_a_boot_may_take(
     sent = []
     client = SimpleNamespace(ask=lambda request: asyncio.sleep(0, sent.append(request.answer)))
     held = NodeRecord("n1", OperationState.HELD, answers=("continue", "stop"), patient_until=time.time() + patience)
-    await following._stop_nodes_that_ask(SimpleNamespace(client=client), SimpleNamespace(number=1, nodes=(held,)))
+    await follow_operation._stop_nodes_that_ask(
+        SimpleNamespace(client=client), SimpleNamespace(number=1, nodes=(held,))
+    )
     assert sent == answers
 
 

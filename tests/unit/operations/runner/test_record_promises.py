@@ -16,9 +16,9 @@ from plasmatui.operations.power import boot_service_control
 from plasmatui.operations.runner import writability_check
 from plasmatui.paths import boot_states
 from plasmatui.pxe.installers.offers import InstallerOffer, OfferPhase, OfferStore
+from plasmatui.pxe.service.install_decision import boots_from_disk_since
 from plasmatui.pxe.service.install_once import INSTALLED, PENDING, InstallStateStore
 from plasmatui.pxe.service.inventory_source import InventorySource
-from plasmatui.pxe.service.pending import boots_from_disk_since
 
 MAC = "52:54:00:00:00:01"
 

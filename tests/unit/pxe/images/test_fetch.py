@@ -24,16 +24,16 @@ from plasmatui.model.operation import BootOrder, NodePlan
 from plasmatui.offline.installer import InstallerFetchError, fetch_installer
 from plasmatui.operations.power.netboot_check import check_netboot_plans
 from plasmatui.paths import cache_root
-from plasmatui.pxe.images.choice import published_architecture, why_image_is_unusable
+from plasmatui.pxe.images.image_selection import published_architecture, why_image_is_unusable
+from plasmatui.pxe.images.old_installer_repair import repair_installers
 from plasmatui.pxe.images.publishing import deploy
-from plasmatui.pxe.images.repair import repair_installers
 from plasmatui.pxe.images.store import BuildRecord, ImageStore
 from plasmatui.pxe.render.command_line import REPORT_ARGUMENT_CHARS
 from plasmatui.pxe.render.netboot import parse_netboot
 from plasmatui.pxe.service.boot_source import ScriptOptions
 from plasmatui.pxe.service.inventory_source import InventorySource
 from plasmatui.pxe.service.query import make_query
-from plasmatui.setup.missing import find_missing_prerequisites
+from plasmatui.setup.missing_prerequisites import find_missing_prerequisites
 from tests.support.images import OTHER, TOPLEVEL, cpio, release, script, write_image, write_release
 
 SCRIPT, KERNEL, INITRD = "netboot-x86_64-linux.ipxe", "bzImage-x86_64-linux", "initrd-x86_64-linux"

@@ -20,7 +20,7 @@ import pytest
 from plasmatui.cli.main import run
 from plasmatui.model.boot import BootTimeline, Evidence, StageSpan
 from plasmatui.model.words import Stage
-from plasmatui.pxe.images.booted import booted_version
+from plasmatui.pxe.images.booted_version import booted_version
 from plasmatui.pxe.images.store import Activation
 from plasmatui.sim import toyflake
 from plasmatui.sim.tools import site

@@ -16,7 +16,6 @@ import pytest
 
 from plasmatui.pxe.images.check import check_boot_script, check_image, check_version
 from plasmatui.pxe.images.publishing import NotBootableError, activate, deploy, lock_directory, rollback
-from plasmatui.pxe.images.stock import describe_version
 from plasmatui.pxe.images.store import (
     Activation,
     ImageStore,
@@ -26,6 +25,7 @@ from plasmatui.pxe.images.store import (
     version_active_at,
     version_of_path,
 )
+from plasmatui.pxe.images.store_status import describe_version
 from plasmatui.pxe.render.netboot import NetbootScript, parse_netboot
 from plasmatui.pxe.service.files import ServedDirectory
 from tests.support.images import OTHER, TOPLEVEL, script, write_image

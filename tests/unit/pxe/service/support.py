@@ -12,9 +12,9 @@ import httpx
 
 from plasmatui.pxe.service.app import BootApp
 from plasmatui.pxe.service.boot_source import BootConfigSource
+from plasmatui.pxe.service.data_directory import open_data_directory
 from plasmatui.pxe.service.files import ServedDirectory
 from plasmatui.pxe.service.install_once import InstallStateStore
-from plasmatui.pxe.service.sources import open_data_directory
 
 
 def write(root: Path, files: Mapping[str, Any]) -> Path:

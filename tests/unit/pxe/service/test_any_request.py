@@ -11,10 +11,10 @@ from hypothesis import strategies as st
 
 from plasmatui.pxe.service.accesslog import access_line, escape
 from plasmatui.pxe.service.app import BootApp
+from plasmatui.pxe.service.data_directory import open_data_directory
 from plasmatui.pxe.service.exchange import make_exchange
 from plasmatui.pxe.service.files import ServedDirectory
 from plasmatui.pxe.service.install_once import InstallStateStore
-from plasmatui.pxe.service.sources import open_data_directory
 from plasmatui.watch.parsers import make_parser
 
 from .support import write

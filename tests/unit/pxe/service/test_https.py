@@ -18,8 +18,8 @@ from plasmatui.inventory.loader import load
 from plasmatui.pxe.render import dnsmasq, firewall
 from plasmatui.pxe.render.site import make_site
 from plasmatui.pxe.service import handshake
+from plasmatui.pxe.service.data_directory import open_data_directory
 from plasmatui.pxe.service.server import BootService, open_listening_socket
-from plasmatui.pxe.service.sources import open_data_directory
 from plasmatui.pxe.service.tls import server_context
 from tests.support.serving import certify, serve
 

@@ -12,8 +12,8 @@ from plasmatui.inventory.loader import load
 from plasmatui.model.operation import BootOrder, NodePlan
 from plasmatui.operations.power import netboot_check
 from plasmatui.paths import boot_states
-from plasmatui.pxe.installers.arrivals import ArrivalStore
 from plasmatui.pxe.installers.offers import InstallerOffer, OfferStore
+from plasmatui.pxe.installers.unexpected_requests import ArrivalStore
 from plasmatui.pxe.service import inventory_source, mac_learning
 from plasmatui.pxe.service.install_once import InstallStateStore
 from plasmatui.pxe.service.inventory_source import InventorySource

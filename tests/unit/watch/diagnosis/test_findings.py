@@ -8,7 +8,7 @@ from plasmatui.model.boot import BootTimeline, Signal
 from plasmatui.model.findings import FINDINGS
 from plasmatui.model.words import Severity, Stage
 from plasmatui.watch.rules import remedies
-from plasmatui.watch.rules.order import BOOT_RULES
+from plasmatui.watch.rules.rule_order import BOOT_RULES
 from plasmatui.watch.timeline import BootTimelineBuilder
 from tests.unit.watch.timeline.signals import (
     SERVER,

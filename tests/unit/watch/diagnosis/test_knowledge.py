@@ -6,7 +6,7 @@ from pathlib import Path
 
 import pytest
 
-from plasmatui.knowledge.suspicion import alarm_weight, all_cause_kinds, cause_kind_of
+from plasmatui.knowledge.line_suspicion import alarm_weight, all_cause_kinds, cause_kind_of
 from plasmatui.model.catalogue import entries
 from plasmatui.offline.logs import read_boots_from_files
 from plasmatui.watch.console.reader import SYSTEM_LINE_RE, ConsoleReader

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from plasmatui.cluster import join
+from plasmatui.cluster import first_boot_join
 from plasmatui.nix import multi_node_output
 from plasmatui.watch.bundle import recordings
 from plasmatui.watch.parsers import dhcpd, pixiecore, server_messages
@@ -66,7 +66,7 @@ TABLES = {
         "[INFO ] Enumerating nodes...",
     ),
     "refusals of a join": (
-        [row.pattern.search for row in join._KNOWN_REFUSALS],
+        [row.pattern.search for row in first_boot_join._KNOWN_REFUSALS],
         "Health check timeout after 120s",
         "Configuration file not found",
         "Join request failed: x509: unknown authority",

@@ -1,0 +1,36 @@
+"""`plasmatui bootdev`, `identify` and `restart-bmc`."""
+
+from __future__ import annotations
+
+from typing import Any
+
+from plasmatui.cli.orders.command_builder import build_order_command
+from plasmatui.cli.orders.operation_output import NodeJsonBuilder
+from plasmatui.model.node import NodeState
+from plasmatui.model.operation import BootDeviceOrder, IdentifyOrder, NodeRecord, RestartBmcOrder
+from plasmatui.model.words import OperationState
+
+
+def _boot_json(order: BootDeviceOrder) -> NodeJsonBuilder:
+    def to_json(record: NodeRecord, state: NodeState | None) -> dict[str, Any]:
+        # What was read back, when the BMC can tell; else what was set.
+        boot = state.boot if state is not None and state.boot is not None else None
+        shown = boot if boot is not None else order.boot
+        known = boot is not None or record.state is OperationState.DONE
+        return {
+            "device": str(shown.device) if known else None,
+            "persistent": shown.persistent if known else None,
+            "uefi": bool(shown.uefi) if known else None,
+            "verified": state.boot_verified if state is not None else None,
+        }
+
+    return to_json
+
+
+def _empty_node_json(_: object) -> NodeJsonBuilder:
+    return lambda _record, _state: {}
+
+
+bootdev = build_order_command(BootDeviceOrder, to_json=_boot_json)
+identify = build_order_command(IdentifyOrder, to_json=_empty_node_json)
+restart_bmc = build_order_command(RestartBmcOrder, to_json=_empty_node_json)

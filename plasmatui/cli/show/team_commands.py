@@ -1,0 +1,226 @@
+"""`plasmatui who|audit|note|lock|unlock`: work with several users on one engine."""
+
+from __future__ import annotations
+
+import time
+from collections.abc import Callable
+
+import click
+import msgspec
+
+from plasmatui import units
+from plasmatui.cli.completion import complete_node, complete_node_set
+from plasmatui.cli.engine import query_engine_status
+from plasmatui.cli.engine_link import (
+    engine_connection,
+    expect_reply,
+    open_record_source,
+    read_node_notes,
+    require_writable,
+    run_async,
+)
+from plasmatui.cli.failure import EXIT_OK, EXIT_UNREACHABLE, Failure
+from plasmatui.cli.node_sets import expand_plain_names, fold, select_nodes, select_one_node
+from plasmatui.cli.output import colour_lines, format_table, print_json, print_result, print_verbatim, sanitise
+from plasmatui.cli.output import print_note as say
+from plasmatui.cli.settings import Settings
+from plasmatui.cli.times import parse_time_option
+from plasmatui.client.errors import NOBODY, EngineUnreachableError
+from plasmatui.model import wire
+from plasmatui.model.event import AuditLine
+from plasmatui.model.node import NodeNote
+from plasmatui.report.audit import format_audit_line
+from plasmatui.report.glyphs import PLAIN_GLYPHS
+
+_JSON_OPTION = click.option("--json", "as_json", is_flag=True, help="Machine-readable output.")
+
+
+@click.command()
+@_JSON_OPTION
+@click.pass_obj
+def who(settings: Settings, as_json: bool) -> int:
+    """List the connected users, with roles and current views.
+
+    With policy.shared, also lists users connected to engines on other hosts.
+    """
+    status = run_async(query_engine_status(settings))
+    if isinstance(status, EngineUnreachableError):
+        if not isinstance(status.__cause__, NOBODY):
+            raise status
+        raise Failure(EXIT_UNREACHABLE, f"no engine is running: {status}", "plasmatui engine start")
+    if as_json:
+        print_json(
+            {
+                "clients": [msgspec.to_builtins(client) for client in status.clients],
+                "engines": [msgspec.to_builtins(other) for other in status.engines],
+            }
+        )
+        return EXIT_OK
+    print_result(_clients_table(status.clients))
+    for other in status.engines:
+        print_result(f"\nengine on {sanitise(other.host)}, process {other.pid}:")
+        print_result(_clients_table(other.clients) if other.clients else "no clients connected")
+    return EXIT_OK
+
+
+def _clients_table(clients: tuple[wire.ClientInfo, ...]) -> str:
+    now = time.time()
+    rows = [
+        (client.user, client.role, client.kind, client.terminal, client.address or "-", units.age(now - client.since),
+         client.place or ("(read-only)" if client.read_only else "-"))
+        for client in clients
+    ]  # fmt: skip
+    return format_table(("USER", "ROLE", "CLIENT", "TERMINAL", "FROM", "SINCE", "LOOKS AT"), rows)
+
+
+@click.command()
+@click.argument("node_set", metavar="[SET]", required=False, shell_complete=complete_node_set)
+@click.option("--since", metavar="T", help="Only entries since T: a duration (90s, 10m, 2h), 14:30 or a date.")
+@click.option("--until", metavar="T", help="Only entries until T, written as for --since.")
+@click.option("--user", metavar="U", default="", help="Only what this user ran.")
+@click.option(
+    "--limit", type=click.IntRange(1, 10_000), metavar="N", default=200, show_default=True, help="Print the newest N."
+)
+@_JSON_OPTION
+@click.pass_obj
+def audit(
+    settings: Settings, node_set: str | None, since: str | None, until: str | None, user: str, limit: int, as_json: bool
+) -> int:
+    """Show the audit log: who ran what, when, and what it changed.
+
+    Lists entries oldest first. SET limits them to some nodes, which need not be in the inventory any more.
+    """
+    request = wire.ListAudit(
+        limit,
+        since=parse_time_option("--since", since) if since else 0.0,
+        user=user,
+        until=parse_time_option("--until", until) if until else 0.0,
+    )
+    lines = run_async(_read_audit_log(settings, node_set, request))
+    if as_json:
+        print_json({"lines": [msgspec.to_builtins(line) for line in lines]})
+        return EXIT_OK
+    if not lines:
+        say("the audit log has no entries" + (" that match" if node_set or since or until or user else " yet"))
+    if lines:
+        print_verbatim(colour_lines(format_audit_line(PLAIN_GLYPHS, time.time(), line) for line in lines))
+    return EXIT_OK
+
+
+async def _read_audit_log(settings: Settings, node_set: str | None, request: wire.ListAudit) -> tuple[AuditLine, ...]:
+    async with open_record_source(settings) as source:
+        if node_set is None:
+            return tuple(reversed(expect_reply(await source.ask(request), wire.Audit).lines))
+        unknown: Failure | None = None
+        try:
+            nodes = select_nodes(node_set, source.get_nodes())
+        except Failure as failure:
+            unknown, nodes = failure, expand_plain_names(node_set)
+            if not nodes:
+                raise
+        reply = expect_reply(await source.ask(msgspec.structs.replace(request, nodes=nodes)), wire.Audit)
+    if unknown is not None and not reply.lines:
+        raise unknown
+    return tuple(reversed(reply.lines))
+
+
+@click.command()
+@click.argument("node", shell_complete=complete_node)
+@click.argument("text", required=False, default="")
+@click.option("--clear", is_flag=True, help="Remove all notes of the node.")
+@_JSON_OPTION
+@click.pass_obj
+def note(settings: Settings, node: str, text: str, clear: bool, as_json: bool) -> int:
+    """Write a note about NODE, or print its notes.
+
+    Does not change the machine.
+    """
+    if clear and text:
+        raise click.UsageError("TEXT and --clear cannot be used together")
+    if clear or text:
+        require_writable(settings)
+    name, notes = run_async(_update_and_read_notes(settings, node, text, clear))
+    if as_json:
+        print_json({"nodes": {name: {"ok": True, "notes": msgspec.to_builtins(notes), "error": None}}})
+        return EXIT_OK
+    for each in notes:
+        print_result(sanitise(f"{name}: {units.time_or_date(each.wall)} {each.by}: {each.text}"))
+    if not notes:
+        say(f"{name} has no notes")
+    return EXIT_OK
+
+
+async def _update_and_read_notes(
+    settings: Settings, node: str, text: str, clear: bool
+) -> tuple[str, tuple[NodeNote, ...]]:
+    """Write or clear notes if asked to. Return the node's name and its notes."""
+    if not text and not clear:
+        async with open_record_source(settings, shared=True) as source:
+            name = select_one_node(node, source.get_nodes())
+            return name, await source.read_notes(name)
+    async with engine_connection(settings) as client:
+        name = select_one_node(node, client.welcome.nodes)
+        await client.ask(wire.PutNote(name, text, clear))
+        return name, await read_node_notes(client, name)
+
+
+@click.command()
+@click.argument("node_set", metavar="SET", shell_complete=complete_node_set)
+@click.option("--reason", required=True, metavar="R", help="The reason, which everybody sees.")
+@click.option(
+    "--until", metavar="T", help="When the lock expires: after a duration (90s, 10m, 2h), at 14:30 or on a date."
+)
+@_JSON_OPTION
+@click.pass_obj
+def lock(settings: Settings, node_set: str, reason: str, until: str | None, as_json: bool) -> int:
+    """Lock the nodes of SET against changes by other users.
+
+    Does not change the machines. Other users can neither change these nodes nor type on their consoles. An admin can
+    override the lock with --break-lock. A running operation continues on a locked node only if it has already started
+    there.
+    """
+    require_writable(settings)
+    end = _parse_future_time(until) if until else 0.0
+    names = run_async(_send_lock_request(settings, node_set, lambda nodes: wire.LockNodes(nodes, reason, end)))
+    if as_json:
+        print_json({"nodes": {name: {"ok": True, "locked": True, "error": None} for name in names}})
+    else:
+        print_result(f"{fold(names)}: locked{f' until {units.time_or_date(end)}' if end else ''}")
+    return EXIT_OK
+
+
+@click.command()
+@click.argument("node_set", metavar="SET", shell_complete=complete_node_set)
+@click.option("--break-lock", is_flag=True, help="Also remove other users' locks. Only admins may do this.")
+@_JSON_OPTION
+@click.pass_obj
+def unlock(settings: Settings, node_set: str, break_lock: bool, as_json: bool) -> int:
+    """Remove locks from the nodes of SET.
+
+    --break-lock also frees nodes that are held by a dead engine on another host.
+    """
+    require_writable(settings)
+    names = run_async(_send_lock_request(settings, node_set, lambda nodes: wire.UnlockNodes(nodes, break_lock)))
+    if as_json:
+        print_json({"nodes": {name: {"ok": True, "locked": False, "error": None} for name in names}})
+    else:
+        print_result(f"{fold(names)}: unlocked")
+    return EXIT_OK
+
+
+def _parse_future_time(text: str) -> float:
+    """Convert a future time to Unix seconds: a duration, a time of day, or a date."""
+    now, parsed = time.time(), parse_time_option("--until", text)
+    if (seconds := units.parse_duration(text.strip().removeprefix("-"))) is not None:
+        return now + seconds
+    return parsed if parsed > now or "-" in text else parsed + 86400.0
+
+
+async def _send_lock_request(
+    settings: Settings, node_set: str, make_request: Callable[[tuple[str, ...]], wire.LockNodes | wire.UnlockNodes]
+) -> tuple[str, ...]:
+    async with engine_connection(settings) as client:
+        names = select_nodes(node_set, client.welcome.nodes)
+        for text in expect_reply(await client.ask(make_request(names)), wire.Done).notes:
+            say(f"plasmatui: {sanitise(text)}")
+    return names

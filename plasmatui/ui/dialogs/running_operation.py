@@ -1,0 +1,242 @@
+"""Dialogs for running operations: cancel, hold, release, retry, and answer a node's question."""
+
+from __future__ import annotations
+
+from collections.abc import Collection, Sequence
+
+from plasmatui.inventory.ranges import fold
+from plasmatui.model import wire
+from plasmatui.model.operation import NodeRecord, OperationRecord, Order, Plan
+from plasmatui.model.retries import can_start_anew, failed_nodes, plan_of_retry
+from plasmatui.model.starting import retry_request
+from plasmatui.model.words import OperationState
+from plasmatui.report.lines import TextLine, text_line
+from plasmatui.report.operation import (
+    further_evidence,
+    group_by_failure_reason,
+    operation_title,
+    order_words,
+    question_text,
+    running_step,
+)
+from plasmatui.report.operation_next_steps import MAX_QUOTED_OUTPUT_LINES
+from plasmatui.report.plan_details import Row, labelled_lines
+from plasmatui.ui.context import Context
+from plasmatui.ui.dialogs.base import Confirm, ConfirmDialog
+from plasmatui.ui.dialogs.operation_confirmation import OrderDialog, StartOrRetryRequest
+from plasmatui.ui.dialogs.option import DialogOption
+from plasmatui.ui.nodes.next_step import evidence_lines
+from plasmatui.ui.operations.node_lookup import unstarted_nodes_of
+
+MAX_SHOWN_FAILURE_REASONS = 3
+"""Most reasons of a failure that the dialog of its retry repeats."""
+
+_RESERVED_LETTERS = frozenset("nyqjk")
+"""Letters with a meaning in every dialog."""
+
+
+def _assign_answer_keys(words: Sequence[str]) -> str:
+    """Return a key for each word: its first letter if free, else a digit."""
+    letters: list[str] = []
+    for place, word in enumerate(words, 1):
+        first = word[:1].lower()
+        letters.append(first if first and first not in _RESERVED_LETTERS and first not in letters else str(place))
+    return "".join(letters)
+
+
+class AnswerDialog(Confirm[wire.ReleaseOperation]):
+    """Shows the question of a held node and what led to it, and returns one of the answers."""
+
+    def __init__(self, record: OperationRecord, node: NodeRecord) -> None:
+        super().__init__(f"{node.node} needs an answer (operation {record.number}: {operation_title(record)})")
+        self._operation_number, self._node_record = record.number, node
+        meanings = tuple(
+            f"{meaning[:1].upper()}{meaning[1:]}." + " This destroys data." * (answer in node.destroying)
+            for answer, meaning in zip(node.answers, node.meanings, strict=False)
+        )
+        safest = node.answers.index("stop") if "stop" in node.answers else 0
+        self.answer_option = DialogOption(
+            "answer", node.answers, _assign_answer_keys(node.answers), -1, meanings, safest
+        )
+
+    def on_mount(self) -> None:
+        self._show_choices_or_confirmation()
+
+    def unchosen_option(self) -> DialogOption | None:
+        return self.answer_option if self.answer_option.chosen_index < 0 else None
+
+    def _show_choices_or_confirmation(self) -> None:
+        if self.answer_option.chosen_index < 0:
+            self.show_option_list([*self._question_lines(), text_line()])
+            return
+        answer = self._node_record.answers[self.answer_option.chosen_index]
+        dangerous = (
+            answer in self._node_record.destroying or not self._node_record.meanings
+        )  # nobody has said that it is harmless
+        level = 1 if answer == "stop" else 3 if dangerous else 2
+        self.show_question(self._question_lines(), level, phrase=self._node_record.node, yes_label=f"answer {answer}")
+
+    def _question_lines(self) -> list[TextLine]:
+        node, chosen = self._node_record, self.answer_option.chosen_index
+        style = "bold role-error" if node.answers[chosen] in node.destroying else "bold"
+        listed = enumerate(self.answer_option.lines() if chosen >= 0 else ())
+        answers: list[Row] = [[(line.plain.strip(), style if at == chosen else "role-muted")] for at, line in listed]
+        steps = [f"{step.text}: {step.message or step.result}" for step in node.steps[-3:] if step.result]
+        command = self.context.cli_command("ops", "release", str(self._operation_number), node.node, "ANSWER")
+        return labelled_lines(
+            {
+                "Asks": [[(question_text(node), "bold role-warning")]],
+                "Answer": answers,
+                "Seen": [[(line, "role-muted")] for line in node.evidence],
+                "Before": [[(line, "role-muted")] for line in steps],
+                "Same as": [[(command, "role-muted")]],
+            }
+        )
+
+    async def handle_dialog_key(self, key: str) -> bool:
+        if self.answer_option.try_key(key):
+            self.phrase_input.value = ""
+            self._show_choices_or_confirmation()
+            return True
+        return await super().handle_dialog_key(key)
+
+    def handle_confirmation(self) -> None:
+        if self.answer_option.chosen_index >= 0:
+            answer = self._node_record.answers[self.answer_option.chosen_index]
+            self.dismiss(wire.ReleaseOperation(self._operation_number, self._node_record.node, answer))
+
+
+class RetryDialog(OrderDialog):
+    """Retries the failed nodes: shows their plan, with the same confirmation as the original operation.
+
+    Where the others of its nodes are still at work, or `only` some are wanted, these begin anew by themselves.
+    """
+
+    def __init__(self, record: OperationRecord, order: Order, only: Collection[str] = ()) -> None:
+        self._record = record
+        self._order = order
+        failed = tuple(node.node for node in failed_nodes(record))
+        wanted = tuple(name for name in failed if name in only)
+        targets = wanted if wanted and can_start_anew(record) else failed
+        self.is_retry, self.retried_operation = record.state.ended and targets == failed, record.number
+        super().__init__(f"Retry operation {record.number} ({operation_title(record)})", targets, frozenset())
+
+    def selected_order(self) -> Order:
+        return self._order
+
+    def build_start_request(self, plan: Plan, override: str) -> StartOrRetryRequest:
+        if not self.is_retry:
+            return super().build_start_request(plan, override)
+        return retry_request(
+            self._record.number, plan, override, self._should_break_lock, guards=self._overridden_guards
+        )
+
+    def adapt_plan_for_display(self, plan: Plan) -> Plan:
+        if not self.is_retry:
+            return plan
+        return plan_of_retry(plan, {node.node: node for node in self._record.nodes}, self._record.number)
+
+    def reason_lines(self) -> list[TextLine]:
+        rows = (node for node in self._record.nodes if node.node in self.targets)
+        failed = [node for node in rows if node.state is OperationState.FAILED]
+        lines = [
+            text_line((f"{fold(names)} failed: ", "bold role-error"), (why, "role-error"), hang=2)
+            for why, names in group_by_failure_reason(failed)[:MAX_SHOWN_FAILURE_REASONS]
+        ]
+        if len(failed) == 1:
+            lines += evidence_lines(further_evidence(failed[0])[-MAX_QUOTED_OUTPUT_LINES:], cut=True)
+        if unstarted_nodes_of(self._record):
+            names, key = fold(node.node for node in failed), self.context.keymap.first_key_of("operations.retry")
+            skip_hint = f"To skip {names}, press {key} in Operations on a node that has not started."
+            lines.append(text_line((skip_hint, "role-muted"), hang=2))
+        return lines
+
+
+class PlanChangedDialog(OrderDialog):
+    """Asks again, because the engine found that the confirmed plan no longer holds."""
+
+    def __init__(self, changed: wire.PlanChanged, confirmed_request: StartOrRetryRequest) -> None:
+        self._reply, self._confirmed_request = changed, confirmed_request
+        targets = tuple(node.node for node in changed.plan.nodes)
+        super().__init__(f"The plan for {order_words(changed.plan.order)} has changed", targets, frozenset())
+
+    def selected_order(self) -> Order:
+        return self._reply.plan.order
+
+    async def fetch_plan(self, order: Order) -> Plan:
+        return self._reply.plan
+
+    def reason_lines(self) -> list[TextLine]:
+        rows = [[(text, "bold role-warning")] for text in self._reply.differences]
+        return labelled_lines({"Changed": [*rows, [("Nothing has been done yet.", "")]]})
+
+    def build_start_request(self, plan: Plan, override: str) -> StartOrRetryRequest:
+        if isinstance(self._confirmed_request, wire.RetryOperation):
+            return retry_request(
+                self._confirmed_request.number, plan, override, self._should_break_lock, guards=self._overridden_guards
+            )
+        return super().build_start_request(plan, override)
+
+
+def cancel_dialog(context: Context, record: OperationRecord, only_nodes: tuple[str, ...] = ()) -> ConfirmDialog:
+    """Ask whether to cancel an operation or `only_nodes` of it, and say in which state it leaves them."""
+    unfinished = [node for node in record.nodes if not node.state.ended]
+    cancelled = [node for node in unfinished if not only_nodes or node.node in only_nodes]
+    waiting = [node.node for node in cancelled if not node.steps]
+    nodes_by_step: dict[str, list[str]] = {}
+    for node in cancelled:
+        if node.steps:
+            step = running_step(node)
+            nodes_by_step.setdefault(step.text if step is not None else "between steps", []).append(node.node)
+    others = [node.node for node in unfinished if node not in cancelled]
+    stops = [[(f"{fold(names)}  ", "bold"), (text, "")] for text, names in nodes_by_step.items()]
+    safety_note = "Waiting steps will stop immediately, and changes as soon as it is safe. Nothing will be undone."
+    lines = _operation_summary_lines(
+        context,
+        record,
+        {
+            "Stops": stops,
+            "Skips": [[(f"{fold(waiting)}  ", "bold"), ("not started", "")]] if waiting else [],
+            "Keeps": [[(f"{fold(others)}  ", "bold"), ("will continue", "")]] if others else [],
+            "How": [[(safety_note, "")]] if nodes_by_step else [],
+        },
+        "cancel",
+        *([fold(only_nodes)] if only_nodes else []),
+    )
+    title = (
+        f"Cancel {fold(only_nodes)} in operation {record.number}" if only_nodes else f"Cancel operation {record.number}"
+    )
+    return ConfirmDialog(title, lines, level=2 if nodes_by_step else 1, yes_label="stop it", no_label="keep running")
+
+
+def hold_dialog(context: Context, record: OperationRecord) -> ConfirmDialog:
+    """Ask whether to hold an operation."""
+    note = "Running steps will finish, and no new node or step will start. The same key releases it."
+    lines = _operation_summary_lines(context, record, {"Effect": [[(note, "")]]}, "hold")
+    return ConfirmDialog(
+        f"Hold operation {record.number}", lines, level=1, yes_label="hold it", no_label="keep running"
+    )
+
+
+def release_dialog(context: Context, record: OperationRecord) -> ConfirmDialog:
+    """Ask whether to release a held operation."""
+    waiting = fold(node.node for node in record.nodes if not node.state.ended)
+    lines = _operation_summary_lines(context, record, {"Resumes": [[(waiting or "nothing", "bold")]]}, "release")
+    return ConfirmDialog(
+        f"Release operation {record.number}", lines, level=2, yes_label="release it", no_label="keep holding"
+    )
+
+
+def _operation_summary_lines(
+    context: Context, record: OperationRecord, rows: dict[str, list[Row]], verb: str, *extra_arguments: str
+) -> list[TextLine]:
+    """Describe an operation, and end with the `ops` command that does the same as the dialog."""
+    description = f"{operation_title(record)} {fold(node.node for node in record.nodes)}"
+    return labelled_lines(
+        {
+            "Command": [[(description, ""), (f", started by {record.by}", "role-muted")]],
+            "Held": [[(record.held, "role-warning")]] if record.held else [],
+            **rows,
+            "Same as": [[(context.cli_command("ops", verb, str(record.number), *extra_arguments), "role-muted")]],
+        }
+    )
