@@ -66,9 +66,9 @@ def run_to_exit_code(work: Callable[[], object]) -> int:
     except click.exceptions.Exit as stop:
         return stop.exit_code
     except click.MissingParameter as error:
-        from plasmatui.cli.set_examples import with_node_examples
+        from plasmatui.cli.set_examples import error_with_node_examples
 
-        with_node_examples(error).show()
+        error_with_node_examples(error).show()
         return EXIT_USAGE
     except click.ClickException as error:
         error.show()

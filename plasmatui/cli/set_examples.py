@@ -13,7 +13,7 @@ from plasmatui.cli.node_sets import ALL_NODES, fold
 _PLACEHOLDER_NODE_NAMES = ("node01", "node02", "node03")
 
 
-def with_node_examples(error: click.MissingParameter) -> click.MissingParameter:
+def error_with_node_examples(error: click.MissingParameter) -> click.MissingParameter:
     """Return the error with examples that have the names of the inventory, if it is nodes that are missing."""
     context, missing = error.ctx, error.param
     if context is None or not isinstance(missing, click.Argument) or missing.name not in ("node_set", "node"):

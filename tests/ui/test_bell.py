@@ -35,10 +35,10 @@ async def test_long_operations_of_ones_own(cockpit) -> None:
 
     async with cockpit() as ui:
         told: list[str] = []
-        ui.main.bell.notify_unless_focused = told.append
+        ui.main.attention_notifier.notify_unless_focused = told.append
         own = wire.ClientInfo(ui.context.store.welcome.client, "tui", "anna", "pts/1", NOW, False)
         ui.world.push(clients=(own,), operations=(record(1, "anna"), record(2, "anna"), record(3, "ben")))
-        await ui.settle(lambda: len(ui.main.operations._running) == 3)
+        await ui.settle(lambda: len(ui.main.operation_actions._running) == 3)
         ui.world.push(operations=(record(1, "anna", NOW + 90), record(2, "anna", NOW + 9), record(3, "ben", NOW + 90)))
         await ui.settle(lambda: told)
         assert [text.partition(" power")[0] for text in told] == ["operation 1"]
@@ -54,7 +54,7 @@ async def test_a_command(cockpit, tmp_path: Path, monkeypatch: pytest.MonkeyPatc
         await ui.settle(lambda: [path for path in tmp_path.iterdir() if "has ended" in path.name])
         await ui.settle(lambda: any("no-such-program: " in toast for toast in ui.toasts()))
         ui.app.terminal_reports_focus = True  # the terminal says that it has the focus: nobody needs to be called
-        ui.main.bell.way = "touch"
-        ui.main.bell.notify_unless_focused("nobody")
+        ui.main.attention_notifier.method = "touch"
+        ui.main.attention_notifier.notify_unless_focused("nobody")
         await ui.settle()
         assert not (tmp_path / "nobody").exists()

@@ -45,7 +45,7 @@ class _HostHeaderError(Exception):
     """The request does not have exactly one Host header."""
 
 
-class _TooManyRequestsError(Exception):
+class _PipelineLimitError(Exception):
     """Stops the parser."""
 
 
@@ -134,7 +134,7 @@ class LimitedHttpProtocol(HttpToolsProtocol):
             raise _HostHeaderError  # uvicorn answers 400
         if len(self.pipeline) >= MAX_PIPELINED_REQUESTS:
             self.abort()
-            raise _TooManyRequestsError
+            raise _PipelineLimitError
         self._head_started_at = None
         self._non_body_bytes = 0
         before = self.cycle

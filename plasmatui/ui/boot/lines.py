@@ -64,7 +64,7 @@ def parse_line_key(key: str) -> tuple[str, str]:
     return kind, name
 
 
-def section_lines(context: Context) -> list[list[TextLine]]:
+def boot_view_sections(context: Context) -> list[list[TextLine]]:
     """Return the sections from top to bottom. Each has a heading and lines, at least one of them selectable."""
     if context.store.past is not None:
         text = "services, their logs, images, drift and unknown machines have no history"

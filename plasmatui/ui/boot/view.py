@@ -19,9 +19,9 @@ from plasmatui.ui.boot.lines import (
     IMAGE_LINE,
     SERVICE_LINE,
     SOURCE_LINE,
+    boot_view_sections,
     parse_line_key,
     problem_summary_parts,
-    section_lines,
 )
 from plasmatui.ui.lines import LinesPane, wrap_line
 from plasmatui.ui.nodes.server_log_tail import TAIL_TITLE, Tail
@@ -140,7 +140,7 @@ class BootView(View):
             self.refresh_bars()
 
     def _show_sections(self) -> None:
-        sections = section_lines(self.context)
+        sections = boot_view_sections(self.context)
         here = max(0, self._cursor_section_index())
         self._first_key_of_sections = [next(line.key for line in section if line.key) for section in sections]
         rows = sum(len(wrap_line(line, self.inner_width - 1)) for section in sections for line in section)

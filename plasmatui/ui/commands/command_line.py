@@ -275,14 +275,14 @@ class CommandLine:
 
         Without arguments, show the setting and send a test notification.
         """
-        bell = self._main.bell
-        bell.method = shlex.join(words) if len(words) > 1 else words[0] if words else bell.method
+        notifier = self._main.attention_notifier
+        notifier.method = shlex.join(words) if len(words) > 1 else words[0] if words else notifier.method
         descriptions = {"bell": "the terminal's bell", "desktop": "a desktop notification", "off": "nothing"}
-        description = descriptions.get(bell.method, f"the command {bell.method}")
+        description = descriptions.get(notifier.method, f"the command {notifier.method}")
         self._main.show_toast(
             f"When a long operation ends or needs you: {description}. Others: {', '.join(NOTIFY_METHODS)}, COMMAND"
         )
-        bell.notify_unless_focused("This is how plasmatui reports that a long operation has ended.")
+        notifier.notify_unless_focused("This is how plasmatui reports that a long operation has ended.")
 
     def _run_zone_command(self, words: list[str]) -> None:
         found = [each for each in Zone if [each.lower()] == [word.lower() for word in words]]

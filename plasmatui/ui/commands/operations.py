@@ -27,10 +27,10 @@ MAX_NODES_PER_TOAST = 3
 class OperationActions:
     """Starts, controls and reports operations for one main screen."""
 
-    def __init__(self, main: MainScreenServices, bell: AttentionNotifier) -> None:
-        self._bell = bell
+    def __init__(self, main: MainScreenServices, notifier: AttentionNotifier) -> None:
+        self._notifier = notifier
         self._main = main
-        self.pending_plans = PendingPlanActions(main, self.start, self.cancel, bell)
+        self.pending_plans = PendingPlanActions(main, self.start, self.cancel, notifier)
         self._running_numbers: set[int] = set()
         self.followed_numbers: set[int] = set()
         """Operations whose end `report_ended_and_held` reports."""
@@ -204,10 +204,10 @@ class OperationActions:
                 failed = record.state is not OperationState.DONE
                 text = describe_operation_end(record, self._main.context.glyphs["arrow"])
                 if failed and [node.node for node in record.nodes] == [self._main.view.node_with_visible_findings()]:
-                    self._bell.notify_if_long_operation(record, text)
+                    self._notifier.notify_if_long_operation(record, text)
                     continue  # the reason is below the list
                 self._main.show_toast(text, "error" if failed else "information")
-                self._bell.notify_if_long_operation(record, text)
+                self._notifier.notify_if_long_operation(record, text)
         self._running_numbers |= {record.number for record in store.running_operations}
         self.followed_numbers |= self._running_numbers
         self._report_new_holds()
@@ -228,7 +228,7 @@ class OperationActions:
         if new:
             more = [f"and {len(new) - MAX_NODES_PER_TOAST} more are waiting"] if len(new) > MAX_NODES_PER_TOAST else []
             self._main.show_toast("\n".join([*new[:MAX_NODES_PER_TOAST], *more]), "warning")
-            self._bell.notify_unless_focused(new[0])
+            self._notifier.notify_unless_focused(new[0])
 
 
 _OPPOSITE_POWER_ACTION = {

@@ -29,11 +29,11 @@ class PendingPlanActions:
         main: MainScreenServices,
         start: Callable[[OperationDialogResult | None], None],
         cancel: Callable[[OperationRecord, tuple[str, ...]], None],
-        bell: AttentionNotifier,
+        notifier: AttentionNotifier,
     ) -> None:
         self._main = main
         self._start_operation, self._cancel_operation = start, cancel
-        self._bell = bell
+        self._notifier = notifier
         self._reported_plans: set[tuple[int, float]] = set()
         self._plans_from_this_screen: set[tuple[int, float]] = (
             set()
@@ -59,7 +59,7 @@ class PendingPlanActions:
         context, app = self._main.context, app_of(self._main.app)
         ready = {(each.number, each.begin): each for each in context.store.pending if each.end}
         for pending in (each for key, each in ready.items() if key not in self._reported_plans):
-            self._bell.notify_unless_focused(
+            self._notifier.notify_unless_focused(
                 f"{report.pending_plan_title(pending)} {report.pending_plan_status(pending, context.clock())}"
             )
             if (

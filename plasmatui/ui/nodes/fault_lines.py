@@ -85,7 +85,7 @@ def fault_lines(
         if step is None or step in shown_steps:
             return []
         shown_steps.append(step)
-        rest = step_without_pane_facts(context, name, step)
+        rest = step_without_repeated_facts(context, name, step)
         return next_step_lines(rest, next_step_key_for(context, name)) if step == own_step else step_advice_lines(rest)
 
     quorum_problem = next(
@@ -145,7 +145,7 @@ def _is_unit_fault(fault: Fault) -> bool:
     return fault.part is not None and fault.part.kind in (PartKind.UNIT, PartKind.SERVICE)
 
 
-def step_without_pane_facts(context: Context, name: str, step: NextStep) -> NextStep:
+def step_without_repeated_facts(context: Context, name: str, step: NextStep) -> NextStep:
     """Return a step without what the node's pane shows anyway."""
     if isinstance(step, Run) and name not in step.nodes:  # that of a missing voter, which has its own line
         return without_shown_facts(step, (step.basis.finding,))

@@ -34,7 +34,7 @@ from plasmatui.ui.nodes.fault_lines import (
     affected_operation_lines,
     fault_lines,
     fault_lines_include_step,
-    step_without_pane_facts,
+    step_without_repeated_facts,
 )
 from plasmatui.ui.nodes.next_step import (
     next_step_for_selection,
@@ -69,7 +69,7 @@ def status_tab_lines(
     is_compact = height < MIN_HEIGHT_FOR_ALL_STEPS and not shows_evidence
     step, key = next_step_for_selection(context, (name,)), next_step_key_for(context, name)
     step_text = step_label(step, (name,)) if key else ""
-    whole_step, step = step, step and step_without_pane_facts(context, name, step)
+    whole_step, step = step, step and step_without_repeated_facts(context, name, step)
     advice = step_advice_lines(step) if step is not None else []
     boot_finding_ids = {finding.id for finding in boots[0].findings} if boots else set()
     advice[:0] = (line for id_ in sorted(boot_finding_ids) for line in affected_operation_lines(context, name, id_))

@@ -42,7 +42,7 @@ class ScreenStateKeeper:
         main.context.history[:0] = self._saved_state.history
         main.context.filters |= self._saved_state.filters
         main.context.tiles = self._saved_state.tiles
-        main.bell.method = self._saved_state.notify
+        main.attention_notifier.method = self._saved_state.notify
         if self._saved_state.theme and not main.context.options.theme:
             self._app.set_theme(self._saved_state.theme)
         if self._path is not None:
@@ -125,7 +125,7 @@ class ScreenStateKeeper:
             tuple(context.history[-MAX_SAVED_HISTORY:]),
             nodes.table.chosen_columns,
             dict(context.filters),
-            main.bell.method,
+            main.attention_notifier.method,
             nodes.shows_table,
             nodes.grouping,
             self._last_engine_data_at,

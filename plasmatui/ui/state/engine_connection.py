@@ -13,7 +13,7 @@ from plasmatui.model import wire
 from plasmatui.model.operation import OperationRecord, Plan
 from plasmatui.paths import UnsafeDirectoryError
 from plasmatui.ui.options import EngineClientProtocol, EngineConnector
-from plasmatui.ui.state.past_moment import TIME_BOUND_REQUESTS, request_for_shown_time
+from plasmatui.ui.state.past_moment import REQUESTS_TIED_TO_SHOWN_TIME, request_for_shown_time
 from plasmatui.ui.state.store import EngineStateStore
 
 FIRST_RECONNECT_DELAY = 0.5
@@ -201,7 +201,7 @@ class EngineLink:
         """
         past = self.store.past
         reply = await self._require_engine().ask(request_for_shown_time(request, past))
-        if self.store.past is not past and isinstance(request, TIME_BOUND_REQUESTS):
+        if self.store.past is not past and isinstance(request, REQUESTS_TIED_TO_SHOWN_TIME):
             raise EngineError(wire.Problem("past", "another moment is shown now"))
         return reply
 

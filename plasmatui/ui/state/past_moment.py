@@ -24,7 +24,7 @@ _TIME_INDEPENDENT_REQUESTS = (
 )
 """Requests that do not depend on the moment, or whose answer is filtered later."""
 
-TIME_BOUND_REQUESTS = (wire.AskTimeline, wire.ListEvents, wire.ListOperations, wire.ListAudit)
+REQUESTS_TIED_TO_SHOWN_TIME = (wire.AskTimeline, wire.ListEvents, wire.ListOperations, wire.ListAudit)
 """Requests whose answers only apply to the moment of the request."""
 
 
