@@ -284,7 +284,9 @@ class EngineStateWatcher:
         )
 
     async def checked_next_step_advisor(self, just_failed: Collection[str] = ()) -> NextStepAdvisor:
-        """Return the advisor once the failed nodes were read and the planner has checked the next steps.
+        """Return the next-step advisor, after waiting for the failed nodes to be read and the steps to be checked.
+
+        The planner checks the steps.
 
         `just_failed` are the nodes on which an operation has just failed. Neither a slow node nor a slow guard is
         waited for.

@@ -1,4 +1,7 @@
-"""`plasmatui help`: show, list and search the pages of the manual. `spellings` turns `help COMMAND` into `--help`."""
+"""`plasmatui help`: show, list and search the pages of the manual.
+
+`command_rewriting` turns `help COMMAND` into `--help`.
+"""
 
 from __future__ import annotations
 

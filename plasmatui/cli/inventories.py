@@ -36,7 +36,7 @@ def load_valid_inventory(path: Path) -> Inventory:
     """Return the inventory at `path` if it is valid.
 
     Raises:
-        WrongInventoryError: it is invalid; the message lists every error with its location.
+        InvalidInventoryFailure: it is invalid; the message lists every error with its location.
     """
     from plasmatui.inventory.inventory import InventoryError
     from plasmatui.inventory.loader import load

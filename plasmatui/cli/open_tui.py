@@ -81,7 +81,8 @@ def _show_problem_and_choose_settings(
     """Show the problem, and return the settings to try next.
 
     Raises:
-        NoInventoryError, WrongInventoryError: the user quits; the error is printed again and stays in the terminal.
+        NoInventoryError, InvalidInventoryFailure: the user quits; the error is printed again and stays in the
+            terminal.
     """
     from plasmatui.ui.start import prepare_environment
 

@@ -44,7 +44,7 @@ _STYLE_BY_STATE_WORD = {
 
 
 def colour_parts(parts: Iterable[TextPart]) -> str:
-    """Return clean parts with colour codes.
+    """Join styled parts into one sanitised text with colour codes.
 
     `print_result` and `print_note` remove these when they do not print to a terminal.
     """

@@ -177,5 +177,8 @@ def _require_existing_file(path: Path, source: str) -> Path:
 
 
 def _real_inventory_path(path: Path) -> Path:
-    """Return the real path. Asking `engine_paths` for it records a link on the way, so that the state follows it."""
+    """Return the inventory's path with symbolic links resolved.
+
+    `engine_paths` also records such a link, so that the engine's state follows it.
+    """
     return engine_paths(path).inventory

@@ -211,7 +211,10 @@ def _with_service_root_data(bmc: DiscoveredBmc) -> DiscoveredBmc:
 
 
 def _is_pikvm(root: Mapping[str, object]) -> bool:
-    """PiKVM names no maker. It is known by its bare root (kvmd, apps/kvmd/api/redfish/root.py)."""
+    """Whether a Redfish service root is that of a PiKVM.
+
+    PiKVM names no maker. It is known by its bare root (kvmd, apps/kvmd/api/redfish/root.py).
+    """
     bare = root.keys() <= {"@odata.id", "@odata.type", "Id", "Name", "RedfishVersion", "Systems", "Managers"}
     return bare and (root.get("Id"), root.get("Name"), root.get("RedfishVersion")) == _PIKVM_ROOT_SIGNATURE
 

@@ -50,7 +50,7 @@ BuildProgressCallback = Callable[[str, float | None], None]
 
 
 class CannotBuildError(Exception):
-    """Nothing can be built.
+    """No image can be built, for example because nix or the flake is missing.
 
     `id`: finding that explains it; `evidence`: lines that show it; `remedy`: as for `ProfileBuild`.
     """
@@ -156,10 +156,10 @@ class NetbootImageBuilder:
 
 
 async def open_builder(inventory: Inventory) -> NetbootImageBuilder:
-    """Find out which images the inventory's flake provides.
+    """Return a builder for the images that the inventory's flake provides.
 
     Raises:
-        BuildsError: no nix, no flake, or a flake without images.
+        CannotBuildError: no nix, no flake, or a flake without images.
     """
     try:
         nix, reference = str(find_tool("nix", inventory)), flake.flake_reference(inventory)

@@ -42,14 +42,16 @@ class InstallerFetchError(Exception):
 def fetch_installer(
     source: str, arch: str, keys: Sequence[str], directory: Path, on_progress: DownloadProgressCallback
 ) -> None:
-    """Write an image that accepts `keys` into an empty directory, ready to deploy.
+    """Download the NixOS netboot installer into an empty directory, as an image that accepts the SSH `keys`.
+
+    The image is ready to deploy.
 
     Args:
         source: URL or directory with the files of a release (nixos-images, build-images.sh). The script's own URLs are
             not followed, so a mirror needs no change.
 
     Raises:
-        FetchError: a file is missing, damaged or too large.
+        InstallerFetchError: a file is missing, damaged or too large.
         OSError: the directory cannot be written.
     """
     system = ARCHITECTURES[arch]

@@ -58,7 +58,7 @@ MessageCallback = Callable[[str], None]
 
 
 class LogReadingObserver(Protocol):
-    """Callback for progress: first with the newest boots, before everything is read, then with the progress."""
+    """Callbacks while logs are read: first for the newest boots, before everything is read, then for the progress."""
 
     def show_newest_boots(self, boots: Mapping[str, BootTimeline]) -> None: ...
 
@@ -128,7 +128,7 @@ def read_boots_from_files(
 
 
 class _FileMessages(msgspec.Struct):
-    """The messages about the files, for the cache."""
+    """The notes and warnings from reading the files, cached so that they can be printed again."""
 
     said: list[str]
     warned: list[str]
@@ -172,7 +172,7 @@ def _cache_key_of(
 def _load_cached_boots(
     pieces: Iterator[bytes], notify: MessageCallback, warn: MessageCallback
 ) -> dict[str, tuple[BootTimeline, ...]]:
-    """Return the boots that a former run found in the same files. Raises MissingError."""
+    """Return the boots that a former run found in the same files. Raises CacheMissError."""
     try:
         messages = _MESSAGES_DECODER.decode(next(pieces, b""))
         found = {boots[0].node: boots for boots in map(_BOOTS_DECODER.decode, pieces)}
@@ -315,7 +315,10 @@ def _detect_format(
 
 
 def _guess_fragment_format(path: Path, rules: Rulebook | None) -> RecognisedFormat | None:
-    """Return the format whose rules know a text. Where those of consoles and of nix both do, nix needs its `error:`."""
+    """Guess whether a text fragment is console output or nix output, from the rules that match it.
+
+    If the rules of both match, it counts as nix output only if it has an `error:` line.
+    """
     like = rate_console_likeness(path, rules)
     with open_lines(path) as lines:
         last = last_clean_lines("\n".join(line.rstrip("\n") for line in deque(lines, MAX_ANALYSED_LINES)))
@@ -349,7 +352,10 @@ def _without_compression_suffix(path: Path) -> Path:
 
 
 def _with_installed_nodes(nodes: tuple[NodeIdentity, ...], files: Iterable[BundleFile]) -> tuple[NodeIdentity, ...]:
-    """Return the machines, including those that only occur in an installation's output."""
+    """Return `nodes`, or if there are none, the machines of the first installer output among `files`.
+
+    These are the machines that it names, else one that is named after the file.
+    """
     alone = next((file for file in files if file.format in INSTALLER_FORMATS), None)
     if nodes or alone is None:
         return nodes

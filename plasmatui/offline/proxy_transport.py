@@ -12,7 +12,10 @@ import httpx
 
 
 class ProxyTransport(httpx.BaseTransport):
-    """Raises ValueError or httpx.InvalidURL for a proxy that cannot be used, OSError for unreadable certificates."""
+    """An httpx transport that uses the proxy from the environment, except for the hosts in `no_proxy`.
+
+    Raises ValueError or httpx.InvalidURL for a proxy that cannot be used, OSError for unreadable certificates.
+    """
 
     def __init__(self) -> None:
         settings = getproxies()

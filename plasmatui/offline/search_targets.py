@@ -63,7 +63,10 @@ def parse_search_targets(words: Sequence[str]) -> tuple[BmcSearchTarget, ...]:
 
 
 def _parse_single_target(word: str) -> BmcSearchTarget:
-    """Read one BMC as the inventory does. That takes `http://` only in the form `redfish+http://`."""
+    """Parse one BMC address or URL with the inventory's parser.
+
+    That parser takes `http://` only in the form `redfish+http://`.
+    """
     plain = _HTTP_URL_RE.match(word) is not None
     node = Scalar(f"redfish+{word}" if plain else word, "", False, (0, 0, 0, 0))
     try:

@@ -32,7 +32,7 @@ def download_settings() -> dict[str, str]:
 
 
 class EnvironmentFile:
-    """The file as it was when this was made. Methods raise OSError."""
+    """The engine's file of environment variables, as read when this object was created. Methods raise OSError."""
 
     def __init__(self, path: Path) -> None:
         self._path = path
@@ -60,7 +60,10 @@ class EnvironmentFile:
         return names
 
     def changes_for(self, settings: Mapping[str, str]) -> dict[str, str]:
-        """Return the variables to write, so that the file has these settings. Those of the user win, in either case."""
+        """Return the variables to write, so that the file has these settings.
+
+        Variables that the user has set win, whether their names are in upper or lower case.
+        """
         of_user = {name.lower() for name in self._value_by_name.keys() - self._names_from_setup}
         changes = {}
         for name, value in settings.items():

@@ -146,7 +146,10 @@ class SetupFiles:
         EnvironmentFile(self.environment_file).write(variables)
 
     def created_paths_to_move(self) -> list[Path]:
-        """Return the created files. If the inventory has moved without them, it still needs them, and they stay."""
+        """Return the files that the set-up has created, which `undo` moves away.
+
+        If the inventory has moved without them, it still needs them, and they stay.
+        """
         keys = [site_known_hosts(self.inventory)] if self.was_created(self.inventory) else []
         paths = (*map(Path, self.record.created), *keys) if is_there(self.inventory) else ()
         return [path for path in paths if os.path.lexists(path)]

@@ -48,7 +48,7 @@ class UnreadableDisksError(Exception):
 
 @dataclass(frozen=True)
 class DiskCandidate:
-    """A disk.
+    """A disk of a node on which the system could be installed.
 
     `name`: for the inventory, one that stays the same over reboots if it has any. `mirror_group_key`: equal for disks
     that are in the same md arrays, or are blank and of one size; else empty.
@@ -61,7 +61,7 @@ class DiskCandidate:
 
 
 async def read_disk_candidates(ssh: Sequence[str]) -> list[DiskCandidate]:
-    """Return the disks that could hold a system, read with a node's `ssh` command. Raises DisksError."""
+    """Return the disks that could hold a system, read with a node's `ssh` command. Raises UnreadableDisksError."""
 
     async def succeeds(argv: Sequence[str]) -> bool:
         command = shlex.join(argv)

@@ -38,7 +38,10 @@ def query_unit_state(query: str, unit: str) -> bool:
 
 
 def serve_capabilities(inventory: Inventory) -> tuple[str, ...]:
-    """Return the rights that `plasmatui serve` needs. A dnsmasq that is not installed yet may be an old one."""
+    """Return the Linux capabilities that `plasmatui serve` needs.
+
+    A dnsmasq that is not installed yet may be an old one, which needs CAP_NET_ADMIN.
+    """
     program = find_dnsmasq(inventory)
     recent = program and version_in(output_of(program, "--version")) >= _MIN_DNSMASQ_WITHOUT_NET_ADMIN
     if recent or inventory.pxe.http_only:

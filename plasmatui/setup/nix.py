@@ -36,7 +36,7 @@ _NIX_DAEMON_GROUP: Final = "nix-users"
 
 @dataclass(frozen=True)
 class NixInstallPlan:
-    """How a host gets what it lacks.
+    """The packages and commands that install the missing programs, such as nix, on this host.
 
     Attributes:
         programs: what it gets. packages: what root installs.
@@ -50,7 +50,7 @@ class NixInstallPlan:
     download_commands: tuple[tuple[str, ...], ...]
 
     def root_script(self) -> str:
-        """Return root's commands. If they fail, the script goes on: machines can boot without nix."""
+        """Return the commands that root must run. If they fail, the script continues: machines can boot without nix."""
         commands = [f"apt-get install -y {' '.join(self.packages)}"] if self.packages else []
         commands += [f"usermod -a -G {_NIX_DAEMON_GROUP} {user_name()}"] if self.must_join_group else []
         return f"{' && '.join(commands)} || echo 'Continuing without nix.'\n" if commands else ""
@@ -61,7 +61,7 @@ def tools_profile_path() -> Path:
 
 
 def tools_directory() -> str:
-    """Return the inventory's `tools` for the downloaded programs."""
+    """Return the directory of the downloaded programs, which becomes the inventory's `tools`."""
     return str(tools_profile_path() / "bin")
 
 

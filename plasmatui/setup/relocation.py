@@ -38,7 +38,7 @@ def walk_settings(node: Node | None, keys: tuple[str, ...] = ()) -> Iterator[tup
 
 
 def corrected_paths(root: Node | None, folder: Path) -> dict[Scalar, str]:
-    """Return the new text of each path that still leads to where the site was before."""
+    """Return a corrected value for each path in the inventory that still points to the site's former location."""
     paths = {value: keys for keys, value in walk_settings(root) if value.text.startswith("/")}
     own = [value for value, keys in paths.items() if keys[-1] in ("file", "key", "flake", "secrets")]
     matches = filter(None, (_SITE_FILE_RE.fullmatch(value.text) for value in own))
@@ -70,7 +70,10 @@ def abbreviate_home(path: str) -> str:
 
 
 def _is_copy(new: Path, old: Path) -> bool:
-    """Whether `new` takes the place of `old`. A file that can be read and differs belongs to another site."""
+    """Whether `new` is a copy of `old`, or `old` is unreadable.
+
+    A readable file that differs belongs to another site.
+    """
     if not os.path.exists(new) or os.path.realpath(new) == os.path.realpath(old):
         return False
     with contextlib.suppress(OSError):

@@ -90,7 +90,7 @@ def parse_destinations(text: str) -> list[SshDestination]:
 
 
 class SshSession:
-    """One SSH connection, which all commands share, so that a password is typed once. Methods raise ServerError."""
+    """One SSH connection, which all commands share, so that a password is typed once. Methods raise SshServerError."""
 
     def __init__(self, destination: SshDestination, site_ssh: Ssh) -> None:
         self.host = destination.host
@@ -186,7 +186,10 @@ def _ssh_config_of(host: str, options: Sequence[str]) -> dict[str, list[str]]:
 
 
 def _configured_user(configured: dict[str, list[str]], options: Sequence[str], site: Ssh) -> str:
-    """ssh always names a user. As for the engine, only one for this very host replaces that of the inventory."""
+    """Return the user that the SSH configuration sets for this particular host, else the inventory's user.
+
+    ssh always names a user. As for the engine, only one for this very host replaces that of the inventory.
+    """
     user = configured.get("user")
     if user and user != _ssh_config_of("any-host.invalid", options).get("user"):
         return user[0]

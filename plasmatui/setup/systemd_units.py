@@ -162,7 +162,7 @@ class SystemdUnits:
         return [name for name in self.text_by_unit if _is_gone(_inventory_of_unit(name))]
 
     def are_current(self) -> bool:
-        """Whether both units are as they would be written, start with the host, and run."""
+        """Whether both units have the expected content, are enabled, and are running."""
         same = all(_read_unit_file(name) == text for name, text in self.text_by_unit.items())
         return same and all(
             query_unit_state(state, name) for state in ("is-enabled", "is-active") for name in self.text_by_unit

@@ -70,7 +70,7 @@ class PlasmatuiApp(ContextApp, inherit_bindings=False):  # a priority ctrl+q wou
         self.crash_lines: tuple[str, ...] = ()
 
     def get_theme_variable_defaults(self) -> dict[str, str]:
-        """Return colours of the roles, for Textual's own themes and for themes that leave some out."""
+        """Return fallback colours for the colour roles that a theme does not define, as Textual's own themes do not."""
         return {f"role-{role}": "ansi_default" for role in themes.COLOUR_ROLES}
 
     def get_line_filters(self) -> Sequence[LineFilter]:

@@ -147,7 +147,7 @@ class Context(Struct, eq=False):
         return self.store.welcome.role if self.store.welcome is not None else Role.ADMIN
 
     def forget_next_step(self) -> None:
-        """Keep the warnings of a next step out of later dialogs."""
+        """Clear the fault and warnings of the last next step, so that later dialogs do not show them."""
         self.meant, self.fault, self.open_recipe = frozenset(), (), None
         self.shown_off_reasons = frozenset()
 
@@ -189,7 +189,7 @@ class Context(Struct, eq=False):
         return (self.current,) if self.current in self.store.nodes else ()
 
     def single_selected_node(self) -> str:
-        """Return the node for a key that takes only one: that under the cursor, unless only others are marked."""
+        """Return the node for a single-node action: the one under the cursor, unless only other nodes are marked."""
         if not self.marks or self.current in self.marks:
             return self.current
         return self.selected_nodes()[0]

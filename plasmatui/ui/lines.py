@@ -37,7 +37,10 @@ def part_index_at(parts: Sequence[TextPart], x: int) -> int:
 
 
 def key_hint_at(parts: Sequence[TextPart], index: int) -> str:
-    """Return the key that a part contains, or that precedes it: ` P`, ` power `. "" for none, and between two keys."""
+    """Return the key of the key hint at part `index`, such as ` P` in ` P`, ` power `.
+
+    The key is in that part or precedes it. Return "" if there is none, and between two keys.
+    """
     from plasmatui.ui.commands.keymap import parse_key_name
 
     if index < 0 or not parts[index][0].strip():
@@ -81,7 +84,7 @@ class Line(Widget):
         return "".join(text for text, _ in (*self._left_parts, *self._right_parts))
 
     def set_parts(self, left: Sequence[TextPart], right: Sequence[TextPart] = ()) -> None:
-        """Show these parts."""
+        """Set the styled text at the left and right ends of the line, and redraw it if it changed."""
         new = (sanitise_parts(left), sanitise_parts(right))
         if new != (self._left_parts, self._right_parts):
             self._left_parts, self._right_parts = new
@@ -167,7 +170,7 @@ def wrap_line(line: TextLine, width: int) -> list[TextLine]:
 
 
 def wrap_cut_lines_that_fit(lines: Sequence[TextLine], width: int, spare_rows: int) -> list[TextLine]:
-    """Let lines wrap that would be cut, the first ones first, until the `spare_rows` are used up."""
+    """Wrap lines instead of cutting them off, from the top, as long as there are `spare_rows`."""
     result = []
     for line in lines:
         whole = replace(line, cut=False)

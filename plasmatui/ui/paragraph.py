@@ -42,7 +42,7 @@ def split_into_words(parts: Iterable[TextPart]) -> list[UnbreakableParts]:
 def pack_into_lines(
     units: Sequence[UnbreakableParts], width: int, max_lines: int, indent: int = DEFAULT_HANGING_INDENT
 ) -> list[list[TextPart]]:
-    """Arrange units in at most `max_lines` lines of this width. If that is not enough, the last line is longer."""
+    """Pack unbreakable pieces of text into at most `max_lines` lines of this width. The last line may overflow."""
     lines: list[list[TextPart]] = [[]]
     room = width
     for unit in units:
@@ -89,7 +89,7 @@ class Paragraph(Widget):
         self.set_unbreakable_parts(split_into_words(parts))
 
     def set_unbreakable_parts(self, units: Sequence[UnbreakableParts]) -> None:
-        """Show units without splitting them."""
+        """Show a text that is wrapped only between these pieces."""
         self._units = tuple(sanitise_parts(unit) for unit in units)
         self._rewrap()
 

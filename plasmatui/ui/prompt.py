@@ -155,7 +155,7 @@ class Prompt(Horizontal):
             self._show_completion_hint(event.value)
 
     def _show_completion_hint(self, text: str) -> None:
-        """Show what the text can become, before tab is pressed."""
+        """Show the possible completions of the text and its explanation, before tab is pressed."""
         spec = self._spec
         found = (
             spec.complete(text)[:MAX_SHOWN_COMPLETIONS]

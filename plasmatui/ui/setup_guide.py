@@ -117,7 +117,7 @@ class SetupGuideLine(Line):
         return [(f" {text} ", "bold"), (f"  {key}", "bold role-busy"), (f" {effect}", "")]
 
     def offer_prerequisites(self, act: str, targets: Sequence[str], on_done: Callable[[], None]) -> None:
-        """Offer what an action lacks for these nodes, one thing after the other, and call `on_done`.
+        """Offer to set up the missing prerequisites of an action on these nodes, one by one, then call `on_done`.
 
         An offer can be declined, since not every operation of the action needs everything.
         """

@@ -132,7 +132,7 @@ class GuidedTour:
         )
 
     def _lesson_parts(self) -> list[TextPart]:
-        """Return the line of the first operation that was not started yet or still runs, nothing after the last."""
+        """Return the hint of the first lesson whose operation has not started or still runs, nothing after the last."""
         context = self._main.context
         first_key_of, records = context.keymap.first_key_of, context.store.operations.values()
         for kinds, action, text, verb in LESSONS:

@@ -62,7 +62,9 @@ def fetch_images(inventory: Inventory, store: ImageStore, profiles: Sequence[str
 
 
 def _profiles_needing_installer(inventory: Inventory, store: ImageStore) -> list[str]:
-    """Return the general installer, unless no node could run it, and the profiles of other architectures.
+    """Return the names of the images to fetch an installer for: the fallback, and profiles that cannot boot it.
+
+    The fallback image is omitted if no node could run it. The profiles are those of other architectures.
 
     An image that was built for one of those stays.
     """

@@ -228,7 +228,10 @@ def _run_boot_servers(
 def _listen_for_https(
     pxe: Pxe | None, web_ssl: tuple[Path, Path] | None, address: tuple[str, int, str], log: Callable[[str], None]
 ) -> TlsListener | None:
-    """Listen at `address` for `--web-ssl`, or beside it for `pxe.https`. Behind nginx, it is nginx that speaks TLS."""
+    """Open the HTTPS listener: at `address` for `--web-ssl`, or on another port for `pxe.https`.
+
+    Return None if there is no HTTPS, or behind nginx, which then handles TLS.
+    """
     from plasmatui.pxe.service.handshake import TlsListener
 
     host, port, interface = address
@@ -274,7 +277,7 @@ def _listen_failure(error: OSError, host: str, port: int, interface: str, key: s
 
 
 def _open_source_and_images(locations: ServeLocations) -> tuple[BootConfigSource, ServedDirectory | None, str]:
-    """Return the source, the images, and the default listen address."""
+    """Return the source of the boot configuration, the directory of images, and the default listen address."""
     from plasmatui.pxe.service.files import ServedDirectory
 
     default_address = DEFAULT_LISTEN_ADDRESS

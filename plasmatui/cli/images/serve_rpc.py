@@ -93,7 +93,7 @@ def _read_credentials(options: RpcOptions) -> RpcTlsCredentials:
 
 
 def _check_address(options: RpcOptions) -> None:
-    """Listen once, because gRPC does not say why it cannot."""
+    """Check that the gRPC address can be listened on, because gRPC itself does not say why it fails."""
     from plasmatui.pxe.service.server import open_listening_socket
 
     try:

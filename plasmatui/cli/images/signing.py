@@ -15,12 +15,12 @@ if TYPE_CHECKING:
 
 
 def prepare_signing(pxe: Pxe, store: ImageStore) -> SecureBootSigner | None:
-    """Return what signs the kernels, or None if the site has no key.
+    """Return the Secure Boot signer for kernels, or None if the site has no key.
 
     Also sign the loaders of the site's own TFTP server; the built-in servers sign theirs.
 
     Raises:
-        StoreError, OSError: the key cannot be used, or a loader cannot be signed.
+        ImageStoreError, OSError: the key cannot be used, or a loader cannot be signed.
     """
     from plasmatui.pxe.images.signing import open_signer, sign_loaders
 

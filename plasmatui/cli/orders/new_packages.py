@@ -13,7 +13,7 @@ from plasmatui.model.system import flake_of
 
 
 def wants_new_packages(plan: Plan, options: OrderOptions) -> bool:
-    """Ask whether to make the plan again with a renewed lock.
+    """Ask whether to update the flake's lock and plan again, if the plan would change nothing.
 
     Scripts are never asked, and neither are users who have a flake of their own.
     """

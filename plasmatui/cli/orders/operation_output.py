@@ -131,7 +131,7 @@ def _evidence_to_print(node: NodeRecord) -> tuple[str, ...]:
 
 
 def _remedy_lines(record: OperationRecord, advisor: NextStepAdvisor) -> list[str]:
-    """Return the remedies that no next step will have."""
+    """Return the remedies for failed nodes that their next steps do not already include."""
 
     def remedy_of(node: NodeRecord) -> str:
         state = advisor.state_by_node.get(node.node) or NodeState(node.node)

@@ -133,7 +133,7 @@ def confirm_and_start(
 
 
 def _report_moved_files(plan: Plan) -> None:
-    """Report the files that were moved for a plan that is not carried out, and may not have been shown."""
+    """Report the files that planning has moved, when the plan is not run and may not have been shown."""
     for sentence in plan.files:
         print_note(f"plasmatui: {sanitise(sentence)}")
 

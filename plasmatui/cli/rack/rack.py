@@ -92,7 +92,10 @@ def _start_lock(directory: Path) -> Iterator[None]:
 
 
 def _forget_earlier_rack(node_count: int, directory: Path) -> None:
-    """Remove all that is known of an earlier rack. Its machines ended with it, and new ones would look like faults."""
+    """Delete the files and the engine state of an earlier simulated rack.
+
+    Its machines ended with it, and new ones would look like faults.
+    """
     import shutil
 
     paths = engine_paths(directory / "inventory.yaml")

@@ -11,7 +11,7 @@ from plasmatui.setup.flake import DiskCandidate
 
 
 def default_disks(candidates: Sequence[DiskCandidate]) -> Sequence[DiskCandidate]:
-    """Return the disks that leave no real choice: the only one, or two that are blank or a mirror already."""
+    """Return the disks to propose for the system: the only one, or two that are blank or already a mirror."""
     if len(candidates) == 1:
         return candidates
     if (

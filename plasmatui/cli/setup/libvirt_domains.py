@@ -80,7 +80,10 @@ def ask_domains(
 
 
 def _node_names(domains: Sequence[LibvirtDomain]) -> list[str]:
-    """Return host names. libvirt allows more in a name, so two names may become the same; the UUID parts them."""
+    """Return a valid, unique host name for each libvirt domain.
+
+    libvirt allows more in a name, so two names may become the same; the start of the UUID then tells them apart.
+    """
     names = [to_valid_host_name(domain.name)[:54].rstrip("-") for domain in domains]
     counts = Counter(name.lower() for name in names)
     return [
@@ -95,7 +98,7 @@ def _inventory_fields(domain: LibvirtDomain) -> dict[str, Value]:
 
 
 def virsh_default_lines(uri: str) -> Iterator[str]:
-    """Yield the lines of a new inventory that give `virsh` to the virtual machines."""
+    """Yield the `bmc_defaults` lines of a new inventory, which control the virtual machines through `virsh`."""
     yield from ("bmc_defaults:", "  tags:", f"    {vm_discovery.LIBVIRT_NODE_TAG}:")
     for section, settings in vm_discovery.libvirt_node_defaults(uri).items():
         yield f"      {section}:"

@@ -237,7 +237,7 @@ def _is_header_line(line: str) -> bool:
 
 
 def _without_prefix_length(word: str) -> str:
-    """Return the host of `10.0.10.51/24`, which is how address registers write one. Other words stay as they are."""
+    """Return `10.0.10.51` for `10.0.10.51/24`, as address registers write a host. Other words stay as they are."""
     with contextlib.suppress(ValueError):
         if (host := ip_interface(word)).ip != host.network.network_address:
             return str(host.ip)

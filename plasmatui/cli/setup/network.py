@@ -11,7 +11,10 @@ from plasmatui.inventory.inventory import Inventory
 
 
 def offer_network_update(inventory: Inventory, questions: Questions) -> None:
-    """Show the difference, and let a person give the nodes this host's network. `--yes` changes no node."""
+    """Show how this host's network differs from the nodes' configuration, and offer to update that.
+
+    `--yes` changes no node.
+    """
     flake = generated_flake_directory(inventory)
     if not uses_generated_flake(inventory) or not (lines := describe_network_differences(inventory, flake)):
         return

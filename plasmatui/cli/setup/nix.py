@@ -25,7 +25,7 @@ from plasmatui.setup.relocation import abbreviate_home
 
 
 def offer_nix(inventory: Inventory, answers: Answers, questions: Questions) -> NixInstallPlan | None:
-    """Return the plan if the user wants it. A script gets nix only with `--nix`."""
+    """Offer to install nix, and return the plan if the user accepts. A script gets nix only with `--nix`."""
     gets_nixos = any(not inventory.installer_of(name) for name in inventory.nodes)
     if not (answers.nix or (answers.nix is None and questions.is_interactive and gets_nixos)):
         return None
@@ -39,7 +39,7 @@ def offer_nix(inventory: Inventory, answers: Answers, questions: Questions) -> N
 
 
 def finish_nix_setup(plan: NixInstallPlan | None, files: SetupFiles, answers: Answers) -> bool:
-    """Run the plan's downloads after root's part. Return False if programs were wanted and are still missing."""
+    """Download the plan's programs after the root script has run. Return False if wanted ones are still missing."""
     complete = plan is None or all(map(_run_nix_download, plan.download_commands))
     if os.path.isdir(tools_directory()) and not files.has_setting("tools"):
         files.add_settings({"tools": abbreviate_home(tools_directory())})

@@ -89,7 +89,7 @@ def _is_in_inventory(server: SshSession, site: Inventory | None) -> bool:
 def _read_new_server(
     server: SshSession, site: Inventory | None, others: dict[SshSession, ServerFacts]
 ) -> ServerFacts | None:
-    """Read a server's network and disks. Raises ServerError.
+    """Read a server's network and disks. Raises SshServerError.
 
     Return None for a machine that is known by another of its addresses.
     """
@@ -115,7 +115,7 @@ def _read_new_server(
 
 
 def _profile_field(facts: ServerFacts, site: Inventory | None) -> dict[str, Value]:
-    """Return the key that gives a server the right architecture. Raises ServerError."""
+    """Return the `profile` setting that a server's architecture needs, if any. Raises SshServerError."""
     if facts.machine == "x86_64":
         return {}
     if facts.machine != "aarch64":
@@ -154,7 +154,7 @@ def _ask_names(
 def _node_entry(
     name: str, server: SshSession, facts: ServerFacts, site_ssh: Ssh, questions: Questions
 ) -> dict[str, Value]:
-    """Show what was read, ask for the disks, and return the node's keys."""
+    """Show a server's network, ask which disks to use, and return its entry for the inventory."""
     interfaces: list[Value] = [as_value(interface) for interface in facts.network.interfaces]
     print_note(sanitise(f"{name} ({server.host}) boots by {facts.firmware.upper()}, and has this network:"))
     for interface in interfaces:

@@ -51,7 +51,7 @@ def start_services(
     Return False if they were wanted and do not work. `packages_script`: more lines for root.
 
     Raises:
-        Failure, DeclinedError
+        Failure, RootScriptDeclinedError
     """
     pxe = inventory.pxe
     if not pxe.builtin:

@@ -273,7 +273,10 @@ def _needs_no_boot_servers(inventory: Inventory, files: SetupFiles, answers: Ans
 
 
 def _with_known_proxy(pxe: Value, rack: SetupMachines) -> Value:
-    """Write down what libvirt says about DHCP. No probe can find it out while all virtual machines are off."""
+    """Return `pxe` with `proxy` set to whether libvirt's network has a DHCP server, if that is known.
+
+    No probe can find it out while all virtual machines are off.
+    """
     if (
         isinstance(pxe, dict)
         and (pxe["dhcp"], pxe["interface"]) == (BUILTIN, rack.host_nic)
@@ -292,7 +295,10 @@ def _nodes_without_console(inventory: Inventory) -> list[str]:
 
 
 def _ask_installer_trust(without_console: Sequence[str], answers: Answers, questions: Questions) -> dict[str, Value]:
-    """Return the settings of `ssh` for installers whose host key no console can show. `--yes` does not trust them."""
+    """Ask whether to trust an installer's host key on first use, and return the `ssh` settings for that.
+
+    This concerns installers whose host key no console can show. `--yes` does not trust them.
+    """
     trust = answers.trust_installers
     if trust is None and without_console and questions.is_interactive:
         print_note(sanitise(f"No console can show the SSH host key of the installer on {fold(without_console)}."))

@@ -39,7 +39,7 @@ def may_answer_dhcp(machines: Sequence[ListedMachine], answers: Answers, questio
 def ask_addresses(
     machines: Sequence[ListedMachine], nic: HostNic, answers: Answers, questions: Questions
 ) -> tuple[list[ListedMachine], Value]:
-    """Return the machines with an address each, and the inventory's `networks`."""
+    """Ask for static addresses, gateway and DNS. Return the machines with addresses, and the inventory's `networks`."""
     machines, network = _assign_addresses(machines, {str(nic.address.ip)}, nic.address.network, answers, questions)
     settings: dict[str, Value] = {"cidr": str(network)}
     if gateway := _ask_gateway(network, list(map(_address_of, machines)), nic, answers, questions):
@@ -52,7 +52,7 @@ def ask_addresses(
 def ask_more_addresses(
     machines: Sequence[ListedMachine], site: Inventory, answers: Answers, questions: Questions
 ) -> Sequence[ListedMachine]:
-    """Return new machines of an existing site with an address each."""
+    """Ask for the static addresses of machines that are added to an existing site, and return the machines."""
     if all(map(_address_of, machines)) or (network := site.networks.get("provisioning")) is None:
         return machines
     taken = {str(site.pxe.server), str(network.gateway), *(node.provisioning_ip for node in site.nodes.values())}
@@ -121,7 +121,7 @@ def _parse_name_servers(text: str) -> list[Value]:
 
 
 def check_isos(inventory: Inventory) -> bool:
-    """Report what keeps the ISO of a node from being made, and return whether all can be."""
+    """Return whether each node that boots from an ISO can get one. Report the first that cannot, and why."""
     for name, node in inventory.nodes.items():
         try:
             if inventory.boot_way(name) is BootWay.CD and not inventory.is_ssh_only(name):

@@ -113,7 +113,7 @@ def _problem_line(
 
 
 def _position_lines(advisor: NextStepAdvisor, number: int, nodes: Collection[str]) -> list[str]:
-    """Return where a failed operation has left `nodes`, if that is the same for all of them."""
+    """Describe the state in which a failed operation has left `nodes`, if it is the same for all of them."""
     rows = (row for each in advisor.failed_operations if each.number == number for row in each.nodes)
     own = (row for row in rows if row.node in nodes)
     texts = {describe_present_position(row, advisor.state_by_node[row.node]) for row in own}

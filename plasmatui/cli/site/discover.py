@@ -130,7 +130,7 @@ async def find_bmcs(
 
 
 def keep_working_bmcs(found: Sequence[DiscoveredBmc]) -> tuple[DiscoveredBmc, ...]:
-    """Return the BMCs that have worked after a login, and name the others. Raises Failure if none has."""
+    """Return the BMCs that worked after the login, and warn about the others. Raises Failure if none worked."""
     if all(each.has_failed for each in found):
         raise Failure(EXIT_FAILED, "no BMC has reported its power state, so nothing was written", with_verbose_hint())
     if failed := [each.label for each in found if each.has_failed]:
@@ -187,7 +187,7 @@ def reported_host_name(found: DiscoveredBmc) -> str:
 
 
 def machine_of(found: DiscoveredBmc, user: str, password: Secret | None = None) -> ListedMachine:
-    """Return the node of a BMC. If its name is unknown, derive a unique one from its address."""
+    """Return the machine entry for a discovered BMC. If its name is unknown, derive a unique one from its address."""
     from plasmatui.importing.machine import ListedBmc, ListedMachine
     from plasmatui.model.quirks import NO_BOOT_OVERRIDE
     from plasmatui.offline.discovery import PIKVM_MAKER
@@ -238,7 +238,10 @@ def unknown_bmcs(machines: list[ListedMachine], site: Inventory) -> list[ListedM
 
 
 def without_shared_macs(machine: ListedMachine, site: Inventory) -> ListedMachine:
-    """Remove MAC addresses that a node has, too. Unless both have others, they may be one machine."""
+    """Return a machine without the MAC addresses that it shares with a node of the inventory.
+
+    They are removed only if both have other addresses too, since otherwise the two may be one machine.
+    """
     machine_macs = set(machine.macs)
     others = (set(node.macs) for node in site.nodes.values())
     shared = {mac for macs in others if machine_macs - macs and macs - machine_macs for mac in macs & machine_macs}

@@ -73,7 +73,10 @@ def _progress_text(selected: Sequence[Check], waiting: Iterable[Check]) -> str:
 
 
 async def _probe_dhcp_servers(settings: Settings, interface: str) -> CheckAnswer:
-    """Check which DHCP servers answer, from this process: it needs root, who would have another engine."""
+    """Check which DHCP servers answer.
+
+    This runs here and not in the engine: it needs root, and root would have another engine.
+    """
     from plasmatui.cli.inventories import load_inventory
     from plasmatui.pxe.builtin.status import DhcpMode, last_status
     from plasmatui.pxe.preflight.dhcp import probe_dhcp_servers

@@ -160,7 +160,10 @@ def _read_image_scripts(directory: Path, site: PxeSite) -> dict[str, NetbootScri
 
 
 def _prepare_output(settings: Settings, inventory: Inventory, output: Path, only: tuple[str, ...]) -> None:
-    """Check and prepare an output directory inside the site, which rendering changes as `setup flake` does."""
+    """If the site uses the output directory, check that changes are allowed and move the folders of renamed nodes.
+
+    Rendering then changes the site, as `setup flake` does.
+    """
     from plasmatui.cli.engine_link import require_writable
     from plasmatui.cli.site.renamed_nodes import move_renamed_folders
     from plasmatui.flake.in_place import outputs_in_use

@@ -32,7 +32,7 @@ def check_lines(context: Context, filter_text: str = "") -> list[TextLine]:
 
 
 def progress_parts(context: Context) -> list[TextPart]:
-    """Return the progress of the run, the running checks, and the number of answers of each kind."""
+    """Return the checklist's status line: its progress, the running checks, and the number of results of each kind."""
     checklist = context.store.checklist
     parts: list[TextPart] = [(" checklist  ", "bold")]
     if checklist.is_running:

@@ -39,6 +39,8 @@ class CliCommands(Protocol):
     def prepare_invocation(
         self, words: Sequence[str], marked_nodes: Sequence[str], cursor_node: str = ""
     ) -> CliInvocation:
-        """Complete a line. Without marks, one that needs nodes gets that of the `cursor_node`.
+        """Turn the words of a `:` line into a CLI invocation, adding the marked nodes if it needs nodes.
+
+        Without marked nodes, it gets the `cursor_node`.
 
         Raises `ValueError` if it may not run from the screen."""

@@ -77,7 +77,7 @@ class CommandLine:
         self._command_names = sorted({*self._tui_only_commands, *self._cli_commands.command_names()})
 
     def run(self, text: str, nodes: Sequence[str] = ()) -> str:
-        """Run a command. Return the error, "" on success. `nodes`: instead of the marked ones."""
+        """Run a `:` command, and return its error or "". If `nodes` are given, they replace the marked nodes."""
         marked = nodes or (self._context.selected_nodes() if self._context.marks else ())
         words: list[str] = []
         try:
@@ -131,7 +131,10 @@ class CommandLine:
             self._run_cli_command(call)
 
     def describe_targets(self, text: str) -> str:
-        """Say which nodes a line that names none is for. The views that commands open say that themselves."""
+        """Describe the nodes that a command would act on if it names none.
+
+        The views that commands open show that themselves.
+        """
         words = text.split()
         if (
             not words
@@ -150,7 +153,7 @@ class CommandLine:
         return f"For {shown(fold(call.selected), 40)}." if call.selected else ""
 
     def _is_remote_program(self, word: str) -> bool:
-        """Whether the word after `ssh` is neither an option nor meant as nodes."""
+        """Whether the word after `ssh` is a remote program, and not an option, a node set or a mistyped node name."""
         if self._is_node_set(word):
             return False
         stems = {name.rstrip("0123456789") for name in self._context.store.nodes}

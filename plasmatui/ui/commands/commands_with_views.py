@@ -54,7 +54,10 @@ def _has_options(words: Sequence[str]) -> bool:
 
 
 def opens_site_view(words: Sequence[str]) -> bool:
-    """Return whether a line opens a view of many nodes, which a selection does not narrow as it would the command."""
+    """Return whether a command line opens a view of the whole site.
+
+    The selection does not narrow such a view, as it would narrow the CLI command.
+    """
     return words[0] in ("nodes", "health", "logs", "audit", "bios") and not _has_options(words)
 
 
@@ -69,7 +72,7 @@ class CommandsWithViews:
         self._context = main.context
 
     def try_open_view(self, name: str, words: list[str]) -> bool:
-        """Open the view of a command. Options are left to the real one."""
+        """Open the view that replaces a CLI command, and return whether it did. Options are left to the CLI command."""
         if name == "console" and "--steal" in words:
             return self._steal_console([word for word in words if word != "--steal"])
         views: dict[str, Callable[[list[str]], bool]] = {

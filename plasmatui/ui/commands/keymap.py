@@ -154,7 +154,7 @@ def _apply_user_keymap(user_keymap: object) -> tuple[dict[str, tuple[str, ...]],
 def _merge_user_keys(
     defaults: dict[str, tuple[str, ...]], user_keys: dict[str, tuple[str, ...]]
 ) -> dict[str, tuple[str, ...]]:
-    """Return all keys.
+    """Return the keys of every action: the defaults, merged with the user's keys.
 
     The user's key wins: another action loses it as its default, so that a file stays valid when a release adds keys. A
     key for everywhere is taken from the views, too, where it would be hidden.

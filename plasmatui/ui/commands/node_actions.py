@@ -56,7 +56,7 @@ class NodeActions:
         self._main.operation_dialogs.open_dialog("own", self._targets(), OwnOrder(name))
 
     def is_fix_read_only(self) -> bool:
-        """Whether the key for faults would change nothing, so that everybody may press it."""
+        """Whether the next step of the selected nodes runs no command, so that any role may press its key."""
         return not isinstance(next_step.next_step_for_selection(self._main.context, self._targets()), Run)
 
     def action_retry(self) -> None:
@@ -78,7 +78,7 @@ class NodeActions:
     def open_next_step(
         self, step: NextStep, get_current_step: Callable[[], NextStep | None], selection: tuple[str, ...] = ()
     ) -> None:
-        """Open the dialog or the recipe of a step, or wait for one.
+        """Open the dialog or the recipe of a next step, or a dialog that waits until there is a step to take.
 
         Args:
             get_current_step: returns the step as it is now.
@@ -178,7 +178,7 @@ class NodeActions:
             self._main.show_toast(f"no operation is running on {fold(targets) or 'this'}", "warning")
 
     def action_answer(self) -> None:
-        """Open the question of the selected node, else of the first one that has one, else a plan that is ready."""
+        """Open a held node's question, preferring a selected node. If there is none, open a plan that is ready."""
         targets, running = self._targets(), self._main.context.store.running_operations
         asking = [(record, node.node) for record in running for node in record.nodes if awaits_answer(node)]
         asking += [(record, "") for record in running if record.held]

@@ -96,7 +96,10 @@ class OperationDialogOpener:
         self._main.app.push_screen(GenerationsDialog(targets), picked)
 
     def _prompt_for_argument(self, act: str, argument_name: str, targets: tuple[str, ...]) -> None:
-        """Ask for the required argument before the node set on the command line, which has no default."""
+        """Prompt for an operation's required argument, then open its dialog.
+
+        That is the argument before the node set on the command line, which has no default.
+        """
 
         def accept(text: str) -> str:
             try:

@@ -71,7 +71,7 @@ class OperationActions:
     # Acting on what runs
 
     def open_dialog_for_verb(self, verb: OperationVerb, record: OperationRecord, node: str = "") -> None:
-        """Open the dialog that changes an operation."""
+        """Open the dialog that answers, cancels, holds, releases, retries or undoes an operation."""
         if verb == "answer":
             self.open_question(record, node)
         elif verb == "cancel":
@@ -113,7 +113,7 @@ class OperationActions:
             self._confirm_and_send(release_dialog(self._main.context, record), wire.ReleaseOperation(record.number))
 
     def retry(self, record: OperationRecord, *, is_loaded: bool = False, only: tuple[str, ...] = ()) -> None:
-        """Ask whether to retry the failed nodes, or `only` some of them if these can begin anew."""
+        """Ask whether to retry the failed nodes, or `only` some of them if these can be started again."""
         from plasmatui.ui.dialogs.running_operation import RetryDialog
 
         counts = count_nodes_by_state(record)

@@ -44,7 +44,7 @@ class PendingPlanActions:
         )  # the plan whose dialog has closed last, and the user's inputs until then
 
     def track_backgrounded_plan(self, pending: wire.PendingPlan) -> None:
-        """Take note that the user has left the plan of a dialog to the engine."""
+        """Remember a plan that the engine continues in the background, so that it is reported when it is ready."""
         self._plans_from_this_screen.add((pending.number, pending.begin))
         self._last_plan_and_input_count = (pending.number, app_of(self._main.app).input_event_count)
         self._main.last_refusal_at = monotonic()
@@ -76,7 +76,7 @@ class PendingPlanActions:
         return bool(ready)
 
     def cancel(self, record: OperationRecord | None = None, *nodes: str) -> None:
-        """Ask whether to cancel a plan. If the key might as well mean these nodes of an operation, ask which."""
+        """Ask which pending plan to cancel. If `record` is still running, also offer to cancel it, or its `nodes`."""
         entries = self._menu_entries(list(self._main.context.store.pending), self._confirm_drop)
         if record is not None and not record.state.ended:
             only = tuple(filter(None, nodes))

@@ -20,7 +20,7 @@ EXAMPLE_NODE: Final = "node07"
 
 
 def recipe_location_for_node(context: Context, recipe: Recipe, node: str, step: ByHand | None = None) -> ManualLocation:
-    """Return the recipe with the node's name in it, below the faults that it is for and the step."""
+    """Return the manual's recipe adapted to a node: with its name filled in, below its faults and its next step."""
     page = find_page(recipe.page)
     is_in_manual = page is not None and page.find_section(recipe.heading) is not None  # a site's own findings are not
     state = context.store.state_of(node)

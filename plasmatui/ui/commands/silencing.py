@@ -34,7 +34,10 @@ class FaultSilencer:
                     self._evidence_by_part[name] = fault.describe(main.context.clock())
 
     async def offer_choices(self) -> None:
-        """Offer the faults and the silenced parts. Only the inventory knows those that have been repaired since."""
+        """Let the user choose faulty parts to silence, or silenced parts to unsilence.
+
+        Only the inventory knows the silenced parts that have been repaired since.
+        """
         silenced = (await self._send_request(wire.SilenceParts(self._node))).names
         choices = [wire.SilenceParts(self._node, add=names) for names in _singletons_and_whole(self._faulty_part_names)]
         choices += [wire.SilenceParts(self._node, remove=names) for names in _singletons_and_whole(silenced)]

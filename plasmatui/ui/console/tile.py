@@ -147,7 +147,7 @@ class ConsoleTile:
         )
 
     def receive_console_bytes(self, data: bytes) -> None:
-        """Implements `ConsoleSink`."""
+        """Show bytes from the console, or buffer them while the screen is frozen. Implements `ConsoleSink`."""
         if context_of(self.console).frozen and not self.console.writing:
             self._bytes_while_frozen += data
             del self._bytes_while_frozen[:-MAX_BYTES_WHILE_FROZEN]
@@ -155,14 +155,14 @@ class ConsoleTile:
             self.console.feed(data)
 
     def reset_console(self) -> None:
-        """Implements `ConsoleSink`."""
+        """Clear the console, its error and its search. Implements `ConsoleSink`."""
         self._error_message = ""
         self._bytes_while_frozen.clear()
         self.console.clear()
         self.search("")
 
     def show_console_error(self, message: str) -> None:
-        """Implements `ConsoleSink`."""
+        """Show the console's error in the tile's title. Implements `ConsoleSink`."""
         self._error_message = message
         self.update_title()
 

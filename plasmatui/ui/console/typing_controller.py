@@ -50,7 +50,7 @@ _NOT_OPEN_STATUSES = (ConsoleStatus.CLOSED, ConsoleStatus.WAITING, ConsoleStatus
 
 
 class ConsoleWriterHost(Protocol):
-    """What the writer needs of the view of the consoles."""
+    """The part of the Consoles view that `ConsoleTypingController` uses."""
 
     tiles: list[ConsoleTile]
 
@@ -104,7 +104,7 @@ class ConsoleTypingController:
         return cast(TypeAheadApp, self._view.app)
 
     def status_parts(self) -> list[TextPart]:
-        """Return the text for the second line."""
+        """Return the typing status for the screen's second line: the consoles that get the keys, and how to stop."""
         parts: list[TextPart] = []
         if self._typing_tile is not None:
             parts += [
@@ -284,7 +284,7 @@ class ConsoleTypingController:
         self._view.refresh_bars()
 
     def interrupt_if_blocked(self) -> None:
-        """End typing if it cannot continue, without the user's request."""
+        """Interrupt typing on the console if something prevents it from continuing."""
         if self._typing_tile is not None and (interruption := self._find_interruption()) is not None:
             self._interrupt_typing(interruption)
 

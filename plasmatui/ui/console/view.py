@@ -96,7 +96,7 @@ class ConsolesView(View):
         return self.tiles[self.focused_tile_index]
 
     def begin_at_cursor(self) -> None:
-        """Show the marked nodes, else all from the cursor on."""
+        """Show the consoles of the marked nodes, else those of all nodes, starting at the cursor."""
         self._picked_nodes, self._ignores_selection = (), False
         self._page_to_cursor()
         self._unzoom_and_arrange()
@@ -185,14 +185,14 @@ class ConsolesView(View):
         self.set_interval(1.0, self._refresh_tiles, name="console-tries")
 
     def _refresh_tiles(self) -> None:
-        """Update the seconds until the next try."""
+        """Update the tiles' titles, which count the seconds until the next try, and maximise the typed-on console."""
         if self._is_current_view and not self.context.frozen:
             for tile in self.tiles:
                 tile.update_title()
         self.maximise_typed_console()
 
     def maximise_typed_console(self) -> None:
-        """Give the whole view, without a frame, to the one console that is typed on if it does not fit.
+        """Maximise the console that the user types on, without a frame, if it is the only one and does not fit.
 
         Other tiles only yield to a menu or an editor.
         """

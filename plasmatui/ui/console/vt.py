@@ -165,13 +165,19 @@ class TerminalEmulator(Screen):
         self._reset_to_power_on_state()
 
     def _begin_page(self) -> None:
-        """Return to the usual size when the screen is empty: Linux follows a boot loader without a reset."""
+        """Start a new page on the empty screen, and return to the initial size.
+
+        Linux follows a boot loader without a reset.
+        """
         if self.size != self.initial_size and self._saved_main_screen is None and not self._is_replaying_page:
             self._resize(*self.initial_size)
         self._text_since_erase, self._cursor_at_page_start = "", self._cursor_state()
 
     def _switch_to_large_mode(self) -> None:
-        """Draw the page again in the large mode. GRUB draws the top of its box before the cursor shows the width."""
+        """Switch to the large screen size, and draw the current page again.
+
+        GRUB draws the top of its box before the cursor shows the width.
+        """
         page, self._text_since_erase = self._text_since_erase, None
         self._resize(*_LARGE_SCREEN_SIZE)
         if page is not None:

@@ -84,7 +84,10 @@ class Screen:
         self._tab_stops = set(range(8, cols, 8))
 
     def prepend_to_scrollback(self, rows: Sequence[StyledRuns]) -> None:
-        """Put rows before the scrollback, in place of those of the last call. New output drops them only later."""
+        """Insert rows before the scrollback, replacing those of the previous call.
+
+        New output drops them only later.
+        """
         live_rows = list(self.history)[max(0, self._first_live_line - self.first_line) :][-self.max_scrollback_lines :]
         self._first_live_line = self.top_line - len(live_rows)
         self.history = deque([*rows, *live_rows], len(rows) + self.max_scrollback_lines * (2 if rows else 1))
@@ -137,7 +140,7 @@ class Screen:
             number += 1
 
     def _count_cursor_jump(self, x: int, y: int) -> None:
-        """Count a move of the cursor that output in lines has no use for.
+        """Count a cursor move that is typical of full-screen programs, and not of line-by-line output.
 
         Such output may be placed row by row, as a menu is, but it does not paint its rows to their ends.
         """

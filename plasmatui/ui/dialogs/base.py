@@ -249,7 +249,7 @@ class Confirm(Dialog[DialogResult]):
             self.set_focus(self.query_one("#cancel"))
 
     def unchosen_option(self) -> DialogOption | None:
-        """Return the option that must be chosen before there is a question."""
+        """Return an option that the user must still choose before the dialog asks for confirmation, or None."""
         return None
 
     def show_option_list(self, lines: Sequence[TextLine]) -> None:
@@ -280,7 +280,7 @@ class Confirm(Dialog[DialogResult]):
         )
 
     def shows_options(self) -> bool:
-        """Return whether options are visible, whose letters the field of the phrase would take."""
+        """Return whether options are visible. The field for the confirmation phrase would swallow their letters."""
         return False
 
     def _status_parts(self) -> list[TextPart]:

@@ -14,7 +14,7 @@ POLL_INTERVAL = 5.0
 
 
 class ClustersDialog(LineKeyListDialog):
-    """Returns the inventory of the selected cluster."""
+    """Lists the clusters, and returns the inventory of the selected one."""
 
     SHRINKS_TO_CONTENT = True
 

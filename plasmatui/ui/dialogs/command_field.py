@@ -18,10 +18,10 @@ class CommandField(TextArea):
     MAX_HEIGHT = 6
 
     class Clicked(Message):
-        """The user wants to edit it."""
+        """The user clicked on the field to edit the command."""
 
     class Refused(Message):
-        """A paste was not taken."""
+        """Pasted text was refused, for the given `reason`."""
 
         def __init__(self, reason: str) -> None:
             super().__init__()

@@ -147,7 +147,7 @@ class FinderDialog(Dialog[Action]):
         self._show_selected_help()
 
     def _best_matches(self, words: list[str]) -> list[Action]:
-        """Return the best matches first. A key finds its action."""
+        """Return the matching actions, the best first. Typing the name of a key finds the action bound to it."""
         typed = self._search_input.value.strip()
         points = {
             id_: 100 if typed in self._keys_of(action) else match_score(words, action)

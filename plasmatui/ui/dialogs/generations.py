@@ -27,7 +27,10 @@ _COLUMN_TITLES = ("NUMBER", "DATE", "VERSION", "STATE", "KERNEL", "REVISION")
 
 
 class GenerationsDialog(LineKeyListDialog):
-    """Returns the number of the selected generation as text. "0" is the one before the current."""
+    """Lists the system generations to roll back to, and returns the number of the selected one as text.
+
+    "0" is the one before the current.
+    """
 
     SHRINKS_TO_CONTENT = True
 
@@ -125,7 +128,7 @@ class GenerationsDialog(LineKeyListDialog):
         return [each for found in self.generations_by_node.values() for each in found if each.number == number]
 
     def _worst_mark_part(self, number: int) -> TextPart:
-        """Say how the generation did on its nodes, the worst first."""
+        """Return the worst mark that a generation has on any node, with the number of nodes unless all have it."""
         marks = [each.mark for each in self._generations_with_number(number)]
         mark = next((each for each in _GLYPH_AND_STYLE_BY_MARK if each in marks), None)
         if mark is None:

@@ -33,7 +33,7 @@ _BORDER_LINES = 2
 
 @dataclass(frozen=True)
 class MenuItem:
-    """An entry.
+    """An entry of a menu.
 
     `disabled_reason` says why it is unavailable. `shortcut`: the key that does the same without the menu.
     """

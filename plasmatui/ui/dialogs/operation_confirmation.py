@@ -193,7 +193,7 @@ class OrderDialog(Confirm[OperationDialogResult]):
             self._move_to_background()
 
     async def _keep_plan_and_close(self) -> None:
-        """Let the engine continue with the plan, and close."""
+        """Close the dialog, and let the engine finish the plan in the background."""
         planning = self._planning_worker
         link = self.context.link
         try:
@@ -223,7 +223,7 @@ class OrderDialog(Confirm[OperationDialogResult]):
         self._show_planning_time()
 
     def variant_options(self) -> list[DialogOption]:
-        """Return the choice between several operations, if there is one."""
+        """Return the option that chooses between variants of the operation, if there are several."""
         return []
 
     def offers_batching(self) -> bool:
@@ -545,7 +545,7 @@ class OrderDialog(Confirm[OperationDialogResult]):
         return [*self.reason_lines(), *self._next_step_warning_lines(), *summary]
 
     def reason_lines(self) -> list[TextLine]:
-        """Return why the question is asked, if the user has not just chosen the operation."""
+        """Return lines that explain why the dialog has opened, if the user has not just chosen the operation."""
         return []
 
     def _step_lines(self, plan: Plan) -> list[TextLine]:

@@ -11,7 +11,7 @@ from plasmatui.ui.paragraph import UnbreakableParts
 
 @dataclass
 class DialogOption:
-    """Option with several values, each with a letter, or one value that its letter changes."""
+    """A dialog's option, chosen by letter: each value has its own letter, or one letter changes the value."""
 
     name: str
     values: tuple[str, ...]

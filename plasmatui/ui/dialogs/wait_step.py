@@ -14,7 +14,7 @@ STEP_POLL_INTERVAL: Final = 0.25
 
 
 class WaitingDialog(Confirm[NextStep]):
-    """Waits until there is a next step, and returns it without running it.
+    """A dialog that is shown while the next step is to wait. It returns the following step without running it.
 
     `get_current_step` returns the step as it is now.
     """

@@ -60,7 +60,7 @@ def checkable_services_of(nodes: Iterable[NodeServices]) -> frozenset[str]:
 
 
 def informative_node_columns(context: Context, nodes: Iterable[NodeServices]) -> frozenset[str]:
-    """Return which columns about the nodes themselves have something to say.
+    """Return those of the columns `certificate`, `clock` and `system` in which any node has a notable value.
 
     The others would be the same in every row.
     """
@@ -175,7 +175,7 @@ def row_cells(
 
 
 def _health_summary_cell(state: NodeState, text: str, colour: str, glyph: Glyphs) -> Cell:
-    """Return the health. After an "ok", add any other problem of the node."""
+    """Return a node's health cell. If its services are ok, add any other problem of the node."""
     other_problems = list(dict.fromkeys(filter(None, (short_finding_word(finding.id) for finding in state.findings))))
     worst = judge(state).worst
     if worst is not None and worst.verdict in (Verdict.DOWN, Verdict.NEEDS_PART):

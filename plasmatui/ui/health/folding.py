@@ -18,7 +18,7 @@ _COLUMNS_COMPARED_BY_COLOUR = frozenset(("node", "slowest", "changed", "certific
 def group_similar_rows(
     order: Sequence[str], rows: Mapping[str, Mapping[str, Cell]], kept_separate: Collection[str]
 ) -> dict[str, list[str]]:
-    """Return the nodes of each row by the first of them, in this `order`.
+    """Group nodes whose rows look the same. Return each group by the name of its first node, in this `order`.
 
     Those that are `kept_separate` have their own row.
     """

@@ -226,7 +226,7 @@ class HealthView(FilteringView):
         )
 
     def _cells_of_row(self, name: str) -> dict[str, Cell]:
-        """Return the cells of a row. A shared one has the slowest answer and the first expiry of its nodes."""
+        """Return the cells of a row. A shared row shows its nodes' slowest answer and first certificate expiry."""
         row = (
             self._cells_of_node(name, self.selected_service)
             if name == self.grid.cursor_key

@@ -126,7 +126,7 @@ class LogColumn(Vertical):
         return True
 
     async def load_newer_lines(self) -> bool:
-        """Fetch the lines after a page from the past. Return False if there are none."""
+        """Fetch newer lines when the cursor reaches the last loaded one. Return whether it fetched."""
         lines = self.pane.lines
         if not lines or self._has_newest_lines or self._is_fetching or self.pane.cursor_line is not lines[-1]:
             return False

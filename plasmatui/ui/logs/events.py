@@ -97,7 +97,7 @@ class EventReader:
         ]
 
     def _convert_unless_duplicate(self, line: LogLine, tails: list[SourceState]) -> LogLine | None:
-        """Return the line or its event, None if another of the `tails` of its log shows it."""
+        """Return a log line as an event if it can be parsed, or None if another source in `tails` shows it."""
         if line.kind not in SERVER_LOG_KINDS:
             return line
         formats = dict.fromkeys(each.format for each in tails) or [""]
@@ -140,7 +140,10 @@ class EventReader:
 
 
 def _file_or_unit_of(source: SourceState) -> str:
-    """Return the file or unit that a source reads. The engine adds the format to a name that is taken."""
+    """Return the file or unit that a source reads.
+
+    That is the source's name, without the format that the engine appends to a name that is taken.
+    """
     return source.name.removesuffix(f" ({source.format})")
 
 

@@ -75,7 +75,7 @@ class LogDisplayOptions:
 
 
 def line_parts(line: LogLine, options: LogDisplayOptions, mark_glyph: str) -> list[TextPart]:
-    """Return time, kind, node and text, with roles. `mark_glyph` marks the marked line."""
+    """Format a log line as styled parts: time, kind, node and text. `mark_glyph` is shown on the marked line."""
     parts: list[TextPart] = []
     text = line.text
     if options.shows_elapsed and options.elapsed_origin is not None:

@@ -50,7 +50,7 @@ _MIN_UPPER_LINES: Final = 15
 
 
 class LayoutPreferences(msgspec.Struct, frozen=True):
-    """What the user has chosen: the table, the lower panes, more room for these, and the evidence of a node."""
+    """The user's layout choices: table or grid, whether the lower panes are shown or zoomed, and a node's evidence."""
 
     table: bool = False
     panes: bool = True
@@ -77,7 +77,7 @@ def uses_wide_layout(width: int, height: int) -> bool:
 
 
 def max_nodes_box_size(width: int, height: int, preferences: LayoutPreferences) -> tuple[int, int]:
-    """Return the columns and the most lines inside the box of the nodes."""
+    """Return the inner width and the maximum inner height of the box that shows the nodes."""
     lines = height - BAR_LINES
     if not _has_panes(height, preferences):
         percent = 100
@@ -91,7 +91,7 @@ def max_nodes_box_size(width: int, height: int, preferences: LayoutPreferences) 
 
 
 def lines_beside_console(width: int, height: int) -> int:
-    """Return the lines for the nodes that cost the wide layout's console nothing."""
+    """Return how many lines the nodes can take in the wide layout without shrinking the console."""
     spare = (
         height - BAR_LINES - _FULL_CONSOLE_BOX_SIZE.height - 2
         if _right_column_width(width) >= _FULL_CONSOLE_BOX_SIZE.width

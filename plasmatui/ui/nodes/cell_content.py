@@ -37,7 +37,7 @@ _HIGHLIGHTED_CONDITIONS = URGENT_CONDITIONS | BUSY_CONDITIONS
 def cell_content_of(
     context: Context, name: str, condition: Condition, layout: CellLayout, widest: WidestTileTexts
 ) -> GridCellContent:
-    """Return what a node's cell shows. Readings take only what a fault or an operation leaves free."""
+    """Return what a node's cell shows. Readings get only the space that a fault or an operation leaves free."""
     store, room = context.store, layout.text_area_size
     sign = sign_of(condition, context.glyphs)
     style = style_of(condition)
@@ -124,7 +124,7 @@ def _truncated_line(words: TextPart, room: Size) -> LineParts:
 
 
 def _wrapped_lines_if_fitting(words: TextPart, room: Size) -> tuple[LineParts, ...]:
-    """Return words that need several lines of a card and fit into them. Otherwise return nothing."""
+    """Return the text wrapped to a tile's `room`, or nothing if it needs only one line or does not fit."""
     text, style = words
     lines = textwrap.wrap(text, max(1, room.width))
     fits = len(lines) <= room.height and all(cell_len(line) <= room.width for line in lines)

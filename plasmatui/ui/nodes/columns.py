@@ -69,7 +69,7 @@ def _node_name_cell(node: Node, state: NodeState, glyph: Glyphs) -> Cell:
 
 
 def _power_cell(node: Node, state: NodeState, glyph: Glyphs) -> Cell:
-    """Return on or off. The next column says why it is unknown."""
+    """Return the cell with a node's power state. If that is unknown, the next column says why."""
     name, role = glyphs.POWER_SIGNS[state.power.value]
     return coloured_cell(
         glyph[name] if state.power.value is Power.UNKNOWN else f"{glyph[name]} {state.power.value}", role

@@ -61,7 +61,10 @@ class ConsoleBox(Container):
         self.redraw()
 
     def redraw(self) -> None:
-        """Show the console or the output, whichever moves, and count the other consoles that are worth a look."""
+        """Show the node's console or its operation's output, whichever is active.
+
+        Also count the other consoles that are worth a look.
+        """
         if self.tile is None or self._step_output is None or self.tile.node is None:
             return
         context, name = context_of(self), self.tile.node

@@ -125,7 +125,10 @@ class NodeDetail(Vertical):
             self._redraw()
 
     def _is_affected_by_operations(self) -> bool:
-        """Whether a change of some boot or operation may show here. While many others boot, that is seldom so."""
+        """Whether a change in boots or operations may affect the shown node.
+
+        While many other nodes boot, it seldom does.
+        """
         store = self.context.store
         return (
             bool(store.state_of(self.shown_node).findings)
@@ -214,7 +217,7 @@ class NodeDetail(Vertical):
         return [line for _, line in dated] or [text_line((" Nothing has happened yet", "role-muted"))]
 
     def _fetch_once(self, request: wire.RequestBody) -> None:
-        """Fetch what the store does not have by itself, once for each connection and moment."""
+        """Request data that the engine does not push to the store, once per connection and time shown."""
         store = self.context.store
         asked = (request, store.link.since, store.shown_past_time)
         if asked not in self._sent_requests and store.link.online:

@@ -32,7 +32,10 @@ def failed_node_records(context: Context, problem: ListedProblem) -> list[NodeRe
 def failure_lines(
     context: Context, problem: ListedProblem, rows: Sequence[NodeRecord], step: NextStep | None
 ) -> list[TextLine]:
-    """Return the cause of `rows` with its evidence, and their position. The remedy follows only if `step` lacks it."""
+    """Return why the nodes in `rows` failed, with the evidence and the state they were left in.
+
+    The remedy follows only if `step` lacks it.
+    """
     number, end = problem.operation, problem.finding.since
     finding = failure_as_finding(rows, number, end)
     lines = standalone_finding_lines(context.glyphs, finding, context.clock(), with_remedy=False)

@@ -146,7 +146,7 @@ def _is_unit_fault(fault: Fault) -> bool:
 
 
 def step_without_repeated_facts(context: Context, name: str, step: NextStep) -> NextStep:
-    """Return a step without what the node's pane shows anyway."""
+    """Return a next step without the facts that the node's pane already shows."""
     if isinstance(step, Run) and name not in step.nodes:  # that of a missing voter, which has its own line
         return without_shown_facts(step, (step.basis.finding,))
     if isinstance(step, ByHand) and name not in step.nodes:
@@ -160,7 +160,10 @@ def step_without_repeated_facts(context: Context, name: str, step: NextStep) -> 
 
 
 def fault_detail_lines(state: NodeState, faults: Sequence[Fault], now: float, step: NextStep | None) -> list[TextLine]:
-    """Return what stands between the headline of a finding and its `step`."""
+    """Return a fault's cause and evidence, and its remedy unless `step` gives advice.
+
+    These lines are shown between the headline of the finding and its `step`.
+    """
     text = build_fault_text(state, faults, now)
     lines = [text_line((f"   {text.cause}", ""), hang=3)] if text.cause else []
     lines += evidence_lines(text.evidence, cut=faults[0].part is None)
@@ -170,13 +173,13 @@ def fault_detail_lines(state: NodeState, faults: Sequence[Fault], now: float, st
 
 
 def affected_operation_lines(context: Context, name: str, finding_id: str) -> list[TextLine]:
-    """Return what became of the operations that a node's finding has made fail."""
+    """Return lines that describe the operations that failed because of a node's finding."""
     texts = describe_failures_from_finding(context.store.state_of(name), context.store.failed, finding_id)
     return [text_line((f"   {text}", ""), hang=3) for text in texts]
 
 
 def fault_lines_for_dialog(context: Context, step: ByHand | Run) -> tuple[TextLine, ...]:
-    """Return the fault for the dialog of a step's command.
+    """Return lines that describe the fault behind a next step, for the dialog of that step's command.
 
     The plan adds its own warnings, and the dialog of a retry says why the operation has failed.
     """

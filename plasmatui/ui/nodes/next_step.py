@@ -42,7 +42,9 @@ def next_step_for_selection(context: Context, nodes: Sequence[str]) -> NextStep 
 
 
 def _most_helpful_step(steps: Sequence[NextStep], *, prefers_first: bool = False) -> NextStep | None:
-    """Return the step that helps most.
+    """Choose one next step: a command before manual work, and then the step for the most nodes.
+
+    With `prefers_first`, the first step wins unless it is to wait.
 
     A node that is only waited for does not hold up the others.
     """
@@ -52,7 +54,7 @@ def _most_helpful_step(steps: Sequence[NextStep], *, prefers_first: bool = False
 
 
 def _narrow_to_selection(context: Context, step: NextStep | None, selection: Collection[str]) -> NextStep | None:
-    """Return a command without its nodes that are not selected.
+    """Return a next step whose command is limited to the selected nodes.
 
     It keeps them if it has no others, or if it is a retry that continues where its operation has stopped.
     """
@@ -105,7 +107,7 @@ def _helpfulness_sort_key(step: NextStep) -> tuple[bool, int]:
 
 
 def command_after_manual_step(step: ByHand) -> Run | None:
-    """Return the command for afterwards.
+    """Return the command to run after a manual step, or None.
 
     Its dialog shows what to check first. It has no override of a guard, since the dialog asks for that by itself.
     """
@@ -137,7 +139,7 @@ def evidence_lines(evidence: Sequence[str], *, cut: bool = False) -> list[TextLi
 
 
 def next_step_lines(step: NextStep | None, key: str) -> list[TextLine]:
-    """Return a step below its fault. `key`: what does it, "" if no key does now."""
+    """Return the lines that show a next step below its fault. `key` runs the step; it is "" if no key does now."""
     if step is None:
         return []
     lines = step_advice_lines(step)
@@ -174,5 +176,5 @@ def _paragraph_lines(sentences: Sequence[str], style: str) -> list[TextLine]:
 
 
 def next_step_key_for(context: Context, node: str) -> str:
-    """Return the key that does a node's step, "" while only other nodes are marked."""
+    """Return the key that runs a node's next step, "" if the node is not in the selection."""
     return context.keymap.first_key_of("nodes.retry") if node in context.selected_nodes() else ""

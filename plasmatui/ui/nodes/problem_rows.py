@@ -35,7 +35,7 @@ _KEY_HINT_STYLE = "role-busy"
 def problem_box_rows(
     context: Context, problems: Sequence[ListedProblem], width: int, spare_lines: int = 0
 ) -> list[TextLine]:
-    """Return the lines of the box, where the key acts on the selected node.
+    """Return the lines of the problems box in the Nodes view. The key that they name acts on the selected node.
 
     What does not fit stands below its problem, as far as the `spare_lines` lines go: first the steps that would cut
     their facts, and then details.
@@ -63,7 +63,7 @@ def problem_box_rows(
 
 
 def problem_with_step_below(context: Context, problem: ListedProblem, width: int) -> list[TextLine]:
-    """Return a problem with its step on a line of its own, nothing if they fit into one."""
+    """Return two lines, a problem and its next step, or nothing if both fit into one line."""
     head, wordings = (
         _headline_parts(context, problem),
         _step_wordings(context, problem, _step_keys_for(context, problem)),
@@ -74,7 +74,7 @@ def problem_with_step_below(context: Context, problem: ListedProblem, width: int
 
 
 def problem_list_rows(context: Context, key: str, width: int) -> list[TextLine]:
-    """Return the lines of the list, where `key` acts on the problem under the cursor."""
+    """Return the lines of the list of all problems, in which `key` acts on the problem under the cursor."""
     subject_width = max((cell_len(_subject_text(problem)) for problem in context.problems), default=0)
     rows = []
     for problem in context.problems:

@@ -136,7 +136,7 @@ class Tail(LinesPane, can_focus=False):
             self.catch_up()
 
     def catch_up(self) -> None:
-        """Show the new lines."""
+        """Parse and show the log lines that have arrived since the last call."""
         context = context_of(self)
         if self._feed is not None and self._event_reader is not None and not context.frozen:
             self._unparsed_lines += (

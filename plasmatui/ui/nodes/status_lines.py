@@ -161,7 +161,10 @@ def _count_wrapped_rows(lines: list[TextLine], width: int) -> int:
 def _failed_operation_lines(
     context: Context, problem: ListedProblem, name: str, step: NextStep | None
 ) -> list[TextLine]:
-    """Return why an operation has failed on this node, or what it waits for. A question stands with its operation."""
+    """Return why an operation has failed on this node, or what it waits for.
+
+    The question of a held operation is shown with that operation instead.
+    """
     if problem.source is ProblemSource.HELD_OPERATION:
         return []
     rows = [row for row in failed_node_records(context, problem) if row.node == name]

@@ -66,7 +66,7 @@ _MAX_SAMPLED_NODES: Final = 50
 
 
 def suggested_actions(context: Context, nodes: Sequence[str]) -> list[ActionSuggestion]:
-    """Return what fits these nodes, the most likely first."""
+    """Return the actions to suggest for these nodes, the most likely first."""
     sample = sorted(nodes, key=lambda name: name != context.current)[:_MAX_SAMPLED_NODES]
     suggestions = [
         step

@@ -32,7 +32,10 @@ _RESERVED_PROBLEM_LINES = 4
 
 
 def condition_count_label(tally: NodeTally, condition: Condition) -> str:
-    """Return the number of nodes in a condition, with its words. A full file system needs space, and not a part."""
+    """Return the number of nodes in a condition, followed by the condition's label.
+
+    Nodes with a full file system are labelled as needing space, and not a part.
+    """
     count = tally.count_by_condition[condition]
     label = condition.label(count)
     if condition is Condition.NEEDS_PART and tally.out_of_space_nodes:
@@ -41,7 +44,7 @@ def condition_count_label(tally: NodeTally, condition: Condition) -> str:
 
 
 def condition_count_parts(glyph: Glyphs, tally: NodeTally, max_width: int) -> list[TextPart]:
-    """Return the number of nodes in each condition. If they do not fit, the calm ones lose their words first."""
+    """Return the number of nodes in each condition. If space is short, the least urgent ones lose their labels."""
     present = [each for each in Condition if tally.count_by_condition[each]]
     parts: list[TextPart] = []
     for worded in range(len(present), -1, -1):

@@ -29,7 +29,7 @@ _USAGE_WITH_AGO_WIDTH: Final = len("100% 100% 29m ago")
 
 @dataclass(frozen=True)
 class WidestTileTexts:
-    """The cells that the site's widest texts of each kind take, 0 if no node has one."""
+    """The widths of the site's widest usage, sensor and workload texts in cells, 0 if no node has one."""
 
     usage_width: int = 0
     sensors_width: int = 0
@@ -104,7 +104,7 @@ def _single_line_parts(readings: ShownActivity, width: int, widest: WidestTileTe
 
 
 def _sensor_parts_if_fitting(readings: ShownActivity, width: int, widest: WidestTileTexts) -> LineParts:
-    """Return temperature and watts if the widest ones would fit, together with any age that these have."""
+    """Return temperature and watts with their age, or nothing if the site's widest such text would not fit."""
     sensors = sensor_parts(readings)
     needed = max(widest.sensors_width, _width_of(sensors[:1])) + _width_of(sensors[1:])
     return sensors if needed <= width else ()

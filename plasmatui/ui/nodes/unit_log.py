@@ -51,7 +51,7 @@ async def fetch_journal(context: Context, request: wire.AskJournal) -> wire.Jour
 
 
 class FailedUnitLog:
-    """Keeps the lines of the node that a pane shows. `on_change` redraws that pane."""
+    """Caches the journal lines of the failed units of the node that a pane shows. `on_change` redraws that pane."""
 
     def __init__(self, pane: Widget, on_change: Callable[[], None]) -> None:
         self._pane = pane
@@ -61,7 +61,7 @@ class FailedUnitLog:
         self._next_fetch_at = 0.0
 
     def lines_for_node(self, name: str) -> list[TextLine]:
-        """Return the lines that are known, and fetch new ones if they are due."""
+        """Return the cached journal lines of a node's failed units, and fetch new ones if they are due."""
         context = context_of(self._pane)
         state = context.store.state_of(name)
         request = wire.AskJournal(name, units=failed_units(state), lines=SHOWN_JOURNAL_LINES, failed_runs=True)

@@ -414,7 +414,7 @@ class NodesView(FilteringView):
             self.table.lay_out_columns(self._nodes_box_size[0])
 
     def _update_summaries(self) -> None:
-        """Update what concerns all nodes."""
+        """Update the parts that summarise all nodes: box titles, table columns, health and problems."""
         self._is_summary_due = False
         self._update_box_titles()
         if self.shows_table:
@@ -451,7 +451,7 @@ class NodesView(FilteringView):
         self.frames.set_child_title(self.problems_pane, [(" Problems ", "bold")], problem_hints)
 
     def _readings_legend_parts(self) -> list[TextPart]:
-        """Name the readings of lines that have no room for labels."""
+        """Return the legend "cpu, mem" if the grid's cells have no room to label these readings."""
         layout = self.cell_grid.cell_layout
         is_needed = (
             layout.shape is CellShape.LINE
@@ -569,7 +569,7 @@ class NodesView(FilteringView):
         return parts
 
     def action_condition(self, step: int) -> None:
-        """Show only the nodes in the next condition that any has; after the last one, all."""
+        """Filter the nodes by the next condition that any node is in. After the last one, show all nodes."""
         present = {*self.condition_by_node.values(), self.condition_filter}
         choices = [None, *(each for each in Condition if each in present)]
         self.filter_by_condition(choices[(choices.index(self.condition_filter) + step) % len(choices)])
@@ -676,7 +676,10 @@ class NodesView(FilteringView):
         self._move_cursor_to(event.node)
 
     def auto_select_node(self, name: str) -> None:
-        """Select a node for a user who has never moved the cursor. One who has would act on the wrong node."""
+        """Move the cursor to a node, unless the user has moved it or marked nodes.
+
+        Such a user would then act on the wrong node.
+        """
         if not self._has_user_moved_cursor and not self.grid.marked_keys and self.app.screen is self.screen:
             self._move_cursor_to(name)
 
@@ -777,7 +780,7 @@ class NodesView(FilteringView):
         self.refresh_bars()
 
     def _extend_marked_range(self) -> None:
-        """Mark an open range up to the cursor.
+        """Mark the rows from the start of the range that is being marked to the cursor.
 
         Only the cursor changes it: rows that are sorted again do not.
         """

@@ -44,7 +44,7 @@ class OperationExpansionState:
     expanded_groups_by_number: dict[int, set[str]] = field(default_factory=dict)
 
     def set_expanded(self, record: OperationRecord, is_expanded: bool) -> None:
-        """Expand or collapse an operation, whose nodes then share rows again.
+        """Expand or collapse an operation, and merge its similar nodes into shared rows again.
 
         The store keeps only a few ended operations whole, so expanding one collapses those that were expanded before.
         """
@@ -55,7 +55,7 @@ class OperationExpansionState:
         self.expanded_groups_by_number.pop(record.number, None)
 
     def expand_shared_row(self, number: int, row: PhaseTableRow) -> None:
-        """Give each node of a row its own."""
+        """Split a row that several nodes share into one row per node."""
         self.expanded_groups_by_number.setdefault(number, set()).add(row.group)
 
     def is_operation_expanded(self, record: OperationRecord) -> bool:
@@ -67,7 +67,7 @@ class OperationExpansionState:
     def rows_by_operation(
         self, operations: Mapping[int, OperationRecord], available_lines: int
     ) -> dict[int, list[PhaseTableRow]]:
-        """Return the rows of the open operations, which share `available_lines` lines."""
+        """Return the rows of the expanded operations, which share `available_lines` lines."""
         self.newest_number = max(operations, default=0)
         shown = [record for record in operations.values() if self.is_operation_expanded(record)]
         rows_per_operation = max(MIN_ROWS_PER_OPERATION, available_lines // max(1, len(shown)) - 2)

@@ -19,7 +19,7 @@ class NodeInOperation(NamedTuple):
 
 
 def active_operation_by_node(store: EngineStateStore) -> dict[str, NodeInOperation]:
-    """Return the nodes of unfinished operations.
+    """Return, for each node, the unfinished operation that works on it or waits for it.
 
     An operation that works on a node comes before those that wait for it.
     """
@@ -40,7 +40,7 @@ def current_or_last_operation(store: EngineStateStore, name: str) -> NodeInOpera
 
 
 def operations_of_node(store: EngineStateStore, name: str) -> Iterator[NodeInOperation]:
-    """Return a node's parts in the known operations, newest first."""
+    """Return the known operations that include a node, each with the node's record, newest first."""
     return (NodeInOperation(*each) for each in reversed(store.work_index.operations_of_node(name)))
 
 

@@ -117,7 +117,7 @@ class StepOutput(LinesPane, can_focus=False):
 
 
 def _split_log_by_step(steps: Sequence[StepRecord], log: Sequence[LogLine]) -> list[list[LogLine]]:
-    """Return the lines before the first step, and those of each."""
+    """Split a log by time into the lines before the first step, and the lines of each step."""
     begins = [step.begin - TIMESTAMP_TOLERANCE_SECONDS for step in steps]
     found: list[list[LogLine]] = [[] for _ in range(len(steps) + 1)]
     for line in log:
@@ -128,7 +128,7 @@ def _split_log_by_step(steps: Sequence[StepRecord], log: Sequence[LogLine]) -> l
 def step_output_lines(
     glyph: Glyphs, now: float, node: NodeRecord, phase: Phase | None, log: Sequence[LogLine], size: tuple[int, int]
 ) -> list[TextLine]:
-    """Return what fits into `size`.
+    """Return a node's steps, each followed by its output, as far as they fit into `size`.
 
     A step that runs or has failed gets its last lines first, then come the other steps, of which the quick ones go
     first, and then their lines.
@@ -171,7 +171,7 @@ def step_output_lines(
 
 
 def _step_progress_lines(step: StepRecord, width: int) -> list[TextLine]:
-    """Return what a running step does or waits for. It stands last, where new lines do not push it away."""
+    """Return what a running step does or waits for. It is shown last, where new lines do not push it away."""
     text = report.step_progress_text(step) if step.result is None else ""
     return wrap_line(text_line((f"   {text}", "role-busy"), hang=3), width) if text else []
 

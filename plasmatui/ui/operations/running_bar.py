@@ -166,7 +166,10 @@ def operation_status_parts(context: Context, record: OperationRecord) -> list[Te
 
 
 def _representative_step_parts(context: Context, record: OperationRecord, max_width: int) -> list[TextPart]:
-    """Return the step of the first node, or what its drain waits for. Nothing if only a stump would fit."""
+    """Return the step of an operation's representative node, or what its drain waits for.
+
+    Return nothing if `max_width` is too small for a useful part of it.
+    """
     first = representative_node(record)
     if first is None or max_width < len(first.node) + MIN_STEP_WIDTH:
         return []

@@ -208,7 +208,7 @@ class OperationsView(View):
 
     @property
     def _available_height(self) -> int:
-        """Return the lines that the list and the cell share."""
+        """Return the number of lines that the list and the details below it share."""
         return self.app.size.height - BAR_LINES - 2 * BOX_BORDER_CELLS
 
     def _choose_line_to_select(self, cursor: str) -> str:
@@ -236,7 +236,10 @@ class OperationsView(View):
         return make_line_key(record, row)
 
     def _fit_list_height(self, max_height: int) -> None:
-        """Leave what the list does not need to the cell. Shared rows come and go, so they get all room at once."""
+        """Set the list's height, and leave the rest to the details.
+
+        Shared rows come and go, so a list that has some gets its full height at once.
+        """
         shared = any(
             row.nodes[1:]
             for each in self.context.store.running_operations
@@ -250,7 +253,7 @@ class OperationsView(View):
         self.detail_title_line.display = self.detail_box.display = has_operations
 
     def _show_details(self) -> None:
-        """Show the selected cell."""
+        """Show the details of the selected node and phase below the list."""
         record, node = self.selected_operation(), self.selected_node_record()
         if self.is_current_view and self._settle_timer is None:
             for each in (record, *(self.context.store.operations[number] for number in self._rows_by_operation)):
@@ -302,7 +305,7 @@ class OperationsView(View):
         self.console_tile.console.display = False
 
     def _command_lines(self, record: OperationRecord, node: NodeRecord, phase: Phase | None) -> list[TextLine]:
-        """Return the steps with their planned commands, and then what the audit has as sent in them."""
+        """Return the steps with their planned commands, then the commands that the audit log records as sent."""
         shown = tuple(step for step in node.steps if phase in (None, step.phase))
         now = self.context.clock()
         lines = step_record_lines(self.context.glyphs, now, replace(node, steps=shown), 1)
@@ -321,7 +324,10 @@ class OperationsView(View):
         self.context.store.remember_audit(reply.lines)
 
     def _explanation_lines(self, record: OperationRecord, node: NodeRecord) -> list[TextLine]:
-        """Explain the node. Where the time went follows only if it is done: a failure needs the room for its log."""
+        """Explain a node's state in the operation, with a chart of the time taken if it is done.
+
+        A failure has no chart, because it needs the room for its log.
+        """
         row = self._row_of_line(self.list_pane.cursor_key) if parse_line_key(self.list_pane.cursor_key)[1] else None
         lines = node_explanation_lines(self.context, record, node)
         if self._selected_phase is None and node.state is OperationState.DONE:
@@ -380,7 +386,7 @@ class OperationsView(View):
         return next((row for row in rows if first is not None and any(n.node == first.node for n in row.nodes)), None)
 
     def selected_node_record(self) -> NodeRecord | None:
-        """Return the selected node: of a row the first, of an operation the most important."""
+        """Return the selected node's record: the first node of a row, or the most important node of an operation."""
         record = self.selected_operation()
         if record is None or not parse_line_key(self.list_pane.cursor_key)[1]:
             return _most_important_node(record) if record is not None else None
@@ -460,7 +466,7 @@ class OperationsView(View):
             self._handle_cursor_move()
 
     def action_phase(self, step: int) -> None:
-        """Select the next phase. Past the last one, the selection follows the node again."""
+        """Select the next phase. After the last one, follow the node's current phase again."""
         if (node := self.selected_node_record()) is not None and not self.is_log_on_top:
             phases = [None, *(each.phase for each in node.phases)]
             here = self._selected_phase or phase_table.current_phase(node)

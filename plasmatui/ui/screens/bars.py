@@ -105,7 +105,7 @@ def condition_of_clicked_count(context: Context, text: str) -> Condition | None:
 
 
 def selection_parts(context: Context, *, shows_cursor: bool) -> list[TextPart]:
-    """Return which nodes the keys act on, unless the view shows that."""
+    """Return the number of marked nodes, else the node under the cursor unless the view shows the cursor."""
     if context.marks:
         hidden = f" ({len(context.hidden)} hidden)" if context.hidden else ""
         return [(f"  {len(context.marks)} marked{hidden}", "bold role-mark")]
@@ -115,7 +115,7 @@ def selection_parts(context: Context, *, shows_cursor: bool) -> list[TextPart]:
 
 
 def quorum_parts(glyph: Glyphs, groups: Sequence[GroupState]) -> list[TextPart]:
-    """Return the margin of the raft group that has the least, for whatever reason voters are missing."""
+    """Return the quorum status of the raft group with the smallest margin, whatever the reason for missing voters."""
     if not groups:
         return []
     known = [group for group in groups if group.readable and group.voters]
@@ -232,7 +232,7 @@ def footer_parts(
     inapplicable_ids: frozenset[str] = frozenset(),
     nodes: Sequence[str] = (),
 ) -> list[TextPart]:
-    """Return the footer: what fits these `nodes` now, the scope's keys as far as they fit, then global ones.
+    """Return the footer's keys: actions suggested for `nodes`, the scope's keys as far as they fit, then global ones.
 
     Unavailable ones are dim, and those in `inapplicable_ids` are omitted. While the user types on a console, it has the
     keys after the prefix, and the key that lists them all.

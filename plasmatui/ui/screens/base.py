@@ -129,7 +129,7 @@ class View(Vertical):
         return frozenset()
 
     def status_line_parts(self) -> list[TextPart]:
-        """Return the view's part of the second line."""
+        """Return the view's part of the status line, which is the second line of the screen."""
         return []
 
     def undo_last_narrowing(self) -> bool:

@@ -82,7 +82,7 @@ def _indented(line: TextLine, indent: int) -> TextLine:
 
 
 def _convert_inline_text(node: SyntaxTreeNode) -> TextLine:
-    """Return text with styles in the place of its marks. The first link to one of our pages can be followed."""
+    """Convert inline Markdown to a styled line. Its first link to a page of the manual can be followed."""
     targets = (str(each.attrs["href"]) for each in node.walk() if each.type == "link")
     return text_line(*_inline_parts(node, ""), key=next(filter(_MANUAL_LINK_RE.match, targets), ""))
 

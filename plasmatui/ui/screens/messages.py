@@ -79,7 +79,7 @@ OperationVerb = Literal["cancel", "hold", "release", "retry", "undo", "answer"]
 
 @dataclass
 class OperationRequested(Message):
-    """Open the dialog that changes an operation, or only its `node`."""
+    """Open the dialog that applies `verb`, such as cancel or retry, to an operation or only to its `node`."""
 
     verb: OperationVerb
     record: OperationRecord
@@ -88,7 +88,7 @@ class OperationRequested(Message):
 
 @dataclass
 class PendingRequested(Message):
-    """Answer a pending plan, or `cancel` one. `record` and `node` could be meant instead of the plan."""
+    """Open a pending plan, or `cancel` one. The user may mean the operation `record` and its `node` instead."""
 
     cancel: bool = False
     record: OperationRecord | None = None
@@ -97,6 +97,6 @@ class PendingRequested(Message):
 
 @dataclass
 class BellRequested(Message):
-    """Call a user who may have looked away."""
+    """Notify a user who may have looked away, for example with the terminal's bell."""
 
     text: str

@@ -1,7 +1,7 @@
 """Store the state of the screen and restore it at the next start, for example after a broken connection.
 
-Marks are not stored, because users must choose the targets of an order themselves. Filters are not restored either: a
-node hidden by yesterday's filter would look as if it were gone.
+Marks are not stored, because users must choose the targets of an operation themselves. Filters are not restored either:
+a node hidden by yesterday's filter would look as if it were gone.
 """
 
 from __future__ import annotations
@@ -18,7 +18,7 @@ from plasmatui.ui.nodes.columns import COLUMN_BY_ID
 
 
 class Kept(msgspec.Struct, frozen=True, omit_defaults=True):
-    """The stored state.
+    """The state of the screen that is stored between sessions.
 
     `theme`: set by `:theme`; `pane`: False hides the panes; `filters`: saved filters by name; `notify`: the setting of
     `:notify`; `seen`: Unix seconds of the last thing that the screen learnt; `tiles`: the consoles side by side that
@@ -71,7 +71,7 @@ def valid_sort_column(column_id: str) -> str:
 
 
 def __getattr__(name: str) -> object:
-    """Keep the old path of `Keeper`, whose module imports this one."""
+    """Provide `ScreenStateKeeper` under its former name `Keeper`. The import is lazy: its module imports this one."""
     if name != "Keeper":
         raise AttributeError(f"module {__name__!r} has no attribute {name!r}")
     return importlib.import_module("plasmatui.ui.screens.state_persistence").ScreenStateKeeper

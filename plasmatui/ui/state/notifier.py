@@ -75,7 +75,7 @@ class NodeNewsNotifier:
         return bool(whole) and whole.startswith(toast.partition("\n")[0])
 
     def _collect_changes(self, names: Iterable[str], explained_node: str) -> None:
-        """Add what is new of these nodes to the waiting lines."""
+        """Compare these nodes with their previous states, and queue a toast line for each change."""
         store = self._context.store
         is_first_comparison = (store.link.since, store.shown_past_time) != self._compared_link_and_time
         if is_first_comparison:
@@ -131,7 +131,7 @@ class NodeNewsNotifier:
 
 
 def _snapshot_of(state: NodeState, connected_at: float) -> _NodeSnapshot:
-    """Return the state to compare.
+    """Return the parts of a node's state whose changes are reported: errors, boot outcome and health.
 
     `connected_at`: Unix seconds when the screen connected to the engine. Logs also contain
     earlier boots, whose end is not reported."""

@@ -49,7 +49,7 @@ class PxeViewState(msgspec.Struct):
             self.verified[answer.version] = answer
 
     def due_requests(self, now: float) -> list[type[PxePollRequest]]:
-        """Return the requests to repeat."""
+        """Return the kinds of request whose poll interval has passed."""
         return [kind for kind, every in POLL_INTERVAL_BY_REQUEST.items() if now - self.asked.get(kind, 0.0) >= every]
 
     def find_version(self, name: str) -> wire.ImageVersion | None:

@@ -25,7 +25,7 @@ class OperationsByNodeIndex:
         self._phase_times_by_number: dict[int, Mapping[Phase, float]] = {}
 
     def operations_of_node(self, name: str) -> list[tuple[OperationRecord, NodeRecord]]:
-        """Return a node's parts in the operations, oldest first."""
+        """Return the operations that include a node, each with the node's record, oldest first."""
         return [
             (self._record_by_number[number], row) for number, row in sorted(self._rows_by_node.get(name, {}).items())
         ]

@@ -115,7 +115,10 @@ class TerminalFrameDiffer:
         return cells
 
     def _convert_and_cache_style(self, style: Style | None) -> tuple[SgrState, TerminalCell]:
-        """Return the SGR state of a style, and its blank. Blanks that look the same are equal."""
+        """Return a style's SGR state and a blank cell in that style, and cache both.
+
+        Blanks that look the same are equal.
+        """
         sgr = _DEFAULT_SGR_STATE
         if style is not None:
             attributes = tuple(code for name, code in _SGR_CODE_BY_ATTRIBUTE.items() if getattr(style, name))

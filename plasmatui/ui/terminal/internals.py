@@ -199,7 +199,7 @@ class HookedApp(App[ReturnType]):
         """Called after a frame was written to the terminal."""
 
     def refresh_css(self, animate: bool = True) -> None:
-        """Textual calls this at the start, too.
+        """Apply the style sheets again. Textual also calls this at startup.
 
         The style sheets are then not parsed a second time with the same colours.
         """

@@ -93,7 +93,7 @@ class FramePacer:
             self._unanswered_count += 1
 
     def record_answer(self) -> None:
-        """Record an answer."""
+        """Record the terminal's answer to the query after a frame, and how long it took."""
         now = self._last_answer_at = self._clock()
         self._unanswered_count = 0
         if not self._does_terminal_answer:  # the first is for the question that Textual asked before the first frame

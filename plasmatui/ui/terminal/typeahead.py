@@ -63,7 +63,7 @@ class TypeAheadApp(App[int]):
         await super().on_event(event)
 
     async def _has_taken_effect(self, target: DOMNode) -> bool:
-        """Wait for the previous key.
+        """Wait until the previous key has been handled, and return whether it was.
 
         A binding makes its widget post a message, which climbs once more, and the answer of a dialog that has closed
         goes to the screen below.

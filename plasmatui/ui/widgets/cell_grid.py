@@ -25,7 +25,7 @@ from plasmatui.ui.widgets.drawing import StyleCache, fit_to_width
 
 
 class GridCellContent(msgspec.Struct, frozen=True):
-    """What a cell shows. Only cards and lines have more than the sign.
+    """The content of a node's cell in the grid. Only the shapes card and line show more than the status sign.
 
     Attributes:
         corner: beside the name of a card. state: the first words. detail: on the next line, or else after `state`.

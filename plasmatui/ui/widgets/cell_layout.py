@@ -98,7 +98,7 @@ class CellLayout(msgspec.Struct, frozen=True):
 
     @property
     def text_area_size(self) -> Size:
-        """What a card has for text below its title, or a line beside its name."""
+        """The size of a cell's text area: below the title of a card, or beside the name in a one-line cell."""
         if self.shape is CellShape.LINE:
             return Size(self.cell - self.name_width - _CELLS_AROUND_NAME, 1)
         return Size(self.cell - 2, self.shape.line_count - 1)
@@ -160,7 +160,7 @@ class _CandidateLayout(msgspec.Struct, frozen=True):
         return self.x_of_column(self.per_row - 1) + self.cell + 1
 
     def group_height(self, node_count: int) -> int:
-        """Return the lines of a group, with those that follow it."""
+        """Return the height of a group in lines, including the gap below it."""
         return -(-node_count // self.per_row) * (self.shape.line_count + self.shape.blank_lines) + self.gap
 
     def split_into_stacks(self, groups: Sequence[LabelledNodeGroup]) -> list[Sequence[LabelledNodeGroup]]:
@@ -187,7 +187,7 @@ def distinguishing_suffixes(names: Sequence[str]) -> dict[str, str]:
 def choose_cell_layout(
     groups: Sequence[LabelledNodeGroup], width: int, height: int, *, allows_tall_cards: bool = True
 ) -> CellLayout:
-    """Return the layout with the richest shape in which all nodes fit, else the lowest.
+    """Return the layout with the most detailed cells in which all nodes fit, else the one with the least height.
 
     It depends on no node's state, so a fault never changes it. `allows_tall_cards`: cards may exceed two lines.
     """
@@ -258,7 +258,10 @@ def _candidate_layouts(
 def _candidates_with_full_rows(
     single: _CandidateLayout, groups: Sequence[LabelledNodeGroup], width: int
 ) -> Iterator[_CandidateLayout]:
-    """Yield the layouts of one shape, with more and more groups side by side. `single` has one narrow cell in a row."""
+    """Yield the layouts of one cell shape, with more and more groups side by side.
+
+    `single` has one narrow cell in a row.
+    """
     shape, sizes = single.shape, {len(names) for _, names in groups}
     for blocks in range(1, len(groups) + 1):
         share = width // blocks
@@ -274,7 +277,10 @@ def _candidates_with_full_rows(
 
 
 def _cells_per_row(single: _CandidateLayout, group_sizes: Collection[int], width: int) -> int:
-    """Return the shortest row with which no group needs more rows than it must. Rows of signs hold whole tens."""
+    """Return the fewest cells per row with which no group needs an extra row.
+
+    Rows of signs hold whole tens.
+    """
     largest = max(group_sizes)
     max_per_row = max(1, sum(single.x_of_column(column) + single.cell < width for column in range(min(largest, width))))
 
@@ -294,7 +300,7 @@ def _cells_per_row(single: _CandidateLayout, group_sizes: Collection[int], width
 def _line_shape_candidates(
     single: _CandidateLayout, groups: Sequence[LabelledNodeGroup], name_cells: int, width: int
 ) -> list[_CandidateLayout]:
-    """Return the layouts of lines, the best first. Spare height buys wider lines, which say more."""
+    """Return the layouts with one-line cells, the best first. Spare height is used for wider cells, which show more."""
     largest = max(len(names) for _, names in groups)
     candidates = []
     for blocks in range(1, min(len(groups), width // single.group_width) + 1):

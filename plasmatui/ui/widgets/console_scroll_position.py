@@ -55,7 +55,7 @@ class ConsoleScrollPosition:
 
 
 def compacted_menu_rows(emulator: TerminalEmulator, height: int) -> list[int]:
-    """Return the rows of a menu that is too tall, without as many empty ones as it takes.
+    """Return the line numbers of a menu that is too tall, omitting just enough empty rows to fit `height`.
 
     Return none if it has too few. The lowest go first, so that the entries stay in place.
     """

@@ -86,11 +86,11 @@ class RedrawThrottle:
 
     @property
     def is_scheduled(self) -> bool:
-        """Return whether a call is scheduled."""
+        """Return whether a redraw is scheduled."""
         return self._timer is not None
 
     def schedule(self, *, at_once: bool = False) -> None:
-        """Schedule a call after a change. Use `at_once` for the effect of a key press."""
+        """Schedule a redraw after a change. Use `at_once` for the effect of a key press."""
         if self._timer is None and self._widget.is_running:
             wait = (
                 MIN_REDRAW_DELAY
@@ -100,7 +100,7 @@ class RedrawThrottle:
             self._timer = self._widget.set_timer(wait, self._draw_or_mark_stale, name="flush")
 
     def draw_now(self) -> None:
-        """Call without delay, in place of a scheduled call."""
+        """Redraw at once, and cancel a scheduled redraw."""
         if self._timer is not None:
             self._timer.stop()
         self._draw_or_mark_stale()

@@ -28,7 +28,7 @@ from plasmatui.ui.widgets.gridlayout import BLANK_CELL, MARK_GUTTER_WIDTH, Cell,
 
 
 class NodeGrid(ScrollView, can_focus=True):
-    """The table.
+    """A table of nodes that redraws only the cells that changed.
 
     The owner provides rows, order and glyphs. The grid manages cursor and marks and sends messages about them.
     """

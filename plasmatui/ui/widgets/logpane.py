@@ -266,7 +266,7 @@ class LogPane(Widget, can_focus=True):
         return self.lines[top].wall, self.lines[min(top + height, count) - 1].wall
 
     def lines_in_pages(self, pages: float) -> int:
-        """Return the steps for `move_cursor` that pass this fraction of the height.
+        """Return by how many log lines `move_cursor` must move to scroll this many pages.
 
         A wrapped line takes several rows.
         """
