@@ -1,4 +1,4 @@
-"""The role that each request and order needs.
+"""The role that a user needs for each request and each kind of operation.
 
 The engine enforces this table; the TUI and the command line use it for explanations.
 """
@@ -89,14 +89,17 @@ REQUEST_ROLES: dict[type, Role] = {
 
 
 def role_of_order(order: Order | UnknownOrder) -> Role:
-    """Return the role that an order needs. Orders that are not in the table need an admin."""
+    """Return the role that a user needs to run an operation. Kinds that are not in the table need an admin."""
     if isinstance(order, RebootOrder) and order.run:
         return REQUEST_ROLES[requests.RunCommand]
     return ORDER_ROLES.get(type(order), Role.ADMIN)
 
 
 def role_of_request(body: RequestBody) -> Role:
-    """Return the role that a request needs. If it names an operation only by number, the engine looks up its order."""
+    """Return the role that a user needs to send a request.
+
+    If the request names an operation only by number, the engine looks up its order.
+    """
     if isinstance(body, AskChecks) and body.loads:
         return Role.OPERATOR
     if isinstance(body, requests.AskJournal) and (not body.service or body.previous_boot):

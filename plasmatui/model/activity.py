@@ -27,7 +27,10 @@ class Activity(msgspec.Struct, frozen=True, omit_defaults=True):
 
 
 class AskActivity(msgspec.Struct, frozen=True, tag="activity"):
-    """Ask for the readings that the engine has. No machine is asked. Reply: `Activities`."""
+    """Ask for the engine's latest CPU, memory, temperature and power readings. Reply: `Activities`.
+
+    No machine is queried.
+    """
 
 
 class Activities(msgspec.Struct, frozen=True, tag="activities"):

@@ -294,7 +294,7 @@ class EnrolReply(msgspec.Struct, frozen=True, tag="enrol"):
 
 
 class SilencedParts(msgspec.Struct, frozen=True, tag="silenced"):
-    """A node's `ignore_sensors` after the change, and the change of the inventory."""
+    """The reply to `SilenceParts`: the node's new `ignore_sensors`, and the diff of the inventory."""
 
     names: tuple[str, ...]
     diff: str
@@ -387,7 +387,7 @@ ItemBody = NodeAnswer | CheckAnswer | ImageProgress | ImageVerified | PlanProgre
 
 
 class Row(msgspec.Struct, frozen=True):
-    """A node of operation `number` that has changed, without the steps that were sent before."""
+    """The changed record of one node in operation `number`, without the steps that were sent before."""
 
     number: int
     node: NodeRecord

@@ -107,7 +107,7 @@ def urgency_of(part: Part | None) -> tuple[int, bool]:
 
 
 def redundancy_notes(state: NodeState, effects: Collection[Effect]) -> list[str]:
-    """Return what a plan with these effects says about each array of a node that is degraded or being rebuilt."""
+    """Return a plan's warnings about the node's degraded or rebuilding arrays, if its effects interrupt the node."""
     if Effect.DESTROYS in effects or not (Effect.STOPS_MACHINE in effects or Effect.INTERRUPTS in effects):
         return []
     notes = []

@@ -36,7 +36,7 @@ class Bios(msgspec.Struct, frozen=True):
         return bool(self.settings.keys() - {SECURE_BOOT})
 
     def differing(self, wanted: Mapping[str, str]) -> dict[str, str]:
-        """Return those of these settings that will have another value after the next boot, or do not exist."""
+        """Return the wanted settings that the BIOS lacks, or that will have another value after the next boot."""
         coming = self.settings | self.pending
         return {name: value for name, value in wanted.items() if not same_value(coming.get(name), value)}
 

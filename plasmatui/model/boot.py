@@ -206,7 +206,7 @@ class BootTimeline(msgspec.Struct, frozen=True):
 
     @property
     def error(self) -> Finding | None:
-        """The finding that says why it stopped."""
+        """The error finding that says why the boot stopped, or None."""
         return next((finding for finding in self.findings if finding.severity is Severity.ERROR), None)
 
     @property

@@ -82,7 +82,7 @@ class Entry(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
 
     @property
     def lines(self) -> tuple[str, ...]:
-        """Its example lines, or else those of its console messages."""
+        """The finding's example log lines, or else the examples of its console messages."""
         of_causes = ((cause.example,) if isinstance(cause.example, str) else cause.example for cause in self.console)
         return self.example or tuple(line for lines in of_causes for line in lines)
 

@@ -61,7 +61,10 @@ class AskChecks(msgspec.Struct, frozen=True, tag="checks"):
 
     @property
     def loads(self) -> bool:
-        """Whether it names a check of `ON_REQUEST`, which loads the network, writes a key or sends a message."""
+        """Whether a requested check has side effects: it loads the network, writes a key or sends a message.
+
+        These are the checks of `ON_REQUEST`.
+        """
         return any(check.id in self.only for check in ON_REQUEST)
 
 

@@ -77,7 +77,7 @@ class ProgramTimeoutError(CommandError):
 
 
 def escaped(command: str) -> str:
-    """Return a command as one line in which no character is hidden."""
+    """Return a command as one line, with its unprintable characters escaped."""
     return command if command.isprintable() else ascii(command)[1:-1]
 
 

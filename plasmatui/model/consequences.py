@@ -195,5 +195,5 @@ class GuardVerdict(msgspec.Struct, frozen=True, omit_defaults=True):
     lines: tuple[str, ...] = ()
 
     def lets_one_pass(self, overridden: Collection[str]) -> bool:
-        """Whether a refused node could proceed if the guards of these workloads were overridden."""
+        """Whether at least one refused node could proceed if the guards of these workloads were overridden."""
         return any(each.services and set(each.services) <= set(overridden) for each in self.refused.values())

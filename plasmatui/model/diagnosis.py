@@ -63,7 +63,7 @@ class Cause(StrEnum):
     UNIT = auto()
 
     def precedes(self, other: "Cause") -> bool:
-        """Whether this cause would hide the other one."""
+        """Whether this cause is tried before the other one, and so wins if both apply."""
         return _RANK_BY_CAUSE[self] < _RANK_BY_CAUSE[other]
 
     @property
@@ -139,7 +139,10 @@ class Evidence:
 
     @property
     def lives(self) -> bool:
-        """Whether its system is seen to run. What others say of it may be older than its boot."""
+        """Whether the node's operating system is seen to run.
+
+        What others say of the node may be older than its boot.
+        """
         if self.is_off:
             return False
         if self.accepts_login or self.signs.answers:
@@ -151,7 +154,10 @@ class Evidence:
 
     @property
     def shows_own_state(self) -> bool:
-        """Whether a node without a login shows more than silence, so that nothing need be inferred from others."""
+        """Whether a node without a login shows signs of its own state, such as network replies or boot progress.
+
+        Nothing need then be inferred from other nodes.
+        """
         is_at_work = self.boot is Boot.OVERDUE and self.signs.console_moves
         shows_boot = self.boot in (Boot.RUNNING, Boot.STOPPED)
         return self.signs.answers or self.signs.is_locked_up or is_at_work or shows_boot

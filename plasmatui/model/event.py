@@ -104,7 +104,7 @@ class LifecycleChanged(msgspec.Struct, frozen=True, tag="lifecycle"):
 
 
 class SystemHeld(msgspec.Struct, frozen=True, tag="system"):
-    """A machine was seen to hold an installed system, or its wipe has begun."""
+    """Whether a machine has an installed system: `holds` is true when one was seen, false once its wipe has begun."""
 
     holds: bool
 
@@ -122,7 +122,7 @@ class AttemptsChanged(msgspec.Struct, frozen=True, tag="attempts"):
 
 
 class ExpectedChanged(msgspec.Struct, frozen=True, tag="expected"):
-    """What a node should be doing has changed; see the fields of `NodeState` with these names."""
+    """The expected state of a node has changed; see the fields of `NodeState` with these names."""
 
     expected: Expected
     is_staged: bool = False
@@ -264,7 +264,7 @@ class Event(msgspec.Struct, frozen=True):
 
     @property
     def failed(self) -> bool:
-        """Whether it says that its node has failed in an operation."""
+        """Whether the event reports that its node has failed in an operation."""
         return isinstance(self.payload, OperationTouched) and self.payload.record.state is OperationState.FAILED
 
 

@@ -49,7 +49,7 @@ def end_of_wait(since: float, seconds: float, now: float) -> float:
 
 
 def unless_future(stamp: float, now: float) -> float:
-    """Return a time in Unix seconds, or 0 if it was stamped before the clock was set back."""
+    """Return a timestamp (Unix seconds), or 0 if it is in the future because the clock was set back."""
     return stamp if stamp <= now else 0.0
 
 
@@ -104,7 +104,7 @@ def is_in_trouble(state: NodeState) -> bool:
 
 
 def may_vote(state: NodeState, groups: Sequence[GroupState]) -> bool:
-    """Whether a voter has no fault of its own that keeps it from voting.
+    """Whether a raft voter is free of faults of its own that would keep it from voting.
 
     Without a leader, a group calls none of them healthy.
     """
@@ -116,7 +116,9 @@ def may_vote(state: NodeState, groups: Sequence[GroupState]) -> bool:
 
 @dataclass(frozen=True, kw_only=True)
 class Readings:
-    """Readings that monitoring reports only after a grace period, and never during an operation.
+    """The readings of a node that its diagnosis uses: power, login, failed services and units, and a stopped boot.
+
+    Monitoring reports them only after a grace period, and never during an operation.
 
     `recover` reads them anew.
 

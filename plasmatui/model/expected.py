@@ -29,7 +29,10 @@ class Expected(Enum):
 
     @property
     def is_changing(self) -> bool:
-        """Whether a reading of its system would say nothing about how the operation leaves it."""
+        """Whether an operation is disrupting or holding the node, so that its readings are only temporary.
+
+        They say nothing about the state in which the operation leaves the node.
+        """
         return self in (Expected.DISRUPTED, Expected.HELD)
 
     @property

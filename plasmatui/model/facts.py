@@ -121,7 +121,7 @@ class WorkloadFacts(msgspec.Struct, frozen=True):
 
     @property
     def summary(self) -> str:
-        """Both `state` and `load`."""
+        """The node's `state` and `load` in one text."""
         return ", ".join(filter(None, (self.state, self.load)))
 
 

@@ -57,7 +57,7 @@ ERRORS_WITH_JOURNAL: Final = frozenset(
 
 
 def may_have_lost_machine(error: str) -> bool:
-    """Whether a step ends with this error when its machine stops. Any other error is a cause of its own."""
+    """Whether a step's error may only mean that its machine has stopped. Any other error is a cause of its own."""
     return error in _LOST_MACHINE_ERRORS
 
 
@@ -112,7 +112,7 @@ class FailedOperation(msgspec.Struct, frozen=True):
         return node in self.disturbed or node in self.went_back
 
     def has_turned_back(self, node: str) -> bool:
-        """Whether it has begun to roll back, so that a retry would bring back what it has rejected."""
+        """Whether the operation has begun to roll this node back, so that a retry would restore the rejected change."""
         return node in self.went_back or node in self.not_back
 
     def has_unfinished_command(self, node: str) -> bool:
@@ -120,7 +120,7 @@ class FailedOperation(msgspec.Struct, frozen=True):
         return row is not None and row.error in OF_COMMAND
 
     def is_superseded_on(self, node: str, kind: str, words: str, *, succeeded: bool, runs_command: bool) -> bool:
-        """Whether a later operation takes its place on this node; see `is_superseded_by`.
+        """Whether a later operation supersedes this failure on one node; see `is_superseded_by`.
 
         No repair of power or boot finishes an upgrade. After a failed command, only another command counts, a reboot on
         purpose, or a new installation.
@@ -130,7 +130,7 @@ class FailedOperation(msgspec.Struct, frozen=True):
         return runs_command or (succeeded and (kind == self.kind or Subject.WHOLE_NODE in traits_of(kind).subjects))
 
     def is_superseded_by(self, kind: str, words: str, *, succeeded: bool) -> bool:
-        """Whether a later operation on the same node takes its place.
+        """Whether a later operation on the same node supersedes this failure.
 
         One that failed replaces only an operation of its own kind.
         """

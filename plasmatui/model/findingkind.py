@@ -40,7 +40,7 @@ class FindingKind(msgspec.Struct, frozen=True):
 
     @property
     def explanation(self) -> Recipe:
-        """Its own section in the list of all findings."""
+        """The finding's own section on the troubleshooting page of the manual."""
         return Recipe("troubleshooting", self.id)
 
 

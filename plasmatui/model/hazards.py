@@ -140,7 +140,10 @@ def hazards_of(
 
 
 def is_skip_for_lost_storage(traits: Traits, error: str, *, is_disturbed: bool) -> bool:
-    """Whether a node's error means that an operation has left it alone. A health gate fails with the same id."""
+    """Whether a node's error means that the operation skipped it because it has lost storage.
+
+    A health gate fails with the same id.
+    """
     return traits.skips_lost_storage and error in OF_LOST_STORAGE and not is_disturbed
 
 

@@ -260,7 +260,7 @@ class NodeSystem(msgspec.Struct, frozen=True):
 
     @property
     def differs(self) -> bool:
-        """Whether the flake declares another system than the one that boots next."""
+        """Whether the system that the flake declares differs from the one that boots next."""
         return bool(self.declared) and self.declared != self.next
 
 
@@ -397,7 +397,9 @@ _LABEL_BY_BOOT_OUTCOME: Final = {"running": "booting", "installer-up": "installe
 
 
 def is_no_member(node: str, leader: str, members: Iterable[str]) -> bool:
-    """Whether a raft group certainly lacks a node. `members`: the node of each member, or "" if that is not known.
+    """Whether a node is certainly not a member of a raft group.
+
+    `members`: the node of each member, or "" if that is unknown.
 
     Only a group with a leader knows its members, and a member whose node is not known may be this one.
     """
@@ -412,7 +414,7 @@ def kind_of(finding: str) -> FindingKind | None:
 
 
 def fails_again(error: str) -> bool:
-    """Whether a retry meets the same error until a person has removed its cause."""
+    """Whether a retry would fail with the same error until a person has removed its cause."""
     from plasmatui.model.findings import FAILS_AGAIN
 
     return error in FAILS_AGAIN

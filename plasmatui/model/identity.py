@@ -51,7 +51,7 @@ _GENERIC_HOST_NAMES: Final = frozenset({"", "localhost", "nixos", "nixos-install
 
 
 class Accepted(msgspec.Struct, frozen=True, omit_defaults=True):
-    """The machine that a node was found to be, as stored in the journal.
+    """The accepted hardware identity of a node, as stored in the journal.
 
     Attributes:
         routes: the address at which each source was read.
@@ -144,7 +144,7 @@ class Contradiction:
 
     @property
     def proven(self) -> bool:
-        """Whether only a correction of the inventory can end it."""
+        """Whether the contradiction is certain, so that only a correction of the inventory can end it."""
         return self.kind in _PROVEN_CONTRADICTION_KINDS
 
 
@@ -214,7 +214,7 @@ class Rack:
 
 
 def contradictions(name: str, rack: Rack, system: str = "") -> tuple[Contradiction, ...]:
-    """Return why a node is not, or no longer, the machine that the inventory means. The clearest comes first.
+    """Return the evidence that a node is not the machine that the inventory describes, the clearest first.
 
     Args:
         system: store path of a system that is about to be activated on it.
@@ -242,7 +242,7 @@ def agreeing(own: Evidence, rack: Rack) -> str:
 
 
 def is_own_host(own: Evidence, rack: Rack, here: Identity) -> bool:
-    """Whether a node is the machine `here`.
+    """Whether a node is the management host itself, whose identity is `here`.
 
     It is if its system said so when it last answered, it has a NIC of that machine, or its BMC reports that machine's
     UUID.
@@ -268,7 +268,7 @@ def learned(own: Evidence, rack: Rack) -> Accepted:
 
 
 def waivers(name: str, rack: Rack) -> tuple[str, ...]:
-    """Return the keys that a person accepts by declaring that the node is the machine that is seen now."""
+    """Return the keys of the contradictions that are waived when a person accepts the node's current identity."""
     ssh = rack.nodes[name].reading("ssh")
     return (
         *(each.key for each in contradictions(name, rack) if not each.proven),
@@ -277,7 +277,7 @@ def waivers(name: str, rack: Rack) -> tuple[str, ...]:
 
 
 def describe(name: str, rack: Rack) -> str:
-    """Return for a plan which machine a node is, and how sure that is."""
+    """Describe for a plan which machine a node is, and how certain that is."""
     return "; ".join(filter(None, machine_and_proof(name, rack)))
 
 
@@ -311,7 +311,7 @@ def marks_of(reading: Identity | None) -> dict[str, str]:
 
 
 def _find_wrong_address(evidence: Evidence, rack: Rack) -> Iterator[Contradiction]:
-    """The machine at the node's address has another node's host name or NIC."""
+    """Yield a contradiction if the machine at the node's address has another node's host name or NIC."""
     name = evidence.node.name
     for source in ("ssh", "installer"):
         if (reading := evidence.reading(source)) is None:
@@ -334,7 +334,7 @@ def _find_wrong_address(evidence: Evidence, rack: Rack) -> Iterator[Contradictio
 
 
 def _find_crossed_nodes(evidence: Evidence, rack: Rack, *, has_wrong_addresses: bool) -> Iterator[Contradiction]:
-    """One node's BMC and another node's system report the same machine.
+    """Yield a contradiction if one node's BMC and another node's system report the same machine.
 
     `has_wrong_addresses`: the addresses are known to be wrong.
     """
@@ -365,7 +365,7 @@ def _find_crossed_nodes(evidence: Evidence, rack: Rack, *, has_wrong_addresses: 
 
 
 def _find_foreign_boot(evidence: Evidence, rack: Rack) -> Iterator[Contradiction]:
-    """The console of the node's BMC shows another node's NIC."""
+    """Yield a contradiction if the console of the node's BMC shows another node's NIC."""
     if (reading := evidence.reading("console")) is not None and (found := _find_foreign_mac(reading, evidence, rack)):
         text = f"its console shows {found[1].node.name}'s MAC {found[0]} booting"
         yield Contradiction(
@@ -374,7 +374,7 @@ def _find_foreign_boot(evidence: Evidence, rack: Rack) -> Iterator[Contradiction
 
 
 def _find_changed_identity(evidence: Evidence) -> Iterator[Contradiction]:
-    """A source reports another machine or host name than it did before."""
+    """Yield a contradiction if a source reports another machine or host name than it did before."""
     for source, who in (("bmc", "its BMC"), ("ssh", "the system at its address")):
         before, now = evidence.earlier(source), evidence.reading(source)
         if before is None or now is None:
@@ -406,7 +406,7 @@ def _find_off_but_reachable(evidence: Evidence) -> Iterator[Contradiction]:
 
 
 def _find_powered_but_unreachable(evidence: Evidence, rack: Rack) -> Iterator[Contradiction]:
-    """The node's BMC has a running machine that does not answer, and another node runs without one.
+    """Yield a contradiction if this node is on but unreachable, while another node answers although reported off.
 
     This is all that shows a swap of BMCs without a UUID, or of a PDU's outlets.
     """
@@ -424,7 +424,7 @@ def _find_powered_but_unreachable(evidence: Evidence, rack: Rack) -> Iterator[Co
 
 
 def _find_bmc_system_mismatch(evidence: Evidence, rack: Rack) -> Iterator[Contradiction]:
-    """BMC and system report different machines.
+    """Yield a contradiction if the node's BMC and its system report different machines.
 
     Some boards always give their BMC a UUID of its own, so it takes the serial number too, or a machine of the same
     model where both agree.
@@ -448,7 +448,10 @@ def _find_bmc_system_mismatch(evidence: Evidence, rack: Rack) -> Iterator[Contra
 
 
 def _find_host_name_change(evidence: Evidence, system: str) -> Iterator[Contradiction]:
-    """The machine would get the system of another host. NixOS names a system `nixos-system-HOST-VERSION`."""
+    """Yield a contradiction if the machine would get a system that was built for another host name.
+
+    NixOS names a system `nixos-system-HOST-VERSION`.
+    """
     reading, running = evidence.reading("ssh"), evidence.facts.system
     host = short_host_name(reading.hostname) if reading is not None else ""
     if (
@@ -496,7 +499,7 @@ def _possible_node_names(hostname: str) -> list[str]:
 
 
 def is_other_name(hostname: str, *names: str) -> bool:
-    """Whether a host name is a machine's own, as "localhost" is not, and is none of these names."""
+    """Whether a host name matches none of `names`, and is not a generic one such as "localhost"."""
     return short_host_name(hostname) not in _GENERIC_HOST_NAMES and not any(
         _matches_hostname(name, hostname) for name in names
     )
@@ -528,7 +531,7 @@ def _is_clone(reading: Identity, other: Evidence) -> bool:
 
 
 def _find_foreign_mac(reading: Identity, evidence: Evidence, rack: Rack) -> tuple[str, Evidence] | None:
-    """Return a MAC of another node among a reading's, with that node, unless one of the node's own is there."""
+    """Return another node's MAC from a reading, with that node. None if the reading has one of this node's MACs."""
     if not set(evidence.node.macs).isdisjoint(reading.macs):
         return None
     return next(((mac, other) for mac in reading.macs if (other := rack.only("mac", mac)) is not None), None)

@@ -36,7 +36,7 @@ class Fault(msgspec.Struct, frozen=True):
 
     @property
     def since(self) -> float:
-        """Unix seconds at which it was first seen."""
+        """Unix seconds at which the fault was first seen."""
         return self.part.since if self.part is not None and self.part.since else self.finding.since
 
     @property
@@ -46,7 +46,7 @@ class Fault(msgspec.Struct, frozen=True):
 
     @property
     def array_evidence(self) -> tuple[str, ...]:
-        """The lines about its whole array or pool, which its other faults share."""
+        """The lines of evidence about the part's whole array or pool, which all faults of that array share."""
         return self.part.array.evidence if self.part is not None and self.part.array is not None else ()
 
     def describe(self, now: float) -> str:

@@ -9,7 +9,7 @@ SOFT_LOCK_UP = b"BUG: soft lockup"
 
 
 class LastScreen(StrEnum):
-    """What a person has done, as far as the last output of the console shows it."""
+    """What the console's last output shows: a shutdown, or the firmware's setup screen."""
 
     SHUTDOWN = "shutdown"
     SETUP = "setup"
@@ -53,7 +53,7 @@ class LifeSigns(msgspec.Struct, frozen=True, omit_defaults=True):
 
     @property
     def reports_lock_up(self) -> bool:
-        """Whether a lock-up explains the silence.
+        """Whether the kernel has reported a lock-up that explains why the node is not responding.
 
         Unlike `is_locked_up`, this holds while an operation changes the node, and after a single report. So it may
         choose words, but never justifies a reset.

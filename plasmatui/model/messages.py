@@ -88,7 +88,10 @@ def without_name(node: str, text: str) -> str:
 
 
 def for_each(pattern: str, node_set: str) -> str:
-    """Fill a pattern of `without_name` with several nodes. "Each of" agrees with its singular verbs."""
+    """Return one message about several nodes, by putting a node set into a pattern from `without_name`.
+
+    In sentences, the set is written as "each of SET", which agrees with the pattern's singular verbs.
+    """
     text = _COMMAND_PATH_OR_HOST_RE.sub(
         lambda found: found[0].replace(_NODE_NAME_PLACEHOLDER, shlex.quote(node_set)), pattern
     )

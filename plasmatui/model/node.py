@@ -267,7 +267,10 @@ class NodeState(msgspec.Struct, frozen=True):
 
     @property
     def proven_system_fails(self) -> bool:
-        """Whether a stopped boot would be that of a generation that has worked, so that no older one helps."""
+        """Whether the default generation has worked before and the node has not crashed.
+
+        If its boot stops, an older generation would then not help.
+        """
         return self.default_has_worked and not self.has_crashed
 
     @property
@@ -287,7 +290,7 @@ class NodeState(msgspec.Struct, frozen=True):
         return self.facts.system is not None and self.facts.system.kind is SystemKind.INSTALLER
 
     def _installer_answered_last(self) -> bool:
-        """Whether nothing was seen of the machine since a login to its installer."""
+        """Whether a login to the machine's installer is the most recent observation of it."""
         login = self.facts.identity("installer")
         if login is None:
             return False
@@ -297,7 +300,7 @@ class NodeState(msgspec.Struct, frozen=True):
 
     @property
     def in_rescue(self) -> bool:
-        """Whether it runs an installer, although its disks hold a system."""
+        """Whether the node runs an installer, although its disks hold a system."""
         return self.holds_system and self.runs_installer
 
     def _is_in_install_loop(self, stage: StageState) -> bool:
@@ -312,18 +315,21 @@ class NodeState(msgspec.Struct, frozen=True):
 
     @property
     def may_go_on_to_disk(self) -> bool:
-        """Whether it holds a system, and its firmware tries the network. Many do that before each boot of a disk."""
+        """Whether a node that tries a network boot may still continue with the system on its disk.
+
+        Many firmwares try the network before each boot from a disk.
+        """
         is_going_on = self.stage is not None and self.stage.has_passed_error
         return self.holds_system and (self.tries_network or is_going_on)
 
     @property
     def needs_reboot(self) -> bool:
-        """Whether somebody should reboot it. During an update, a system on trial also differs from the next one."""
+        """Whether the node needs a reboot. During an update, a system on trial also differs from the next one."""
         return self.facts.system is not None and self.facts.system.reboot_needed and not self.operation
 
     @property
     def is_drained(self) -> bool:
-        """Whether a person has drained it. While an operation works on it, that is kept as a flag."""
+        """Whether a person has drained the node. During an operation, that is kept as a flag."""
         return self.lifecycle is Lifecycle.DRAINED or Lifecycle.DRAINED in self.flags
 
     @property

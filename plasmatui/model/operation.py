@@ -1,4 +1,4 @@
-"""Orders (what a user asks for), their plans, and the records of the operations that carry them out."""
+"""Requests for operations (the `Order` types), their plans, and the records of the operations."""
 
 from collections.abc import Sequence
 
@@ -41,13 +41,13 @@ from plasmatui.model.words import StepResult as StepResult
 
 
 class UnknownOrder(msgspec.Struct, frozen=True, tag="unknown"):
-    """An order of another version that this one does not know. `word`: its name there."""
+    """An operation request from another version of plasmatui that this one does not know. `word`: its name there."""
 
     word: str = ""
 
 
 def order_words(order: Order | UnknownOrder) -> str:
-    """Describe an order in a few words."""
+    """Describe a requested operation in a few words."""
     if isinstance(order, OwnOrder):
         return f"run {order.name}"
     return order.word if isinstance(order, UnknownOrder) else order.brief()
@@ -114,7 +114,7 @@ class Basis(msgspec.Struct, frozen=True, omit_defaults=True):
 
 
 class ServiceHistory(msgspec.Struct, frozen=True, omit_defaults=True):
-    """The facts from which a retry learns whether a node has been in service since the earlier try.
+    """Whether and how often a node was in service. A retry uses it to detect service since the earlier try.
 
     Attributes:
         times: how often it has become active. serving: it is seen to work for the cluster now.
@@ -200,7 +200,7 @@ class NodePlan(msgspec.Struct, frozen=True):
 
 
 class Plan(msgspec.Struct, frozen=True):
-    """What an order will do to each node. It is shown and confirmed before anything is done.
+    """What an operation will do to each node. It is shown and confirmed before anything is done.
 
     Attributes:
         cli: the equivalent command line.
@@ -294,7 +294,7 @@ class NodeRecord(msgspec.Struct, frozen=True):
 
 
 class Origin(msgspec.Struct, frozen=True):
-    """Where an order came from, in addition to the user's name.
+    """Where the request for an operation came from, in addition to the user's name.
 
     Attributes:
         uid: the Unix user as the kernel reports it; -1: not known, or the engine itself.

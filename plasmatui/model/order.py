@@ -1,4 +1,4 @@
-"""Declare orders: structs that ask the engine for an operation, with their texts and options for users.
+"""Declare orders, the structs that request an operation from the engine, with their texts and options for users.
 
 Command line, `:` line, dialogs, menus, help and documentation are made from the declarations in `model/orders/`.
 """
@@ -16,22 +16,25 @@ from plasmatui.model.words import Role
 
 
 class BaseOrder(msgspec.Struct, frozen=True):
-    """Base class of every order. Its tag is its name in the journal and on the wire, and must never change."""
+    """Base class of every order, which is a request for an operation together with its options.
+
+    Its tag is its name in the journal and on the wire, and must never change.
+    """
 
     def wrong(self) -> str:
         """Return why these options cannot be combined, or "" if they can."""
         return ""
 
     def brief(self) -> str:
-        """Describe the order in a few words, for lists of operations."""
+        """Describe the requested operation in a few words, for lists of operations."""
         return str(self.__struct_config__.tag).replace("-", " ")
 
     def danger(self) -> str:
-        """Return a sentence about what becomes of the nodes' data, unless the disks of the plan say it."""
+        """Return a warning about what happens to the nodes' data, unless the plan's list of disks shows that."""
         return ""
 
     def turns(self, copies: int) -> str:
-        """Describe how many nodes are worked on at once, if the order sets that instead of the operation's pace.
+        """Describe how many nodes are worked on at once, if this kind of operation sets that instead of `Pace`.
 
         `copies`: number of nodes that systems are copied to in parallel.
         """
@@ -75,13 +78,13 @@ class Option(msgspec.Struct, frozen=True):
 
     @property
     def offered(self) -> dict[Any, str]:
-        """Values in the dialog with their labels."""
+        """The values that the dialog offers for this option, with their labels."""
         given = self.choices
         return dict(given) if isinstance(given, Mapping) else {value: str(value) for value in given}
 
 
 class Act(msgspec.Struct, frozen=True):
-    """A menu entry of the TUI. Its dialog starts one order, or offers a choice of several.
+    """A menu entry of the TUI. Its dialog starts one kind of operation, or offers a choice of several.
 
     Attributes:
         id: its name in `keymap.yaml`; must never change.
@@ -98,7 +101,7 @@ class Act(msgspec.Struct, frozen=True):
 
 
 class About(msgspec.Struct, frozen=True):
-    """Properties of an order besides its fields and its docstring, which is the command's help.
+    """Metadata of an order class, besides its fields and its docstring, which is the command's help.
 
     Attributes:
         words: the command: "drain", "certs rotate".
@@ -151,7 +154,10 @@ def order(
     work: str = "",
     **more: Any,
 ) -> Callable[[O], O]:
-    """Declare an order, with its title and a note for the TUI, or the menu entry that it shares with others."""
+    """Return a class decorator that registers a kind of operation.
+
+    It takes a title and a note for the TUI, or the menu entry that the operation shares with others.
+    """
     if level == 3:
         more.setdefault("loss", "Destroys data.")
 
@@ -165,7 +171,7 @@ def order(
 
 
 def traits_of(order: msgspec.Struct | str) -> Traits:
-    """Return the traits of an order, or of its tag."""
+    """Return the traits of a kind of operation, given its order or the order's tag."""
     tag = order if isinstance(order, str) else str(order.__struct_config__.tag)
     return BY_TAG[tag].traits if tag in BY_TAG else DEFAULT_TRAITS
 
@@ -179,7 +185,7 @@ class Setting(msgspec.Struct, frozen=True):
     options: tuple[Option, ...]
 
     def of(self, order: BaseOrder) -> Any:
-        """Return its value in an order."""
+        """Return the value of this setting in an order."""
         return reduce(getattr, self.path, order)
 
 
@@ -200,7 +206,7 @@ def _walk_settings(kind: type[msgspec.Struct], path: tuple[str, ...]) -> Iterato
 
 
 def filled(kind: type[B], values: Mapping[tuple[str, ...], Any], given: BaseOrder | None = None) -> B:
-    """Make an order from values by the paths of their settings.
+    """Build an order (a request for an operation) from `values`, which are keyed by the path of each setting.
 
     Other fields come from `given`, or have their defaults.
     """
@@ -214,7 +220,7 @@ def filled(kind: type[B], values: Mapping[tuple[str, ...], Any], given: BaseOrde
 
 
 def command_line(order: BaseOrder, nodes: str) -> str:
-    """Return the command line that runs this order on a node set."""
+    """Return the command line that runs this operation on a node set."""
     before, after = [ORDERS[type(order)].words], []
     for setting in settings(type(order)):
         value = setting.of(order)

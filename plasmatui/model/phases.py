@@ -47,7 +47,10 @@ class Phases:
             )
 
     def of(self, steps: Sequence[StepRecord], state: OperationState) -> tuple[PhaseRecord, ...]:
-        """Return the phases of a node that has begun `steps`. Those that no ordinary run has come last."""
+        """Return the state of each phase of a node that has begun `steps`.
+
+        Phases that are not part of an ordinary run come last.
+        """
         by_phase: dict[Phase, list[StepRecord]] = {phase: [] for phase in self._last_index_by_phase}
         for step in steps:
             if step.effect is not Effect.QUEUES and step.result is not StepResult.SKIPPED:
@@ -84,7 +87,10 @@ class Phases:
 
 
 def ended(phases: Sequence[PhaseRecord]) -> tuple[PhaseRecord, ...]:
-    """Return the phases of a node that has ended, perhaps without having begun."""
+    """Return the phases with pending and running ones marked as skipped, for a node whose operation has ended.
+
+    The node may have ended without having started.
+    """
     to_come = (PhaseState.PENDING, PhaseState.RUNNING)
     return tuple(
         replace(each, state=PhaseState.SKIPPED, since=0.0) if each.state in to_come else each for each in phases

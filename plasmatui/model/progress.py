@@ -86,7 +86,7 @@ def estimate(
     pace: Pace = Pace(),  # noqa: B008 - frozen
     others: Mapping[Phase, float] | None = None,
 ) -> Estimate:
-    """Return the times of nodes that work at this pace, or in waves.
+    """Estimate the total and the remaining time of an operation whose nodes work at this pace, or in waves.
 
     A phase is expected to take what it took on the nodes that have passed it, else its usual time at this site, else
     its default. `others`: the `times_of` the operation's other nodes.
@@ -148,7 +148,7 @@ def expected(node: NodePlan) -> NodeRecord:
 
 
 def buildable(nodes: Iterable[NodePlan]) -> list[NodePlan]:
-    """Return the nodes on which the operation is expected to get further than the build."""
+    """Return the nodes of a plan that are not skipped, and whose systems are not expected to fail to build."""
     return [node for node in nodes if not node.skipped and not node.consequences.does_not_build]
 
 
@@ -174,7 +174,7 @@ def _had_changes(node: NodeRecord) -> bool:
 
 
 def _phases_skipped_by_all(nodes: Sequence[NodeRecord]) -> set[Phase]:
-    """Return the phases that every node skipped which is done with real work, as the reboot of a small update."""
+    """Return the phases that all finished nodes with changes have skipped, such as the reboot of a small update."""
     done = [node for node in nodes if node.state is OperationState.DONE and node.wave and _had_changes(node)]
     skipped = [{each.phase for each in node.phases if each.state is PhaseState.SKIPPED} for node in done]
     return set.intersection(*skipped) if skipped else set()

@@ -34,7 +34,7 @@ class Query(msgspec.Struct, frozen=True, tag="query"):
 
 
 class PlanOrder(msgspec.Struct, frozen=True, tag="plan"):
-    """Plan an order without changing anything. Queries nodes and services if the order needs it. Reply: `PlanReply`.
+    """Plan an operation without changing anything. Queries nodes and services if necessary. Reply: `PlanReply`.
 
     `to_start`: the user means to start it and gives up at a lock of another user, which the audit log then records.
     `choice`: replaces parts of `pace`, or of the inventory's policy. `unattended`: nobody will read the plan, so it
@@ -63,7 +63,10 @@ class KeepPlan(msgspec.Struct, frozen=True, tag="keep-plan"):
 
 
 class AskPlan(msgspec.Struct, frozen=True, tag="ask-plan"):
-    """Ask for a `PendingPlan` that is ready. Reply: `PlanReply`. It is started like any other plan."""
+    """Fetch a plan that the engine has finished and kept (a `PendingPlan`), by its number. Reply: `PlanReply`.
+
+    This request starts nothing. The plan can then be started like any other.
+    """
 
     number: int
 
@@ -384,7 +387,7 @@ class LookHealth(msgspec.Struct, frozen=True, tag="look-health"):
 
 
 class Here(msgspec.Struct, frozen=True, tag="here"):
-    """Tell other clients which view this one shows ("nodes", "console node01"). Reply: `Done`."""
+    """Tell other clients which view this client shows ("nodes", "console node01"). Reply: `Done`."""
 
     place: str
 
@@ -459,7 +462,7 @@ class AskShell(msgspec.Struct, frozen=True, tag="shell"):
 
 
 class ShellEnded(msgspec.Struct, frozen=True, tag="shell-ended"):
-    """Tell the audit how the command of an `AskShell` has ended; None if it was interrupted. Reply: `Done`."""
+    """Record the exit status of an `AskShell` command in the audit log; None if it was interrupted. Reply: `Done`."""
 
     node: str
     command: str
@@ -487,7 +490,7 @@ class RunCommand(msgspec.Struct, frozen=True, tag="run-command"):
 
 
 class CommandInput(msgspec.Struct, frozen=True, tag="command-input"):
-    """Input for this client's `RunCommand` that began without it.
+    """Send standard input to this client's `RunCommand`, which was started without it.
 
     With `more`, this is not its end. Reply: `Done`, once the nodes are ready for more.
     """

@@ -49,7 +49,7 @@ def can_start_anew(record: OperationRecord) -> bool:
 
 
 def order_again(record: OperationRecord) -> Order | str:
-    """Return the order to repeat, or why an operation of another version cannot be retried."""
+    """Return the order that a retry repeats, or the reason why an operation of another version cannot be retried."""
     if record.unknown or isinstance(record.order, UnknownOrder):
         return (
             f"operation {record.number} was started by plasmatui {record.program} and cannot be retried by this "

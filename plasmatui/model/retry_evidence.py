@@ -19,7 +19,7 @@ _GUARD_ERRORS: Final = ("refused", "busy")
 
 
 def has_stopped_halfway(state: NodeState, failure: FailedOperation) -> bool:
-    """Whether a retry would only do on this node what the operation has left undone."""
+    """Whether a retry on this node would only finish what the failed operation has left undone."""
     if failure.traits.retry is Retry.ALWAYS:
         return not failure.has_turned_back(state.name)
     if failure.kind == "reboot":
@@ -29,7 +29,10 @@ def has_stopped_halfway(state: NodeState, failure: FailedOperation) -> bool:
 
 
 def is_cause_gone(state: NodeState, failure: FailedOperation) -> bool:
-    """Whether the source that has shown a node's error now shows its end. After a failed retry, it has misled us."""
+    """Whether the cause of a node's failure seems to be gone, according to the source that reported the error.
+
+    False after a failed retry, because that source has then misled us.
+    """
     row = failure.row_of(state.name)
     if row is None or failure.is_retry:
         return False
@@ -66,7 +69,7 @@ def has_booted_since(state: NodeState, failure: FailedOperation) -> bool:
 
 
 def unread_changes(state: NodeState, failure: FailedOperation) -> list[float]:
-    """Return the Unix seconds of a boot, and of a failed repair, after which the node was not seen healthy.
+    """Return the times (Unix seconds) of boots and failed repairs since which the node was not seen healthy.
 
     A boot may have left a disk locked, and a retry may start the services that need it.
     """

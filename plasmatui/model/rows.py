@@ -32,7 +32,7 @@ def since(before: NodeRecord | None, row: NodeRecord) -> NodeRecord:
 
 
 def merged(before: NodeRecord | None, row: NodeRecord) -> NodeRecord:
-    """Return a row with those of its omitted steps that `before` has."""
+    """Return `row` with its omitted steps restored from `before`, as far as that has them."""
     if before is None or not before.omitted < row.omitted <= before.omitted + len(before.steps):
         return row
     return replace(row, steps=before.steps[: row.omitted - before.omitted] + row.steps, omitted=before.omitted)
@@ -106,13 +106,13 @@ class Rows(Mapping[int, OperationRecord]):
         self._assembled_records.pop(number, None)
 
     def fill(self, record: OperationRecord) -> None:
-        """Add the steps that the rows leave out, from another copy of the operation."""
+        """Restore the omitted steps of an operation's rows from another copy of the operation."""
         rows = self._rows[record.number]
         rows |= {row.node: merged(row, rows[row.node]) for row in record.nodes if row.node in rows}
         self._assembled_records.pop(record.number, None)
 
     def settle(self, whole: int) -> None:
-        """Summarize all ended operations but one. See `settled`."""
+        """Summarize all ended operations except the one with the number `whole`. See `settled`."""
         kept = settled(self.values(), (whole,))
         for number in [number for number, header in self._headers.items() if header.state.ended]:
             self.remove(number)

@@ -33,7 +33,10 @@ def position_of(footprint: Footprint, state: NodeState) -> NodePosition:
 
 
 def present_position(row: NodeRecord, state: NodeState) -> NodePosition | None:
-    """Return where the node of a failed `row` stands now. None for a row of 0.13.0, whose message says it."""
+    """Return the present state in which a failed operation has left the node of `row`.
+
+    None for a row of version 0.13.0, whose message describes that state.
+    """
     return row.position and position_of(row.position.footprint, state)
 
 
@@ -84,6 +87,6 @@ def _duty_of(footprint: Footprint, state: NodeState, machine: Machine) -> Duty:
 
 
 def open_clusters_of(state: NodeState) -> tuple[str, ...]:
-    """Return the clusters that may give work to a node."""
+    """Return the Kubernetes and Slurm clusters in which a node is not cordoned, so that they may give it work."""
     schedulers = (each for each in state.facts.workloads if each.kind in ("kubernetes", "slurm"))
     return tuple(each.service for each in schedulers if not each.cordoned)

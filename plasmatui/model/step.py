@@ -86,7 +86,7 @@ class Phase(StrEnum):
 
 
 class Case(StrEnum):
-    """Why a step is planned that an ordinary run may skip. The value completes "only if"."""
+    """The condition under which an optional step runs. The value completes the words "only if"."""
 
     REBOOT = "it needs a reboot"
     UNHEALTHY = "the new system is unhealthy"
@@ -210,7 +210,10 @@ class PhaseRecord(msgspec.Struct, frozen=True, omit_defaults=True):
 
 
 def with_phases(steps: Iterable[Step]) -> tuple[Step, ...]:
-    """Return the steps, each with its phase. Those before the first phase belong to it."""
+    """Return the steps with a phase set on each. A step without one gets the phase of the step before it.
+
+    Steps before the first phase belong to that phase, and steps that run only on failure to the rollback.
+    """
     steps = tuple(steps)
     phase = next((step.phase for step in steps if step.phase is not None), Phase.PREPARE)
     found = []

@@ -33,7 +33,7 @@ class SwitchPort(msgspec.Struct, frozen=True, order=True):
 
 
 def remembered(before: Sequence[SwitchPort], heard: Sequence[SwitchPort], now: float) -> tuple[SwitchPort, ...]:
-    """Return the ports after a reading, including those that were not heard this time.
+    """Return the switch ports that LLDP has just announced, together with earlier ones that are still kept.
 
     A link that has just come up has no neighbour until the switch sends again, and a broken one has none when its port
     is needed most. So a port is kept, unless its cable has moved.

@@ -7,7 +7,7 @@ import msgspec
 
 
 class Retry(Enum):
-    """When a retry only does what a failed operation has left undone, so that it may be suggested."""
+    """When it is safe to suggest a retry, because it only does what the failed operation has left undone."""
 
     NEVER = auto()
     """A second run may do something twice, so a person decides."""

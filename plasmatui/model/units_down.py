@@ -1,10 +1,12 @@
-"""The units of a node that do not run, by what systemd says of them."""
+"""The systemd units of a node that are not running, grouped by their state."""
 
 import msgspec
 
 
 class UnitsDown(msgspec.Struct, frozen=True, omit_defaults=True):
-    """The systemd units of a node that are not running. The first three fields have those of its services.
+    """The systemd units of a node that are not running, grouped by their state.
+
+    The first three fields list the units of its services.
 
     Attributes:
         failed: systemd has given up on them.

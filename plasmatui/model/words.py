@@ -60,7 +60,10 @@ class Lifecycle(StrEnum):
 
     @property
     def at_work(self) -> bool:
-        """Whether it says that an operation works on the machine. Such a phase ends with that operation."""
+        """Whether this lifecycle phase means that an operation is working on the machine.
+
+        Such a phase ends with that operation.
+        """
         return self in _LIFECYCLES_DURING_OPERATION
 
 
@@ -232,5 +235,8 @@ class Severity(StrEnum):
 
 
 def without_node(text: str, node: str) -> str:
-    """Return a message for a place that names its node already. Messages begin with the name, for logs and scripts."""
+    """Remove the prefix `NODE: ` from a message, for a place that names the node already.
+
+    Messages begin with the name for logs and scripts.
+    """
     return text.removeprefix(f"{node}: ")

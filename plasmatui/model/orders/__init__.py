@@ -1,4 +1,4 @@
-"""All orders, each declared once. New modules in this folder are found automatically."""
+"""All orders (requests for operations), each declared once. New modules in this folder are found automatically."""
 
 from __future__ import annotations
 
@@ -23,7 +23,7 @@ ACTS = {about.act.id: about.act for about in ORDERS.values()}
 
 
 def orders_of(act: Act) -> tuple[type[BaseOrder], ...]:
-    """Return the orders that the dialog of a menu entry offers."""
+    """Return the kinds of operation that the dialog of a menu entry offers."""
     return tuple(order for order, about in ORDERS.items() if about.act is act)
 
 

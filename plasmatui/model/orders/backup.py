@@ -1,4 +1,4 @@
-"""Orders that back up and restore nodes and clusters."""
+"""Operations that back up and restore nodes and clusters."""
 
 from typing import Annotated
 
@@ -62,7 +62,7 @@ class BackupOrder(BaseOrder, frozen=True, tag="backup"):
     """The Consuls that gave the plan a snapshot. Others are stopped and copied."""
 
     def turns(self, copies: int) -> str:
-        """See `BaseOrder.turns`."""
+        """Describe how many nodes are backed up at once; see `BaseOrder.turns`."""
         return "One node at a time, leaders last"
 
 

@@ -1,4 +1,4 @@
-"""Orders for the BMC itself, and for the BIOS settings that it holds."""
+"""Operations on the BMC itself, and on the BIOS settings that it holds."""
 
 from typing import Annotated
 

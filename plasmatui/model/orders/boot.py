@@ -1,4 +1,4 @@
-"""Orders that turn a bare machine into a member of the cluster."""
+"""Operations that turn a bare machine into a member of the cluster."""
 
 from typing import Annotated
 

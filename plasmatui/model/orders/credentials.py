@@ -1,4 +1,4 @@
-"""Orders that replace certificates and keys."""
+"""Operations that replace certificates and keys."""
 
 from typing import Annotated
 

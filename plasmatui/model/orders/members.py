@@ -1,4 +1,4 @@
-"""Orders that repair, replace or remove members of the cluster."""
+"""Operations that repair, replace or remove members of the cluster."""
 
 from typing import Annotated
 

@@ -1,4 +1,4 @@
-"""Orders for commands that a site defines itself."""
+"""The operation that runs a site's custom commands."""
 
 from typing import Annotated
 

@@ -1,4 +1,4 @@
-"""Orders to BMCs: power, boot device, identify light."""
+"""Operations that a BMC carries out: power, boot device, identify light."""
 
 from typing import Annotated
 

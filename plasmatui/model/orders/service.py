@@ -1,4 +1,4 @@
-"""Orders that take members of the cluster out of service and back."""
+"""Operations that take members of the cluster out of service and back."""
 
 from plasmatui.model.order import BaseOrder, order
 from plasmatui.model.traits import Retry, Subject, Traits

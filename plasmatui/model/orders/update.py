@@ -1,4 +1,4 @@
-"""Orders that change a node's system: updates, reboots, rollbacks."""
+"""Operations that change a node's system: updates, reboots, rollbacks."""
 
 from typing import Annotated
 
@@ -125,7 +125,7 @@ class UpdateOrder(BaseOrder, frozen=True, tag="update"):
         return ""
 
     def turns(self, copies: int) -> str:
-        """See `BaseOrder.turns`."""
+        """Describe how many nodes are updated at once; see `BaseOrder.turns`."""
         return "" if self.next_boot else f"{_describe_rollout(self.batch)}; copies to {copies} in parallel"
 
 
@@ -191,7 +191,7 @@ class RebootOrder(BaseOrder, frozen=True, tag="reboot"):
         return f"The command cannot be rolled back. It will run as root: {escaped(self.run)}" if self.run else ""
 
     def turns(self, copies: int) -> str:
-        """See `BaseOrder.turns`."""
+        """Describe how many nodes are rebooted at once; see `BaseOrder.turns`."""
         return _describe_rollout(self.batch)
 
 
@@ -265,7 +265,7 @@ class RollbackOrder(BaseOrder, frozen=True, tag="rollback"):
     ignore_units: IgnoreUnits = ()
 
     def turns(self, copies: int) -> str:
-        """See `BaseOrder.turns`."""
+        """Describe how many nodes are rolled back at once; see `BaseOrder.turns`."""
         if self.next_boot and not self.reboot:
             return ""
         return _describe_rollout(self.batch) if self.canary else f"{self.batch} workers at a time, voters one by one"
