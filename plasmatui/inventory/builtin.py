@@ -49,7 +49,7 @@ def defaults(inventory: Path, tftp_root: str) -> Pxe:
 
 
 def logs(pxe: Pxe) -> tuple[LogSource, ...]:
-    """Return the logs of the built-in servers, if the inventory has them."""
+    """Return the log sources of the built-in servers, if the inventory uses these servers."""
     formats = {"dhcp": "dnsmasq", "tftp": "dnsmasq", "http": "plasmatui-serve"} if pxe.builtin else {}
     kinds = ("http",) if pxe.http_only else formats
     return tuple(LogSource(kind, formats[kind], str(log_file(pxe, kind))) for kind in kinds)
@@ -61,7 +61,7 @@ def log_file(pxe: Pxe, kind: str) -> Path:
 
 
 def with_card(inventory: Inventory) -> Inventory:
-    """Add the server's address and the provisioning network from the NIC, if it has an address now.
+    """Return the inventory with the server address and provisioning network of the PXE NIC, if it has an address.
 
     Call this after the checks: an inventory must not become invalid because a card has changed.
     """

@@ -6,7 +6,7 @@ from plasmatui.inventory.inventory import Inventory, Links
 
 
 def cards_after_boot(inventory: Inventory, name: str, booted: str) -> tuple[str, ...]:
-    """Return a node's MAC addresses with the NIC that booted first. The production network keeps its NIC."""
+    """Return a node's MAC addresses, reordered so that `booted` comes first. The production network keeps its NIC."""
     node, links = inventory.nodes[name], inventory.links.get(name, Links())
     if not node.macs or booted == node.macs[0]:
         return node.macs or (booted,)

@@ -58,7 +58,7 @@ def place_of(places: Places, *key: str) -> tuple[int, int]:
 
 
 class Gathered:
-    """Collect the same complaint about many nodes of a range, and report it once with the nodes folded."""
+    """Collects identical problems of many nodes, and reports each once with the node names folded to ranges."""
 
     def __init__(self, problems: Problems, severity: str) -> None:
         self.problems = problems

@@ -12,7 +12,7 @@ from plasmatui.inventory.secret_paths import node_secrets
 
 
 def original_of(inventory: Inventory, name: str = "") -> Path | None:
-    """Return the inventory that owns the folders which this one uses, if that is another one. Reads files.
+    """Return the path of the original if this inventory is a copy that uses its folders, else None. Reads files.
 
     Args:
         name: the file name of the site's own inventory, if it is known.

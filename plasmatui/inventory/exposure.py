@@ -55,7 +55,7 @@ class Risk(Enum):
 
 
 def risks(inventory: Inventory) -> dict[Path, Risk]:
-    """Return the files that nix would copy from the places for secrets, without those that are known to be harmless."""
+    """Return the risk of each file in a secret path that nix would copy, except for files known to be harmless."""
     files = [file for file in _files_nix_would_copy(inventory) if os.path.isfile(file) and not os.path.islink(file)]
     known_secrets = _known_secret_paths(inventory) if files else set()
     risk_by_file = {}
@@ -74,7 +74,7 @@ def risks(inventory: Inventory) -> dict[Path, Risk]:
 
 
 def exposed_files(inventory: Inventory, *, with_passphrase: bool = False) -> list[Path]:
-    """Return the plain secrets, or else the keys that a passphrase protects."""
+    """Return the unprotected secret files that nix would copy, or with `with_passphrase` the protected keys."""
     wanted = Risk.HAS_PASSPHRASE if with_passphrase else Risk.SECRET
     return [file for file, risk in risks(inventory).items() if risk is wanted]
 

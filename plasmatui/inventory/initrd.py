@@ -35,7 +35,7 @@ def chosen_unlock(inventory: Inventory, node: Node) -> str:
 
 
 def passphrase_in(content: bytes) -> bytes:
-    """Return the passphrase that disko makes of a `passwordFile`; nothing if no prompt could take it.
+    """Return the passphrase that disko reads from a `passwordFile`; empty if it could not be typed at a prompt.
 
     disko reads the file as `$(cat FILE)` (lib/types/luks.nix), which drops NUL bytes and the last line ends.
     """

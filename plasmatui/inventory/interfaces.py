@@ -78,7 +78,7 @@ def has_address(interfaces: tuple[Interface, ...], address: str) -> bool:
 
 
 def are_whole_network(interfaces: tuple[Interface, ...], provisioning_ip: str, production_ip: str) -> bool:
-    """Whether these interfaces are all that a node has. Otherwise they add to its place in the rack's networks."""
+    """Whether `interfaces` define a node's entire network setup, instead of adding to the inventory's networks."""
     if provisioning_ip or not interfaces or any(interface.network for interface in interfaces):
         return False
     return not production_ip or has_address(interfaces, production_ip)

@@ -120,7 +120,7 @@ class Pxe:
 
     @property
     def signed_loaders(self) -> Path:
-        """The directory to which the loaders are signed for Secure Boot. HTTP serves it as `/boot/ipxe/`."""
+        """The directory for boot loaders that are signed for Secure Boot. HTTP serves it as `/boot/ipxe/`."""
         return Path(self.assets, "ipxe")
 
     @property
@@ -466,7 +466,7 @@ class Inventory:
         )
 
     def with_entries(self, other: Inventory, nodes: Collection[str]) -> Inventory:
-        """Return this inventory with the entries that these nodes have in `other`."""
+        """Return a copy of this inventory in which the entries of `nodes` are taken from `other`."""
         profiles = {other.nodes[node].profile for node in nodes}
         services = {name for node in nodes for name in other.profile_of(node).services}
         taken = {**dict.fromkeys(NODE_TABLES, nodes), "profiles": profiles, "services": services}
@@ -488,7 +488,10 @@ class Inventory:
         return (self.ssh.sudo or True) if own is True else own
 
     def sudo_is_optional(self, node: str) -> bool:
-        """Whether only `ssh.user` of all nodes calls for sudo on a node. Earlier versions used none then."""
+        """Whether a node uses sudo only because the global `ssh.user` is not root.
+
+        Earlier versions used no sudo in that case.
+        """
         own = self.ssh_entries.get(node, SshEntry())
         return self.ssh.user != "root" and self.sudo_of(node) is True and not (own.user or own.sudo or self.ssh.sudo)
 
@@ -578,7 +581,7 @@ NODE_TABLES = tuple(
 def _with_entries_from(
     table: Mapping[str, object], other: Mapping[str, object], names: Collection[str]
 ) -> dict[str, object]:
-    """Return a table with the values that `other` has for these names.
+    """Return a copy of `table` in which the entries for `names` are taken from `other`.
 
     Names that the table lacks come last, so that they take precedence over other entries with the same addresses.
     """

@@ -14,7 +14,7 @@ from plasmatui.inventory.secrets import SecretError, read_file, secrets_in
 
 
 def mask_all(inventory: Inventory) -> None:
-    """Have the secrets of an inventory masked before they are first used.
+    """Register all secrets of an inventory for masking, before they are first used.
 
     Blocks. Commands are not run for this: they may ask a person, and their output is masked once it is read.
     """
@@ -29,7 +29,7 @@ def mask_all(inventory: Inventory) -> None:
 
 
 def mask_unnamed(inventory: Inventory) -> None:
-    """Have `unnamed_secrets` masked. They can appear and change while the inventory stays the same."""
+    """Register the `unnamed_secrets` for masking. They can appear and change while the inventory stays the same."""
     for secret in unnamed_secrets(inventory):
         secret_masking.add_secret(secret)
 

@@ -22,5 +22,5 @@ def close_to(word: str, words: Iterable[str]) -> str:
 
 
 def _normalise_word(word: str) -> str:
-    """Return a word without what people leave out or add: case, separators, and zeros before a number."""
+    """Normalise a word for comparison: lower case, without separators, and without zeros before a number."""
     return re.sub(r"(?<![0-9])0+(?=[0-9])|(?<![0-9])[-_.]|[-_.](?![0-9])", "", word.lower())

@@ -89,7 +89,10 @@ def _split_operands(expression: str) -> Iterator[tuple[str, str]]:
 
 
 def _matches_group(pattern: str, group: str) -> bool:
-    """Whether a wildcard matches a group. Without a colon it means profiles, and never our words, such as `rack:`."""
+    """Whether a wildcard matches a group. A pattern without a colon matches only profiles.
+
+    It never matches the prefixes of groups, such as `rack:`.
+    """
     if ":" not in pattern:
         return group.startswith("profile:") and fnmatchcase(group.removeprefix("profile:"), pattern)
     return fnmatchcase(group, pattern)
@@ -126,7 +129,7 @@ class _OperandResolver:
         self.groups.setdefault(group, []).append(node.name)
 
     def check_operand(self, operand: str) -> None:
-        """Check an operand's form and add it to the sum, before any is expanded."""
+        """Check an operand's syntax, and count its names towards the size limit, before any operand is expanded."""
         if operand in self.names:
             return
         if not _OPERAND_RE.fullmatch(operand):

@@ -49,7 +49,9 @@ def service_address(inventory: Inventory, node: str) -> str:
 
 
 class Openings:
-    """The firewall openings of an inventory's services. Without `isolated`, all are for all its networks.
+    """Computes the firewall openings of an inventory's services.
+
+    Without `isolated`, every port is open to all of the inventory's networks.
 
     Args:
         observed_hosts: addresses of the management host, unless the inventory names them.
@@ -156,7 +158,7 @@ class Openings:
             yield from self._ssh_sources_of(node.name)
 
     def _ssh_sources_of(self, node: str) -> list[IPv4Network]:
-        """Return the sources that follow from a node's `ssh.address`.
+        """Return the source networks that firewall rules admit for a node's `ssh.address`.
 
         A node's address in a VPN, or from DHCP, is known only as that. It counts singly outside the production network,
         because its neighbours there may be laptops or BMCs.

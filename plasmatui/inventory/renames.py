@@ -24,7 +24,7 @@ HARDWARE: Final = ("mac", "bmc", "disk")
 
 
 class Machine(msgspec.Struct, frozen=True):
-    """The identifiers of the machine that a name stood for.
+    """The identifiers, such as MAC addresses and BMC, of the machine behind a node name.
 
     Each mark is `KIND=VALUE`. `absent`: the name has left the inventory since.
     """
@@ -52,7 +52,7 @@ def _with_canonical_host(mark: str) -> str:
 
 @dataclass(frozen=True)
 class Identified:
-    """What an edit of the inventory has done to its machines.
+    """The machines that an edit of the inventory has renamed or replaced, and the doubtful cases.
 
     Attributes:
         renamed: the new name of each machine that has one, by its old name.
@@ -83,7 +83,7 @@ def machine_of(name: str, inventory: Inventory) -> Machine:
 
 
 def identify(before: Mapping[str, Machine], now: Mapping[str, Machine]) -> Identified:
-    """Compare what the names stood for with what they stand for now."""
+    """Detect renamed and replaced machines by comparing each node name's identifiers before and after an edit."""
     comparison = _InventoryComparison(before, now)
     renamed = comparison.without_renumbered_bmcs(comparison.find_renames())
     targets = set(renamed.values())
@@ -98,13 +98,16 @@ def identify(before: Mapping[str, Machine], now: Mapping[str, Machine]) -> Ident
 
 
 def new_names(before: Mapping[str, Machine], now: Mapping[str, Machine]) -> dict[str, str]:
-    """Return the new name of each machine that has lost its name, or "" if it has none and another machine has that."""
+    """Return the new name of each renamed machine by its old name; "" for a machine that was replaced by another.
+
+    A replaced machine has no name any more, and another machine has its old one.
+    """
     found = identify(before, now)
     return dict.fromkeys(found.displaced, "") | found.renamed
 
 
 class _InventoryComparison:
-    """The steps of `identify`."""
+    """Compares the machines of two versions of an inventory, for `identify`."""
 
     def __init__(self, before: Mapping[str, Machine], now: Mapping[str, Machine]) -> None:
         self._before = before
@@ -145,7 +148,10 @@ class _InventoryComparison:
         return proven
 
     def has_other_hardware(self, name: str) -> bool:
-        """Whether a name has kept no part, and has got at least two others. One other part is a repair."""
+        """Whether a node name now stands for another machine: no part was kept, and at least two parts differ.
+
+        A single different part is a repair.
+        """
         if name not in self._before or self._keeps_hardware(name):
             return False
         others = [kind for kind in HARDWARE if self._marks_differ(name, name, kind)]
@@ -154,7 +160,7 @@ class _InventoryComparison:
         return len(others) >= 2
 
     def entries_in_doubt(self, old: str) -> set[str]:
-        """Return the entries that may or may not be a machine which is neither renamed nor displaced."""
+        """Return the entries that might be the machine `old`, which was found to be neither renamed nor replaced."""
         was_absent = self._before[old].absent
         if old not in self._after:
             return self._entries_sharing_marks(old, *HARDWARE, "address") - self._before.keys()
@@ -193,14 +199,14 @@ class _InventoryComparison:
         return {new for new in entries if not self._has_new_part(old, new)}
 
     def _entries_sharing_marks(self, old: str, *kinds: str) -> set[str]:
-        """Return the entries that now have a mark of a machine."""
+        """Return the current entries that share an identifier of these kinds with the former machine `old`."""
         return {self._owner_by_mark[mark] for mark in self._before[old].of(*kinds) if mark in self._owner_by_mark}
 
     def _has_new_part(self, old: str, new: str) -> bool:
         return any(self._marks_differ(old, new, kind) for kind in HARDWARE)
 
     def _marks_differ(self, old: str, new: str, kind: str) -> bool:
-        """Whether a machine and an entry both have marks of a kind, but none in common."""
+        """Whether the former machine and the current entry both have identifiers of a kind, but none in common."""
         had = self._before[old].of(kind)
         has = self._after[new].of(kind)
         return bool(had and has) and had.isdisjoint(has)

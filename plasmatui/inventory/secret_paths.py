@@ -51,7 +51,7 @@ def node_secrets(inventory: Inventory) -> list[Path]:
 
 
 def lacks_its_secrets(inventory: Inventory) -> bool:
-    """Whether the site has installed nodes, and its directory `secrets` is not here, as in a clone."""
+    """Whether the site has installed nodes but its `secrets` directory is missing, as in a fresh clone."""
     if not inventory.secrets or os.path.isdir(inventory.secrets):
         return False
     return os.path.exists(site_known_hosts(inventory.path))

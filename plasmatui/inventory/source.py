@@ -17,7 +17,10 @@ Places = dict[tuple[str, ...], tuple[int, int]]
 
 @dataclass(frozen=True)
 class Source:
-    """The file's problems and places, found while its sections are read. Relative paths start at `directory`."""
+    """Collects the problems and value locations of an inventory file while its sections are read.
+
+    Relative paths start at `directory`.
+    """
 
     problems: Problems
     directory: Path

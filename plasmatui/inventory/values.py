@@ -40,7 +40,7 @@ def domain(text: str) -> str:
 
 
 def label(text: str) -> str:
-    """A name of something other than a host."""
+    """Parse a name of something other than a host: letters, digits, `.`, `_` and `-`."""
     if not LABEL.fullmatch(text):
         raise ValueError(
             "a name of letters, digits, '.', '_' and '-' that begins with a letter or digit, at most 63 long"

@@ -262,7 +262,7 @@ def with_host(address: str, host: str) -> str:
 
 
 def _scalar_at(node: Node, content: str) -> Scalar:
-    """Return a part of a value as a scalar with the value's place."""
+    """Return a YAML scalar with the text `content` and the location of `node`."""
     return Scalar(content, "", True, (node.line, node.column, node.start, node.end))
 
 

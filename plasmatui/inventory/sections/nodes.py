@@ -405,7 +405,10 @@ def _has_counting_value(entry: Section) -> bool:
 
 
 def _read_hosts_without_port(node: Node, count: int) -> list[str]:
-    """Read hosts without a port. Only IPv4 addresses can count up."""
+    """Read `count` host addresses from one value, and raise WrongError if one has a port.
+
+    Only IPv4 addresses can count up.
+    """
     hosts = count_hosts(node, count)
     if any(port is not None for _, port in hosts):
         raise WrongError(node, describe(node), "an address without a port, and the port at port:")

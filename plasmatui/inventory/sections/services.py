@@ -58,7 +58,7 @@ def read_profiles(top: Section, source: Source) -> dict[str, Profile]:
 
 
 def _read_bios_settings(section: Section) -> tuple[tuple[str, str], ...]:
-    """Read BIOS settings as they are written: to a BIOS, `Off` is a word."""
+    """Read BIOS settings as literal text, so that a value such as `Off` does not become a boolean."""
 
     def value(node: TreeNode) -> str:
         if not isinstance(node, Scalar):

@@ -59,5 +59,5 @@ def _read_sudo(node: Node) -> bool | str:
 
 
 def _parse_jump_hosts(written: str) -> str:
-    """Jump hosts as for `ssh -J`, or `none`."""
+    """Parse a list of jump hosts as for `ssh -J`, or `none`."""
     return written if written == "none" else ",".join(values.ssh_host(host) for host in written.split(","))

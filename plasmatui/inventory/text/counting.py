@@ -14,7 +14,7 @@ YAML_VALUES: Final = r",|:\s|-\s"
 
 
 def line_past(pattern: str, most: int, text: str, begin: int = 0, end: int | None = None) -> int:
-    """Return the line of the first match beyond `most` matches, 0 if there are no more than that."""
+    """Return the number of the line in which `pattern` exceeds `most` matches, or 0 if it never does."""
     end = len(text) if end is None else end
     if end - begin <= most:
         return 0

@@ -28,7 +28,7 @@ _BLOCK_SCALAR_HEADER_RE: Final = re.compile(r"[|>][0-9]?(\+?)(?=[0-9]?\s)")
 
 @dataclass(frozen=True)
 class OnOwnLines:
-    """A new mapping that is no part of its parent's line. `indent` is that of its keys; with 0, it takes one line."""
+    """A new mapping that is written below its parent's line. `indent` is that of its keys; 0 puts it on one line."""
 
     fields: Dictionary[str, Value]
     indent: int
@@ -39,7 +39,7 @@ Change = Value | OnOwnLines | None
 
 
 def changed(text: str, changes: Dictionary[Address, Change]) -> str:
-    """Return the text with the changes, and without any other.
+    """Return the YAML text with `changes` applied, and with all other values unchanged.
 
     Raises:
         EditError: the text cannot be changed in that way.
@@ -58,7 +58,7 @@ def changed(text: str, changes: Dictionary[Address, Change]) -> str:
 
 
 def with_scalars(text: str, changes: Dictionary[Scalar, str]) -> str:
-    """Return the text with other texts for some scalars of its tree. Their aliases get the new texts, too."""
+    """Return the YAML text with new values for the given scalars. Their aliases get the new values, too."""
     splices = [
         Splice(old.start, old.end, f"&{old.anchor} {flow(new)}" if old.anchor else flow(new))
         for old, new in changes.items()
@@ -67,7 +67,7 @@ def with_scalars(text: str, changes: Dictionary[Scalar, str]) -> str:
 
 
 def unshared(text: str, address: Address) -> str:
-    """Return the text with a value written at its own place, and not as an alias or by a merge key."""
+    """Return the YAML text with the value at `address` written out, instead of given by an alias or a merge key."""
     for _ in range(_MAX_PASSES):
         if not (splices := _EditPass(text, separate_anchors=False).splices_to_unshare(address)):
             break
@@ -76,7 +76,10 @@ def unshared(text: str, address: Address) -> str:
 
 
 def with_anchors_moved_out(text: str, address: Address) -> str:
-    """Return the text in a form in which no alias needs an anchor at or below an address."""
+    """Rewrite the YAML text so that no alias refers to an anchor in the value at `address`.
+
+    Aliases within that value become copies. An anchor that is used later moves to its first alias after the value.
+    """
     for _ in range(_MAX_PASSES):
         step = _EditPass(text, separate_anchors=False)
         region = step.child_at(address)
@@ -101,7 +104,7 @@ def with_final_break(text: str) -> str:
 
 
 def _apply_changes(text: str, changes: Dictionary[Address, Change], *, separate_anchors: bool) -> str:
-    """Take steps until the text has the changes. Each pass takes all steps that do not overlap."""
+    """Apply the changes to the text in several passes. Each pass makes all edits that do not overlap."""
     pending, ended = dict(changes), with_final_break(text)
     original, text = text, ended
     for _ in range(_MAX_PASSES):
@@ -172,7 +175,7 @@ class _EditPass:
         return child
 
     def splices_to_unshare(self, address: Address) -> list[Splice]:
-        """Return the next step that replaces an alias or a merge key on the way to a value by a copy."""
+        """Return the next edits that replace an alias or a merge key on the path to `address` with a copy."""
         parent = self._root
         for key in address:
             assert isinstance(parent, Mapping)
@@ -186,7 +189,7 @@ class _EditPass:
         return []
 
     def splices_to_move_anchor_out(self, region: Child) -> list[Splice]:
-        """Return the next step that moves an anchor within a child to its first alias after that child."""
+        """Return the next edits that move an anchor from within `region` to its first alias after `region`."""
         within = [] if region.is_alias else [region, *layout.descendants(self._text, region.value)]
         for node in (node for child in within for node in (child.key, None if child.is_alias else child.value)):
             if node is not None and (heir := self._first_alias(node, after=region.end)):
@@ -195,7 +198,7 @@ class _EditPass:
         return []
 
     def splices_to_expand_aliases(self, region: Child) -> list[Splice]:
-        """Return the step that replaces each alias by a copy, if both it and its anchor are within a child."""
+        """Return the edits that replace each alias with a copy, if both it and its anchor are within `region`."""
         aliases = (child for child in layout.descendants(self._text, region.value) if child.is_alias)
         inner = (alias for alias in aliases if alias.value.start >= region.start)
         return [Splice(alias.value_start, alias.end, self._one_line_copy(alias.value)) for alias in inner]
@@ -243,7 +246,7 @@ class _EditPass:
         return [self._splice_value(child, flow(value))]
 
     def _hides_merged_value(self, parent: Mapping, child: Child) -> bool:
-        """Whether a pair is the null that takes back what a merge key supplies."""
+        """Whether a pair is a null that overrides a value from a merge key."""
         others = Mapping("", parent.flow, (0, 0, 0, 0))
         others.pairs = [pair for pair in parent.pairs if pair[0] is not child.key]
         return content_of(child.value) is None and child.name in values_of(others)
@@ -276,7 +279,7 @@ class _EditPass:
     def _splices_to_fill_empty(
         self, parent: Collection, child: Child, rest: Address, change: Value | OnOwnLines
     ) -> list[Splice]:
-        """Return the step that gives a first key to a value that is null or `{}`."""
+        """Return the edits that add a first key to a value that is null or `{}`."""
         if splices := self.splices_to_move_anchor_out(child):
             return splices
         if parent.flow or len(rest) > 1 or not isinstance(change, OnOwnLines):
@@ -291,7 +294,10 @@ class _EditPass:
         return [Splice(start, end, rest_of_line + "".join(f"{indent}{line}{newline}" for line in lines))]
 
     def _splices_to_separate(self, child: Child) -> list[Splice]:
-        """Return the step after which a change within a child reaches no other place; none if that is so already."""
+        """Return the edits that detach a child from its anchor or aliases, so that changing it affects nothing else.
+
+        Return none if it is detached already.
+        """
         text, value = self._text, child.value
         source = text[child.value_start : child.end]
         if child.is_alias:
@@ -363,7 +369,7 @@ def _format_pair(key: str, change: Value | OnOwnLines, *, in_flow: bool) -> str:
 
 
 def _nest_under_keys(address: Address, change: Value | OnOwnLines) -> Value | OnOwnLines:
-    """Return the change within a mapping for each key of the address."""
+    """Wrap a change in nested mappings, one for each key of the address."""
     for key in reversed(address):
         change = {str(key): _value_of_change(change)}
     return change

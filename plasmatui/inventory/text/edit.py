@@ -357,7 +357,7 @@ def _with_range_split(text: str, pattern: str, rows: list[list[int]]) -> str:
 
 
 def _rows_isolating(names: list[str], isolated: set[str]) -> list[list[int]]:
-    """Return the indices of `names` in rows: one for each of `isolated`, and one for each run of the others."""
+    """Group the indices of `names`: each name in `isolated` alone, and consecutive other names together."""
     runs = groupby(range(len(names)), lambda index: index if names[index] in isolated else None)
     return [list(run) for _, run in runs]
 

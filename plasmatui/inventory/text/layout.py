@@ -113,7 +113,7 @@ def without_anchor(text: str, node: Node) -> Splice:
 
 
 def rearranged(text: str, parent: Collection, order: Row[int | str]) -> Splice:
-    """Return the splice that gives a collection other children.
+    """Return the text edit that reorders, adds and removes the children of a YAML collection.
 
     `order` has the index of each child that stays, and the text of each new one. A child keeps its text and the comment
     behind it. Comments on lines of their own stay, unless they are indented below a child that is removed.

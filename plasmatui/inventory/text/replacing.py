@@ -19,7 +19,10 @@ _FS_IOC_GETFLAGS, _IMMUTABLE_FLAG, _APPEND_ONLY_FLAG = 0x80086601, 0x10, 0x20
 
 
 def written_beside(target: Path, data: bytes) -> contextlib.AbstractContextManager[Path]:
-    """Write a temporary file beside `target`, with its owner and mode, for the block. Raises OSError."""
+    """Return a context manager that writes a temporary file beside `target`, with its owner and mode.
+
+    Raises OSError.
+    """
     info = target.stat()
     return temporary_file_beside(
         target, data, stat.S_IMODE(info.st_mode), prepare=lambda descriptor: _copy_ownership(descriptor, info)

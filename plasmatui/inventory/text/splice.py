@@ -81,7 +81,9 @@ class Entry:
         return self.text[node.start : node.end]
 
     def parts(self, rows: list[list[int]], start: int, end: int) -> list[str]:
-        """Return the text from `start` to `end` once for each row of indices into `names`, as an entry for those nodes.
+        """Split the text of a range entry (`start` to `end`) into entries for the groups of nodes in `rows`.
+
+        Each row has indices into `names`.
 
         The values of `positional_values` must be written in the entry. Only the first part keeps the anchors.
         """
