@@ -133,7 +133,7 @@ def report_unread_addresses(machines: Sequence[ListedMachine], notes: ImportNote
 def _make_skipped_entry_test(
     name: str, machines: Sequence[ListedMachine], notes: ImportNotes
 ) -> Callable[[AddressOccurrence], bool]:
-    """Return a test whether an address stands in the entry of a switch or the like, which has a note of its own."""
+    """Return a predicate for addresses in skipped entries, such as a switch's, which have a note of their own."""
 
     def line(place: str) -> int:
         number = place.removeprefix(f"{name}:")

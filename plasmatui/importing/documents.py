@@ -135,7 +135,7 @@ def read_documents(name: str, text: str) -> list[DocumentValue]:
     """Return the documents of a YAML, JSON or XML text, or [] if it is none of them.
 
     Raises:
-        UnreadableError: it is clearly meant to be one of them, but is malformed, too deep or too large.
+        UnreadableListError: it is clearly meant to be one of them, but is malformed, too deep or too large.
     """
     if found := _MAAS_PREAMBLE_RE.search(text, 0, 500):
         text = "\n" * text.count("\n", 0, found.end()) + text[found.end() :]
@@ -188,7 +188,7 @@ def _looks_like_yaml(text: str) -> bool:
 
 
 def _convert_xml_element(node: xmltree.XmlElement) -> DocumentValue:
-    """Convert an element: a text if it has nothing else, or a mapping. Elements with one tag become a list."""
+    """Convert an XML element to a scalar if it has only text, else to a mapping. Repeated tags become a list."""
     if not node.values:
         return ScalarValue("".join(node.text).strip(), node.line)
     made = MappingValue()
@@ -346,7 +346,10 @@ def _parse_yaml_document(name: str, text: str, line_offset: int) -> DocumentValu
 
 
 class _YamlConverter:
-    """Converts each node once, even if several aliases refer to it, but counts it for each of them."""
+    """Converts a YAML tree to plain values, and counts them.
+
+    A node is converted once even if several aliases refer to it, but is counted for each of them.
+    """
 
     def __init__(self, name: str, line_offset: int) -> None:
         self._file_name = name

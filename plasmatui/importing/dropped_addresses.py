@@ -41,7 +41,7 @@ def report_unwritten_addresses(entries: Sequence[ListedMachine], inventory_text:
 
 
 def _addresses_used_as_passwords(entries: Iterable[ListedMachine], notes: ImportNotes) -> set[str]:
-    """Some sites use a MAC address as the BMC's password."""
+    """Return the addresses that are used as passwords. Some sites use a MAC address as the BMC's password."""
     passwords = " ".join(entry.bmc.password.literal or "" for entry in entries if entry.bmc)
     beside_the_word = {
         each.value for seen in notes.addresses_by_file.values() for each in seen if is_in_password_field(each)

@@ -59,7 +59,7 @@ def read_source(path: Path) -> SourceFile:
     """Read a file; `-` is the standard input.
 
     Raises:
-        UnreadableError: it cannot be read, or is too large.
+        UnreadableListError: it cannot be read, or is too large.
     """
     try:
         if str(path) == STDIN_PATH:

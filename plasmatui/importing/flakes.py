@@ -101,7 +101,7 @@ def read_flake(reference: str, notes: ImportNotes, progress: Callable[[str], Non
     """Return the machines of a flake, or of a directory with a `default.nix`.
 
     Raises:
-        UnreadableError: nix is missing, or the flake as a whole does not evaluate.
+        UnreadableListError: nix is missing, or the flake as a whole does not evaluate.
     """
     inventory = Inventory(Path("inventory.yaml"), "", "", "", {}, {}, flake=reference)
     try:
@@ -115,7 +115,7 @@ def read_hive(path: Path, name: str, notes: ImportNotes, progress: Callable[[str
     """Return the machines of a file with a colmena hive. `name`: of the file, for messages.
 
     Raises:
-        UnreadableError: nix is missing, or the file does not evaluate to a hive.
+        UnreadableListError: nix is missing, or the file does not evaluate to a hive.
     """
     reader = _FlakeReader(Inventory(Path("inventory.yaml"), "", "", "", {}, {}), notes, progress)
     try:
@@ -241,7 +241,10 @@ class _FlakeReader:
     async def _evaluate_options(
         self, location: ConfigurationLocation, options: tuple[str, ...], select: str
     ) -> dict[str, Any]:
-        """Return attributes of what the Nix function `select` makes of a value. Raises CommandError, OutputError."""
+        """Evaluate `options` with nix, in the attribute set that the Nix function `select` returns for `location`.
+
+        Raises CommandError, OutputError.
+        """
         # `seq`: a value that throws is an error, not one without options.
         function = f"value: let set = {select} value; in builtins.seq set (({options_nix_function(options)}) set)"
         return flake.decode_json(await self._evaluate(location, function), dict[str, Any], "options of a configuration")
@@ -249,7 +252,7 @@ class _FlakeReader:
     async def _evaluate_options_or_skip(
         self, location: ConfigurationLocation, options: tuple[str, ...], select: str
     ) -> dict[str, Any] | None:
-        """As `_evaluate_options`. None, with a note, if nix fails."""
+        """Evaluate options like `_evaluate_options`, but add a note and return None if nix fails."""
         try:
             return await self._evaluate_options(location, options, select)
         except (CommandError, OutputError) as error:
@@ -271,7 +274,10 @@ class _FlakeReader:
         return dict(found[option]) if found else {}
 
     async def _is_node(self, host: _FlakeHost, opener: ConnectionOpener) -> bool:
-        """A container is a node if a tool deploys to it, or ssh knows it. Any other is updated with its host."""
+        """Whether a host of the flake is imported as a node. Containers without an address are not.
+
+        A container is a node if a tool deploys to it, or ssh knows it. Any other is updated with its host.
+        """
         is_container = host.options.get("boot.isContainer") is True
         if is_container and not host.ssh.get("address") and not await _is_known_to_ssh(host.name, opener):
             self._notes.skip_non_machine(host.name, str(host.location), "it is a container without an address")
@@ -318,7 +324,7 @@ class _FlakeReader:
             )
 
     async def _apply_hive_node(self, host: _FlakeHost, location: ConfigurationLocation) -> str:
-        """Add a host's node of a hive, with its configuration if that is not known yet.
+        """Add a host's settings from a colmena hive, and its configuration if that is not known yet.
 
         Return why its address is not known, or "".
         """
@@ -462,7 +468,7 @@ class _FlakeReader:
 
 
 async def _is_known_to_ssh(name: str, opener: ConnectionOpener) -> bool:
-    """Whether `ssh NAME` is in use, so that the engine needs no address."""
+    """Whether ssh can resolve a host by its name alone (`ssh NAME`), so that the engine needs no address."""
     try:
         await opener.resolve(
             SshTarget(

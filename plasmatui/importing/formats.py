@@ -154,7 +154,7 @@ def read_machines_of_files(
     """Return the machines of all files and flakes.
 
     Raises:
-        UnreadableError: as `read_machines`, or ranges stand for too many machines.
+        UnreadableListError: as `read_machines`, or ranges stand for too many machines.
     """
     paths = list(paths)
     found: list[ListedMachine] = []
@@ -247,7 +247,7 @@ def read_machines(source: SourceFile, notes: ImportNotes) -> list[ListedMachine]
     """Return the machines of a file. If the first format that fits fails, the next ones are tried.
 
     Raises:
-        UnreadableError: its format is not known, it is damaged, or it contains no machine.
+        UnreadableListError: its format is not known, it is damaged, or it contains no machine.
     """
     seen = notes.addresses_by_file[source.name] = address_accounting.addresses_in_source(source)
     before = notes.copy()

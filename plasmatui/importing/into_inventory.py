@@ -116,7 +116,7 @@ def _default_login(path: Path, machines: list[ListedMachine]) -> write.SharedBmc
 
 
 def read_bmc_defaults(path: Path, tags: tuple[str, ...] = ()) -> BmcDefaults:
-    """Return what a valid inventory gives to a new node with these tags."""
+    """Return the BMC defaults that a valid inventory gives to a new node with these tags."""
     top = Section(parse(read_text(path)).root, "", Problems(""))
     section, folder = Section(top.at("bmc_defaults"), "", top.problems), path.absolute().parent
     return GroupDefaults(section, folder).apply(read_bmc_settings(section, BmcDefaults(), folder), "", "", tags)

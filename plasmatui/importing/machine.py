@@ -134,7 +134,7 @@ class ImportNotes:
         return ImportNotes(**{key: copy.copy(value) for key, value in vars(self).items()})
 
     def restore(self, earlier: ImportNotes) -> None:
-        """Go back to a copy, to forget an attempt."""
+        """Reset the notes to an earlier copy, to discard those of an attempt."""
         vars(self).update(vars(earlier.copy()))
 
     def add_remark(self, message: str) -> None:

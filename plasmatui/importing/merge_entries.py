@@ -78,7 +78,10 @@ def join_entries(all_entries: Iterable[ListedMachine], notes: ImportNotes) -> li
 
 
 def _resolve_names(listed_entries: Sequence[ListedMachine], notes: ImportNotes) -> Iterator[ListedMachine]:
-    """Return the entries that have a name, or the id or IP address of a machine with a name."""
+    """Yield the entries with names. One without a name gets that of the machine with its id or IP address.
+
+    If no entry has a name or an id, they are numbered: `node01`, `node02` and so on.
+    """
     ids = {part.id: part.name for part in listed_entries if part.id and part.name}
     controllers = {part.bmc.address: part.name for part in listed_entries if part.bmc and part.name}
     for part in listed_entries if any(values.is_ip_address(part.id) for part in listed_entries) else ():

@@ -39,7 +39,7 @@ _expansion_totals: ContextVar[_ExpansionTotals | None] = ContextVar("expanded", 
 
 @contextmanager
 def shared_range_limits() -> Iterator[None]:
-    """Apply the limits to the sum of all ranges that are expanded meanwhile."""
+    """Within this context, apply the size limits to the sum of all expanded ranges."""
     token = _expansion_totals.set(_ExpansionTotals())
     try:
         yield

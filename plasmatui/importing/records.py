@@ -66,7 +66,7 @@ def _is_boot_nic(item: DocumentValue) -> bool:
 
 
 def _list_entries_with_keys(items: Sequence[DocumentValue]) -> Iterator[tuple[str, DocumentValue]]:
-    """Return the entries of a list with a key: a BMC's name in a list of NICs, else a number.
+    """Yield each entry of a list with a key for it: the name of a BMC's NIC, or else a running number.
 
     The NIC that the machine boots from comes first.
     """
@@ -164,7 +164,7 @@ class _RecordGroup:
         return same and all(name for name, _ in self.named_records) and not _NON_MACHINE_KEY_RE.search(self.key)
 
     def records_with_rack(self) -> list[tuple[str, MappingValue]]:
-        """Return the records, each with the rack of the group unless it has its own."""
+        """Return the records with the group's rack added, or unchanged if any record has a rack key of its own."""
         if not self.rack or any("rack" in concepts_in(key) for _, record in self.named_records for key in record):
             return self.named_records
         found = []
@@ -176,7 +176,7 @@ class _RecordGroup:
 
 
 def read_records(source: SourceFile, notes: ImportNotes) -> list[ListedMachine]:
-    """Read the machines of a file with records, and tell which other records are left out."""
+    """Read the machines of a file with records, and report which other records are skipped."""
     found, others = _find_machine_records(source)
     for group in others:
         notes.non_machine_places.update(
@@ -234,7 +234,10 @@ def _with_joined_keys(item: DocumentValue) -> DocumentValue:
 
 
 def _records_of_single_keys(entries: ListValue) -> list[MappingValue]:
-    """Return no record if the keys may be names of machines, as in `- node01: 10.0.0.1`."""
+    """Join a list of one-key mappings into records, or return [] if that is ambiguous.
+
+    It is ambiguous, for example, if the keys may be names of machines, as in `- node01: 10.0.0.1`.
+    """
     singles = [each for each in entries if isinstance(each, MappingValue) and len(each) == 1]
     pairs = [(key, value, each.line) for each in singles for key, value in each.items()]
     if len(singles) < len(entries) or not any(

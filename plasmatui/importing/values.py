@@ -145,7 +145,10 @@ def without_tls(listed_bmc: ListedBmc) -> ListedBmc:
 
 
 def parse_port(text: str) -> int | None:
-    """Return a port of IPMI or HTTPS, or None. In some tools, small numbers mean the socket of a card."""
+    """Parse a TCP or UDP port of a BMC (IPMI or HTTPS). Return None if it is invalid or below 80.
+
+    In some tools, small numbers mean the socket of a card.
+    """
     return int(text) if re.fullmatch("[0-9]{2,5}", text) and 80 <= int(text) <= 65535 else None
 
 

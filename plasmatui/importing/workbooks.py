@@ -27,7 +27,7 @@ def read_workbook(source: SourceFile, notes: ImportNotes) -> list[ListedMachine]
     """Return the machines of the sheets that the user chose, or else of all that list machines.
 
     Raises:
-        UnreadableError: the file cannot be read, or lacks a chosen sheet.
+        UnreadableListError: the file cannot be read, or lacks a chosen sheet.
     """
     sheets = list(ods.read_ods(source) if ods.is_ods(source) else xlsx.read_xlsx(source))
     machines_by_sheet: dict[str, list[ListedMachine]] = {}

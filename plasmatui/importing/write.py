@@ -114,7 +114,7 @@ class PasswordReferences:
 
     @property
     def instructions(self) -> str:
-        """Which passwords the user must provide; "" if they are in files."""
+        """A message that says which passwords the user must provide; "" if they are in files."""
         names = [
             str(each["env"]) for each in self.reference_by_password.values() if isinstance(each, dict) and "env" in each
         ]

@@ -33,7 +33,7 @@ def read_xml(name: str, text: str) -> XmlElement:
     """Return the root element.
 
     Raises:
-        UnreadableError: the text is damaged, declares entities, or has too many levels or elements.
+        UnreadableListError: the text is damaged, declares entities, or has too many levels or elements.
     """
     parser = expat.ParserCreate()
     parser.buffer_text = True

@@ -138,7 +138,7 @@ def assign_column_roles(
 def _report_unused_columns(
     columns: Sequence[TableColumn], columns_by_role: ColumnsByRole, notes: ImportNotes, place: str
 ) -> None:
-    """Report a column whose title promises BMCs, addresses or rack units, if the table gives none."""
+    """Report a column whose title suggests BMCs, addresses or rack units, but whose cells contain other text."""
     taken = {id(column) for group in columns_by_role.values() for column in group}
     for column in columns:
         role, expected = _EXPECTATION_BY_CONCEPTS.get(column.title_concepts, ("", ""))
@@ -254,7 +254,7 @@ def _address_role(title_concepts: frozenset[str]) -> str:
 def _resolve_bmc_name_columns(
     columns_by_role: ColumnsByRole, chosen: Mapping[str, TableColumn], notes: ImportNotes, place: str
 ) -> None:
-    """Find a column with the names of BMCs beside that of the machines. The only address is then the BMC's, too."""
+    """Detect a column of BMC names beside the machine names. A single IP column is then taken for the BMC's."""
     names = columns_by_role.get("name", [])
     bmc_name_columns = [
         column
@@ -392,7 +392,7 @@ def _select_name_columns(columns_by_role: ColumnsByRole, columns: Sequence[Table
 def _report_missing_name_column(
     columns: Sequence[TableColumn], roles: ColumnsByRole, notes: ImportNotes, place: str
 ) -> None:
-    """Report that machines without names are left out, and which columns may contain names."""
+    """Report that machines without names are skipped, and which columns may contain names."""
     if not {"mac", "bmc", "ip"} & roles.keys():
         return
     taken = {id(column) for group in roles.values() for column in group}

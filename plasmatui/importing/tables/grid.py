@@ -48,7 +48,7 @@ class SheetGrid:
         """Add a cell. None: a formula without a value.
 
         Raises:
-            UnreadableError: there are too many.
+            UnreadableListError: there are too many.
         """
         if column <= MAX_COLUMNS:
             self.count_cells(1)
@@ -104,7 +104,7 @@ def parse_xml_part(
     """Parse a part, and call the handlers for tags, without name spaces, and for text.
 
     Raises:
-        UnreadableError: the part is missing, damaged, or too large.
+        UnreadableListError: the part is missing, damaged, or too large.
     """
 
     def forbidden(*_: object) -> None:

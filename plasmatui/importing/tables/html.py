@@ -39,7 +39,7 @@ def read_html_tables(source: SourceFile) -> list[Sheet]:
 
 @dataclass
 class _Cell:
-    """A cell. `rows_left` counts those that it has yet to fill."""
+    """A cell of an HTML table. `rows_left`: the number of rows that it still spans."""
 
     column_span: int
     rows_left: int

@@ -118,7 +118,7 @@ def _read_rack_drawing(rows: Sequence[SheetRow]) -> TableBlock | None:
 def _rows_from_rack_drawing(
     rows: Sequence[SheetRow], rack_by_column: Mapping[int, str], unit_column: int
 ) -> list[SheetRow]:
-    """Return a row for each machine. One of two units stands in two rows, and the lower one counts."""
+    """Return a row for each machine in a rack drawing. A machine that spans several units gets the lowest one."""
     found: dict[tuple[str, str], SheetRow] = {}
     for row in rows:
         unit = values.parse_rack_unit(row.cells[unit_column]) if unit_column < len(row.cells) else None

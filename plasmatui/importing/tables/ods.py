@@ -34,7 +34,7 @@ def read_ods(source: SourceFile) -> Iterator[Sheet]:
     """Return the sheets in their order.
 
     Raises:
-        UnreadableError: the file is damaged, encrypted, or too large.
+        UnreadableListError: the file is damaged, encrypted, or too large.
     """
     reader = _OdsReader(source.name)
     try:

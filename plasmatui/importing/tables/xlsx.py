@@ -36,7 +36,7 @@ def read_xlsx(source: SourceFile) -> Iterator[Sheet]:
     """Return the sheets in their order.
 
     Raises:
-        UnreadableError: the file is damaged, encrypted, or too large.
+        UnreadableListError: the file is damaged, encrypted, or too large.
     """
     try:
         with zipfile.ZipFile(io.BytesIO(source.data)) as archive:

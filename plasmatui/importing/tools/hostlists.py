@@ -192,7 +192,7 @@ def is_known_hosts(source: SourceFile) -> bool:
 
 
 def read_known_hosts(source: SourceFile, notes: ImportNotes) -> Iterator[ListedMachine]:
-    """Read names and addresses. Together with other lists they only add addresses."""
+    """Read names and addresses from SSH's known_hosts. Together with other lists they only add addresses."""
     hashed = 0
     for number, line in enumerate(source.text.split("\n"), 1):
         found = _KNOWN_HOSTS_LINE_RE.fullmatch(line)

@@ -35,7 +35,7 @@ def flake_at(place: str) -> str:
 
 
 def may_be_hive(source: SourceFile) -> bool:
-    """Whether a text looks like Nix that sets something which hives set."""
+    """Whether a text looks like a colmena hive: Nix code that sets attributes typical of hives."""
     text = source.text
     sets = _HIVE_ASSIGNMENT_RE.search(text) and _ASSIGNMENT_END_RE.search(text)
     start = 0

@@ -107,7 +107,7 @@ def _scan_assignments(text: str) -> Iterator[tuple[tuple[str, ...], str, int]]:
 
 
 def _enter_or_leave_scope(scopes: list[tuple[str, ...]], path: tuple[str, ...], is_entering: bool) -> tuple[str, ...]:
-    """Go one level deeper or back, and return the path there."""
+    """Push or pop a scope of the Nix text, and return the attribute path that applies afterwards."""
     if is_entering:
         scopes.append(path)
         return path

@@ -208,7 +208,7 @@ def is_reservations(source: SourceFile) -> bool:
 
 
 def read_reservations(source: SourceFile, _: ImportNotes) -> Iterator[ListedMachine]:
-    """Read the reservations."""
+    """Read machines from the DHCP reservations of Windows (`netsh dhcp server dump`) or OpenWrt."""
     for number, line in enumerate(source.text.split("\n"), 1):
         if found := _NETSH_RESERVATION_RE.fullmatch(line):
             yield ListedMachine(

@@ -47,7 +47,7 @@ def is_terraform_or_icinga(source: SourceFile) -> bool:
 
 
 def read_terraform_or_icinga(source: SourceFile, notes: ImportNotes) -> list[ListedMachine]:
-    """Read the records of machines. Values that Terraform works out are left out."""
+    """Read machines from a Terraform or Icinga 2 configuration. Values that Terraform computes are skipped."""
     root = _HclParser(source).parse_body()
     hosts = mapping_at(root, "object", "Host")
     if hosts:

@@ -129,7 +129,7 @@ _SAFE_SEARCH_PATTERN_RE: Final = re.compile(r"(?:[\w^$.-]|\\[dDwWzZ]|\(|\)(?![+*
 
 
 def _expand_pattern_for_node(text: str, node: str) -> str:
-    """Return a value for a node.
+    """Return a node's value from an xCAT table, with its search pattern expanded if it is one.
 
     Values in xCAT's tables may be `|SEARCH|REPLACEMENT|`, with calculations in the replacement.
     """
