@@ -71,7 +71,7 @@ def replay_all(directory: Path, warn: Warn) -> dict[str, tuple[BootTimeline, ...
 def join_installations(
     bundle: Bundle, boots: Mapping[str, tuple[BootTimeline, ...]], warn: Warn
 ) -> dict[str, tuple[BootTimeline, ...]]:
-    """Return the boots. The last one of each node includes the installation from the bundle's files."""
+    """Return the boots of each node, with the bundle's installer output merged into the node's last boot."""
     found = dict(boots)
     names = [node.name for node in bundle.nodes]
     for file in bundle.files:
@@ -89,7 +89,7 @@ def join_installations(
 
 
 def _nodes_named_in(file: BundleFile, names: Sequence[str]) -> list[str]:
-    """Return the nodes that an output names before its lines."""
+    """Return the nodes whose names appear as line prefixes in an installer's output."""
     attributor = LineAttributor(names)
     for line in _read_lines(file):
         attributor.nodes_for_line(display_line(line))
@@ -173,7 +173,7 @@ def _boot_outcome(boot: BootTimeline, done: bool, finding: Finding | None) -> st
 def _finding_of_output(
     installation: _InstallationOutput, file_name: str, *, unfinished: bool = False
 ) -> Finding | None:
-    """Return the reason for the end of the output, or None if it may continue, or was successful.
+    """Return the finding that explains why an installation failed, or None if it may continue or was successful.
 
     `unfinished`: return its most suspicious lines instead.
     """

@@ -59,7 +59,7 @@ def clean_line(text: str, limit: int = LINE_LIMIT, *, own: bool = False) -> str:
     Control sequences are removed (an unterminated one up to the end of the line), tabs become spaces, and a final line
     end is dropped. Every other control, format, private, unassigned or surrogate character becomes `PLACEHOLDER`. A
     truncated line ends with `ELLIPSIS`. Known secrets become stars, before the cut and although colours divide them.
-    Never raises; cleaning twice changes nothing. `own`: see `masking.mask_secrets`.
+    Never raises; cleaning twice changes nothing. `own`: see `secret_masking.mask_secrets`.
     """
     return clean_value(
         mask_secrets(text if text.isprintable() else _CONTROL_SEQUENCE_RE.sub("", text), is_own_message=own), limit

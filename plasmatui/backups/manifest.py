@@ -74,7 +74,7 @@ class RaftStateAtBackup(msgspec.Struct, frozen=True):
 
 
 class BackupPart(msgspec.Struct, frozen=True):
-    """One archive.
+    """The manifest's entry for one archive of a node's backup.
 
     Attributes:
         service: or `ETC_NIXOS_PART`.
@@ -182,7 +182,7 @@ def write_json(path: Path, value: msgspec.Struct) -> None:
 
 
 def read_json(path: Path, kind: type[T]) -> T:
-    """Read a struct.
+    """Read a JSON file of a backup as a struct of the type `kind`.
 
     Raises:
         BackupError: the file is missing or not valid.

@@ -98,7 +98,7 @@ def verify_part(directory: Path, part: BackupPart, on_progress: VerifyProgressCa
 def _verify_snapshot_checksum(
     path: Path, size: int, digest: str, on_progress: VerifyProgressCallback
 ) -> ArchiveContents:
-    """Check a snapshot by its own sum.
+    """Verify an etcd or Consul snapshot by the checksum that it contains.
 
     That of etcd ends with the SHA-256 of all bytes before; that of Consul is a gzip file, whose CRC is checked at its
     end.

@@ -90,7 +90,7 @@ def read_completed_part(node_directory: Path, service: str) -> BackupPart | None
 
 
 def remove_part_entries(node_directory: Path) -> None:
-    """Remove the services' entries, since the manifest contains them now."""
+    """Delete the JSON files of the single services, since the node's manifest now contains their entries."""
     for path in node_directory.glob("*.json"):
         if path.name != NODE_MANIFEST_FILE:
             path.unlink()

@@ -1,1 +1,1 @@
-"""Small jobs that every folder needs, each done in one place."""
+"""Small utilities that all other packages use, each implemented once."""

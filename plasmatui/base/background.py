@@ -1,4 +1,4 @@
-"""Start the tasks that are meant to run for ever, so that a bug costs one round or one node, and is noticed.
+"""Start and supervise long-running tasks, so that a bug costs only one round or one node, and is noticed.
 
 The engine, the boot service and the TUI each install a `CrashTracker`, which shows the crashes in that program's way.
 Tasks inherit it from the code that starts them.

@@ -27,7 +27,7 @@ _LOGIND_KILL_SETTINGS_ARGV: Final = (
 
 
 class LoginScope(Enum):
-    """The part of a login that takes a process with it."""
+    """The systemd unit whose end at logout also ends a process: its session, or the user's service manager."""
 
     SESSION = auto()
     USER_MANAGER = auto()
@@ -69,7 +69,10 @@ def account_name() -> str:
 
 
 def _does_logind_kill_sessions() -> bool:
-    """Follow `manager_shall_kill` of logind. busctl prints a property as its type, a list's length, and the values."""
+    """Whether systemd-logind kills this user's processes at logout.
+
+    This follows `manager_shall_kill` of logind. busctl prints a property as its type, a list's length, and the values.
+    """
     try:
         done = subprocess.run(
             _LOGIND_KILL_SETTINGS_ARGV,

@@ -40,7 +40,7 @@ def proxy_hint() -> str:
 
 
 def mask_proxy_passwords() -> None:
-    """Mask them from now on: curl and git quote a proxy's address in some errors."""
+    """Mask the passwords in the proxy variables from now on: curl and git quote a proxy's address in some errors."""
     for name in PROXY_VARIABLES:
         address = os.environ.get(name, "").split("://", 1)[-1]
         login = address.rpartition("@")[0]

@@ -7,7 +7,10 @@ from ipaddress import IPv4Address
 
 
 def own_address_towards(host: str) -> str:
-    """Ask the kernel's routes, which sends nothing to the host. Return "" if there is no route."""
+    """Return this host's source address for packets to `host`, or "" if there is no route.
+
+    It only asks the kernel's routes, which sends nothing to the host.
+    """
     try:
         with socket.socket(socket.AF_INET, socket.SOCK_DGRAM) as probe:
             probe.connect((host, 9))

@@ -1,4 +1,4 @@
-"""Rank documents for a query in a person's own words. `pages.search_manual` applies this to the sections of the manual.
+"""Rank documents for a free-text query. `manual_pages.search_manual` applies this to the manual's sections.
 
 The score is BM25 with weighted fields. Words count more if they stand side by side, or in one sentence.
 """

@@ -48,7 +48,7 @@ _MAX_FORMS_WITHOUT_INDEX: Final = 64
 
 @dataclass(frozen=True)
 class _MaskIndex:
-    """The texts to mask, the longest first, and the same by their first characters."""
+    """The texts to mask, the longest first, with an index of them by their first characters."""
 
     texts: tuple[str, ...]
     texts_by_prefix: dict[str, list[str]]
@@ -151,7 +151,10 @@ def _mask_unless_in_sentence(found: re.Match[str]) -> str:
 
 
 def _masking_pattern(form: str) -> str:
-    """Return where a form is masked. A plain word may follow an option, as in `-Pword`."""
+    """Return the regular expression that finds one encoding of a secret in a text.
+
+    A plain word is matched only as a whole word, or after an option, as in `-Pword`.
+    """
     if not _PLAIN_SECRET_RE.fullmatch(form):
         return re.escape(form)
     return rf"(?:(?<=\s-[A-Za-z])|(?<![\w-])(?<!\w\.)){form}(?![\w-]|\.\w)"

@@ -53,7 +53,7 @@ def open_bytes(path: Path) -> Iterator[IO[bytes]]:
 
     Raises:
         OSError: it cannot be read.
-        PackedError: it is compressed and damaged or too large, or the program for it is missing.
+        DecompressionError: it is compressed and damaged or too large, or the program for it is missing.
     """
     with path.open("rb") as raw, _open_decompressed(raw, path) as data:
         yield data
@@ -122,7 +122,7 @@ def open_lines(path: Path) -> Iterator[Iterator[str]]:
 
 @contextmanager
 def open_line_batches(path: Path, start_offset: int = 0) -> Iterator[Iterator[tuple[list[str], int]]]:
-    """Yield the same lines, many at once, each time with the offset where the next line begins.
+    """Yield the lines of a text file in batches, each with the offset at which the next line begins.
 
     After the last line this offset does not change if the line has no end yet. It is 0 if reading cannot begin there,
     because the file is packed or not UTF-8.

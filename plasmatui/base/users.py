@@ -15,7 +15,10 @@ def user_name() -> str:
 
 
 def export_user_name() -> None:
-    """Give libraries a name for the user. asyncssh makes no connection without one, whichever user logs in."""
+    """Set LOGNAME to the local user's name, for libraries that need one.
+
+    asyncssh makes no connection without one, whichever user logs in.
+    """
     os.environ["LOGNAME"] = user_name()
 
 

@@ -97,8 +97,8 @@ def plan_certificates(
     """Plan which certificates to issue. Changes nothing.
 
     Raises:
-        IssueError: the inventory names no secrets, they are inside the flake or readable by others, or the existing CA
-            cannot be used.
+        CertificateIssueError: the inventory names no secrets, they are inside the flake or readable by others, or the
+            existing CA cannot be used.
     """
     if not inventory.secrets:
         raise CertificateIssueError("the inventory names no directory of secrets: add `secrets: /srv/secrets`")
@@ -184,7 +184,8 @@ def issue_certificates(inventory: Inventory, plan: IssuePlan, passphrase: Secret
         passphrase: for the CA's key; `passphrase.given` is False if the key has none.
 
     Raises:
-        IssueError: the CA's key cannot be used, or a file cannot be written. Certificates issued before that are kept.
+        CertificateIssueError: the CA's key cannot be used, or a file cannot be written. Certificates issued before that
+            are kept.
     """
     secret = _read_passphrase(passphrase)
     written: list[Path] = []
@@ -286,7 +287,10 @@ class CertificatePair:
 
 
 def load_existing_ca(inventory: Inventory, passphrase: Secret) -> tuple[_PrivateKey, x509.Certificate]:
-    """Return key and certificate of the existing CA. Raises IssueError if there is none, or it cannot be used."""
+    """Return key and certificate of the existing CA.
+
+    Raises CertificateIssueError if there is none, or it cannot be used.
+    """
     plan = plan_certificates(inventory, (), renew=False)
     if plan.ca is None:
         raise CertificateIssueError(
@@ -307,7 +311,7 @@ def create_pair(
     """Create a certificate for a node, and a key unless there is an `existing_key` (PEM). Write nothing.
 
     Raises:
-        IssueError: the CA expires too soon, or the key cannot be used.
+        CertificateIssueError: the CA expires too soon, or the key cannot be used.
     """
     try:
         key = (
@@ -331,7 +335,7 @@ def create_pair(
 
 
 def _further_ca_certificates(inventory: Inventory) -> bytes:
-    """Return the CAs behind the first one in its file, as PEM.
+    """Return the CA certificates that follow the first one in the cluster's CA file, as PEM.
 
     These are those above it, which clients need to verify the chain, or one that is being replaced.
     """
@@ -418,7 +422,7 @@ def _sign_ca_certificate(cluster: str, key: _PrivateKey) -> x509.Certificate:
 
 
 def _require_unexpired_ca(ca: x509.Certificate) -> int:
-    """Return how many days a CA is still valid. Raises IssueError if it expires within a day."""
+    """Return how many days a CA is still valid. Raises CertificateIssueError if it expires within a day."""
     left = (ca.not_valid_after_utc - datetime.datetime.now(datetime.UTC)).days
     if left < 1:
         raise CertificateIssueError(

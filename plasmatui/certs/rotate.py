@@ -54,7 +54,7 @@ def issue_next_pair(inventory: Inventory, node: str, passphrase: Secret) -> Cert
     """Issue a node's next pair, and store it beside the one in use.
 
     Raises:
-        IssueError: the CA cannot sign, or the files cannot be written.
+        CertificateIssueError: the CA cannot sign, or the files cannot be written.
     """
     key, ca = load_existing_ca(inventory, passphrase)
     pair = create_pair(inventory, node, key, ca)
@@ -102,7 +102,7 @@ def adopt_next_pair(inventory: Inventory, node: str) -> None:
     The previous one is moved to `SECRETS/_old`. Can be repeated safely.
 
     Raises:
-        IssueError: the pair is missing, or cannot be written.
+        CertificateIssueError: the pair is missing, or cannot be written.
     """
     pair = read_next_pair(inventory, node)
     if pair is None:

@@ -152,7 +152,10 @@ async def connect_or_start(
 
 
 async def _wait_for_socket(paths: EnginePaths, process: subprocess.Popen[bytes], deadline: float) -> None:
-    """Wait while a new engine has no socket. A search for it every 20 ms would take a tenth of a core from it."""
+    """Wait until a new engine has created its socket, has exited, or the deadline has passed.
+
+    A full search for the engine every 20 ms would take a tenth of a core from it.
+    """
     while process.poll() is None and time.monotonic() < deadline:
         if _socket_exists(paths.socket) or _socket_exists(paths.state_socket):
             return

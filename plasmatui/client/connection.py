@@ -327,7 +327,10 @@ class EngineClient:
                     future.set_result(message.body)
 
     def _track_running_operations(self, body: wire.ReplyBody | None) -> None:
-        """Note the running operations that later changes build on. This cannot wait for the task that asked."""
+        """Store the running operations of a reply, because later `Changes` contain only their changed rows.
+
+        This cannot wait for the task that sent the request.
+        """
         if isinstance(body, wire.Snapshot):
             self._running_operations = Rows(record for record in body.operations if not record.state.ended)
         elif isinstance(body, wire.Operations):
@@ -336,7 +339,7 @@ class EngineClient:
                     self._running_operations.fill(record)
 
     def _with_whole_operations(self, changes: wire.Changes) -> wire.Changes:
-        """Return the changes with each changed operation put together."""
+        """Return the changes with a complete record of each changed operation, assembled from its rows."""
         if not changes.operations and not changes.rows:
             return changes
         for record in changes.operations:

@@ -49,7 +49,7 @@ class PrefixParser:
 
     @property
     def armed(self) -> bool:
-        """Return whether the next key may be a command."""
+        """Return whether an escape sequence has begun, so that the next key may be a command."""
         return bool(self._pending_prefix)
 
     def feed(self, data: bytes) -> list[bytes | Command]:

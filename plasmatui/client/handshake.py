@@ -55,7 +55,7 @@ async def read_frame(reader: asyncio.StreamReader) -> bytes:
 
 
 async def _ask_engine_of_0_1(socket: Path, asked: Who | End) -> Engine:
-    """As `ask`, with the requests of 0.1.0."""
+    """Ask an engine of version 0.1.0 for its identity, or to stop, like `ask` but in the protocol of that version."""
     with socket_name(socket) as name:
         reader, writer = await asyncio.open_unix_connection(name, limit=wire.MAX_FRAME)
     try:

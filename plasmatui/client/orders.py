@@ -1,4 +1,4 @@
-"""Parse orders from command lines. The commands and the screen's `:` line use the same parser."""
+"""Parse command lines into orders (requests for operations), for the commands and for the TUI's `:` line."""
 
 from __future__ import annotations
 
@@ -21,7 +21,7 @@ SET = "node_set"
 
 
 def parameters(kind: type[BaseOrder]) -> tuple[list[click.Parameter], list[click.Parameter]]:
-    """Return an order's click parameters: those before the node set, and the options."""
+    """Return the click parameters of an operation's command: the arguments before the node set, and the options."""
     before: list[click.Parameter] = []
     options: list[click.Parameter] = []
     for setting in settings(kind):
@@ -66,7 +66,7 @@ def _build_parameter(setting: Setting, option: Option, name: str) -> click.Param
 
 
 def made(kind: type[BaseOrder], given: dict[str, Any]) -> BaseOrder:
-    """Build an order from the values of its click parameters.
+    """Build an order (a request for an operation) from the values of its click parameters.
 
     Raises:
         click.UsageError: the values cannot be combined.
@@ -91,7 +91,7 @@ def made(kind: type[BaseOrder], given: dict[str, Any]) -> BaseOrder:
 
 
 def kind_named(words: Sequence[str]) -> type[BaseOrder] | None:
-    """Return the kind of order that a command line begins with, or None."""
+    """Return the order class of the operation that a command line begins with, or None."""
     for kind, about in ORDERS.items():
         command = about.words.split()
         if list(words[: len(command)]) == command:
@@ -122,7 +122,7 @@ def parse(kind: type[BaseOrder], words: Sequence[str], *, screen: object = None)
 
 
 def missing_quotes(kind: type[BaseOrder], words: Sequence[str]) -> str:
-    """Return the advice for a refused line in which further words follow a command of one word, or ""."""
+    """Return a hint to add quotes if an option's command of several words was given without them, else ""."""
     options = [option for setting in settings(kind) for option in setting.options]
     ends = {name for option in options for name in option.names} | {"--plan", "--json", "--detach"}
     for flag in (option.flags for option in options if option.form == "command" and option.flags in words):
@@ -134,7 +134,7 @@ def missing_quotes(kind: type[BaseOrder], words: Sequence[str]) -> str:
 
 
 def following(words: Sequence[str], nodes: Sequence[str]) -> list[str]:
-    """Return completions for the line of an order that begins with these words."""
+    """Return the completions for the next word of an operation's command line."""
     kind = kind_named(words)
     if kind is None:
         commands = [about.words.split() for about in ORDERS.values()]

@@ -47,7 +47,7 @@ def boot_network_of(inventory: Inventory) -> BootNetwork | None:
 
 
 def with_recorded_network(inventory: Inventory, flake: Path | None) -> Inventory:
-    """Return the inventory with what a flake has recorded in place of what this host sees."""
+    """Return the inventory with the boot network that the flake has recorded, instead of this host's current one."""
     inventory, pxe = without_sightings(inventory), inventory.pxe
     if flake is None or not pxe.builtin:
         return inventory
@@ -71,7 +71,7 @@ def _recorded_and_current_network(inventory: Inventory, flake: Path) -> tuple[Bo
 
 
 def record_current_network(inventory: Inventory, flake: Path) -> None:
-    """Give the nodes this host's network from now on. Raises OSError."""
+    """Record this host's current network in the flake, so that the nodes are generated for it. Raises OSError."""
     _, present = _recorded_and_current_network(inventory, flake)
     write_generation_record(flake, structs.replace(read_generation_record(flake, strict=True), network=present))
 
@@ -121,7 +121,10 @@ def _recover_from_configurations(inventory: Inventory, flake: Path) -> BootNetwo
 
 
 def _boot_network_in_firewall(inventory: Inventory, configuration: str) -> IPv4Network | None:
-    """Return the first source of a node's firewall, unless isolation has left only another network there."""
+    """Return the provisioning network as read from a node's generated firewall rules, or None.
+
+    It is the first source of the rules, unless isolation has left only another network there.
+    """
     found = _FIREWALL_SOURCE_RE.search(configuration)
     others = [network.cidr for name, network in inventory.networks.items() if name != "provisioning"]
     return IPv4Network(found[1]) if found and IPv4Network(found[1]) not in others else None
@@ -133,7 +136,7 @@ def _addresses_in_unit(key: str, unit: str) -> list[IPv4Interface]:
 
 
 def _was_proxy(inventory: Inventory, flake: Path, texts: dict[str, str]) -> bool | None:
-    """Whether the configurations were generated beside another DHCP server. None if they do not show it."""
+    """Whether the configurations were generated for proxy DHCP, beside another DHCP server. None if unknown."""
     nodes = [
         node for name, node in inventory.nodes.items() if name in texts and inventory.boot_way(name) is BootWay.PXE
     ]

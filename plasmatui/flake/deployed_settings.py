@@ -100,7 +100,10 @@ class DeployedFlake:
 
 
 def read_deployed_flake(directory: Path | None) -> DeployedFlake:
-    """Read a flake's directory. Of a flake that the user wrote, only the nodes' releases and the hash count."""
+    """Read the settings that must be kept from a deployed flake's directory.
+
+    Of a flake that the user wrote, only the nodes' releases and the password hash count.
+    """
     if directory is None:
         return DeployedFlake()
     nodes = sorted(directory.glob("nodes/*"))
@@ -177,7 +180,7 @@ def is_generated_flake(directory: Path) -> bool:
 
 
 def find_replaced_flake(inventory: Inventory, kept: KeptDefaults) -> Path | None:
-    """Return the directory of the flake whose `flake.nix` and installed layouts stay."""
+    """Return the directory of the existing flake, whose `flake.nix` and installed disk layouts a new one keeps."""
     return next(filter(is_generated_flake, kept.flake_directories), inventory.flake_directory)
 
 

@@ -106,7 +106,10 @@ def _hash(text: str) -> str:
 
 
 def _tokens(text: str) -> list[str]:
-    """Formatters break lines, indent strings, and put a comma after a function's last argument."""
+    """Split Nix code into tokens, ignoring what a formatter changes.
+
+    Formatters break lines, indent strings, and put a comma after a function's last argument.
+    """
     tokens = []
     for token in _NIX_TOKEN_RE.finditer(text):
         if token["comment"] or token["indented"]:

@@ -34,7 +34,7 @@ _PORT_SETTING_RE: Final = re.compile(r"allowedTCPPorts\b[^;]*|dport\b.*accept")
 
 
 class GeneratedFirewall:
-    """The rules that the inventory calls for in a flake. A node runs them only after its next update.
+    """The firewall rules that are generated from the inventory. A node applies them only after its next update.
 
     Attributes:
         services: by node, for the nodes that have a generated configuration and any service.

@@ -32,7 +32,10 @@ def track_in_git(directory: Path, paths: Collection[str]) -> list[str]:
 
 
 def track_moves_in_git(directory: Path, moves: Mapping[str, str]) -> None:
-    """Make git track the files of moved folders under their new names, or no longer for "". Raises OSError."""
+    """Make git track the files of moved folders under their new names. Raises OSError.
+
+    A folder whose new name is "" is no longer tracked.
+    """
     if moves and directory.is_dir() and _is_in_git(directory):
         tracked = [
             path.partition("/") for path in _run_git(directory, "ls-files", "-z", "--", *moves).split("\0") if path
@@ -43,7 +46,7 @@ def track_moves_in_git(directory: Path, moves: Mapping[str, str]) -> None:
 
 
 def committed_files(directory: Path) -> frozenset[str]:
-    """Return the tracked files below a directory if its whole repository is as it was committed, and otherwise none."""
+    """Return the tracked files below a directory, or none if any tracked file of the repository has changes."""
     with contextlib.suppress(OSError):
         if _is_in_git(directory) and not _run_git(directory, "status", "--porcelain", "--untracked-files=no"):
             return frozenset(filter(None, _run_git(directory, "ls-files", "-z").split("\0")))

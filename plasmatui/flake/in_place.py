@@ -21,7 +21,7 @@ from plasmatui.pxe.render.output import RenderedFile
 
 
 def outputs_in_use(inventory: Inventory, directory: Path) -> set[str]:
-    """Return the outputs whose files in a directory are those that a site's nodes are built with."""
+    """Return the outputs ("flake", "first-boot") whose files in `directory` are used to build the nodes."""
     outputs = set()
     flake = (directory / "flake").resolve()
     if flake == inventory.flake_directory or read_generation_record(flake).digests:

@@ -75,7 +75,9 @@ def render_flake(
     new_directory: Path | None = None,
     observed_hosts: tuple[IPv4Address, ...] = (),
 ) -> dict[str, str]:
-    """Return the flake's files by path. Without `kept`, they keep what those of the inventory's flake did.
+    """Render the flake, and return the text of each file by its path.
+
+    Without `kept`, the files keep the defaults of the inventory's existing flake.
 
     Args:
         installed: the `disko.nix` of nodes that are installed with it, whatever the deployed flake has; "" for the
@@ -262,7 +264,7 @@ def _service_names_of(inventory: Inventory, node: Node) -> tuple[str, ...]:
 
 
 def describe_user_provided_services(inventory: Inventory, kept: KeptDefaults | None = None) -> list[str]:
-    """Return what the site's modules must bring, for each service of a rendered node that is not the platform's."""
+    """Describe what the site's own modules must provide, for each service that has no module of the platform."""
     names = dict.fromkeys(name for node in configurable_nodes(inventory) for name in _service_names_of(inventory, node))
     return [
         _describe_requirement(inventory.services[name])

@@ -30,7 +30,7 @@ def wanted_layout(inventory: Inventory, node: Node) -> str:
 
 
 def installed_layout(node: Node, text: str) -> str:
-    """Return the layout of a node that was installed with `text`.
+    """Return the `disko.nix` to keep for a node that was installed with the layout `text`.
 
     Only a replaced disk of a mirror is taken from the inventory: GRUB must be written to it, and no file system names
     it.

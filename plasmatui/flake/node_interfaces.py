@@ -29,7 +29,10 @@ def bond_netdev(name: str, mac: str, mode: str) -> NetworkdSettings:
 
 
 def default_route(gateway: IpAddress) -> NetworkdSettings:
-    """With GatewayOnLink, the gateway need not lie in a subnet of the interface (systemd.network(5))."""
+    """Return the networkd settings of a default route through `gateway`.
+
+    With GatewayOnLink, the gateway need not lie in a subnet of the interface (systemd.network(5)).
+    """
     return {"Gateway": str(gateway), "GatewayOnLink": True}
 
 

@@ -49,7 +49,7 @@ def networkd_units(
 
 
 def _unit_by_network_or_mac(inventory: Inventory, node: Node, networks: NetworkdSettings) -> dict[str, str]:
-    """Return the unit that has each network of a node, and each of its NICs."""
+    """Return the name of the networkd unit for each of a node's networks and MAC addresses."""
     links = inventory.links.get(node.name, Links())
     uplink = "20-production" if "20-production" in networks else "10-provisioning"
     owners = {"provisioning": "10-provisioning", "production": uplink}

@@ -61,7 +61,7 @@ REPLACED_FILES_FOLDER: Final = "flake.replaced"
 
 @dataclass(frozen=True)
 class FlakeDraft:
-    """The texts that the inventory calls for, and the state of each in the flake, by path."""
+    """The generated text of each file of the flake, and how the existing file compares with it, by path."""
 
     text_by_path: dict[str, str]
     state_by_path: dict[str, GeneratedFileState]
@@ -188,7 +188,7 @@ def update_generated_flake(
     untouched: Collection[str] = (),
     replace_edits: bool = False,
 ) -> list[str]:
-    """Write the files that the inventory has outdated, and tell git of new ones.
+    """Rewrite the flake's generated files that no longer match the inventory, and add new ones to git.
 
     Edited files stay. So do those that are not needed now, because their node may come back. Return sentences for the
     user.
@@ -300,7 +300,7 @@ def _copy_edited_files(
 
 
 def _texts_to_record(inventory: Inventory, draft: FlakeDraft, changes: Mapping[str, str]) -> dict[str, str]:
-    """Return the texts that are ours, and with which the files are compared from now on."""
+    """Return the generated texts to record, against which the files are later compared to detect edits."""
     layouts = {
         f"nodes/{node.name}": wanted_layout(inventory, node) for node in node_configs.configurable_nodes(inventory)
     }
@@ -351,7 +351,10 @@ def _current_records(inventory: Inventory, folders: Collection[str]) -> dict[str
 
 
 def copies_with_lost_edits(inventory: Inventory, nodes: Collection[str]) -> tuple[str, ...]:
-    """Return the copies that may have edits which these nodes no longer get, until the user deletes them."""
+    """Return the saved copies of overwritten files that may contain edits which these nodes no longer get.
+
+    A copy is listed until the user deletes it.
+    """
     directory = generated_flake_directory(inventory)
     folders = (directory, *(directory / "nodes" / name for name in nodes))
     copies = (copy for folder in folders for copy in read_generation_record(folder).copies)
@@ -359,7 +362,10 @@ def copies_with_lost_edits(inventory: Inventory, nodes: Collection[str]) -> tupl
 
 
 def _orphaned_local_modules(inventory: Inventory) -> list[str]:
-    """Return each `local.nix` that may not have followed a rename. Version 0.6.0 left it without a configuration."""
+    """Return each `local.nix` that may have been left behind when its node was renamed.
+
+    Version 0.6.0 left it without a configuration.
+    """
     directory = generated_flake_directory(inventory)
     found = []
     for file in sorted(directory.glob("nodes/*/local.nix")):

@@ -229,7 +229,7 @@ class EnginePaths:
     key: str
 
     def current(self) -> Path:
-        """Return the real path of the cluster's inventory now: `inventory`, unless a link to it has moved on.
+        """Return the current real path of the inventory: `inventory`, or the new target of a link that led to it.
 
         Reads files.
         """

@@ -17,7 +17,9 @@ VARIABLE: Final = "SSH_AUTH_SOCK"
 
 
 def offer(directory: Path) -> None:
-    """Offer this process's agent to the engine, if there is one of each.
+    """Offer this process's SSH agent, if it has one, to the engine through a symbolic link in `directory`.
+
+    Nothing is offered if there is no engine.
 
     Offers of agents that have ended are removed.
     """
@@ -35,7 +37,7 @@ def offer(directory: Path) -> None:
 
 
 def adopt(directory: Path) -> None:
-    """If this process has no agent that answers, take the newest offer that does.
+    """Switch this process to the newest offered SSH agent that answers, if its own agent does not answer.
 
     Programs that are started from now on get it, too. An agent that works is never replaced: people may share the
     account.

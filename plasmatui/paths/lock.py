@@ -83,7 +83,7 @@ def holder(paths: EnginePaths) -> Holder | None:
 
 
 def stray(paths: EnginePaths) -> Holder | None:
-    """Find an engine of this user by its process only.
+    """Find this user's engine for an inventory by scanning the running processes.
 
     An engine of an old release has a lock only in its runtime directory, which may differ from this one or be deleted.
     If it was deleted, `socket` is "".
