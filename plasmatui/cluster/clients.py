@@ -425,7 +425,7 @@ class ClusterClients:
             connections.expires_at = 0.0
 
     def reconnect(self, node: str) -> None:
-        """Reach a node's services as a new client would.
+        """Make the next requests to a node's services find their route again and open new connections.
 
         A firewall lets established connections pass, so those would hide a port that an update has closed.
         """

@@ -51,7 +51,7 @@ class ConnectLimiter:
         return release
 
     def make_trace_hook(self) -> HttpcoreTraceHook:
-        """Return httpcore's `make_trace_hook` extension for one request.
+        """Return httpcore's `trace` extension for one request, which holds a slot while the request connects.
 
         httpcore calls and awaits it at each of its steps.
         """

@@ -102,7 +102,7 @@ class ServiceEndpoint:
         return await self._send_on_route(request, self.route, is_mutating=is_mutating)
 
     async def find_route(self) -> ServiceRoute:
-        """Return the route, after a search unless it is known to work."""
+        """Return the route to the service. Search for one first, unless the current route is known to work."""
         if self._working_route == self.route:
             return self.route
         self._start_search(ROUTE_SEARCH_INTERVAL)
@@ -113,7 +113,7 @@ class ServiceEndpoint:
         return self.route
 
     def reset(self) -> None:
-        """Give up any tunnel, because the node may have another firewall now."""
+        """Return to the direct route without a tunnel, because the node's firewall may have changed."""
         self.cancel_search()
         self.route = ServiceRoute(self.route.address)
         self.reset_at = time.monotonic()

@@ -73,7 +73,7 @@ class JoinProgress:
 
 @dataclass(frozen=True)
 class _Refusal:
-    """A reason for a refusal.
+    """A log pattern which shows that a node's join was refused, with its finding, reason and remedy.
 
     `applies_at_any_level`: its text means a refusal at any log level, not only in an error.
     """

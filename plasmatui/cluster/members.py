@@ -163,7 +163,10 @@ async def _send_membership_change(
     already_done_statuses: Iterable[int],
     leaving_node: str = "",
 ) -> ServiceResponse:
-    """Send a change to the leader, then to the others, but only if it is certain that the one before did nothing."""
+    """Send a membership change to the leader, or else to another member.
+
+    The next member is tried only if it is certain that the previous one did nothing.
+    """
     others = [node for node in group.answering_nodes if node != group.leader_node]
     order = [group.leader_node] if group.leader_node else []
     order += sorted(others, key=lambda node: node == leaving_node)  # the member to remove is asked last

@@ -18,7 +18,7 @@ DRAINED_TEXT = "is drained"
 
 @dataclass(frozen=True)
 class GroupRemark:
-    """What the guard has to say about one raft group. `text` do not name the group."""
+    """A remark of the quorum guard about one raft group. `text` does not name the group."""
 
     group: str
     text: str
@@ -62,12 +62,12 @@ class QuorumVerdict:
 
     @property
     def warnings(self) -> tuple[str, ...]:
-        """The cautions as texts."""
+        """The cautions as `GROUP: text`, merged for groups that have the same one."""
         return merge_remarks(self.cautions)
 
 
 def merge_remarks(remarks: Iterable[GroupRemark]) -> tuple[str, ...]:
-    """Return texts of the form `GROUP: words`, with one text for all groups of which the same is said."""
+    """Format remarks as `GROUP: text`, and merge groups that have the same remark into one text."""
     groups: dict[str, list[str]] = {}
     for remark in dict.fromkeys(remarks):
         groups.setdefault(remark.text, []).append(remark.group)
@@ -170,7 +170,7 @@ def check_quorum_after_removal(
 def _check_group_after_removal(
     group: RaftGroup, leaving_nodes: frozenset[str], out_of_service: frozenset[str], inventory_voters: frozenset[str]
 ) -> QuorumVerdict:
-    """Check one group without its leavers. The result's `group` is "" if none of them votes there."""
+    """Check one group without the leaving nodes. The result's `group` is "" if none of them votes there."""
     inventory_voters = group.expected_voters(inventory_voters)
     if not group.is_readable or not group.voters:
         return _verdict_for_unreadable_group(group, leaving_nodes & inventory_voters)

@@ -17,7 +17,7 @@ MAX_TRIES: Final = 4
 async def recheck_until_sure(
     check: Callable[[], Awaitable[T]], is_doubtful: Callable[[T], bool], paused_seconds_since: HostPauseSeconds
 ) -> T | None:
-    """Return the first result that is not doubtful, or the second one that is.
+    """Run a check, and repeat it if its result is doubtful. A second doubtful result is accepted.
 
     A try during which this host was paused does not count. Return None if that happened so often that nothing is known.
     """

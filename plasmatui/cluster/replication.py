@@ -108,7 +108,10 @@ def _etcd_probe(clients: ClusterClients, service: str) -> _ReplicationProbe:
 
 
 def _key_value_probe(clients: ClusterClients, service: str, query: str) -> _ReplicationProbe:
-    """For Chainfire or Consul. `query`: makes a member answer from its own data."""
+    """Return a replication probe for the key-value API of Chainfire or Consul.
+
+    `query`: the URL query that makes a member answer from its own data.
+    """
     value = f"{int(time.time())} {secrets.token_hex(8)}"
 
     async def has(node: str) -> bool:

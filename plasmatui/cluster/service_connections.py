@@ -83,7 +83,7 @@ class ServiceConnections:
     async def send(
         self, method: str, port: int, path: str, body: Mapping[str, object] | None, token: str, max_body_bytes: int
     ) -> HttpReply:
-        """Send any request."""
+        """Send a request of any method through httpx, and return the answer."""
         extensions: dict[str, object] = {"sni_hostname": self.host_name, "timeout": _HTTPX_TIMEOUT.as_dict()}
         if self._transport is None:
             self._transport = httpx.AsyncHTTPTransport(
@@ -99,7 +99,7 @@ class ServiceConnections:
         return await _send_with_httpx(self._transport, request, max_body_bytes)
 
     async def end_request(self) -> None:
-        """End a request."""
+        """Count a request as finished, and close retired connections after the last one."""
         self.active_requests -= 1
         if self.is_retired and not self.active_requests:
             await self.close()

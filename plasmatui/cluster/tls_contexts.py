@@ -32,7 +32,7 @@ class TlsContextCache:
         """Return the context for a service.
 
         Raises:
-            TrustError: the CA's file cannot be read, or the pin is invalid.
+            TlsConfigError: the CA's file cannot be read, or the pin is invalid.
         """
         cached = self._contexts.get(verify_tls)
         if cached is not None:
@@ -46,7 +46,7 @@ class TlsContextCache:
         """Return a separate context that also presents a client certificate.
 
         Raises:
-            TrustError: as `get_context`, or the certificate and its key cannot be used.
+            TlsConfigError: as `get_context`, or the certificate and its key cannot be used.
         """
 
         def build() -> ssl.SSLContext:

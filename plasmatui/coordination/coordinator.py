@@ -67,7 +67,7 @@ class FactSharing(Protocol):
         """Write a fact as soon as the store can be reached. The last write of any engine wins."""
 
     def is_queued(self, key: str) -> bool:
-        """Whether a fact of `queue_fact` has yet to be written."""
+        """Whether a fact that was passed to `queue_fact` is still waiting to be written."""
 
     def queue_audit_line(self, line: AuditLine) -> None:
         """Write an audit line as soon as the store can be reached."""
@@ -168,7 +168,7 @@ class Coordinator(Protocol):
         """
 
     async def run(self) -> None:
-        """Take part until cancelled.
+        """Keep coordinating with the other engines until cancelled.
 
         This releases everything that no operation of the engine needs, so call it only after the previous engine's
         operations were resumed.

@@ -116,12 +116,12 @@ class EtcdSession:
 
     @property
     def is_alive_comparison(self) -> dict[str, str]:
-        """The comparison, for a transaction, that other engines see this one as running."""
+        """The condition for an etcd transaction that holds only while other engines see this one as running."""
         own = encode_for_etcd(f"{self.prefix}engines/{self.id}")
         return {"key": own, "target": "LEASE", "result": "EQUAL", "lease": self.lease_id or "-1"}  # 0: no such key
 
     async def read_while_alive(self, *names: str) -> list[dict[str, Any] | None]:
-        """Read keys while other engines see this one as running, and for some seconds more.
+        """Read keys, and confirm that other engines see this one as running now and for some seconds more.
 
         None of them takes its nodes in that time. Return None for a missing key. Raises `CoordinationError`.
         """
@@ -170,7 +170,7 @@ class EtcdSession:
                 self.token_base = await self._read_token_base()
 
     async def _read_token_base(self) -> int:
-        """Read the base of this etcd's tokens.
+        """Read the base number of this etcd's fencing tokens, and create it if it is missing.
 
         It is the minute in which the etcd was first used, multiplied so that it exceeds any revision.
         """

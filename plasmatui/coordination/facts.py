@@ -34,7 +34,10 @@ EtcdCall: TypeAlias = Callable[[str, Mapping[str, Any]], Awaitable[dict[str, Any
 
 
 class StoredFact(msgspec.Struct, frozen=True):
-    """A stored fact. `value`: one of the engine's own structs. `marks`: of the machine that it is about."""
+    """A fact as it is stored in etcd, with the engine and host that wrote it.
+
+    `value`: one of the engine's own structs. `marks`: what identifies the machine that the fact is about.
+    """
 
     engine: str = ""
     host: str = "?"

@@ -92,7 +92,7 @@ class BootJournal:
         boots: Iterable[BootTimeline] = (),
         durations: Iterable[StageDuration] = (),
     ) -> None:
-        """Store all of this in one transaction.
+        """Store signals, log positions, boots and stage durations in one transaction.
 
         Otherwise a log line could be counted twice or never after a restart.
         """
@@ -146,7 +146,10 @@ def _read_stored_data(connection: sqlite3.Connection) -> StoredBootData:
 
 
 def _read_durations(connection: sqlite3.Connection, last_boots: Mapping[str, int]) -> tuple[StageDuration, ...]:
-    """Return the durations that are still needed. Those of a node's last boot keep it from being counted again."""
+    """Return the latest durations of each profile and stage, and those of each node's last boot.
+
+    The latter keep that boot from being counted again.
+    """
     query = "SELECT node, boot, profile, stage, seconds FROM durations ORDER BY number DESC LIMIT ?"
     counts: dict[tuple[str, str], int] = {}
     found = []
@@ -158,7 +161,7 @@ def _read_durations(connection: sqlite3.Connection, last_boots: Mapping[str, int
 
 
 def _decode_boot_or_placeholder(node: str, boot_number: int, blob: bytes) -> BootTimeline:
-    """Return a boot.
+    """Decode a stored boot, or return an empty placeholder for it.
 
     If another version wrote it and it cannot be read, only its number is kept, so that it is not reused.
     """

@@ -1,4 +1,4 @@
-"""Read the steps of records in format 1 (up to 0.3.0), whose id and message held what are fields now.
+"""Read the steps of records in format 1 (up to 0.3.0), which kept today's fields in a step's id and message.
 
 This is the only code that takes the id or the message of a step apart.
 """

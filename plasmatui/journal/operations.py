@@ -142,7 +142,7 @@ def _select_node_rows(connection: sqlite3.Connection, number: int) -> list[tuple
 
 
 def _header_with_nodes_inline(connection: sqlite3.Connection, number: int, blob: Any) -> Any:
-    """Return a header with its rows inside, whatever else they hold.
+    """Return an operation's encoded header with its node rows embedded, including fields that are unknown.
 
     Of a damaged row the node's name is kept, so that the node stays reserved.
     """
@@ -164,7 +164,10 @@ def _header_with_nodes_inline(connection: sqlite3.Connection, number: int, blob:
 def read_as_cancelled(
     connection: sqlite3.Connection, number: int, cancelled_at: float, text: str
 ) -> tuple[float, bytes]:
-    """Return begin and record of an operation of any version, marked as cancelled and with its nodes inside."""
+    """Return the start time and encoded record of an operation of any version, marked as cancelled.
+
+    The record has its nodes embedded.
+    """
     for _, begin, _, blob in _select_headers(connection, "number = ?", (number,)):
         return begin, mark_cancelled(_header_with_nodes_inline(connection, number, blob), cancelled_at, text)
     return 0.0, b""

@@ -86,7 +86,10 @@ def is_fully_understood(record: OperationRecord) -> bool:
 
 
 def interpret_decoded_record(record: OperationRecord, *, has_ended: bool, unknown_reason: str = "") -> OperationRecord:
-    """Return a decoded record as `read_record` does. `unknown_reason`: what was already found not to be readable."""
+    """Upgrade a decoded record, or mark it as held or failed if this version cannot continue it.
+
+    The result is that of `read_record`. `unknown_reason`: what was already found not to be readable.
+    """
     unknown_reason = unknown_reason or _why_cannot_continue(record)
     if not unknown_reason:
         record = _with_current_step_names(record)

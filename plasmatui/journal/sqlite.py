@@ -86,7 +86,7 @@ class _WriteBatch:
 
 
 class SqliteJournal:
-    """The `Journal` in a SQLite file, with a thread that writes.
+    """The `JournalStore` in a SQLite file, with a thread that writes.
 
     Args:
         path: the database file; its directory must exist.

@@ -137,7 +137,10 @@ def all_cause_kinds() -> list[CauseKind]:
 
 @cache
 def _weight_patterns() -> PatternTable[int | str]:
-    """Return the patterns of boilerplate and of harmless words, each as its own value, and those of weights."""
+    """Return the table of patterns that rate a line: boilerplate, harmless words and alarming words.
+
+    The value of the first two is the pattern itself, and that of an alarming word is its weight.
+    """
     return PatternTable(
         [
             (_BOILERPLATE_PATTERN, _BOILERPLATE_PATTERN),
@@ -164,7 +167,7 @@ def alarm_weight(raw: bytes) -> int | None:
 
 
 def words_without_values(text: str) -> str:
-    """Return the words of a line without its numbers, addresses and times: what it has in common with its like."""
+    """Return the words of a line without its numbers, addresses and times, so that similar lines compare equal."""
     return " ".join(_WORD_RE.findall(text[:_MAX_JUDGED_CHARS]))
 
 

@@ -86,5 +86,8 @@ def _as_substrings(run: str) -> Substrings:
 
 
 def _score_substrings(cost_per_text: float, texts: Substrings) -> float:
-    """The longer the shortest text, the fewer lines have it. Each further text has a `cost_per_text`."""
+    """Rate how well a set of substrings filters lines. A higher score is better.
+
+    The longer the shortest text, the fewer lines have it. Each text costs `cost_per_text`.
+    """
     return min(map(len, texts)) - cost_per_text * len(texts) if texts else 0.0

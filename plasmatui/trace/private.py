@@ -131,7 +131,10 @@ def known_quotations() -> tuple[PrivateQuotation, ...]:
 
 
 def subscribe(listener: Callable[[bool], None]) -> None:
-    """Call `listener` in any thread after each new quotation, with whether older ones were forgotten for it."""
+    """Register a listener that is called whenever a new private text is remembered.
+
+    It may be called in any thread. Its argument says whether older texts were forgotten to make room.
+    """
     _registry.listeners.append(listener)
 
 

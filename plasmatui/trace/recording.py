@@ -30,7 +30,10 @@ class RecordingLevel(Enum):
 
 
 class RequestCause(msgspec.Struct, frozen=True):
-    """On whose behalf requests are sent. Monitoring has neither a client nor an operation."""
+    """The client, operation, node and step on whose behalf requests are sent.
+
+    Monitoring has neither a client nor an operation.
+    """
 
     client: int = 0
     operation: int = 0
@@ -119,7 +122,10 @@ TraceListener = Callable[[TraceRecord], None]
 
 
 class TraceScope(msgspec.Struct):
-    """`warning`: about the last answer in this scope that was tolerated, but not understood."""
+    """The context of a block of code for the trace: the cause of its requests, and the enclosing scope.
+
+    `warning` is about the last answer in this scope that was tolerated, but not understood.
+    """
 
     cause: RequestCause
     outer: TraceScope | None

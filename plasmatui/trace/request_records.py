@@ -68,7 +68,10 @@ def local_command_record(argv: Sequence[str], *, node: str = "", is_private: boo
 
 
 def login_record(protocol: str, node: str) -> TraceRecord:
-    """Of a login, only its `stages` are recorded, whether it worked, and our own message if it did not."""
+    """Make the record for a login.
+
+    Only its `stages` are recorded, whether it worked, and our own message if it did not.
+    """
     return TraceRecord(protocol, node, "(login)", RecordingLevel.ERRORS)
 
 
@@ -87,7 +90,10 @@ def redfish_record(node: str, method: str, path: str, body: Mapping[str, object]
 
 
 def redfish_login_record(node: str, path: str, username: str) -> TraceRecord:
-    """A refusal is recorded, since the password that it may quote is known. An accepted login has the token."""
+    """Make the record for a Redfish login, which keeps the answer only if the login is refused.
+
+    A refusal is recorded, since the password that it may quote is known. An accepted login has the token.
+    """
     body = msgspec.json.encode({"UserName": username, "Password": MASK_TEXT})
     return TraceRecord("redfish", node, f"POST {path}", RecordingLevel.REFUSAL, body)
 

@@ -50,7 +50,7 @@ def how_to_report(node: str) -> str:
 
 
 def report_not_understood(answer: bytes | str, reason: str, *, with_excerpt: bool = False) -> str:
-    """Mark the exchange that has just returned `answer`, so that polls do not push it out of the trace.
+    """Mark the exchange that returned `answer` as not understood, so that polls do not push it out of the trace.
 
     Return the end of an error message: the request, and how to report it. Return "" if the trace lacks the exchange.
     With `with_excerpt` it begins with an excerpt, unless the answer is kept out of the trace.
@@ -74,7 +74,10 @@ def report_tolerated_answer(node: str, request: str, message: str) -> None:
 
 
 def report_bmc_failure(node: str, message: str) -> None:
-    """Mark the answer of a BMC that has just led to an error. A status alone is no mark, since many are routine."""
+    """Mark a BMC's last answer in the trace as the cause of an error.
+
+    An error status alone does not mark an answer, since many are routine.
+    """
     record = recording.last_record_of(node)
     if (
         record is None

@@ -82,7 +82,10 @@ class BootServerStates:
         self._services_with_logs.update(_services_of(signal))
 
     def _learn_server_address(self, ack: Signal) -> None:
-        """Most logs do not name their own server. The request that it acknowledges does."""
+        """Record the address of the DHCP server that sent an ACK.
+
+        Most logs do not name their own server, but the request that it acknowledges does.
+        """
         request = self._last_dhcp_request
         address = ack.server or (request.server if request is not None and request.mac == ack.mac else "")
         if address and len(self.dhcp_server_addresses) < MAX_SERVER_ADDRESSES:
@@ -105,7 +108,7 @@ class BootServerStates:
         return max(0.0, self._last_line_at - timestamp) if timestamp is not None else 0.0
 
     def stop_messages(self, service: str, boot_began_at: float | None) -> list[Signal]:
-        """Return the last messages of a server that is not running, the reason first, else nothing.
+        """Return the last messages of a stopped server, the reason first, or nothing if it is running.
 
         A normal stop after the boot began is ignored: logs are often collected after stopping the server.
         """
@@ -116,7 +119,7 @@ class BootServerStates:
         return lines if before or any(line.text for line in lines) else []
 
     def current_problems(self) -> list[Signal]:
-        """Return all that the servers report about themselves and that still holds, the failed starts first."""
+        """Return the unresolved problems that the servers report about themselves, failed starts first."""
         down = [line for service in BOOT_SERVICES for line in self.stop_messages(service, None)[:1]]
         return list(dict.fromkeys((*down, *reversed(self._troubles.values()))))
 

@@ -182,7 +182,7 @@ def _console_signal_starts_new_boot(facts: BootFacts, signal: Signal) -> bool:
 
 
 def _had_another_boot_id(facts: BootFacts, signal: Signal) -> bool:
-    """Whether the boot id before this new one was that of the current boot."""
+    """Whether the current boot had the previous boot id, so that this new id means a new boot."""
     if facts.is_reboot_requested or facts.has_any(
         SignalKind.BOOT_ID, SignalKind.REBOOT, SignalKind.POWER_OFF, SignalKind.PANIC
     ):

@@ -1,4 +1,4 @@
-"""Decide whether a boot has stopped for good.
+"""Decide whether a boot has stopped permanently.
 
 Operations end on this verdict, and power is cut on it, so a guess never counts.
 """
@@ -93,7 +93,7 @@ def found_no_boot_device(case: BootCase) -> bool:
 
 
 def is_dead_end(case: BootCase, findings: tuple[Finding, ...]) -> bool:
-    """Whether the boot has stopped for good; see `BootTimeline.dead_end`."""
+    """Whether the boot has stopped permanently; see `BootTimeline.dead_end`."""
     answers = case.stages.facts.groups_of(SignalKind.BOOT_ID, SignalKind.STAGE_DONE)
     logins = [mark.last_order for mark in answers if is_login_to_own_system(mark.last)]
     if max([case.last_order_of(SignalKind.LOGIN, SignalKind.SSH_UP), *logins]) > case.last_order_of(

@@ -432,7 +432,7 @@ class BootFacts:
 
     @property
     def was_found_running(self) -> bool:
-        """Whether nothing was seen of how this boot began."""
+        """Whether the machine was already running when it was first seen, so that the start of its boot is unknown."""
         starts = (SignalKind.FIRMWARE, SignalKind.DISK_LOADER, SignalKind.KERNEL, SignalKind.INITRD)
         return self.boot_number == 1 and not self.fetch_level and not self.has_any(*starts)
 

@@ -25,7 +25,7 @@ class JobError(Exception):
 
 
 def start_job(job: ParallelJob) -> Iterator[bytes]:
-    """Start a job in a new process and return its pieces as they come. Raises JobError."""
+    """Start a job in a new process, and return an iterator over its output chunks. Raises JobError."""
     context = get_context("fork")
     receive, send = context.Pipe(duplex=False)
     process = context.Process(target=_run_in_child_process, args=(job, send), daemon=True)
@@ -49,7 +49,7 @@ def start_job(job: ParallelJob) -> Iterator[bytes]:
 
 
 def run_jobs_in_order(jobs: Iterable[ParallelJob | None]) -> Iterator[Iterator[bytes] | None]:
-    """Yield the pieces of each job in order, None for no job. As many jobs run at once as there are cores."""
+    """Run jobs in parallel, one per core, and yield each job's output in order (None for a job that is None)."""
     waiting = iter(jobs)
     running = deque(job and start_job(job) for job in islice(waiting, CPU_COUNT))
     while running:

@@ -64,7 +64,7 @@ _INSTALLER_LOGIN_CODES = ("installer", "installer-or-system")
 
 
 def _is_network_loader_error(error: SignalGroup) -> bool:
-    """Whether a loader's error shows that it uses the network. Most read the same if it runs from a disk."""
+    """Whether a loader's error shows that it uses the network. Most errors look the same in a boot from disk."""
     return error.first.code in _NETWORK_ERROR_CODES or _NETWORK_WORD_RE.search(error.first.evidence.text) is not None
 
 

@@ -29,7 +29,10 @@ _BOOT_END_KINDS: Final = frozenset({SignalKind.REBOOT, SignalKind.POWER_OFF, Sig
 
 
 class GoodBootLines:
-    """The shapes of alarming lines in boots that came up, of any node. The oldest are forgotten first."""
+    """The alarming lines, without their values, that successful boots of any node printed.
+
+    The oldest are forgotten first.
+    """
 
     def __init__(self) -> None:
         self._shapes: dict[str, None] = {}

@@ -338,9 +338,9 @@ class BootTimelineBuilder:
 
 
 def _leaves_network_boot(facts: BootFacts, signal: Signal) -> bool:
-    """Whether a boot that has tried the network continues with a boot loader.
+    """Whether a signal shows that a boot which tried the network now continues with a loader from disk.
 
-    The rules then excuse what went before.
+    The rules then excuse the earlier failures.
     """
     if signal.kind is not SignalKind.DISK_LOADER or facts.has_any(SignalKind.DISK_LOADER):
         return False

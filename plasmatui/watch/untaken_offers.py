@@ -60,7 +60,7 @@ class BootOfferTracker:
             )
 
     def offers_without_request(self, since: float, own_address: str) -> list[BootOffer]:
-        """Return the offers since a time after which no machine at all has reached the servers, the newest first.
+        """Return the boot offers since `since` that no TFTP or HTTP request of any machine followed, newest first.
 
         This host's own checks do not count, because they pass no firewall.
         """

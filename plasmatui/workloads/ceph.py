@@ -1,4 +1,4 @@
-"""Ceph, through `ceph`. Data is not moved: a host gets the flag `is_set`, so that Ceph waits for its OSDs.
+"""Ceph, through `ceph`. Data is not moved: a host gets the flag `noout`, so that Ceph waits for its OSDs.
 
 Ceph says which daemons run on which host (`node ls`), and whether they may stop (`ok-to-stop`). The CRUSH map is read
 only to name the place of the flag.
@@ -114,7 +114,7 @@ class _DaemonsByHost(msgspec.Struct, frozen=True):
 
 @dataclass(frozen=True)
 class _NooutFlag:
-    """Where a node's `is_set` is set: a host of the CRUSH map, or a single OSD such as `osd.3`."""
+    """The state of a node's `noout` flag on one target: a host of the CRUSH map, or a single OSD such as `osd.3`."""
 
     target: str
     is_set: bool
@@ -213,7 +213,10 @@ class CephWorkload:
     async def find_blockers(
         self, nodes: frozenset[str], out_of_service: frozenset[str], *, is_abrupt: bool
     ) -> tuple[WorkloadBlocker, ...]:
-        """A host that we drained counts as out while its OSDs still run: it may be switched off at any time."""
+        """Return why Ceph's daemons on these nodes may not stop.
+
+        A host that we drained counts as out while its OSDs still run: it may be switched off at any time.
+        """
         cluster = await self._get_cluster()
         for node in nodes:
             require_known_facts(self._facts_of_node(node, cluster, 0.0))

@@ -61,7 +61,7 @@ class WorkloadObjection:
 
 @dataclass(frozen=True)
 class WorkloadObjections:
-    """What the clusters have against a plan.
+    """The reasons why the clusters block a plan.
 
     Attributes:
         for_all_nodes: set if they refuse every node that they were asked about.
@@ -94,7 +94,7 @@ class WorkloadGuard:
     async def check_plan(
         self, nodes: frozenset[str], impact: WorkloadImpact, *, all_at_once: bool
     ) -> WorkloadObjections:
-        """Return what the clusters have against a plan. Nodes that operations work on are waited for later."""
+        """Return why the clusters block a plan. Nodes that other operations work on are waited for later."""
         clusters = self._clusters_of(nodes) if impact else []
         if not clusters:
             return WorkloadObjections({})
@@ -165,7 +165,7 @@ class WorkloadGuard:
         return tuple(each for found in await asyncio.gather(*map(check_cluster, asked)) for each in found)
 
     def _undetected_outages(self) -> frozenset[str]:
-        """Return the nodes that a cluster may still take for ready.
+        """Return the nodes that are down, although a cluster may still report them as ready.
 
         They are off, or were disrupted a moment ago and are not known to be back.
         """
@@ -179,7 +179,7 @@ class WorkloadGuard:
         return frozenset((*off, *self._recently_disrupted))
 
     def _registration_key(self, node: str) -> object:
-        """Return what changes when a node has registered after a boot, or was put back by its operation."""
+        """Return a value that changes when a node registers after a boot, or its operation undrains it."""
         state = self._get_node_states().get(node) or NodeState(node)
         return tuple((each.boot, each.ours) for each in state.facts.workloads if each.ready is not None)
 
@@ -193,7 +193,7 @@ def _merge_objections(found: Collection[WorkloadObjection]) -> WorkloadObjection
 
 
 def _summarise_cluster(facts_by_node: Mapping[str, WorkloadFacts]) -> str:
-    """Return how a cluster stands: "kubernetes: 2 of 3 nodes ready; n3 (NotReady)". "" if that is not known."""
+    """Return a cluster's state in one line, "" if unknown: "kubernetes: 2 of 3 nodes ready; n3 (NotReady)"."""
     if all(each.problem for each in facts_by_node.values()):
         return ""
     not_ready = [f"{node} ({each.state})" for node, each in facts_by_node.items() if not each.ready or each.cordoned]

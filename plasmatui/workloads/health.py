@@ -11,7 +11,10 @@ from plasmatui.workloads.workload import WORKLOAD_UNREADABLE_ID
 def health_from_workload_facts(
     node: str, service: str, facts: WorkloadFacts | None, *, is_powered_off: bool = False
 ) -> ServiceHealth:
-    """Return the health. A cordon is no fault, and neither is a node that is off and therefore not ready."""
+    """Return a node's service health from what its cluster reports.
+
+    A cordon is not a fault, and neither is a node that is off and therefore not ready.
+    """
     if facts is None:
         return ServiceHealth(node, service, message="not asked yet")
     if facts.problem:

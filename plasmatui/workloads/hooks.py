@@ -29,7 +29,7 @@ _STEP_TEXT_BY_HOOK: Final = {
 
 
 def hooks_of(inventory: Inventory, node: str) -> dict[str, Mapping[str, OwnCommand]]:
-    """Return the hooks that hold for a node: those for all nodes under "", and those of its services by name."""
+    """Return the hooks that apply to a node: those for all nodes under "", and those of its services by name."""
     found: dict[str, Mapping[str, OwnCommand]] = {"": inventory.hooks}
     profile = inventory.profiles.get(inventory.nodes[node].profile)
     for name in profile.services if profile is not None else ():
@@ -41,7 +41,7 @@ def hooks_of(inventory: Inventory, node: str) -> dict[str, Mapping[str, OwnComma
 
 
 def inventory_key_of_hook(service: str, hook: str) -> str:
-    """Return where a hook stands in the inventory."""
+    """Return the inventory key under which a hook is defined."""
     return f"services.{service}.{hook}" if service else f"hooks.{hook}"
 
 

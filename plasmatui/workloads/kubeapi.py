@@ -139,7 +139,7 @@ class Pod(_ApiObject, frozen=True):
 
     @property
     def unique_key(self) -> tuple[str, str]:
-        """Differs for a StatefulSet's new pod of the same name."""
+        """The pod's name and UID, which tell it apart from a StatefulSet's new pod of the same name."""
         return self.qualified_name, self.metadata.uid
 
     @property
@@ -153,7 +153,7 @@ class Pod(_ApiObject, frozen=True):
 
     @property
     def is_healthy(self) -> bool:
-        """Whether a budget counts it."""
+        """Whether the pod is ready and not terminating, so that a disruption budget counts it as healthy."""
         return _is_ready(self.status.conditions) and not self.is_terminating
 
     @property
@@ -232,7 +232,7 @@ class PodPlacement(_ApiObject, frozen=True):
 
 
 class ObjectOutline(_ApiObject, frozen=True):
-    """What says whom an object concerns, if the rest of it is not understood."""
+    """The name and node of an API object, which are read if the rest of it is not understood."""
 
     metadata: ObjectName
     spec: PodPlacement = PodPlacement()

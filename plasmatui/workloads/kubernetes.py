@@ -75,7 +75,10 @@ _MULTIPLE_BUDGETS_ERROR: Final = b"more than one PodDisruptionBudget"
 
 @dataclass
 class _PodsToEvict:
-    """What a drain has to move, by Kubernetes' name of the node. `unreadable_by_node`: nodes with an odd pod."""
+    """The pods that a drain has to evict, by Kubernetes' name of the node.
+
+    `unreadable_by_node`: nodes with a pod whose description is not understood.
+    """
 
     by_node: dict[str, list[Pod]] = field(default_factory=dict)
     unreadable_by_node: dict[str, UnreadableItem] = field(default_factory=dict)
@@ -86,7 +89,7 @@ class _PodsToEvict:
 
 @dataclass
 class _Budgets:
-    """By namespace.
+    """The pod disruption budgets of a cluster, by namespace.
 
     `unreadable_by_namespace`: the name of a budget that is not understood. It may cover any pod there.
     """
@@ -306,7 +309,7 @@ class KubernetesWorkload:
         out_of_service: frozenset[str],
         listing: MemberListing[KubernetesNode],
     ) -> tuple[WorkloadBlocker, ...]:
-        """Refuse to take the last nodes that take pods. A cluster of one node has nothing to protect."""
+        """Return a blocker if no schedulable node would remain. A cluster of one node has nothing to protect."""
         listed, strangers = listing.member_by_node, listing.unknown_members.values()
         schedulable = {name for name, node in listed.items() if node.is_schedulable}
         remaining = schedulable - leaving_nodes.keys() - out_of_service
@@ -401,7 +404,10 @@ class KubernetesWorkload:
         return (*self._kubectl_argv, "patch", f"node/{node}", f"--field-manager={OUR_CORDON_NAME}", "-p", patch)
 
     async def _evict(self, pod: Pod, evictions: EvictionState) -> bool:
-        """Ask for an eviction. The UID spares a StatefulSet's new pod of the same name."""
+        """Request a pod's eviction, and return whether it was accepted.
+
+        The UID spares a StatefulSet's new pod of the same name.
+        """
         about = pod.metadata
         eviction = {
             "apiVersion": "policy/v1",
@@ -428,7 +434,7 @@ class KubernetesWorkload:
 
 
 class KubernetesDrain:
-    """The cluster as one drain of one node sees it. See `Workload`."""
+    """The `Workload` for one drain of one Kubernetes node. It keeps the state of that drain's evictions."""
 
     def __init__(self, cluster: KubernetesWorkload) -> None:
         self.name = cluster.name
@@ -464,7 +470,10 @@ def _why_budget_blocks(pod: Pod, budgets: _Budgets) -> str:
 def _blockers_for_violated_budgets(
     pods: list[Pod], absent_pods: list[Pod], budgets: _Budgets, node_names: str
 ) -> list[WorkloadBlocker]:
-    """Return the budgets that break if `pods` end, besides `absent_pods` that are as good as gone."""
+    """Return a blocker for each disruption budget that is violated if `pods` end.
+
+    `absent_pods` count as lost too, since they are as good as gone.
+    """
     healthy = [pod for pod in pods if pod.is_healthy]
     hit = {str(budget): budget for pod in healthy for budget in budgets.covering(pod)}
     lost = Counter(str(budget) for pod in (*pods, *absent_pods) if pod.is_healthy for budget in budgets.covering(pod))

@@ -93,7 +93,9 @@ class PlasmaVmcDrain:
         ), None
 
     async def read_facts(self, nodes: Collection[str] | None = None) -> Mapping[str, WorkloadFacts]:
-        """There is no call for the whole cluster, since a node may list only its own VMs.
+        """Return the VMs that remain on each of these nodes.
+
+        There is no call for the whole cluster, since a node may list only its own VMs.
 
         For polls, see `vm_facts_from_health`.
         """
@@ -135,7 +137,10 @@ class PlasmaVmcDrain:
         return found
 
     async def cordon(self, node: str) -> tuple[str, ...]:
-        """Each VM's new host is chosen right before its migration: others may drain at the same time."""
+        """Check the running migration, and start the next one when it has ended. Return lines for the log.
+
+        Each VM's new host is chosen right before its migration: others may drain at the same time.
+        """
         done = await self._check_current_migration(node)
         if self._current_move is not None:
             return done

@@ -14,7 +14,10 @@ from plasmatui.model.operation import NodePlan
 
 @dataclass(frozen=True)
 class DrainPreview:
-    """`moves`: the work that leaves the node. `notes`: what may hold the drain up. `details`: each move."""
+    """What the drain of a node would do.
+
+    `moves`: the work that leaves the node. `notes`: what may hold the drain up. `details`: each move.
+    """
 
     moves: tuple[Work, ...] = ()
     notes: tuple[str, ...] = ()

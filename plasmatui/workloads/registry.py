@@ -38,7 +38,7 @@ async def _refuse_to_run_hook(step: str, command: OwnCommand) -> None:
 
 @dataclass(frozen=True)
 class DrainContext:
-    """What an operation gives the workloads of one node. A plan gives nothing.
+    """The context that an operation passes to the workloads of one node. A plan uses the defaults.
 
     Attributes:
         drained_together: nodes that are drained at the same time, and take no VMs.
@@ -78,7 +78,10 @@ class WorkloadRegistry:
         self._services_in_use: frozenset[str] = frozenset()
 
     def clusters(self) -> tuple[ClusterWorkload, ...]:
-        """Return the workloads that are asked as a whole. Ceph is last, because the others may keep data there."""
+        """Return the cluster-wide workloads: Kubernetes, Slurm and Ceph.
+
+        Ceph is last, because the others may keep data there.
+        """
         inventory = self._inventory()
         if inventory is not self._cached_inventory:
             self._cached_inventory = inventory

@@ -60,7 +60,10 @@ _RESUME_PING_WAIT_SECONDS: Final = 10
 
 @dataclass(frozen=True)
 class _SlurmNode:
-    """A node of `scontrol show nodes`. `flags`: its state and the flags of it. `slurmd_start_time`: when slurmd did."""
+    """A node as `scontrol show nodes` reports it.
+
+    `flags`: its state together with that state's flags. `slurmd_start_time`: when slurmd started.
+    """
 
     name: str
     state: str
@@ -86,7 +89,10 @@ class _SlurmNode:
 
     @property
     def is_ready(self) -> bool:
-        """A cordoned node is DOWN after its reboot until it is resumed. That is no fault of it."""
+        """Whether the node responds, is validly registered, and is not DOWN unless it is cordoned.
+
+        A cordoned node is DOWN after its reboot until it is resumed. That is not a fault.
+        """
         return self.is_responding and "INVALID_REG" not in self.flags and (self.is_cordoned or "DOWN" not in self.flags)
 
 
@@ -139,7 +145,10 @@ class SlurmWorkload:
     async def find_blockers(
         self, nodes: frozenset[str], out_of_service: frozenset[str], *, is_abrupt: bool
     ) -> tuple[WorkloadBlocker, ...]:
-        """Refuse to kill jobs. All nodes may be drained together: jobs then wait in the queue."""
+        """Return a blocker for each node whose running jobs an abrupt stop would kill.
+
+        All nodes may be drained together: jobs then wait in the queue.
+        """
         found = {node: require_known_facts(facts) for node, facts in (await self.read_facts(sorted(nodes))).items()}
         return tuple(
             WorkloadBlocker(

@@ -62,7 +62,7 @@ class WorkloadError(Exception):
 
 @dataclass(frozen=True)
 class WorkloadBlocker:
-    """Why nodes may not be out. `is_permanent`: waiting does not end it; a person has to act."""
+    """A reason why nodes may not go out of service. `is_permanent`: waiting does not help; a person has to act."""
 
     text: str
     is_permanent: bool = False
@@ -132,7 +132,7 @@ def caching_cluster_reads() -> Iterator[None]:
 
 
 async def read_cached(key: Hashable, read: Callable[[], Awaitable[T]]) -> T:
-    """Read something, unless the current `caching_cluster_reads` has it under this key."""
+    """Return the result of `read`, cached under `key` within the current `caching_cluster_reads` block."""
     taken = _CURRENT_READ_CACHE.get()
     answers = taken.answers if taken is not None and taken.answers is not None else {}
     if key not in answers:
@@ -228,7 +228,7 @@ class ClusterMembership:
         return ""
 
     def match_to_nodes(self, listed: Iterable[tuple[str, Iterable[str], T | UnreadableItem]]) -> MemberListing[T]:
-        """Sort members, given with name and aliases."""
+        """Match a cluster's members, each given with its name and aliases, to the nodes of the inventory."""
         listing: MemberListing[T] = MemberListing({}, {}, {})
         for name, aliases, member in listed:
             node = self.node_of(name, aliases)
@@ -246,7 +246,7 @@ class ClusterMembership:
         return listing
 
     def facts_for_missing(self, node: str, listing: MemberListing[T], now: float) -> WorkloadFacts:
-        """Return the facts of a node that is not among those `member_by_node`."""
+        """Return the facts of a node that is unreadable or not listed, and so not in `listing.member_by_node`."""
         if node in listing.unreadable_by_node:
             return self.facts_for_unreadable(node, listing.unreadable_by_node[node], now)
         return self.facts_for_unlisted(node, listing.unknown_members, now)

@@ -374,9 +374,9 @@ class EtcdClient:
     async def _send_trying_each_name(
         self, pool: httpx.AsyncClient, request: httpx.Request, member_url: str
     ) -> httpx.Response:
-        """Send a request and return the answer before its body is read.
+        """Send a request, trying each of the member's names until one matches its certificate.
 
-        Check that the member's certificate has one of its names.
+        The answer is returned before its body is read.
         """
         names = self._certificate_names_by_endpoint.get(member_url, [])
         for tries in range(len(names), -1, -1):

@@ -48,7 +48,10 @@ TEXT_BY_ALARM: Final = {
 
 
 class _StatusSchema(msgspec.Struct):
-    """The nested fields that are read. An answer of another form costs only the member that gave it."""
+    """The expected types of the nested fields in a member's status.
+
+    An answer of another form counts as a failure of only the member that gave it.
+    """
 
     header: dict[str, object] = {}
     errors: list[object] = []

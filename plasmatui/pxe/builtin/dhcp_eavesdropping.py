@@ -18,7 +18,10 @@ from plasmatui.pxe.service.query import make_query
 
 
 class DhcpRequestListener(asyncio.DatagramProtocol):
-    """Reports the DHCP requests of known NICs as arrivals, and those of their systems as sightings."""
+    """Listens for DHCP requests of known NICs, and records that they boot and which addresses their systems get.
+
+    Each request is reported as an `Arrival`, and that of a running system also as a `Sighting`.
+    """
 
     def __init__(self, source: InventorySource, arrivals: ArrivalStore) -> None:
         self._source = source

@@ -41,7 +41,7 @@ def missing_programs_fault(inventory: Inventory) -> BootServerFault | None:
 
 
 def find_dnsmasq(inventory: Inventory) -> str | None:
-    """Return the program's path. An ordinary user's PATH lacks the directories that it usually lies in."""
+    """Return the path of dnsmasq. An ordinary user's PATH lacks the directories where it is usually installed."""
     directories = (inventory.tools, os.environ.get("PATH", ""), "/usr/local/sbin", "/usr/sbin", "/sbin")
     return shutil.which("dnsmasq", path=os.pathsep.join(filter(None, directories)))
 

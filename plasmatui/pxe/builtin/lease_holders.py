@@ -39,9 +39,9 @@ def find_reserved_lease(inventory: Inventory, machine: PxeMachine, leases: Seque
 
 
 class LeaseHolders:
-    """Ends the lease of a NIC that does not respond while another one asks, as after a cable was moved.
+    """Ends the lease of an unresponsive NIC when another NIC of the node asks, as after a cable was moved.
 
-    ARP does not reach a holder behind a relay, so there the lease is safe only while an order boots the node.
+    ARP does not reach a holder behind a relay, so there the lease is safe only while an operation boots the node.
     """
 
     def __init__(self) -> None:

@@ -60,7 +60,7 @@ class LostMacTracker:
     def with_lost_macs(self, site: PxeSite, *, is_learning: bool) -> PxeSite:
         """Return the site with the lost MACs restored, so that their nodes keep their leases.
 
-        While an order is `is_learning`, a node that has an address in the inventory is left as it is: its MAC may have
+        While an operation `is_learning`, a node that has an address in the inventory is left as it is: its MAC may have
         been deleted because the card belongs to another node, which must not get that address.
         """
 

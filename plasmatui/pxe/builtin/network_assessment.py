@@ -20,8 +20,6 @@ def choose_mode(
 
     `proxy` is the inventory's setting, and `previous_mode` the choice of an earlier start. The choice is kept, because
     a router that is off today must not make this host the DHCP server.
-
-    The choice is kept, because a router that is off today must not make this host the DHCP server.
     """
     nic, other_servers = survey.nic.name, ", ".join(map(str, survey.dhcp_servers))
     mode = previous_mode or (DhcpMode.PROXY if other_servers or survey.is_nic_dhcp_client else DhcpMode.DHCP)

@@ -90,6 +90,6 @@ async def _is_dhcp_client(nic: HostNic) -> bool:
 
 
 def default_pool(network: IPv4Network) -> tuple[IPv4Address, IPv4Address]:
-    """Return the last quarter of a network: fixed addresses usually lie at its beginning."""
+    """Return the last quarter of a network, because fixed addresses are usually at its beginning."""
     size = max(2, min(network.num_addresses // 4, MAX_POOL_SIZE))
     return network.broadcast_address - size + 1, network.broadcast_address - 1

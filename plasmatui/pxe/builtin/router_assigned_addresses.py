@@ -111,7 +111,7 @@ def _is_possible_address(inventory: Inventory, node: Node, address: IPv4Address)
 
 
 def with_sightings(inventory: Inventory, sightings: Mapping[str, Sighting]) -> Inventory:
-    """Return the inventory with the observed addresses. A node whose address another node has got has none."""
+    """Return the inventory with the observed addresses. A node loses its address if another node was seen at it."""
     seen: dict[str, str] = {}
     for name, node in inventory.nodes.items():
         valid = (each for mac in node.macs if (each := sightings.get(mac)) and each.written == node.provisioning_ip)
@@ -124,7 +124,7 @@ def with_sightings(inventory: Inventory, sightings: Mapping[str, Sighting]) -> I
 
 
 def without_sightings(inventory: Inventory) -> Inventory:
-    """Return the inventory with the addresses of its file."""
+    """Return the inventory with the addresses as written in its file, instead of the observed ones."""
     return _with_addresses(inventory, inventory.moved, {})
 
 

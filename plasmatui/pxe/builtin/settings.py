@@ -46,7 +46,7 @@ _SINGLE_NIC_IPXE_BUILDS: Final = ("snponly", "undionly")
 
 
 def render_config(site: PxeSite, mode: DhcpMode, directory: Path) -> str:
-    """Return the file `CONFIG_FILE`. Raises RefusedError if a path cannot be written in it."""
+    """Return the text of dnsmasq's `CONFIG_FILE`. Raises UnquotableTextError if a path cannot be written in it."""
     # Rendered files take only ASCII, but these paths lie in the user's home, which may have any letter.
     paths = {
         "tftp-root": site.tftp_root,
@@ -99,7 +99,7 @@ def render_hosts(
     pool_survey: NetworkSurvey | None = None,
     leases: Sequence[Lease] = (),
 ) -> str:
-    """Return the file `HOSTS_FILE`.
+    """Return the text of dnsmasq's `HOSTS_FILE`, which holds the DHCP reservations.
 
     Args:
         answer_unknown: also answer the firmware of machines that are not known.

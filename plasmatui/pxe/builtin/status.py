@@ -59,7 +59,7 @@ def no_address_fault(interface: str) -> BootServerFault:
 
 
 def other_version_fault(version: str) -> BootServerFault:
-    """Return the fault for a `serve` of another version. Those up to 0.4.0 do not name theirs."""
+    """Return the fault for a `serve` of another version. Versions up to 0.4.0 do not report their version."""
     return BootServerFault(
         "boot-servers-version",
         f"plasmatui serve runs in {f'version {version}' if version else 'an older version'}, not in {__version__}.",

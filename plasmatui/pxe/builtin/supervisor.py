@@ -163,7 +163,7 @@ class DnsmasqSupervisor:
             await asyncio.sleep(SYNC_INTERVAL)
 
     async def _run_once(self, log: Callable[[str, str], None]) -> None:
-        """Run dnsmasq until it ends, or its configuration must change. Raises FaultError."""
+        """Run dnsmasq until it ends, or its configuration must change. Raises DnsmasqCannotRunError."""
         inventory, site = self._source.inventory, self._current_site()
         if inventory.pxe.http_only:
             self._publish_status(
@@ -225,7 +225,7 @@ class DnsmasqSupervisor:
                         return
 
     def _report_exit(self, child: DnsmasqProcess, code: int, log: Callable[[str, str], None]) -> None:
-        """Report the end of dnsmasq. Raises FaultError if starting it again at once is of no use."""
+        """Report the end of dnsmasq. Raises DnsmasqCannotRunError if starting it again at once is of no use."""
         if child.lacks_capability:
             raise DnsmasqCannotRunError(NO_PRIVILEGE_FAULT)
         cause = f"dnsmasq ended with exit code {code}. Its last message: {child.last_line}"
@@ -249,12 +249,12 @@ class DnsmasqSupervisor:
 
     @property
     def _needs_restart(self) -> bool:
-        """Whether the inventory asks for what only a new start of the HTTP server gives."""
+        """Whether the inventory has changed HTTP settings that take effect only when the HTTP server restarts."""
         pxe = self._source.inventory.pxe
         return (pxe.http_port, pxe.https, pxe.assets) != (self._pxe.http_port, self._pxe.https, self._pxe.assets)
 
     async def _prepare_tftp(self) -> BootServerFault | None:
-        """Prepare TFTP, and return why it cannot run."""
+        """Prepare TFTP. Return the fault that keeps it from running, or None."""
         fault = missing_programs_fault(self._source.inventory) or tftp_port_fault(self._current_site())
         if fault is None:
             try:
@@ -284,7 +284,7 @@ class DnsmasqSupervisor:
     # --- while dnsmasq runs -----------------------------------------------------------------------------------------
 
     def _sync_hosts(self, run: _DnsmasqRun, child: DnsmasqProcess | None) -> None:
-        """Bring the file of hosts up to date. With a `child`, let it read the file, and publish the status."""
+        """Update dnsmasq's hosts file. With a `child`, make it reload the file, and publish the status."""
         inventory, surveys, booting = self._source.inventory, self._surveys, self._offers_of_booting_nodes()
         answer_unknown = any(offer.learns for offer in booting.values())
         self._waiting_since = (self._waiting_since or time.time()) if answer_unknown else 0.0
@@ -383,7 +383,7 @@ class DnsmasqSupervisor:
 
 
 async def _sign_loaders(pxe: Pxe) -> None:
-    """Sign the loaders for Secure Boot, if the site has a key. Raises FaultError."""
+    """Sign the loaders for Secure Boot, if the site has a key. Raises DnsmasqCannotRunError."""
     if pxe.secure_boot is not None:
         try:
             signer = await asyncio.to_thread(open_signer, pxe.secure_boot)

@@ -83,7 +83,7 @@ class SurveyScheduler:
         """Begin a survey if one is due, and answer a request for one.
 
         Args:
-            waiting_since: since when an order waits for a boot; 0 if none does.
+            waiting_since: since when an operation waits for a boot; 0 if none does.
             published_at: the end of the survey that the status file shows.
         """
         request = survey_request_file(self._pxe)
@@ -102,7 +102,7 @@ class SurveyScheduler:
     def _oldest_acceptable_time(
         self, mode: DhcpMode, inventory: Inventory, site: PxeSite, waiting_since: float
     ) -> float:
-        """Return the Unix time since which a survey must have ended."""
+        """Return the Unix time before which a survey counts as outdated."""
         now = time.time()
         if self.last_survey is None:
             return now - SURVEY_RETRY_INTERVAL

@@ -260,7 +260,7 @@ def check_boot_script(store: ImageStore) -> list[ImageCheckResult]:
     """Check that the files in the rendered boot script exist, and that each profile's files are of one version.
 
     Raises:
-        OSError, StoreError: script or store cannot be read.
+        OSError, ImageStoreError: script or store cannot be read.
     """
     path = store.root / BOOT_SCRIPT
     try:

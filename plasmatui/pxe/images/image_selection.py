@@ -55,7 +55,7 @@ def published_architecture(node: Node, inventory: Inventory, root: Path) -> str:
 
 
 def published_image_name(node: Node, inventory: Inventory, root: Path) -> str:
-    """Return `image_name` for the images below an HTTP root."""
+    """Return the name of the image that a node boots, among those published below an HTTP root; see `image_name`."""
     images = [
         name for name in (node.profile, FALLBACK_IMAGE) if (root / IMAGES_FOLDER / name / NETBOOT_SCRIPT_FILE).is_file()
     ]

@@ -50,11 +50,11 @@ _UNIT_WITHOUT_KEYS: Final = "ssh-fingerprints-console.service"
 
 
 def grant_access(directory: Path, image: NetbootScript, keys: Sequence[str]) -> None:
-    """Write the script of the image in a directory, and append the second initrd.
+    """Let these SSH keys log in to the installer in a directory: write its script, and append an initrd with them.
 
     Raises:
         OSError: the directory cannot be written.
-        TooLongError: the keys do not fit on the kernel's command line.
+        CommandLineTooLongError: the keys do not fit on the kernel's command line.
     """
     write_script(directory, image, keys)
     with open(directory / INITRD_FILE, "ab") as initrd:
@@ -116,7 +116,10 @@ def authorized_keys_initrd(keys: Sequence[str]) -> bytes:
 
 
 def _cpio_entry(inode: int, name: str, mode: int, content: bytes) -> bytes:
-    """Return a file of root in the "New ASCII Format" of cpio(5). It has no time, so equal keys give equal bytes."""
+    """Return an archive entry owned by root, in the "New ASCII Format" of cpio(5).
+
+    It has no time, so equal keys give equal bytes.
+    """
     path = f"{name}\0".encode()
     numbers = (inode, mode, 0, 0, 1, 0, len(content), 0, 0, 0, 0, len(path), 0)
     head = b"070701" + b"".join(b"%08x" % number for number in numbers) + path

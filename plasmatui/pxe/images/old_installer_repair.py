@@ -26,7 +26,7 @@ from plasmatui.pxe.render.netboot import NetbootScript
 
 
 def repair_installers(store: ImageStore) -> Iterator[str]:
-    """Publish each such active installer again, with a script that passes its key. Yield a message for each."""
+    """Republish each active installer whose script passes no SSH key, with one that does. Yield a message for each."""
     try:
         active = [version for version in store.versions() if version.is_active]
     except ImageStoreError:  # whoever needs the store reports that

@@ -34,7 +34,7 @@ def find_image(store: ImageStore, name: str) -> ChosenImage:
     """Return the active image of a profile, or a version.
 
     Raises:
-        StoreError: there is no such image, or it is damaged.
+        ImageStoreError: there is no such image, or it is damaged.
     """
     active = store.active_by_profile()
     if active.get(name) == "":

@@ -105,7 +105,7 @@ def deploy(
 
     Raises:
         NotBootableError: a check of the image failed.
-        StoreError: not enough space, another deployment runs, or the store cannot be written. Nothing was changed.
+        ImageStoreError: not enough space, another deployment runs, or the store cannot be written. Nothing was changed.
     """
     try:
         image = check_image(directory, on_progress)
@@ -135,7 +135,7 @@ def activate(store: ImageStore, version: StoredVersion, now: Callable[[], float]
     """Make a version the one that machines of its profile boot. Return the previous one.
 
     Raises:
-        StoreError: the version is not complete, or the store cannot be written.
+        ImageStoreError: the version is not complete, or the store cannot be written.
     """
     with _changing_store(store):
         return _check_and_activate(store, version, "activate", now())
@@ -147,7 +147,7 @@ def rollback(store: ImageStore, profile: str, now: Callable[[], float] = time.ti
     Return the names of the version that was active, and of the new one.
 
     Raises:
-        StoreError: there is no earlier version, or as for `activate`.
+        ImageStoreError: there is no earlier version, or as for `activate`.
     """
     with _changing_store(store):
         name = store.rollback_target(validate_profile_name(profile))
@@ -338,7 +338,7 @@ def lock_directory(directory: Path, activity: str) -> Iterator[None]:
     """Hold the lock of a directory.
 
     Raises:
-        StoreError: another process holds it.
+        ImageStoreError: another process holds it.
         OSError: it cannot be written there.
     """
     descriptor = os.open(directory / _LOCK_FILE, os.O_RDWR | os.O_CREAT | os.O_CLOEXEC | os.O_NOFOLLOW, 0o600)
@@ -358,7 +358,7 @@ def lock_directory(directory: Path, activity: str) -> Iterator[None]:
 
 @contextlib.contextmanager
 def _changing_store(store: ImageStore) -> Iterator[None]:
-    """Lock the store and remove unfinished changes of other processes. Errors are raised as StoreError."""
+    """Lock the store and remove unfinished changes of other processes. Errors are raised as ImageStoreError."""
     try:
         for directory in (store.root, store.versions_directory, store.images_directory):
             _create_servable_directory(store.root, directory)

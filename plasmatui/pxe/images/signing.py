@@ -31,7 +31,7 @@ class SecureBootSigner:
     fingerprint: str
 
     def sign(self, source: Path, target: Path) -> None:
-        """Replace `target` with a signed copy of an EFI program. Raises StoreError and OSError."""
+        """Replace `target` with a signed copy of an EFI program. Raises ImageStoreError and OSError."""
         with tempfile.TemporaryDirectory(prefix="plasmatui-sign-") as directory:
             signed = Path(directory, "signed")
             result = _run_program(
@@ -45,12 +45,12 @@ class SecureBootSigner:
             write_atomic(target, signed.read_bytes(), 0o644)
 
     def has_signed(self, file: Path) -> bool:
-        """Whether an EFI program has a valid signature of this key. Raises StoreError."""
+        """Whether an EFI program has a valid signature of this key. Raises ImageStoreError."""
         return _run_program("sbverify", "--cert", self.files.cert, file).returncode == 0
 
 
 def certificate_fingerprint(files: SigningKey) -> str:
-    """Return the SHA-256 of the certificate. The key is not read. Raises StoreError."""
+    """Return the SHA-256 of the certificate. The key is not read. Raises ImageStoreError."""
     from cryptography.hazmat.primitives.serialization import Encoding
 
     from plasmatui.certs.read import CertificateError, read_certificates
@@ -69,7 +69,7 @@ def open_signer(files: SigningKey) -> SecureBootSigner:
     sbsign itself would ask for a passphrase, and accept any two files.
 
     Raises:
-        StoreError: nothing can be signed.
+        ImageStoreError: nothing can be signed.
     """
     from plasmatui.certs.read import key_matches, read_certificates
 
@@ -100,7 +100,7 @@ def sign_loaders(signer: SecureBootSigner, pxe: Pxe, directory: Path) -> list[st
     Return the names of those that have no signature in the TFTP root. A loader that is missing there is left out.
 
     Raises:
-        StoreError, OSError: a loader cannot be signed or written.
+        ImageStoreError, OSError: a loader cannot be signed or written.
     """
     unsigned = []
     for architecture, name in pxe.loaders.items():

@@ -130,7 +130,7 @@ class StoredVersion:
 
 
 def validate_profile_name(text: str) -> str:
-    """Check that a profile's name is valid in a path. Raises StoreError."""
+    """Check that a profile's name is valid in a path. Raises ImageStoreError."""
     if not _PROFILE_NAME_RE.fullmatch(text):
         raise ImageStoreError(f"found the profile {text[:80]!a}, expected letters, digits, '.', '_' and '-'")
     return text
@@ -160,7 +160,7 @@ class ImageStore:
         """Return all versions by profile, the newest first.
 
         Raises:
-            StoreError: the store cannot be read.
+            ImageStoreError: the store cannot be read.
         """
         active = self.active_by_profile()
         names = [name for name in self._list_directory(self.versions_directory) if split_version_name(name)]
@@ -173,7 +173,7 @@ class ImageStore:
         """Return the served version by profile; "" if the link does not lead to a version of this store.
 
         Raises:
-            StoreError: the store cannot be read.
+            ImageStoreError: the store cannot be read.
         """
         found: dict[str, str] = {}
         for profile in self._list_directory(self.images_directory):
@@ -191,7 +191,7 @@ class ImageStore:
         """Find a version by its name, or by the part of the name after the profile.
 
         Raises:
-            StoreError: there is none, or there are several.
+            ImageStoreError: there is none, or there are several.
         """
         versions = self.versions()
         found = [each for each in versions if name in (each.name, each.name.removeprefix(f"{each.profile}."))]
@@ -206,7 +206,7 @@ class ImageStore:
         )
 
     def history(self) -> tuple[Activation, ...]:
-        """Return the activations, oldest first. Raises StoreError if the history is damaged."""
+        """Return the activations, oldest first. Raises ImageStoreError if the history is damaged."""
         path = self.versions_directory / HISTORY_FILE
         try:
             return read_json_record(path, tuple[Activation, ...])
@@ -221,7 +221,7 @@ class ImageStore:
         Removed versions, and those that were rolled back from, are skipped. Return "" if there is none.
 
         Raises:
-            StoreError: the history is damaged.
+            ImageStoreError: the history is damaged.
         """
         stack: list[str] = []
         for each in self.history():
@@ -293,7 +293,7 @@ def read_json_record(path: Path, kind: type[T]) -> T:
 
     Raises:
         OSError: it cannot be read.
-        StoreError: it is damaged, not a regular file, or too large.
+        ImageStoreError: it is damaged, not a regular file, or too large.
     """
     descriptor = os.open(path, os.O_RDONLY | os.O_CLOEXEC | os.O_NOFOLLOW | os.O_NONBLOCK)
     with os.fdopen(descriptor, "rb") as file:

@@ -52,7 +52,7 @@ class VerificationProgress:
         self.cancelled = threading.Event()
 
     def add_bytes(self, size: int) -> None:
-        """Add bytes to the progress. Raises Stopped."""
+        """Count `size` more bytes as read. Raises VerificationCancelled if `cancelled` is set."""
         self.bytes_read += size
         if self.cancelled.is_set():
             raise VerificationCancelled
@@ -62,7 +62,7 @@ def verify_version(store: ImageStore, name: str, progress: VerificationProgress)
     """Read all bytes of a version and check them.
 
     Raises:
-        StoreError: there is no such version.
+        ImageStoreError: there is no such version.
         OSError: a file cannot be read.
         Stopped: it was cancelled.
     """

@@ -48,7 +48,7 @@ _INVENTORY_KEY_BY_PLACEHOLDER: Final = {"domain": "cluster.domain", "disk": "dis
 
 
 class AnswersError(Exception):
-    """The answers cannot be made. The message names file and line, and never a value."""
+    """The answer files cannot be rendered. The message names file and line, and never a value."""
 
 
 @dataclass(frozen=True)
@@ -248,7 +248,7 @@ def _shell_filter(value: object) -> Quoted:
 
 
 def _line_filter(value: object) -> Quoted:
-    """Check a value that ends its line.
+    """Check that a template value is safe to write at the end of a line, and return it.
 
     A backslash at its end would join the next line to it.
     """

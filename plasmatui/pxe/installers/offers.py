@@ -117,7 +117,7 @@ class OfferStore:
         return dict(self.iter_awaiting_boot())
 
     def iter_awaiting_boot(self) -> Iterator[tuple[str, InstallerOffer]]:
-        """The same as `awaiting_boot`, but each file is read only when it is needed."""
+        """Yield the offers that wait for a network boot, like `awaiting_boot`, but read each file only when needed."""
         try:
             names = os.listdir(self.state_file.with_suffix(".offers"))
         except OSError:

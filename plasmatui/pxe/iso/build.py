@@ -39,7 +39,7 @@ class IsoRecipe:
     signing_key: SigningKey | None
 
     def digest(self) -> str:
-        """Return a name that changes with the script, and with each update of a boot loader. Raises OSError."""
+        """Return a hash that changes with the script, and with each update of a boot loader. Raises OSError."""
         files = (self.loaders.uefi, *(vars(self.loaders.bios).values() if self.loaders.bios else ()))
         files += (Path(self.signing_key.cert),) if self.signing_key else ()
         versions = [(file, (info := file.stat()).st_size, info.st_mtime_ns) for file in files if file]

@@ -38,7 +38,7 @@ def is_too_long(arguments: Sequence[str], reserved_chars: int = 0) -> bool:
 
 
 def check_length(arguments: Sequence[str], reserved_chars: int = 0) -> None:
-    """Raise TooLongError unless these arguments, and `reserved_chars` more characters, fit."""
+    """Raise CommandLineTooLongError unless these arguments, and `reserved_chars` more characters, fit."""
     if is_too_long(arguments, reserved_chars):
         raise CommandLineTooLongError(_length(arguments) + reserved_chars)
 

@@ -25,17 +25,17 @@ DnsmasqSettings = list[tuple[str, str]]
 
 
 def render_server_config(site: PxeSite) -> str:
-    """The main file of the DHCP server."""
+    """Render the main configuration file of dnsmasq as the DHCP server."""
     return _render_with_header(site, dhcp_server_settings(site), "pxe, networks.provisioning and nodes")
 
 
 def render_proxy_config(site: PxeSite) -> str:
-    """The main file of the proxy."""
+    """Render the main configuration file of dnsmasq as a proxyDHCP server."""
     return _render_with_header(site, proxy_settings(site), "pxe and networks.provisioning")
 
 
 def render_reservations(site: PxeSite) -> str:
-    """The file of reservations, `dhcp-hostsfile`."""
+    """Render the file of DHCP reservations, `dhcp-hostsfile`."""
     lines = [
         ",".join((*machine.macs, str(machine.address), _validate_host_name(machine.name)))
         for subnet in site.subnets
@@ -107,7 +107,7 @@ def tftp_only_settings(site: PxeSite) -> DnsmasqSettings:
 
 
 def render_tftp_config(site: PxeSite) -> str:
-    """The main file of the TFTP server."""
+    """Render the main configuration file of dnsmasq as the TFTP server."""
     return _render_with_header(site, tftp_only_settings(site), "pxe.tftp")
 
 

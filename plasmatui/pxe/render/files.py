@@ -30,7 +30,7 @@ class WriteError(Exception):
 
 @dataclass(frozen=True)
 class WriteResult:
-    """The changed files, as paths below the directory."""
+    """The files that a write changed, left unchanged and removed, as paths below the directory."""
 
     changed: tuple[str, ...]
     unchanged: tuple[str, ...]

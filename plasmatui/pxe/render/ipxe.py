@@ -35,7 +35,7 @@ def render_boot_script(
         arguments: further arguments for every kernel.
 
     Raises:
-        RefusedError: a name cannot be written in a script, or a pending machine's command line is too long.
+        UnquotableTextError: a name cannot be written in a script, or a pending machine's command line is too long.
     """
     for machine in site.machines:
         if machine.name in pending and (image := images.get(machine.profile)) is not None:

@@ -159,7 +159,7 @@ def _multi_nic_classes(site: PxeSite) -> list[dict[str, Any]]:
 
 
 def _pool_classes(site: PxeSite) -> list[dict[str, Any]]:
-    """Return the class of those who may have an address from the pool, unless everybody may."""
+    """Return the Kea client class that may get pool addresses, or no class if every client may."""
     tests = [f"not member('{MULTI_NIC_BOOT_CLASS}')"] if _multi_nic_classes(site) else []
     tests += [] if site.authoritative else [f"(member('KNOWN') or option[93].exists or {_boot_client_condition()})"]
     return [{"name": POOL_CLASS, "test": " and ".join(tests)}] if tests else []

@@ -73,7 +73,7 @@ class KeptDefaults:
 
 @dataclass(frozen=True)
 class KeptDefaultNotice:
-    """A behaviour that was kept in some outputs, with the key and value that choose the new one."""
+    """A notice that some outputs keep an old default, with the key and value that select the new one."""
 
     outputs: tuple[str, ...]
     old_behaviour: str
@@ -183,7 +183,7 @@ def firewall_openings_of(
 
 
 def kept_default_notices(inventory: Inventory, site: PxeSite, kept: KeptDefaults) -> Iterator[KeptDefaultNotice]:
-    """Yield what was kept, as far as the new default would have made a difference."""
+    """Yield a notice for each old default that was kept, if the new default would have made a difference."""
     if kept.authoritative and site.dhcp in ("kea", "dhcpd", "dnsmasq"):
         new = "it answers only nodes and booting firmware"
         yield KeptDefaultNotice(
@@ -261,7 +261,7 @@ def _ignores_ssh_addresses(flakes: Collection[Path]) -> bool:
 
 
 def _openings_differ(inventory: Inventory, kept: KeptDefaults) -> bool:
-    """Whether a new flake would get other firewall rules."""
+    """Whether a newly generated flake would have different firewall rules than the kept defaults give."""
     names = {name for node in inventory.nodes for name in inventory.profile_of(node).services}
     services = [service for name, service in inventory.services.items() if name in names]
     return Openings(inventory, isolated=True).of(services) != firewall_openings_of(inventory, kept).of(services)
@@ -272,7 +272,7 @@ def _serves_script_file(text: str) -> bool:
 
 
 def _texts_without_default(default: str, texts: Iterable[str]) -> Iterator[str]:
-    """Yield the configurations that have not taken on a default."""
+    """Yield the configuration texts that have not adopted this newer default."""
     return (text for text in texts if not has_adopted_default(default, text))
 
 

@@ -45,7 +45,10 @@ SERVICE_BY_SYSTEM_PORT = {
 
 
 def lint_pxe_settings(inventory: Inventory, places: Places, problems: Problems) -> PxeSite | None:
-    """Add the findings to `problems`. Return the site, or None if the inventory lacks the data for one."""
+    """Check the PXE settings, and add the findings to `problems`.
+
+    Return the site, or None if the inventory lacks the data for one.
+    """
     try:
         site = make_site(inventory)
     except SiteError as error:
@@ -105,7 +108,7 @@ RENDERABLE_CHECK = Check("pxe", "the PXE side can be rendered", _check_renderabl
 
 
 def fixed_addresses(inventory: Inventory) -> Iterator[tuple[str, IPv4Address]]:
-    """Return the addresses in use, by their owner."""
+    """Yield owner and address of each name server, gateway, BMC and production IP in the inventory."""
     for network in inventory.networks.values():
         for address in network.dns:
             yield f"the name server of {network.name}", address

@@ -11,7 +11,7 @@ from plasmatui.pxe.render.site import BOOT_SCRIPT_PATH, HTTP_PREFIX, PxeSite
 
 
 def render_nginx_config(site: PxeSite) -> str:
-    """A server block for `sites-available`."""
+    """Render nginx's server block for `sites-available`."""
     return render_template(
         NGINX,
         "nginx.conf.j2",

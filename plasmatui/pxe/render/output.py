@@ -65,13 +65,13 @@ class RenderRequest:
     kept: KeptDefaults | None = None
 
     def keeping_defaults_of(self, *directories: Path) -> RenderRequest:
-        """Return the request for files that replace those in these directories, and keep what they did."""
+        """Return a copy of the request that keeps the old defaults of the files in these directories."""
         kept, site = find_kept_defaults(self.inventory, directories), self.site
         authoritative, script_file = site.authoritative or kept.authoritative, site.script_file or kept.script_file
         return replace(self, kept=kept, site=replace(site, authoritative=authoritative, script_file=script_file))
 
     def kept_default_notices(self, outputs: Collection[str]) -> list[KeptDefaultNotice]:
-        """Return what these outputs keep of the files that they replace."""
+        """Return the notices about old defaults that these outputs keep from the files that they replace."""
         found = kept_default_notices(self.inventory, self.site, self.kept or KeptDefaults())
         return [each for each in found if not set(each.outputs).isdisjoint(outputs)]
 
@@ -195,7 +195,7 @@ def render_outputs(
     """Render all outputs, or the named ones. The same request and earlier flake always give the same bytes.
 
     Raises:
-        RefusedError: a text of the inventory cannot be written in a file's language.
+        UnquotableTextError: a text of the inventory cannot be written in a file's language.
     """
     needless = EXTERNAL_SERVER_OUTPUTS if request.site.dhcp in (BUILTIN, NO_DHCP) else ()
     return tuple(

@@ -140,7 +140,7 @@ def render_template(
     """Fill in a template of a folder.
 
     Raises:
-        RefusedError: a value cannot be written in the language.
+        UnquotableTextError: a value cannot be written in the language.
     """
     return _jinja_environment(language, folder).get_template(template).render(**values)
 

@@ -81,7 +81,7 @@ def read_netboot_scripts(directory: Path, site: PxeSite) -> dict[str, NetbootScr
     """Read the builds' own scripts, for the profiles that have one in the directory.
 
     Raises:
-        ImagesError: a script cannot be read or used.
+        UnusableImageScriptError: a script cannot be read or used.
     """
     found: dict[str, NetbootScript] = {}
     for profile in dict.fromkeys((*site.profiles, RESCUE_PROFILE)):
@@ -113,8 +113,8 @@ def render_expected_files(
     with `--images`. `deployed`: directories with the files that would be replaced.
 
     Raises:
-        RefusedError: a text of the inventory cannot be written in a file's language.
-        ImagesError: as `read_netboot_scripts`.
+        UnquotableTextError: a text of the inventory cannot be written in a file's language.
+        UnusableImageScriptError: as `read_netboot_scripts`.
     """
     site = prepared.site
     images = read_netboot_scripts(active_images_directory(site), site) if "init=/" in deployed_script else {}

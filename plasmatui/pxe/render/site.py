@@ -152,7 +152,7 @@ class PxeSite:
 
     @property
     def plain_http_url(self) -> str:
-        """The same over HTTP, for clients that do not have the site's CA."""
+        """The `base_url` over plain HTTP, for clients that do not have the site's CA."""
         port = "" if self.http_port == 80 else f":{self.http_port}"
         return f"http://{self.server}{port}{HTTP_PREFIX.rstrip('/')}"
 

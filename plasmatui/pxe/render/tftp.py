@@ -27,7 +27,7 @@ def render_debian_defaults(site: PxeSite) -> str:
     """Return Debian's `/etc/default/tftpd-hpa` or `/etc/default/atftpd`.
 
     Raises:
-        RefusedError: the path of the TFTP root contains a character that would be split or expanded.
+        UnquotableTextError: the path of the TFTP root contains a character that would be split or expanded.
     """
     words = [SHELL.quote(word)[1:-1] for word in server_arguments(site)]
     text = generated_header(SHELL, site.source, "pxe.tftp and pxe.server")

@@ -37,7 +37,7 @@ def path_of(folder: str, name: str) -> str:
     """Return the path of a group, profile or template below the data directory.
 
     Raises:
-        StoreError: the name would leave the folder, or the boot service would not read such a file.
+        MatchboxStoreError: the name would leave the folder, or the boot service would not read such a file.
     """
     is_json = folder in (GROUPS_FOLDER, PROFILES_FOLDER)
     if not name:
@@ -55,7 +55,7 @@ def path_of(folder: str, name: str) -> str:
 
 
 def encode_group(group: Any) -> bytes:
-    """Return the file for a group's message. Raises StoreError if the boot service could not use it."""
+    """Return the file for a group's message. Raises MatchboxStoreError if the boot service could not use it."""
     if not group.profile:
         raise MatchboxStoreError("Group requires a Profile")
     try:
@@ -75,7 +75,7 @@ def encode_group(group: Any) -> bytes:
 
 
 def encode_profile(profile: Any) -> bytes:
-    """Return the file for a profile's message. Raises StoreError if it is too large."""
+    """Return the file for a profile's message. Raises MatchboxStoreError if it is too large."""
     fields = _non_empty_fields(
         id=profile.id, name=profile.name, ignition_id=profile.ignition_id, cloud_id=profile.cloud_id
     )
@@ -86,7 +86,7 @@ def encode_profile(profile: Any) -> bytes:
 
 
 class MatchboxStore:
-    """The files of a data directory. Each method waits for the disk, and raises StoreError if it fails."""
+    """The files of a data directory. Each method waits for the disk, and raises MatchboxStoreError if it fails."""
 
     def __init__(self, root: Path) -> None:
         self._root = root.absolute()

@@ -64,7 +64,7 @@ Endpoint = Callable[[Request], Awaitable[Response]]
 
 @dataclass
 class BootApp:
-    """The application's data and handlers.
+    """The boot service's request handlers, and the data that they share.
 
     Args:
         served_files: None if no files are served.
@@ -193,7 +193,10 @@ class BootApp:
     async def _chosen_image_script(
         self, source: InventorySource, offers: OfferStore, request: Request
     ) -> Response | None:
-        """Return the script of a node for which an order has chosen an image, or None. It never gets another one."""
+        """Return the boot script of a node for which an operation has chosen an image, or None for other machines.
+
+        Such a node never gets another image.
+        """
         query = _query_of(request)
         node = source.node_with_booting_mac(query)
         offer = offers.get(node.name) if node is not None else None
@@ -272,7 +275,7 @@ class BootApp:
         return not_found() if request.scope.get(ONLY_ISOS_SCOPE_KEY) else await self.handle_file(request)
 
     async def handle_loader(self, request: Request) -> Response:
-        """Return iPXE for UEFI HTTP boot, from the directory of its package. Signed ones lie among the images."""
+        """Return iPXE for UEFI HTTP boot, from its package's directory. Signed loaders are stored with the images."""
         assert isinstance(self.source, InventorySource)
         pxe, name = self.source.inventory.pxe, request.path_params["loader"]
         if name not in pxe.loaders.values() or pxe.secure_boot is not None:

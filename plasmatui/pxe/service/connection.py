@@ -46,7 +46,7 @@ class _HostHeaderError(Exception):
 
 
 class _PipelineLimitError(Exception):
-    """Stops the parser."""
+    """Stops the HTTP parser when a client has pipelined too many requests."""
 
 
 class LimitedHttpProtocol(HttpToolsProtocol):
@@ -80,7 +80,7 @@ class LimitedHttpProtocol(HttpToolsProtocol):
         self._on_lost: Callable[[], None] = lambda: None
 
     def set_transport_below_tls(self, tcp: asyncio.Transport, on_lost: Callable[[], None]) -> None:
-        """Note that the transport will be TLS over this one."""
+        """Remember the TCP transport that carries this connection's TLS, and a callback for when it is lost."""
         self._transport_below_tls, self._on_lost = tcp, on_lost
 
     @property

@@ -24,7 +24,7 @@ class ClientGoneError(Exception):
 
 @dataclass(frozen=True)
 class SentByKernel:
-    """Stands for bytes of a body that are on their way already, so that server and log count them."""
+    """A placeholder for body bytes that the kernel has already sent, so that the server and the log count them."""
 
     length: int
 

@@ -199,7 +199,7 @@ async def read_unchanged(file: OpenFile, offset: int, length: int) -> bytes | me
     Does not block the event loop while it waits for a disk.
 
     Raises:
-        BrokenFileError: the file was changed or truncated meanwhile.
+        FileChangedError: the file was changed or truncated meanwhile.
     """
     buffer = bytearray(length)
     read_bytes = _read_cached(file.descriptor, buffer, offset)

@@ -64,7 +64,7 @@ class GoTemplate:
     """A parsed template."""
 
     def __init__(self, text: str) -> None:
-        """Parse a template. Raises WrongDocumentError if it is malformed or uses an unsupported feature."""
+        """Parse a template. Raises InvalidDocumentError if it is malformed or uses an unsupported feature."""
         parser = _TemplateParser(list(split_template(text)))
         self._nodes = parser.parse_all()
         self._templates = parser.templates
@@ -73,7 +73,7 @@ class GoTemplate:
         """Return the template's text for these values.
 
         Raises:
-            TemplateError: a key is missing, or an operation is not valid for its values.
+            GoTemplateError: a key is missing, or an operation is not valid for its values.
         """
         return "".join(_TemplateEvaluator(data, self._templates).render_nodes(self._nodes, data))
 

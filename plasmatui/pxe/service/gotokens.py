@@ -52,7 +52,7 @@ def split_template(text: str) -> Iterator[TemplatePiece]:
     """Return the pieces of a template. Blanks beside `{{-` and `-}}`, and comments, are removed.
 
     Raises:
-        WrongDocumentError: an action has no end, or contains an invalid word.
+        InvalidDocumentError: an action has no end, or contains an invalid word.
     """
     at, line, trim = 0, 1, False
     while True:

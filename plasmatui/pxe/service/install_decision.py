@@ -10,10 +10,10 @@ from plasmatui.pxe.service.query import make_query
 
 
 def boots_from_disk_since(source: BootConfigSource, states: InstallStateStore, mac: str) -> float | None:
-    """Return since when a machine is left to its disk, in Unix seconds and 0 for always. None: it gets its installer.
+    """Return since when a machine boots from its disk (Unix seconds, 0 for always), or None if it gets its installer.
 
-    An order counts first, then what a person or the machine has reported. Of a machine that nobody has spoken for, the
-    built-in servers assume that it is in use, and the plain boot service that it is new.
+    An operation counts first, then what a person or the machine has reported. Of a machine without a recorded state,
+    the built-in servers assume that it is in use, and the plain boot service that it is new.
 
     Raises:
         StateFileError: the states cannot be read.

@@ -150,7 +150,7 @@ class InventorySource:
         return BootConfig(f"{base}/bzImage", (f"{base}/initrd",), args, " ".join(args))
 
     def script_for(self, query: BootQuery, options: ScriptOptions) -> str | None:
-        """Return the same script as for DHCP servers, but for this machine only.
+        """Return the iPXE script that `render_boot_script` makes, limited to the requesting machine.
 
         An installed machine gets a menu that continues to its disk after a timeout.
         """
@@ -170,7 +170,7 @@ class InventorySource:
             return local_boot_script(f"The kernel would cut its command line. See plasmatui boot {node.name} --plan")
 
     async def chosen_image_script(self, node: Node, name: str, options: ScriptOptions) -> str:
-        """Return the script that boots a published image at once. Raises StoreError if there is no such image."""
+        """Return the script that boots a published image at once. Raises ImageStoreError if there is no such image."""
         image, site = await asyncio.to_thread(find_image, ImageStore(self._http_root), name), self._state.site
         if site is None:
             return ipxe_script(self._make_boot_config(node, image.profile, image.netboot))

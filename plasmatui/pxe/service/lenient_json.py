@@ -27,7 +27,7 @@ class JsonDocument:
     """An object of a JSON file. Unknown keys are allowed, and keys are not case-sensitive."""
 
     def __init__(self, text: str) -> None:
-        """Parse the text. Raises WrongDocumentError if it does not begin with a JSON object."""
+        """Parse the text. Raises InvalidDocumentError if it does not begin with a JSON object."""
         self._text = text
         lead = len(text) - len(text.lstrip(" \t\r\n"))
         try:

@@ -41,7 +41,7 @@ class UnknownMachineGate:
     arrivals: ArrivalStore
 
     async def hold_until_identified(self, query: BootQuery, request: Request) -> Response | None:
-        """Return a script that asks again, or None when the request can be answered."""
+        """Return a script that makes an unidentified machine retry, or None if its request can be answered now."""
         mac, address = query.mac, client_address(request.scope)
         sender_mac = mac_of_address(address)
         # Anybody can name a MAC in a URL. Only the machine itself may teach us anything.

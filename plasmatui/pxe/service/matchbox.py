@@ -37,7 +37,7 @@ class MatchboxGroup:
 
     @property
     def selector_text(self) -> str:
-        """The selectors as text, which decides between groups with the same number of them."""
+        """The selectors as text, which breaks the tie between groups with the same number of selectors."""
         return ",".join(f"{key}={value}" for key, value in sorted(self.selector.items()))
 
 
@@ -68,7 +68,9 @@ class GroupIndex:
     warnings: tuple[StoreProblem, ...] = ()
 
     def matches(self, labels: Mapping[str, str]) -> Iterator[tuple[tuple[str, ...], MatchboxGroup | None]]:
-        """Return the matching group, or None, for each set of keys that the labels contain or a group matches by.
+        """Yield each set of selector keys that applies to the labels, with the group that matches by it, or None.
+
+        A set applies if the labels contain all its keys, or if a group matches by it.
 
         The largest set comes first.
         """
@@ -246,7 +248,7 @@ def _parse_file(path: str, data: bytes) -> ParsedMatchboxFile:
 
 
 def read_selector(document: JsonDocument) -> dict[str, str]:
-    """Return the selectors of a group's file, with a MAC address in its usual form. Raises WrongDocumentError."""
+    """Return the selectors of a group's file, with a MAC address in its usual form. Raises InvalidDocumentError."""
     selector = {}
     for key, value in document.get_object("selector").items():
         if not isinstance(value, str):

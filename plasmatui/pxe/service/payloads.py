@@ -25,7 +25,7 @@ class ConfigTemplate:
     """A file of `ignition/`, `cloud/` or `generic/`. A raw Ignition file is served unchanged."""
 
     def __init__(self, folder: str, name: str, text: str) -> None:
-        """Parse the file. Raises WrongDocumentError if it is neither a template nor an Ignition configuration."""
+        """Parse the file. Raises InvalidDocumentError if it is neither a template nor an Ignition configuration."""
         self.folder = folder
         self.text = text
         self.is_raw_ignition = folder == "ignition" and name.endswith(_RAW_IGNITION_SUFFIXES)
@@ -44,7 +44,7 @@ class ConfigTemplate:
     __hash__ = None  # type: ignore[assignment]
 
     def render_text(self, variables: Mapping[str, Any]) -> str:
-        """Return the text for a machine. Raises TemplateError."""
+        """Return the text for a machine. Raises GoTemplateError."""
         return self.text if self.is_raw_ignition else self._template.render(variables)
 
 

@@ -32,7 +32,7 @@ _BPF_DROP: Final = (0x06, 0, 0, 0)
 async def listen_on_secondary_nics(
     interface: str, primary: socket.socket, start_server: StartServer, notify: Callable[[str], None]
 ) -> None:
-    """Serve the port of the socket `primary` on these NICs too, until cancelled."""
+    """Serve the port of the socket `primary` on this host's other NICs in the boot network too, until cancelled."""
     port = primary.getsockname()[1]
     known_nics: set[str] = set()
     server: asyncio.Server | None = None

@@ -165,7 +165,7 @@ class BootService:
             self.notify(f"  {frame.filename}:{frame.lineno} in {frame.name}")
 
     def _listening_sockets(self, server: _Server) -> dict[socket.socket, StartServer]:
-        """Return the listening sockets, each with the way to serve one more like it."""
+        """Return the listening sockets, each with a function that serves another socket of the same protocol."""
         sockets: dict[socket.socket, StartServer] = {}
         if self.listener is not None:
             sockets[self.listener] = partial(_serve_extra_socket, server, server.config)

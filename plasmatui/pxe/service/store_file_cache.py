@@ -41,7 +41,7 @@ class StoreFolder(Generic[T]):
 
     Args:
         directories: relative to the root; any may be missing. Their subdirectories are not read.
-        parse: converts a file's relative path and bytes to a value; raises WrongDocumentError.
+        parse: converts a file's relative path and bytes to a value; raises InvalidDocumentError.
         on_change: called after a change, in the scanning thread, before the new files become visible.
 
     Attributes:

@@ -36,7 +36,9 @@ _VERBOSE_JOURNAL_FIELD_RE: Final = re.compile(r" {4}(MESSAGE|SYSLOG_IDENTIFIER|_
 
 
 def read_exported_entries(path: Path, *, with_journal_export: bool = False) -> NumberedEntries | None:
-    """Return the entries of a log, or None if each of its lines is one. Raises as `open_bytes` does.
+    """Return the entries of an exported log, or None for a plain log with one entry per line.
+
+    Raises the same errors as `open_bytes`.
 
     Args:
         with_journal_export: also read `journalctl -o export`, which `JournalParser` reads itself.
@@ -57,7 +59,10 @@ def read_exported_entries(path: Path, *, with_journal_export: bool = False) -> N
 
 
 def _is_json_document(start: str) -> bool:
-    """Whether JSON that begins with this line is not one object a line. `[12.3] text` is no JSON."""
+    """Whether a file that begins with this line is one JSON document, rather than one object per line.
+
+    A line such as `[12.3] text` is not JSON.
+    """
     if start[0] == "[":
         return start.rstrip() == "[" or start[1:].lstrip()[:1] == "{"
     return start.rstrip() == "{" or start[:400].replace(" ", "").startswith(_API_REPLY_PREFIXES)

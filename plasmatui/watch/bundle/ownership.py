@@ -78,7 +78,7 @@ class SignalOwners:
         )
 
     def _is_fetch_without_lease(self, signal: Signal) -> bool:
-        """Whether a boot client wrote this line from an address that no lease explains."""
+        """Whether a signal is a boot client's file request from an address that has no known lease."""
         return (
             not signal.mac
             and signal.ip not in self._leased_addresses

@@ -122,7 +122,7 @@ def _read_log_signals(
 
 
 class _WorkerMessage(msgspec.Struct):
-    """A message from a process that reads a log: signals, or nothing, to show the progress.
+    """A message from a process that reads a log. It carries signals, or is empty and only reports progress.
 
     The last one has the warnings.
     """
@@ -259,7 +259,7 @@ def normalise_console_text(data: bytes) -> bytes:
 
 
 def is_binary_noise(data: bytes) -> bool:
-    """Whether bytes are no text."""
+    """Whether the bytes are binary data rather than text."""
     text = data[:_CHUNK_BYTES].decode("utf-8", "replace")
     return text.count("\ufffd") * 3 > len(text)
 

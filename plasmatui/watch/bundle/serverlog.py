@@ -87,7 +87,7 @@ class _LatestSignals:
         return before is not None and wall is not None and before <= wall < before + _UNRELATED_DOWNLOAD_INTERVAL
 
     def restore(self, signals: Iterable[Signal], max_per_machine: int, *, has_dropped_signals: bool) -> None:
-        """Take over the signals of a former run."""
+        """Restore the signals that an earlier run cached."""
         self.max_per_machine, self.has_dropped_signals = max_per_machine, has_dropped_signals
         for signal in signals:
             table = self._unrelated_downloads_by_machine if is_unrelated_download(signal) else self._signals_by_machine
@@ -223,7 +223,7 @@ class _LogReader:
         self._parser = make_parser(file.format, file.name, reference_time=reference_time)
 
     def resume_from_cache(self, cache: ReplayCache) -> None:
-        """Take over what a former run found, if the file still begins with the same lines."""
+        """Restore the cached results of an earlier run, if the file still begins with the same lines."""
         reference_time = self._position.reference
         try:
             position, pieces = _load_from_cache(self._file, cache)
@@ -240,7 +240,7 @@ class _LogReader:
         self.latest_signals.restore(signals, position.each, has_dropped_signals=position.cut)
 
     def read_rest(self, on_bytes_read: BytesReadCallback, cache: ReplayCache) -> list[Signal]:
-        """Read the rest of the file and return the signals. Keep them if the rest was large."""
+        """Read the rest of the file and return the signals. Cache them if the rest was large."""
         position = self._position
         if position.lines and not position.offset:
             return self.latest_signals.signals()
@@ -282,7 +282,7 @@ class _LogReader:
         position.lines = number
 
     def warn_of_problems(self, warn: WarnFunction, *, is_empty: bool) -> None:
-        """Warn of what a reader of the result should know. `is_empty`: there are no signals."""
+        """Warn if the log was too long, binary, or not in its format. `is_empty`: there are no signals."""
         name, format_, position = self._file.name, self._file.format, self._position
         if self.latest_signals.has_dropped_signals:
             warn(f"{name}: long log: only the latest lines of each machine are read, and boots are numbered from there")
@@ -308,7 +308,7 @@ class _LogReader:
 
 
 def _load_from_cache(file: BundleFile, cache: ReplayCache) -> tuple[_LogPosition, Iterator[bytes]]:
-    """Return how far a former run read this file, and the signals that it found. Raises MissingError."""
+    """Return how far an earlier run read this file, and the signals that it found. Raises CacheMissError."""
     pieces = cache.read(_cache_key(file))
     try:
         position = _POSITION_DECODER.decode(next(pieces, b""))

@@ -125,7 +125,7 @@ class _RecordingMerger:
         return [signal for _, _, signal in merged]
 
     def _find_slot(self, signal: Signal) -> int | None:
-        """Return the slot for a signal, or None to put it beside its neighbour.
+        """Return a signal's position (slot) in the merged order, or None to put it beside its neighbour.
 
         Slots are even numbers: `2 * i` is just before the base's signal `i`.
         """

@@ -42,7 +42,7 @@ class LineHandling(IntEnum):
 
 
 class LinePrefilter(dict[bytes, LineHandling]):
-    """Caches how much handling a line needs at most, whatever its digits are."""
+    """A cache of how much handling a console line needs at most. Lines that differ only in digits share an entry."""
 
     def __init__(self, rules: Rulebook) -> None:
         self._pattern_indexes = {
@@ -88,7 +88,7 @@ class LinePrefilter(dict[bytes, LineHandling]):
 
 
 def _build_pattern_index(rules: Rulebook, *, is_system_line: bool) -> PatternIndex[tuple[str, ConsoleRule | None]]:
-    """Return the patterns of the rules for zeros, and those of alarming words, which have no rule."""
+    """Index the rules' patterns, with their digits set to 0, and the alarming words, which have no rule."""
     applying = rules.applicable_rules(
         ConsolePhase.FIRMWARE | SYSTEM_PHASES | ConsolePhase.UP, is_system_line=is_system_line
     )

@@ -50,14 +50,17 @@ _INITRD_PROMPT_RE: Final = re.compile(r"\(initramfs|\[rootfs|\w[\w-]*:/")
 
 @dataclass(slots=True)
 class FirmwareState:
-    """The firmware's attempts to boot from the network."""
+    """The reader's state for the firmware: its attempts to boot from the network."""
 
     has_loaded_file: bool = False
     has_tried_ipv4: bool = False
     is_trying_ipv6: bool = False
 
     def accepts_match(self, rule: ConsoleRule, fields: SignalFields, *, is_in_firmware: bool) -> bool:
-        """Whether a match counts. Completes its fields. `is_in_firmware`: no other program has started yet."""
+        """Whether a rule's match in firmware output should become a signal. Also completes its `fields`.
+
+        `is_in_firmware`: no other program has started yet.
+        """
         if rule.kind is SignalKind.PXE_ERROR and self.is_trying_ipv6:
             fields["text"] = f"{fields['text']} {OVER_IPV6_SUFFIX}".strip()
             return not self.has_tried_ipv4  # firmware tries IPv6 after IPv4; no answer there is normal
@@ -80,7 +83,7 @@ class FirmwareState:
 
 @dataclass(slots=True)
 class LoaderState:
-    """iPXE and other boot loaders."""
+    """The reader's state for iPXE and other boot loaders."""
 
     is_ipxe_banner_expected: bool = False  # iPXE's start was reported, and its banner follows
     may_have_started_kernel: bool = False  # it may have started a kernel, which prints nothing of its own with `quiet`
@@ -88,7 +91,7 @@ class LoaderState:
     redraw_count: int = 0
 
     def accepts_match(self, rule: ConsoleRule, fields: SignalFields, remembered_fields: dict[str, str]) -> bool:
-        """Whether a match counts. Completes its fields."""
+        """Whether a rule's match in a boot loader's output should become a signal. Also completes its `fields`."""
         match rule.kind:
             case SignalKind.IPXE_START:
                 return rule.is_always_restart or not self.is_ipxe_banner_expected
@@ -146,7 +149,7 @@ class LoaderState:
 
 @dataclass(slots=True)
 class BootedSystemState:
-    """A kernel and what it runs."""
+    """The reader's state for the kernel and the programs that it runs."""
 
     is_starting: bool = False  # the kernel has started, but the system has not
     is_in_initrd: bool = False  # its initial RAM disk runs
@@ -169,7 +172,7 @@ class BootedSystemState:
         return raw
 
     def accepts_match(self, rule: ConsoleRule, fields: SignalFields, evidence: str) -> bool:
-        """Whether a match counts.
+        """Whether a rule's match in the output of the kernel or system should become a signal.
 
         Completes its fields. A shell is the end of a failed boot or a login, depending on what came before.
         """
@@ -218,7 +221,7 @@ class BootedSystemState:
 
 @dataclass(slots=True)
 class ConsoleBootState:
-    """All that is forgotten when the machine starts again.
+    """The console reader's state for one boot. It is reset when the machine restarts.
 
     Attributes:
         remembered_fields: fields of earlier lines that later signals take. reported_messages: messages that were

@@ -253,7 +253,7 @@ class ConsoleReader:
             self._match_rules(strip_server_timestamp(raw), line, is_unfinished=True)
 
     def _update_phase_from_line(self, raw: bytes, *, is_system_line: bool) -> bytes:
-        """Learn from the form of a line who writes to the console. Return the line to match."""
+        """Detect from the form of a line which program writes to the console. Return the line to match."""
         system = self._boot.system
         if is_system_line:
             if self._phase in (ALL_PHASES, ConsolePhase.LOADER):  # a piece of a boot, or a quiet kernel
@@ -271,11 +271,11 @@ class ConsoleReader:
         return system.prefix_failed_step(raw) if self._phase & ConsolePhase.USER else raw
 
     def _process_complete_line(self, raw: bytes, line: int) -> None:
-        """Take a complete line."""
+        """Match the rules against a complete line, and report the line if it is suspicious."""
         self._report_if_suspicious(raw, line, self._match_rules(raw, line))
 
     def _flush_wrapped_line(self) -> None:
-        """Match a line that was kept for its continuation as it is, because none followed."""
+        """Process a line that was held back for a continuation which did not come."""
         (carry, line), self._wrapped_line = self._wrapped_line, ("", 0)
         if carry:
             self._process_complete_line(carry.encode(), line)
@@ -348,7 +348,7 @@ class ConsoleReader:
         return matched
 
     def _applicable_phases(self) -> int:
-        """Return the phases whose rules apply: the current one, and the one that a doubted start would begin."""
+        """Return the phases whose rules apply: the current one, and that of a start which is not confirmed yet."""
         if self._unconfirmed_start is None:
             return self._phase
         return self._phase | (

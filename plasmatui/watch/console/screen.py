@@ -43,16 +43,16 @@ class LineSink(Protocol):
     """Receives the lines. `line_number` counts line feeds, from 1."""
 
     def on_line(self, raw: bytes, line: int) -> None:
-        """Take a complete line: a line feed came, or the cursor left the line."""
+        """Receive a complete line: a line feed came, or the cursor left the line."""
 
     def on_lines(self, lines: bytes, first: int) -> None:
-        """Take complete lines of any length at once, with line feeds between them. `first`: number of the first."""
+        """Receive several complete lines of any length, separated by line feeds. `first`: the first one's number."""
 
     def on_overwrite(self, raw: bytes, line: int) -> None:
-        """Take the text before the cursor, just before it is erased or overwritten."""
+        """Receive the text before the cursor, just before it is erased or overwritten."""
 
     def on_partial_line(self, raw: bytes, line: int) -> None:
-        """Take the text before the cursor at the end of a chunk. The line may go on."""
+        """Receive the text before the cursor at the end of a chunk. The line may continue."""
 
 
 def split_into_lines(lines: bytes) -> list[bytes]:

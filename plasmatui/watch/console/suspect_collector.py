@@ -35,7 +35,10 @@ _KERNEL_TIMESTAMP_RE: Final = re.compile(rb"\[ *\d+\.\d+\]")
 
 
 def _weight_and_shape(raw: bytes) -> tuple[int, str]:
-    """Return the weight of a line and, if it is alarming, its shape. Of a number only counts whether it is 0."""
+    """Return how alarming a line is and, if it is alarming at all, its words without values (its shape).
+
+    Numbers are distinguished only by whether they are 0.
+    """
     stamp = _KERNEL_TIMESTAMP_RE.match(raw)
     return _cached_weight_and_shape(
         _NONZERO_NUMBER_RE.sub(b"1", raw if stamp is None else b"[0.0]" + raw[stamp.end() :])
@@ -99,7 +102,7 @@ class SuspectCollector:
         return suspect
 
     def add_harmless_lines(self, lines: list[bytes], first: int) -> None:
-        """Take lines of which none is alarming, as they were written. `first` is the first one's number."""
+        """Remember raw lines of which none is alarming. `first` is the first one's number."""
         self._recent_unmatched_lines.extend(zip(lines, count(first)))
 
     def mark_progress(self) -> None:
@@ -123,7 +126,7 @@ class SuspectCollector:
         return found
 
     def pop_last_line(self) -> SuspiciousLine | None:
-        """Return the last line that says anything, unless it was reported."""
+        """Return the last line that has meaningful text, unless it was already reported."""
         lines, self._recent_unmatched_lines = self._recent_unmatched_lines, deque(maxlen=MAX_DEFERRED_LINES)
         for written, line in reversed(lines):
             raw = strip_server_timestamp(written)

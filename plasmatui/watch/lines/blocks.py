@@ -56,7 +56,7 @@ class LineBlock:
         return len(self.text) + INDEX_BYTES_PER_LINE * len(self.line_offsets) + _BLOCK_OVERHEAD_BYTES
 
     def is_continued_by(self, seq: int, number: int) -> bool:
-        """Whether the line with these numbers continues this block."""
+        """Whether a line with this sequence number and line number can be appended to this block."""
         return number == self.first_line_number + len(self.line_offsets) and seq - self.first_seq < _MAX_SEQ_OFFSET // 2
 
     def add(self, raw_lines: Sequence[bytes], seq: int, timestamps: Sequence[float]) -> None:
@@ -88,7 +88,7 @@ class LineBlock:
         self.timestamps, self.node_ids = self.timestamps[:], self.node_ids[:]
 
     def sort_times(self) -> Sequence[float]:
-        """Return the lines' times, raised where needed so that they never go back."""
+        """Return the lines' times for sorting, raised where needed so that they never decrease."""
         if self.is_in_time_order:
             return self.timestamps
         return list(accumulate(self.timestamps, max, initial=self.min_sort_time))[1:]
@@ -168,7 +168,7 @@ class LineBlock:
         return found
 
     def _search_by_literals(self, start_index: int, end_index: int, matcher: LineMatcher) -> list[int]:
-        """Find the lines that have one of the texts, and test only those with the regular expression."""
+        """Find the lines that contain one of the pattern's literal texts, and run the regex only on those."""
         search, begins = matcher.pattern.search, self.line_offsets
         start = begins[start_index]
         text = self.text[start : self.end_offset_of(end_index - 1)]

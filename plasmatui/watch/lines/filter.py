@@ -126,9 +126,9 @@ def compile_matcher(match: TextMatch | None) -> LineMatcher | None:
 
 
 def _has_fast_first_character(text: str) -> bool:
-    """Whether `re` looks for a pattern's first character before anything else.
+    """Whether `re` can search quickly for a pattern by scanning for its first character.
 
-    Without regard to case it does so only if that character has none.
+    When case is ignored, it does so only if that character has no upper and lower case.
     """
     first, following = text[0], text[1:2]
     return (

@@ -463,7 +463,7 @@ class _SourceCursor:
 
 
 async def _merge_matches(cursors: list[_SourceCursor], forward: bool) -> AsyncIterator[tuple[str, LineBlock, int]]:
-    """Yield the lines that all walkers find, in order."""
+    """Yield the matching lines of all cursors, merged in sort order."""
     slicer = _TimeSlicer()
     pick = min if forward else max
     while True:

@@ -67,7 +67,7 @@ def _split_text_line(line: str, prefix_reader: PrefixReader) -> LogLineParts:
 
 
 def _split_unwrapped_line(inner: UnwrappedLine, logged_at: float | None, prefix_reader: PrefixReader) -> LogLineParts:
-    """Combine the parts of a wrapping and of the line in it.
+    """Return time, program, process and message of a line that a log collector had wrapped.
 
     The outer time is used, because log collectors write its zone.
     """

@@ -264,7 +264,7 @@ class KeaParser(LineParser):
         return (make_server_signal(kind, "dhcp", why, logged_at, self.make_evidence(line, line_number), about),)
 
     def _time_of_message(self, message: str, logger_offset: int, logged_at: float | None) -> float | None:
-        """Return the time in Kea's own layout, which may stand before `logger_offset`, else `logged_at`."""
+        """Return the timestamp that Kea wrote before `logger_offset`, or `logged_at` if there is none."""
         own = self._parse_kea_timestamp(message) if logger_offset > 20 else None
         return logged_at if own is None else own
 

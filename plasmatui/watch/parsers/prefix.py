@@ -180,7 +180,10 @@ class PrefixReader:
         return self.split(line[compose.end() :]) if compose is not None else self._split_off_program(None, line, False)
 
     def _split_after_time(self, logged_at: float | None, rest: str) -> LogLineParts:
-        """Skip a second time if a container runtime wrote the first: that one has a zone, the second may have none."""
+        """Split the rest of a line after its timestamp into program, process and message.
+
+        A second time is skipped if a container runtime wrote the first: that one has a zone, the second may have none.
+        """
         stream = _CRI_STREAM_PREFIX_RE.match(rest)
         if stream is not None:
             rest = rest[stream.end() :]

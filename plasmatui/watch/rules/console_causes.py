@@ -79,7 +79,10 @@ def _is_persistent(group: SignalGroup) -> bool:
 
 
 def _severity_of_trouble(case: BootCase, group: SignalGroup) -> Severity | None:
-    """Return how sure it is that the boot stopped at this problem. None: it may well continue, or did."""
+    """Return a problem's severity, by how certain it is that it stopped the boot.
+
+    Return None if the boot may well continue, or did.
+    """
     cause = case.get_rulebook().cause_by_code[group.first.code].definition
     # The reason often comes after the line that reports the stop.
     if cause.fatal or case.last_order_of(SignalKind.EMERGENCY, SignalKind.PANIC) > case.last_order_of(
@@ -102,7 +105,10 @@ def _severity_of_trouble(case: BootCase, group: SignalGroup) -> Severity | None:
 
 
 def find_console_cause(case: BootCase, *, is_hardware_level: bool = False) -> RuleMatch | None:
-    """Find why a system is stuck or, with `is_hardware_level`, why the machine is, before any system runs."""
+    """Find the cause of a stuck boot that the console names.
+
+    With `is_hardware_level`, find why the machine is stuck before any system runs. Otherwise find why its system is.
+    """
     groups = _unresolved_troubles(case, is_hardware_level=is_hardware_level)
     severity = _severity_of_trouble(case, groups[0]) if groups else None
     if severity is None:

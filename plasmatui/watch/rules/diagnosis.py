@@ -239,10 +239,11 @@ def _add_suspects_to_evidence(case: BootCase, match: RuleMatch, evidence: list[S
 
 
 def _is_related_to_end(line: Signal, end_line: int, *, has_stopped: bool) -> bool:
-    """Whether a suspicious line belongs to the end on line `end_line`.
+    """Whether a suspicious line may explain the failure that ended the boot on line `end_line`.
 
-    Drivers print all the time, so an ordinary line of
-    the kernel explains nothing, unless the console fell silent after it."""
+    Drivers print all the time, so an ordinary line of the kernel explains nothing, unless the console printed nothing
+    after it.
+    """
     distance = end_line - line.evidence.line
     if distance < 0:
         return not has_stopped
@@ -253,7 +254,7 @@ def _is_related_to_end(line: Signal, end_line: int, *, has_stopped: bool) -> boo
 
 
 def _add_guess(match: RuleMatch, line: str) -> None:
-    """Add a guess to an end: from the line that led to it, or else from the failure that it names itself."""
+    """Add a guessed cause and remedy to a match, from the preceding `line` or else from the failure that it names."""
     failure_kind = cause_kind_of(match.named_failure)
     if failure_kind is not None and cause_kind_of(line) is None:
         sentence, check = f"{failure_kind.cause} (a guess).", failure_kind.remedy
@@ -306,7 +307,7 @@ def format_evidence(evidence: Evidence) -> str:
 
 
 def unresolved_groups(case: BootCase, stage: Stage, *kinds: SignalKind) -> list[SignalGroup]:
-    """Return the signal groups of these kinds that the boot has not overcome at `stage`."""
+    """Return the signal groups of these kinds from which the boot has not recovered at `stage`."""
     return [m for m in case.stages.facts.groups_of(*kinds) if not case.stages.has_overcome(m, stage)]
 
 

@@ -116,7 +116,7 @@ def _repeats_ipxe_status(case: BootCase, refusal: SignalGroup) -> bool:
 
 
 def errors_for_missing_url(case: BootCase) -> list[SignalGroup]:
-    """Find a boot file name that is not a URL.
+    """Return the PXE errors which show that UEFI HTTP boot was offered a file name instead of a URL.
 
     UEFI HTTP boot ignores such offers (EDK II, HttpBootDhcp4.c) and then reports that it cannot get the file's size.
     """

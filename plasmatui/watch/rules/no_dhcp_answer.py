@@ -245,7 +245,7 @@ def _explain_unlogged_request(case: BootCase, client: _FailedDhcpClient) -> Rule
 
 
 def _match_with_server_trouble(cause: str, trouble: list[Signal], remedy: str) -> RuleMatch:
-    """Add the problem that the server reports about itself, if there is one."""
+    """Return a match for `cause`, with the problem that the DHCP server reports about itself, if any."""
     if not trouble:
         return RuleMatch(f"{cause}.", remedy=remedy)
     return RuleMatch(

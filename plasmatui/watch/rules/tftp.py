@@ -156,7 +156,7 @@ def find_unreachable_tftp_server(case: BootCase) -> RuleMatch | None:
 
 
 def _explain_unanswered_ipxe_request(case: BootCase, error: SignalGroup) -> RuleMatch:
-    """Describe iPXE's own request. The firmware's request for the loader was answered."""
+    """Explain a TFTP request of iPXE that failed, although the firmware's request for the loader was answered."""
     asked = [
         m.first
         for m in case.stages.facts.groups_of(SignalKind.TFTP_REQUEST)

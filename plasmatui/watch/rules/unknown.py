@@ -28,7 +28,7 @@ MAX_LINES_BEFORE_LOG_END = 20
 
 
 def _find_unknown_cause(case: BootCase) -> RuleMatch | None:
-    """Show the most suspicious lines.
+    """Report the most suspicious lines of a boot that ended without a known cause.
 
     That a log ends does not prove that the machine stopped, so it is a warning only if its last words are alarming, and
     else a note.
@@ -85,7 +85,7 @@ def _remedy_if_hung(case: BootCase, last: Signal) -> str:
 
 
 def _has_system_come_up(case: BootCase) -> bool:
-    """Whether the boot came to its end. A prompt alone is no boot: it may begin a pasted session."""
+    """Whether the system finished booting. A prompt alone does not count: it may begin a pasted session."""
     facts = case.stages.facts
     pasted = (
         facts.seen_kinds() <= {SignalKind.LOGIN, SignalKind.TROUBLE, SignalKind.UNIT_FAILED}

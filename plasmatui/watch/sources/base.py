@@ -84,7 +84,10 @@ class LineBatch(msgspec.Struct, frozen=True):
 
 
 class SourceStatus(StrEnum):
-    """`waiting`: recovers by itself. `failed`: needs an administrator; the source still tries again now and then."""
+    """Whether a log source is stopped, starting, running, waiting or failed.
+
+    `waiting`: recovers by itself. `failed`: needs an administrator; the source still tries again now and then.
+    """
 
     STOPPED = "stopped"
     STARTING = "starting"
@@ -163,4 +166,4 @@ class LogLineSource(Protocol):
         """Pause. `start` resumes from the position."""
 
     async def close(self) -> None:
-        """Stop for good and close all files and connections."""
+        """Stop permanently, and close all files and connections."""

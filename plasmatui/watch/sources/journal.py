@@ -177,7 +177,10 @@ class JournalSource(SupervisedSource):
                     break
 
     async def _check_access(self) -> None:
-        """Find out whether silence means that entries are hidden. With JSON as its output, journalctl does not say."""
+        """Check whether the journal seems empty only because this user may not read it.
+
+        With JSON output, journalctl does not report that.
+        """
         stream = await self._commands.run(["journalctl", "--lines=0", "--no-pager", f"--unit={self.unit}"])
         try:
             with contextlib.suppress(TimeoutError):

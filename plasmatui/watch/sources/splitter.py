@@ -68,7 +68,7 @@ class LineSplitter:
         return raw_lines
 
     def flush(self) -> list[RawLine]:
-        """Return the unfinished rest as a cut line."""
+        """Return the buffered, unfinished line, marked as cut."""
         data, offset = self._buffer, self.offset
         self._consume(data, b"", offset + len(data))
         return [RawLine(data, offset, True)] if data else []

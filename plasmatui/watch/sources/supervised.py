@@ -130,7 +130,7 @@ class SupervisedSource:
             await asyncio.sleep(self._backoff.delay_after(failures))
 
     def _number_earlier_lines(self, raws: Sequence[tuple[bytes, int, float | None]]) -> tuple[RawLogLine, ...]:
-        """Make the lines that end at the position from (bytes, offset, time), and number them.
+        """Convert (bytes, offset, time) tuples to numbered lines that end at the current position.
 
         Return at most as many as were counted.
         """
