@@ -1,7 +1,7 @@
 """Generate the reference of all commands: run `python -m plasmatui.cli.manual` in the root of the sources.
 
 Writes the page `commands` with the notes of `plasmatui/cli/manual.md`, the manual page `docs/plasmatui.1`
-(man-pages(7), groff_man(7)), and the page `troubleshooting_markdown` from the catalogue of findings.
+(man-pages(7), groff_man(7)), and the page `troubleshooting` from the catalogue of findings.
 """
 
 from __future__ import annotations

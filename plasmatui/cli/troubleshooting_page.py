@@ -1,4 +1,4 @@
-"""Generate the page `troubleshooting_markdown`: all findings and failures by stage.
+"""Generate the page `troubleshooting`: all findings and failures by stage.
 
 Run `python -m plasmatui.cli.manual`.
 """

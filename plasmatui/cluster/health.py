@@ -62,7 +62,7 @@ class ServiceHealthChecker:
         now: the clock, in Unix seconds.
         health_from_cluster: returns the health of a node's service of `CLUSTER_KINDS`, which is asked as a whole
             elsewhere.
-        paused_seconds_since: see `asking_again`.
+        paused_seconds_since: see `cluster.recheck`.
     """
 
     def __init__(

@@ -83,7 +83,7 @@ class RaftGroup:
         service_nodes: nodes that run the service according to the inventory; None: any may.
         down_nodes: those of `error_by_node` on which the service certainly does not work.
         missing_voters: voters of the inventory that the group does not list.
-        removes_dead_members: the group removes dead members by itself, so those that are `missing_voters` were lost.
+        removes_dead_members: the group removes dead members by itself, so the `missing_voters` were lost.
         is_settling: a majority answers, but their health is only known again some seconds after an election.
         drained_nodes: nodes whose services a drain has stopped. Only the guard fills it in.
     """

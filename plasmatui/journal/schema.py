@@ -73,7 +73,7 @@ CREATE TABLE IF NOT EXISTS memory (
 );
 -- since version 5:
 CREATE TABLE IF NOT EXISTS operation_nodes (
-    id INTEGER PRIMARY KEY,        -- see ROW_BITS
+    id INTEGER PRIMARY KEY,        -- see NODE_INDEX_BITS
     node TEXT NOT NULL,
     done INTEGER NOT NULL,
     record BLOB NOT NULL           -- zlib of msgpack of model.operation.NodeRecord

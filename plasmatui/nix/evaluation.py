@@ -99,7 +99,7 @@ async def run_with_location_fallback(
     env: Mapping[str, str],
     attempt: Callable[[ConfigurationLocation], Awaitable[ProgramResult]],
 ) -> ProgramResult:
-    """Run `attempt` for the location `location`.
+    """Run `attempt` for `location`.
 
     If it fails and the configuration is found at one of the fallback attributes, run it again there.
 

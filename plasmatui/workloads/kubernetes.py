@@ -52,7 +52,7 @@ if TYPE_CHECKING:
 T = TypeVar("T")
 
 PODS_PER_PAGE: Final = 2000
-"""Pods in one answer. A poll reads one page: beyond it, pods are counted only on nodes that an order is about."""
+"""Pods in one answer. A poll reads one page: beyond it, pods are counted only on the nodes of an operation."""
 
 MAX_NODES_QUERIED_SINGLY: Final = 16
 """Up to this many nodes, the pods of each are asked for. Beyond, all pods are."""

@@ -105,7 +105,7 @@ class Workload(Protocol):
 
 @dataclass
 class _ReadCache:
-    """The answers of one `caching_cluster_reads`.
+    """The answers of one `caching_cluster_reads` block.
 
     None after its end, because tasks that were started in it still have it.
     """
@@ -144,7 +144,7 @@ async def read_cached(key: Hashable, read: Callable[[], Awaitable[T]]) -> T:
 class CoalescedRead(Generic[T]):
     """Lets callers that wait at the same time share one call.
 
-    Each gets an answer that was asked for after its own call, or its `caching_cluster_reads`, began.
+    Each gets an answer that was asked for after its own call, or its `caching_cluster_reads` block, began.
     """
 
     def __init__(self, read: Callable[[], Awaitable[T]]) -> None:

@@ -65,6 +65,6 @@ def timeline_json(boot: BootTimeline) -> dict[str, Any]:
 
 
 def timeline_text(boot: BootTimeline, now: float, render: Callable[[Iterable[TextLine]], str] = colour_lines) -> str:
-    """Return a boot as text. `render`: `colour_lines`, or `plain` to save time where colours are not shown."""
+    """Return a boot as text. `render`: `colour_lines`, or a quicker function where colours are not shown."""
     lines = [text_line(*report.boot_headline(boot)), *report.boot_finding_lines(PLAIN_GLYPHS, boot, evidence=False)]
     return f"{sanitise(boot.node)}{render([*lines, *report.stage_lines(PLAIN_GLYPHS, now, boot, evidence=False)])}"

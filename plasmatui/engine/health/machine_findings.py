@@ -164,7 +164,7 @@ class MachineMonitor:
     def add_readings(
         self, node: str, parts: NodeParts, readings: Iterable[Reading], max_unreadable_seconds: float
     ) -> None:
-        """Merge `readings` into the node's `parts` parts, store the result, and publish its findings.
+        """Merge `readings` into the node's known `parts`, store the result, and publish its findings.
 
         A source that stays unreadable for `max_unreadable_seconds` becomes a fault.
         """

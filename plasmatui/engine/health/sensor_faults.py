@@ -43,7 +43,7 @@ _INPUT_LOST_STATE: Final = "Power input lost"
 
 
 class SensorSample:
-    """Evaluates one set of BMC sensor readings against the node's `parts` parts.
+    """Evaluates one set of BMC sensor readings against the node's known `parts`.
 
     `ignored` is the node's `ignore_sensors`.
     """

@@ -109,7 +109,7 @@ class ServiceMonitor:
 
     Args:
         has_operations: whether operations run. has_clients: whether clients are connected. suspended_seconds: see
-            `asking_again`.
+            `cluster.recheck`.
     """
 
     def __init__(

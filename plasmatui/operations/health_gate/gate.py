@@ -348,7 +348,7 @@ async def wait_for_healthy_node(
 
 
 async def find_lost_storage(work: NodeWork, baseline: HealthBaseline, units: UnitsSnapshot) -> list[HealthProblem]:
-    """Return a problem for each file system, array or pool that the node had `baseline` and is missing now.
+    """Return a problem for each file system, array or pool that the node had in `baseline` and is missing now.
 
     systemd leaves a `nofail` mount inactive when its disk is missing, so no failed unit shows that.
     """

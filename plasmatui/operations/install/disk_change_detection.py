@@ -53,7 +53,7 @@ async def read_layout_disks(work: NodeWork, layout: Layout) -> LayoutDisksSnapsh
 async def why_disks_differ(work: NodeWork, layout: Layout, snapshot: LayoutDisksSnapshot) -> str:
     """Read the layout's disks again.
 
-    Return a message that names those which have changed since the snapshot `snapshot`,
+    Return a message that names those which have changed since `snapshot`,
     or "" if none has. Raises `NodeFailedError`."""
     is_repeated = work.history.was_started_earlier("disko")
     try:

@@ -1,7 +1,7 @@
 """The configuration of the built-in dnsmasq.
 
-It answers the inventory's nodes, and other machines only while an order waits for one to boot. All that changes while
-dnsmasq runs stands in the file of hosts, which it reads at SIGHUP.
+It answers the inventory's nodes, and other machines only while an operation waits for one to boot. All that changes
+while dnsmasq runs stands in the file of hosts, which it reads at SIGHUP.
 """
 
 from __future__ import annotations

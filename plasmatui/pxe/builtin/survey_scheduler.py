@@ -32,7 +32,7 @@ from plasmatui.pxe.render.site import PxeSite
 SURVEY_RETRY_INTERVAL: Final = 5.0
 """Seconds between a survey that has failed and the next."""
 BUSY_SURVEY_INTERVAL: Final = 30.0
-"""Seconds between two surveys while an order waits, or a DHCP server is there that should not be, or is missing."""
+"""Seconds between two surveys while an operation waits, or a DHCP server is unexpected or missing."""
 IDLE_SURVEY_INTERVAL: Final = 600.0
 """The same while no order waits, but some machines get an address of the pool at any time."""
 

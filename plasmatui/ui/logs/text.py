@@ -52,8 +52,7 @@ class LogDisplayOptions:
 
     Attributes:
         timestamp_mode: one of `TIMESTAMP_MODES`. shows_millis: whether times include milliseconds.
-        shows_elapsed: show the time since the `elapsed_origin`ed line instead. marked_seqs: positions of all marked
-            lines.
+        shows_elapsed: show the time since `elapsed_origin` instead. marked_seqs: positions of all marked lines.
         shows_kind, shows_node: whether to show them before the text. is_narrow: use as little width as possible.
         shows_original_line: show the original line, with its own timestamp and prefix. shows_raw_text: its text, not
             its event.

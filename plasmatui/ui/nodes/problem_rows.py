@@ -37,7 +37,7 @@ def problem_box_rows(
 ) -> list[TextLine]:
     """Return the lines of the problems box in the Nodes view. The key that they name acts on the selected node.
 
-    What does not fit stands below its problem, as far as the `spare_lines` lines go: first the steps that would cut
+    What does not fit stands below its problem, as far as the `spare_lines` go: first the steps that would cut
     their facts, and then details.
     """
     split: dict[int, list[TextLine]] = {}

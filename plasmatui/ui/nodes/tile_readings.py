@@ -60,7 +60,7 @@ def has_room_for_workloads(tile_size: Size, widest: WidestTileTexts) -> bool:
 def reading_lines(
     readings: ShownActivity, workloads_text: str, glyph: Glyphs, tile_size: Size, widest: WidestTileTexts
 ) -> tuple[LineParts, ...]:
-    """Return the lines that fill a tile's `tile_size`, or none if the node has no reading that fits.
+    """Return the lines that fill a tile of `tile_size`, or none if the node has no reading that fits.
 
     `workloads_text`, such as "2 VMs", stands at the lower right.
     """

@@ -105,7 +105,7 @@ def _inline_parts(node: SyntaxTreeNode, style: str) -> Iterator[TextPart]:
 def _table_lines(cells: list[list[TextLine]], max_width: int) -> list[TextLine]:
     """Return the rows of a table in aligned columns.
 
-    They get no padding if the columns before the last would leave it little `max_width`.
+    They get no padding if the columns before the last would leave it little of `max_width`.
     """
     widths = [
         max(len(cell.plain) for cell in column if len(cell.plain) <= _MAX_PADDED_CELL_WIDTH or cell is column[0])

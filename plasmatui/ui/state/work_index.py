@@ -14,8 +14,8 @@ from plasmatui.report.conditions import NodeProgress, activity_of
 class OperationsByNodeIndex:
     """Indexes the known operations by node.
 
-    After `update`, `progress_by_node` equals `works(operations)`. It is replaced when it changes, and never changed in
-    place.
+    After `update`, `progress_by_node` equals `activity_by_node(operations)`. It is replaced when it changes, and never
+    changed in place.
     """
 
     def __init__(self) -> None:
