@@ -7,7 +7,8 @@ import pytest
 from plasmatui.model import wire
 from plasmatui.model.operation import InstallOrder, ProvisionOrder
 from plasmatui.model.words import OperationState
-from plasmatui.operations.install import network_trial, nixos_anywhere
+from plasmatui.operations.install import install, network_trial, nixos_anywhere
+from plasmatui.operations.runner import flake_locking
 from plasmatui.remote.fence import with_fencing_token
 from plasmatui.sim import toyflake
 from plasmatui.sim.host.commands import erase
@@ -133,3 +134,25 @@ def test_node_is_installed_with_the_fencing_tokens_of_a_shared_store(monkeypatch
         operator = Operator(site)
         record = operator.ended(operator.start(ProvisionOrder(), "node01"))
         assert record.state is OperationState.DONE, told(record)
+
+
+def test_disk_that_an_unlocked_flake_names_after_the_check_is_not_wiped(monkeypatch) -> None:
+    async def cannot_lock(_):
+        raise ValueError("default.nix is not a flake")
+
+    with quick_site(nodes=1, on=0) as site:
+        directory, disks = site.inventory.parent / "flake", site.rack.rack.nodes["node01"].machine.disks
+
+        async def write_hardware_and_edit(*_):
+            flake = toyflake.load(directory)
+            flake.nodes["node01"].disks = {"main": disks[1].path}
+            toyflake.save(directory, flake)
+            return True
+
+        monkeypatch.setattr(flake_locking, "_lock_flake", cannot_lock)
+        monkeypatch.setattr(install, "write_hardware_file", write_hardware_and_edit)
+        site.engine()
+        site.consoles_open(1)
+        record = Operator(site).run(ProvisionOrder(), "node01")
+        assert [disk.wipes for disk in disks] == [0] * len(disks)
+        assert node_of(record, "node01").error == "disk-order-differs", told(record)

@@ -399,6 +399,9 @@ async def _adapt_to_hardware(
             work.log(generated)
         changed = await add_node_files_to_locked_flake(work, written=written or bool(generated))
         configuration = await read_configuration(NixRunner.of(work)) if changed else prepared.configuration
+        if configuration.layout.devices != prepared.configuration.layout.devices:  # possible if the flake is not locked
+            text = f"{work.node}: the disks of its layout have changed since they were checked"
+            raise NodeFailedError("disk-order-differs", text, remedy=NEW_PLAN_ADVICE)
         await check_hardware(work, configuration, _kernel_names(disks), seen, disks)
         if not work.history.was_started_earlier("disko"):
             missing = await missing_programs(running_installer_host(work))
