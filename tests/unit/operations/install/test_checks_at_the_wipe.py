@@ -1,5 +1,6 @@
 """What only the machine can tell just before its wipe: whether it runs an installer, and the sizes of its disks."""
 
+import contextlib
 import json
 from types import SimpleNamespace
 from unittest.mock import AsyncMock, Mock
@@ -31,3 +32,20 @@ async def test_installed_system_is_not_wiped_as_if_it_were_the_installer():
     host = Mock(run=AsyncMock(return_value=Completed(0, b'ID=nixos\nPRETTY_NAME="NixOS 25.11"\n')))
     with pytest.raises(NodeFailedError, match="is not running a NixOS installer"):
         await disk_checks._check_installer("n1", host, Mock())
+
+
+@pytest.mark.parametrize(
+    ("mounted", "wiped", "is_accepted"), [("[SWAP]", True, True), ("[SWAP]", False, False), ("/srv", True, False)]
+)
+async def test_swap_that_disko_has_activated_does_not_stop_a_resumed_installation(
+    monkeypatch, mounted, wiped, is_accepted
+):
+    parts = [{"name": "sda1", "mountpoints": ["/mnt"]}, {"name": "sda2", "mountpoints": [mounted]}]
+    listing = {"blockdevices": [{"name": "sda", "type": "disk", "size": 10**11, "children": parts}]}
+    host = Mock(run=AsyncMock(return_value=Completed(0, json.dumps(listing).encode())))
+    monkeypatch.setattr(disk_checks, "running_installer_host", lambda _: host)
+    layout = msgspec.convert({"disk": {"main": {"device": "/dev/sda"}}}, Layout)
+    work = Mock(node="n1")
+    work.site.inventory.return_value = SimpleNamespace(nodes={"n1": Node("n1", disks=("/dev/sda",))})
+    with contextlib.nullcontext() if is_accepted else pytest.raises(NodeFailedError, match="is in use at"):
+        await disk_checks.check_disks_to_wipe(work, layout, (Disk("/dev/sda"),), wiped=wiped)
