@@ -131,8 +131,7 @@ async def disks_from_running_system(node: str, site: SiteAccess) -> tuple[Disk, 
     except (CommandError, NodeFailedError, TimeoutError):
         there = ()
     disks = tuple(
-        _with_inventory_names((name,), DiskMatch(found))[0] if (found := find_disk(name, there)) else Disk(name)
-        for name in wanted
+        _to_model_disk(name, found[0]) if len(found := find_disk(name, there)) == 1 else Disk(name) for name in wanted
     )
     return await _with_smart_health(site.hosts().system(node), disks) if there else disks
 

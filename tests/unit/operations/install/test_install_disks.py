@@ -49,3 +49,18 @@ async def test_layout_that_asks_for_a_passphrase_is_refused() -> None:
     configuration = Configuration(Layout(), script="zpool create -O keylocation=prompt rpool /dev/sda")
     with pytest.raises(NodeFailedError, match="nobody can type one"):
         await check_login("n1", None, configuration, boots=False)
+
+
+@pytest.mark.parametrize(("namespaces", "path"), [(1, "/dev/nvme0n1"), (2, "")])
+async def test_serial_number_of_several_disks_identifies_none(
+    monkeypatch: pytest.MonkeyPatch, namespaces: int, path: str
+) -> None:
+    async def read_disks(*_: Any) -> tuple[Disk, ...]:
+        return tuple(Disk(f"nvme0n{n}", f"/dev/nvme0n{n}", serial="S1") for n in range(1, namespaces + 1))
+
+    monkeypatch.setattr(disk_checks, "read_disks", read_disks)
+    inventory = SimpleNamespace(nodes={"n1": Node("n1", disks=("S1",))})
+    hosts = SimpleNamespace(system=lambda _: BareInstaller())
+    site: Any = SimpleNamespace(inventory=lambda: inventory, hosts=lambda: hosts)
+    (disk,) = await disk_checks.disks_from_running_system("n1", site)
+    assert (disk.name, disk.path) == ("S1", path)
