@@ -20,7 +20,12 @@ from plasmatui.operations.install import provision
 from plasmatui.operations.install.bootstrap_or_join import join_note
 from plasmatui.operations.install.cluster_join_wait import raft_groups_that_may_list, voting_groups_of
 from plasmatui.operations.install.failure_before_wipe import restore_state_unless_wiped
-from plasmatui.operations.install.inventory_changes import edit_inventory_step, run_inventory_edit, with_inventory_diff
+from plasmatui.operations.install.inventory_changes import (
+    EDIT_INVENTORY_STEP,
+    edit_inventory_step,
+    run_inventory_edit,
+    with_inventory_diff,
+)
 from plasmatui.operations.kind import implements
 from plasmatui.operations.members.membership_checks import (
     CHECK_TIMEOUT,
@@ -140,10 +145,9 @@ async def replace(work: NodeWork, order: ReplaceOrder) -> None:
 
 async def _replace(work: NodeWork, order: ReplaceOrder) -> None:
     prepared = await provision.prepare(work)
-    if any(
-        work.history.was_started_earlier(f"leave-{group}") for group in raft_groups_that_may_list(work.node, work.site)
-    ):
-        for id_ in ("see-out", "power-off", "see-off"):
+    leaving = (f"leave-{group}" for group in raft_groups_that_may_list(work.node, work.site))
+    if any(map(work.history.was_started_earlier, (*leaving, EDIT_INVENTORY_STEP, "see-bmc"))):
+        for id_ in filter(work.is_planned, ("see-out", "power-off", "see-off")):
             work.record_as_done_earlier(id_)
     else:
         if work.is_planned("see-out"):
