@@ -92,7 +92,8 @@ async def find_tools(work: NodeWork) -> InstallTools:
 async def _cached_program_output(site: SiteAccess, argv: tuple[str, ...], env: dict[str, str]) -> str:
     """Return the output of a command such as `--version` or `--help`. It is cached until the program's file changes."""
     stat = await asyncio.to_thread(os.stat, argv[0])
-    key = (argv[0], stat.st_mtime_ns)
+    # All files in the Nix store have the same time, so only the link's target shows an upgrade.
+    key = (await asyncio.to_thread(os.path.realpath, argv[0]), stat.st_mtime_ns)
     async with site.program_info_lock:
         if key not in site.program_info:
             ran = await run_local(argv, env, _discard_output)
