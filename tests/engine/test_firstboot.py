@@ -66,3 +66,16 @@ def test_a_bootstrap_configuration_becomes_one_that_joins_by_the_leader(tmp_path
         "node_id": "n1", "node_role": "cp", "bootstrap": False, "cluster_name": "c",
         "leader_url": "https://n3.example.com:2379", "raft_addr": "10.0.200.11:2380", "ours": 1,
     }  # fmt: skip
+
+
+def test_leader_without_a_production_address_is_joined_at_its_provisioning_address(tmp_path: Path) -> None:
+    path = tmp_path / "inventory.yaml"
+    path.write_text(
+        "version: 1\ncluster: {name: c}\n"
+        "networks: {provisioning: {cidr: 10.0.100.0/24}, production: {cidr: 10.0.200.0/24}}\n"
+        "profiles: {cp: {voter: true, services: [chainfire]}}\nnodes:\n"
+        "  n1: {profile: cp, provisioning_ip: 10.0.100.11}\n"
+        "  n2: {profile: cp, provisioning_ip: 10.0.100.12, production_ip: 10.0.200.12}\n"
+    )
+    urls = [config_for_joining({}, load(path), leader)["leader_url"] for leader in ("n1", "n2")]
+    assert urls == ["https://10.0.100.11:2379", "https://10.0.200.12:2379"]

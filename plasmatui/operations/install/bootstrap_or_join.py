@@ -120,7 +120,7 @@ def config_for_joining(config: dict[str, object], inventory: Inventory, leader: 
 def leader_url(inventory: Inventory, leader: str) -> str:
     """Return Chainfire's URL on a node, with the name that is in its certificate."""
     node = inventory.nodes[leader]
-    name = f"{leader}.{inventory.domain}" if inventory.domain else node.production_ip
+    name = f"{leader}.{inventory.domain}" if inventory.domain else node.production_ip or node.provisioning_ip or leader
     return f"https://{name}:{inventory.services['chainfire'].port}"
 
 
