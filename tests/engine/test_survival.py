@@ -425,6 +425,7 @@ async def test_cancel_while_a_person_is_asked(world: World) -> None:
     await until(lambda: rig.node().state is HELD)
     rig.runner.cancel(1, "ben")
     assert (await rig.ended()).state is OperationState.CANCELLED
+    assert (rig.node().question, rig.node().answers, rig.node().destroying) == ("", (), ())
 
 
 async def test_a_person_may_take_longer_than_the_step(rig: Rig, monkeypatch: pytest.MonkeyPatch) -> None:

@@ -660,6 +660,7 @@ class OperationRun:
             )
         node = _with_appended_problem(node, self._eject_problems.pop(node.node, ""))
         node = msgspec.structs.replace(node, basis=None, behind=0, phases=ended(node.phases))
+        node = msgspec.structs.replace(node, question="", answers=(), meanings=(), destroying=())
         self._save_record(node)
         self._audit_end(node)
         self._turns.mark_ended(node)
