@@ -18,7 +18,7 @@ from plasmatui.engine.process.previous_engine import LAST_ALIVE_KEY, PreviousEng
 from plasmatui.journal.locks import InMemoryNodeLocks
 from plasmatui.journal.memory import JournalKeyValueStore
 from plasmatui.model.node import Node
-from plasmatui.model.operation import NodeRecord, OperationRecord, Pace, RollbackOrder, Step
+from plasmatui.model.operation import NodeRecord, OperationRecord, Pace, RollbackOrder, Step, StepRecord
 from plasmatui.model.step import Effect
 from plasmatui.model.words import OperationState, StepResult
 from plasmatui.operations import kind_registry
@@ -426,6 +426,20 @@ async def test_cancel_while_a_person_is_asked(world: World) -> None:
     rig.runner.cancel(1, "ben")
     assert (await rig.ended()).state is OperationState.CANCELLED
     assert (rig.node().question, rig.node().answers, rig.node().destroying) == ("", (), ())
+
+
+def _interrupted_operation(*steps: StepRecord) -> OperationRecord:
+    nodes = (NodeRecord("n1", OperationState.RUNNING, steps),)
+    return OperationRecord(1, ORDER, "anna", "cli", 1.0, OperationState.RUNNING, nodes, Pace())
+
+
+async def test_cancel_keeps_the_record_of_a_step_that_was_interrupted(rig: Rig) -> None:
+    rig.world._seen = lambda *_: asyncio.Event().wait
+    rig.runner.resume(_interrupted_operation(_begun("wipe")), 1.0)
+    await until(lambda: [step.id for step in rig.node().steps] == ["prepare", "wipe"])
+    rig.runner.cancel(1, "ben")
+    await rig.ended()
+    assert (results(rig.node())["wipe"], rig.node().disturbed) == (StepResult.UNCERTAIN, True)
 
 
 async def test_a_person_may_take_longer_than_the_step(rig: Rig, monkeypatch: pytest.MonkeyPatch) -> None:

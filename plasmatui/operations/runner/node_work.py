@@ -704,7 +704,9 @@ class NodeWork:
                 self._end_step(started, StepResult.UNCERTAIN, "the engine ended before the result was known")
                 raise
             self._uncancel()
-            self._end_step(started, StepResult.SKIPPED, f"left: {self._cancel_reason}")
+            # A step that changes the node gets here only while the result of its interrupted run is checked.
+            result = StepResult.UNCERTAIN if step.effect.changes else StepResult.SKIPPED
+            self._end_step(started, result, f"left: {self._cancel_reason}")
             raise NodeCancelledError(self._cancel_message()) from None
         finally:
             self._is_changing_node = False
