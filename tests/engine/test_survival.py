@@ -442,6 +442,28 @@ async def test_cancel_keeps_the_record_of_a_step_that_was_interrupted(rig: Rig) 
     assert (results(rig.node())["wipe"], rig.node().disturbed) == (StepResult.UNCERTAIN, True)
 
 
+@pytest.mark.parametrize(
+    ("downtime", "effect", "result", "message"),
+    [
+        (1.0, Effect.DESTROYS, StepResult.DONE, ' after "Act", without waiting for its effect'),
+        (7200.0, Effect.DESTROYS, StepResult.DONE, ' after "Act", without waiting for its effect'),
+        (1.0, Effect.DESTROYS, None, ' during "Act", whose result is unknown'),
+        (7200.0, Effect.DESTROYS, None, ' during "Act", whose result is unknown'),
+        (1.0, Effect.DESTROYS, StepResult.SKIPPED, "; nothing had been changed"),
+        (7200.0, Effect.LOOKS, StepResult.DONE, " before it started"),
+    ],
+)
+async def test_cancel_says_what_the_previous_engine_has_changed(rig: Rig, downtime, effect, result, message) -> None:
+    rig.world.gates["prepare"] = asyncio.Event()
+    rig.runner.resume(
+        _interrupted_operation(StepRecord("wipe", "Act", "", 1.0, result=result, effect=effect)), downtime
+    )
+    await until(lambda: rig.record().state is HELD or "prepare" in results(rig.node()))
+    rig.runner.cancel(1, "ben")
+    await rig.ended()
+    assert rig.node().message == f"cancelled by ben{message}"
+
+
 async def test_a_person_may_take_longer_than_the_step(rig: Rig, monkeypatch: pytest.MonkeyPatch) -> None:
     """The step's limit is for what it does; it goes on counting after the answer."""
     steps = (Step("check", "check", "check", 0.05),)

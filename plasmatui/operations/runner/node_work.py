@@ -57,7 +57,7 @@ from plasmatui.operations.runner.quorum_guard_check import (
     GuardCheck,
 )
 from plasmatui.operations.runner.site_access import SiteAccess
-from plasmatui.operations.runner.step_history import StepHistory, last_record_by_step
+from plasmatui.operations.runner.step_history import StepHistory, describe_cancel_after_change, last_record_by_step
 from plasmatui.operations.runner.writability_check import why_records_unwritable
 from plasmatui.remote.fence import with_fencing_token
 from plasmatui.text import clean_line, clean_text, clean_value
@@ -991,10 +991,8 @@ class NodeWork:
         current.uncancel()
 
     def _cancel_message(self) -> str:
-        acted = [step for step in self.record.steps if step.result is StepResult.DONE and step.effect.changes]
-        if not acted:
-            return f"{self._cancel_reason}; nothing had been changed"
-        return f'{self._cancel_reason} after "{acted[-1].text}", without waiting for its effect'
+        reason = self._cancel_reason
+        return describe_cancel_after_change(reason, self.full_record.steps) or f"{reason}; nothing had been changed"
 
     # --- the record --------------------------------------------------------------------------------------------------
 

@@ -43,6 +43,7 @@ from plasmatui.operations.runner.pacing import BandwidthBudget, StartLimiter
 from plasmatui.operations.runner.plan_assumptions import WIPED_KEY_PREFIX, PlanAssumptions, running_system_digest
 from plasmatui.operations.runner.rollout import OneAtATime, Waves, WaveScheduler
 from plasmatui.operations.runner.site_access import SiteAccess
+from plasmatui.operations.runner.step_history import describe_cancel_after_change
 
 MAX_STARTS_PER_TICK: Final = 64
 """Number of nodes to start before the event loop runs other tasks."""
@@ -266,9 +267,9 @@ class OperationRun:
             if name in self._work_by_node:
                 self._work_by_node[name].cancel(reason)
             else:
-                self._end_node(
-                    _as_cancelled(self._node_records[self._index_by_node[name]], f"{reason} before it started")
-                )
+                node = self.node_record(name)
+                text = describe_cancel_after_change(reason, node.steps) if self._resumed else ""
+                self._end_node(_as_cancelled(node, text or f"{reason} before it started"))
         self.wake()
 
     def hold(self, reason: str) -> None:

@@ -23,6 +23,18 @@ def was_started(step: StepRecord) -> bool:
     return step.result is not StepResult.SKIPPED or bool(step.value)
 
 
+def describe_cancel_after_change(reason: str, steps: Iterable[StepRecord]) -> str:
+    """Return the message of a cancel, with the last of `steps` that may have changed the node. "" if none has."""
+    changes = [step for step in steps if step.effect.changes and was_started(step)]
+    changes = [step for step in changes if step.result is not StepResult.FAILED]
+    if not changes:
+        return ""
+    last = max(reversed(changes), key=lambda step: step.begin)
+    if last.result in (None, StepResult.UNCERTAIN):
+        return f'{reason} during "{last.text}", whose result is unknown'
+    return f'{reason} after "{last.text}", without waiting for its effect'
+
+
 class StepHistory:
     """Looks up which steps an operation has started on one node, in this run and in an earlier, interrupted one.
 
