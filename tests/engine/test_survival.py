@@ -464,6 +464,26 @@ async def test_cancel_says_what_the_previous_engine_has_changed(rig: Rig, downti
     assert rig.node().message == f"cancelled by ben{message}"
 
 
+@pytest.mark.parametrize("slow_call", ["why_unwritable", "flush_journal"])
+async def test_cancel_during_a_wait_for_the_journal_is_no_failure(world: World, slow_call: str) -> None:
+    rig, is_waiting = Rig(world), asyncio.Event()
+    world.tells = False
+    call = getattr(rig.ledger, slow_call)
+
+    async def slow() -> object:
+        if slow_call == "why_unwritable" or rig.node().question:
+            is_waiting.set()
+            await asyncio.Event().wait()
+        return await call()
+
+    setattr(rig.ledger, slow_call, slow)
+    rig.runner.resume(_interrupted_operation(*[_begun("wipe")] * (slow_call == "flush_journal")), 1.0)
+    await until(is_waiting.is_set)
+    rig.runner.cancel(1, "ben")
+    await rig.ended()
+    assert (rig.node().state, rig.node().error, world.done) == (OperationState.CANCELLED, "cancelled", {})
+
+
 async def test_a_person_may_take_longer_than_the_step(rig: Rig, monkeypatch: pytest.MonkeyPatch) -> None:
     """The step's limit is for what it does; it goes on counting after the answer."""
     steps = (Step("check", "check", "check", 0.05),)

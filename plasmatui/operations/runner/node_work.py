@@ -464,10 +464,11 @@ class NodeWork:
         Raises:
             NodeFailedError: "journal", "inventory".
         """
-        if (
-            not self._guard_check.counts_as_lost
-            and (problem := await why_records_unwritable(self._steps.values(), self.site)) is not None
-        ):
+        if self._guard_check.counts_as_lost:
+            return
+        with self._cancellable():
+            problem = await why_records_unwritable(self._steps.values(), self.site)
+        if problem is not None:
             raise NodeFailedError(problem.id, f"{self.node}: {problem.message}")
 
     async def run_cached_read_step(self, id_: str, action: Callable[[], Awaitable[T]], kind: object) -> T:
@@ -921,8 +922,8 @@ class NodeWork:
             destroying=destroying,
         )
         self.log(f"held: {self.record.whole_question}")
-        await self._context.flush_journal()
         try:
+            await self._context.flush_journal()
             with self.pause_timeout():
                 answer = await self._pending_answer
         except asyncio.CancelledError:
