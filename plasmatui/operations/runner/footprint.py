@@ -72,6 +72,6 @@ def _services_left_stopped(changes: Sequence[StepRecord]) -> tuple[str, ...]:
             stopped[step.service] = None
         elif has_started and step.service:
             stopped.pop(step.service, None)
-        elif has_started or step.effect is Effect.STOPS_MACHINE:
+        elif has_started or (step.effect is Effect.STOPS_MACHINE and step.result is not StepResult.FAILED):
             stopped.clear()
     return tuple(stopped)

@@ -83,6 +83,13 @@ def test_wipe_that_has_begun_never_counts_as_nothing(result, wipe):
     assert footprint_of([step(Effect.DESTROYS, result, None)], (), Footprint(), is_reboot=False).wipe is wipe
 
 
+@pytest.mark.parametrize(("result", "stopped"), [(DONE, ()), (UNCERTAIN, ()), (FAILED, ("etcd",))])
+def test_services_stay_stopped_if_the_reboot_was_refused(result, stopped):
+    stop = replace(step(Effect.STOPS_SERVICE, DONE, Phase.DRAIN), service="etcd")
+    steps = [stop, step(Effect.STOPS_MACHINE, result, Phase.REBOOT)]
+    assert footprint_of(steps, (), Footprint(), is_reboot=True).stopped_services == stopped
+
+
 def test_record_of_0_13_0_has_no_position_and_gets_none():
     stored = msgspec.json.encode({"node": "n1", "state": "failed", "message": "Rolled back to generation 5"})
     row = msgspec.json.decode(stored, type=NodeRecord)
