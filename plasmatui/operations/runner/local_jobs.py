@@ -115,6 +115,8 @@ class StepJob:
             NodeCancelledError: the job was stopped because the operation was cancelled.
             NodeFailedError: "stalled": the job printed nothing for too long and was stopped.
         """
+        if self._work.cancel_reason_in_effect:  # `stop` was called before there was a job
+            job.terminate()
         self._last_output_at = time.monotonic()
         reading = asyncio.create_task(self._forward_output(job), name=f"output of {job.directory}")
         try:
