@@ -151,8 +151,10 @@ def test_a_failure_stops_the_rest_and_the_next_order_finds_the_password(rack):
     for account in rack.accounts.values():
         account.dark = 900
 
-    failed, *rest = rack.change(*NODES).nodes
+    record = rack.change(*NODES)
+    failed, *rest = record.nodes
 
+    assert record.state is OperationState.FAILED
     assert [node for node, account in rack.accounts.items() if account.sent] == ["node01"]
     assert {node.message for node in rest} == {"not started, because node01 failed; nothing was changed on it"}
     assert (

@@ -48,6 +48,12 @@ class _Canary:
 _CANARY_BY_OPERATION: Final[weakref.WeakKeyDictionary[WaveScheduler, _Canary]] = weakref.WeakKeyDictionary()
 
 
+def has_stopped(turns: WaveScheduler) -> bool:
+    """Whether a failure has stopped the rollout of the operation that `turns` belongs to."""
+    canary = _CANARY_BY_OPERATION.get(turns)
+    return canary is not None and bool(canary.failed_node)
+
+
 @contextlib.asynccontextmanager
 async def take_turn(work: NodeWork, *, was_started: bool = False) -> AsyncIterator[None]:
     """Wait for the node's turn in the step `WAIT_TURN_STEP`, and then run the block.

@@ -30,6 +30,7 @@ from plasmatui.model.step import Effect, Phase
 from plasmatui.model.words import OperationState, PowerAction
 from plasmatui.operations.kind import FinalState
 from plasmatui.operations.kind_registry import command_name_of, kind_of, order_of
+from plasmatui.operations.runner import bmc_canary
 from plasmatui.operations.runner.context import OperationContext
 from plasmatui.operations.runner.errors import NodeFailedError
 from plasmatui.operations.runner.flake_locking import site_for_order
@@ -702,8 +703,9 @@ class OperationRun:
         for node in self._node_records:
             if not node.state.ended:
                 self._end_node(_as_cancelled(node, "the engine was stopped before this node's turn"))
+        stops_by_itself = self._kind.waves is not None or bmc_canary.has_stopped(self._turns)
         state = final_operation_state(
-            tuple(self._node_records), cancelled=bool(self._cancel_reason) or self._kind.waves is None
+            tuple(self._node_records), cancelled=bool(self._cancel_reason) or not stops_by_itself
         )
         self.header = msgspec.structs.replace(self.header, state=state, end=time.time(), held="")
         self._site.recorder.save_operation(self.header)
