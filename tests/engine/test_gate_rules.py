@@ -3,6 +3,7 @@
 import asyncio
 import time
 from dataclasses import replace
+from functools import partial
 from unittest.mock import AsyncMock
 
 import pytest
@@ -133,12 +134,11 @@ class Gate(StepWork):
     async def _compare(self, *_):
         self.checks.append(self.seconds)
 
-    async def wait(self, readings, soak=0, **before):
+    async def wait(self, readings, soak=0, settle=60, **before):
         self.readings, self.began = readings, time.monotonic()
         health = HealthBaseline(("etcd",), **before)
-        return await failure_of(
-            self.run_read_step("gate", lambda: gate.wait_for_healthy_node(self, SystemAndBootId(), health, 60, soak))
-        )
+        wait = partial(gate.wait_for_healthy_node, self, SystemAndBootId(), health, settle, soak)
+        return await failure_of(self.run_read_step("gate", wait))
 
     async def remember_health(self, readings):
         self.readings, self.began = readings, time.monotonic()
@@ -165,6 +165,9 @@ def work(monkeypatch):
         ({0: WELL, 10: FAILED_JOB}, {"soak": 20}, False, 20),
         ({0: BOOTING, 100: WELL}, {}, True, 101),
         ({0: BOOTING}, {}, False, 600),
+        ({0: BOOTING, 10: ILL, 800: WELL}, {"settle": 900}, True, 800),
+        ({0: BOOTING, 10: ILL}, {"settle": 900}, False, 907),
+        ({0: BOOTING, 580: ILL, 620: WELL}, {}, True, 620),
         ({0: BOOTING}, {"boot": ("unfinished",)}, True, 1.5),
         ({0: sample(is_booting=True, loaded=LOCKED_DISK)}, {}, True, 1.5),
         ({0: restarted(1)}, {}, True, 45),

@@ -305,7 +305,8 @@ async def wait_for_healthy_node(
                 subject_due = now + UNITS_READ_INTERVAL
             if sample.units.is_booting and not baseline.boot and not sample.units.waits_for_passphrase:
                 found.append(_UNFINISHED_BOOT_PROBLEM)
-                deadline = min(loop.time() + settle, begin + BOOT_JOBS_TIMEOUT)
+                is_boot_overdue = loop.time() >= begin + BOOT_JOBS_TIMEOUT
+                deadline = (begin if is_boot_overdue else loop.time()) + settle
         except CommandError as error:
             found = [HealthProblem(error.id, error.fault)]
         else:
