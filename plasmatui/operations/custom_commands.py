@@ -175,13 +175,17 @@ def health_hooks(work: NodeWork) -> dict[str, OwnCommand]:
     }
 
 
-async def run_health_hooks(work: NodeWork) -> str:
+async def run_health_hooks(work: NodeWork, only: tuple[str, ...] | None = None) -> str:
     """Run the node's `healthy` hooks. Return why the node is not healthy, or "" if it is or there is no such hook.
+
+    With `only`, run just the hooks with these keys of `health_hooks`.
 
     Raises:
         NodeFailedError: "inventory": a placeholder has no value.
     """
     for place, own in health_hooks(work).items():
+        if only is not None and place not in only:
+            continue
         _check_placeholders(work, place, own)
         if why := await try_command(work, own):
             return why

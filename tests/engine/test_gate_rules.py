@@ -12,6 +12,7 @@ from plasmatui.cluster.raft import RaftGroup, RaftGroupMember
 from plasmatui.cluster.service_health import ServiceHealth
 from plasmatui.model.command import Completed
 from plasmatui.model.words import Health
+from plasmatui.operations import custom_commands
 from plasmatui.operations.health_gate import gate
 from plasmatui.operations.health_gate.same_boot_check import SystemAndBootId
 from plasmatui.operations.health_gate.verdict import (
@@ -242,3 +243,21 @@ async def test_one_late_answer_before_the_change_excuses_no_service(work, readin
 async def test_gate_opens_new_connections_so_that_a_closed_port_is_seen(work):
     await work.wait({0: WELL})
     work.site.cluster().reconnect.assert_called_once_with("n1")
+
+
+@pytest.mark.parametrize(
+    ("before", "after", "passes"),
+    [("", "a", False), ("a", "a", True), ("a", "a b", False), ("policy", "policy a", False), ("a", "a policy", False)],
+)
+async def test_own_check_that_has_failed_before_excuses_no_other(work, monkeypatch, before, after, passes):
+    failing = before.split()
+    work.policy.check = "check"
+    work.host.run.side_effect = lambda *_, **__: Completed(int("policy" in failing))
+    for module in (gate, custom_commands):
+        answer(monkeypatch, module, health_hooks={"hooks.a": "a", "hooks.b": "b"})
+    answer(monkeypatch, custom_commands, why_command_unusable="")
+    monkeypatch.setattr(gate, "run_health_hooks", custom_commands.run_health_hooks)
+    monkeypatch.setattr(custom_commands, "try_command", AsyncMock(side_effect=lambda _, own: own * (own in failing)))
+    checks = (await work.remember_health({0: WELL})).checks
+    failing = after.split()
+    assert (await work.wait({0: WELL}, checks=checks) is None) is passes

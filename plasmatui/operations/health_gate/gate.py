@@ -78,6 +78,9 @@ MAX_BASELINE_SAMPLES: Final = 3
 QUERY_TIMEOUT: Final = 60.0
 USER_CHECK_TIMEOUT: Final = 60.0
 
+_POLICY_CHECK: Final = "policy.check"
+_ALL_CHECKS: Final = ("passed",)
+
 _UNFINISHED_BOOT_PROBLEM: Final = HealthProblem(
     "activation-failed", "its boot has not finished (`systemctl list-jobs` shows what it is waiting for)", part="boot"
 )
@@ -160,14 +163,13 @@ async def record_baseline_health(work: NodeWork, ignored: tuple[str, ...] = ()) 
         while len(samples) < MAX_BASELINE_SAMPLES and why_not_working(samples[-1]):
             await asyncio.sleep(MIN_SAMPLE_INTERVAL)
             samples.append(await read_health_sample(work.node, work.site))
-        inventory = work.site.inventory()
-        checked = bool(inventory.policy.check or health_hooks(work)) and not await _run_user_checks(work)
+        checks = await _find_passing_user_checks(work)
         units = samples[-1].units
         presence = await read_presence(system_host(work), units)
         storage = expected_storage(presence, storage_expected_by_monitoring(work.node, work.site)).present_in(presence)
         excused = await find_crash_loops(system_host(work), units) | faulty_units(work.node, work.site, units)
         health = build_baseline(samples, excused | units_of_optional_storage(storage, presence))
-        return msgspec.structs.replace(health, checks=("passed",) if checked else (), storage=storage)
+        return msgspec.structs.replace(health, checks=checks, storage=storage)
 
     found = await work.run_cached_read_step("see-before", read, HealthBaseline | str)
     health = _parse_legacy_health(found) if isinstance(found, str) else found
@@ -322,7 +324,7 @@ async def wait_for_healthy_node(
             and not restarts.has_unjudged_restart
         ):
             found = await find_lost_storage(work, baseline, sample.units)
-            if not found and baseline.checks and (why := await _run_user_checks(work)):
+            if not found and baseline.checks and (why := await _run_user_checks(work, baseline.checks)):
                 found = [HealthProblem("activation-failed", why, part="check")]
             if not found:
                 await require_same_system_and_boot(work, subject)
@@ -391,19 +393,28 @@ def _are_units_settled(sample: HealthSample, baseline: HealthBaseline) -> bool:
     return not (units.is_booting or wrong) and all(unit.is_up for unit in sample.service_units.values())
 
 
-async def _run_user_checks(work: NodeWork) -> str:
+async def _find_passing_user_checks(work: NodeWork) -> tuple[str, ...]:
+    """Run each of the user's checks, and return the value for `HealthBaseline.checks`."""
+    names = [_POLICY_CHECK] if work.site.inventory().policy.check else []
+    names += health_hooks(work)
+    passing = [name for name in names if not await _run_user_checks(work, (name,))]
+    return _ALL_CHECKS if names and passing == names else tuple(passing)
+
+
+async def _run_user_checks(work: NodeWork, names: tuple[str, ...]) -> str:
     """Run the inventory's `policy.check` on the node, and its health hooks on this host.
 
-    Return the reason if one fails, else an empty string.
+    Run only those in `names`, unless that is `_ALL_CHECKS`. Return the reason if one fails, else an empty string.
     """
     check = work.site.inventory().policy.check
-    if not check:
-        return await run_health_hooks(work)
+    only = None if names == _ALL_CHECKS else names
+    if not check or (only is not None and _POLICY_CHECK not in only):
+        return await run_health_hooks(work, only)
     with withheld_from_trace("policy.check"):
         ran = await system_host(work).run(("sh", "-c", check), timeout=USER_CHECK_TIMEOUT)
     output = (ran.err.strip() or ran.out.strip()).decode(errors="replace").splitlines()
     if ran.status == 0:
-        return await run_health_hooks(work)
+        return await run_health_hooks(work, only)
     ended = f"exited with code {ran.status}"
     ended = private.quote_private_text(f"{ended}: ", output[-1]) if output else ended
     return clean_line(f"{private.quote_private_text('the check `', check)}` {ended}", 300)

@@ -49,7 +49,7 @@ class HealthBaseline(msgspec.Struct, frozen=True):
     Attributes:
         services: its healthy services. groups, votes: raft groups in which it was a healthy member, or a voter.
         failed: units that had failed or were crashing, and units of optional storage, which may fail at boot.
-        checks: "passed" if the inventory's own check passed.
+        checks: "passed" if all of the inventory's own checks passed, else the keys of those that did.
         unwell: services that ran but were not healthy. unseen: unhealthy services that had no unit on the node.
         boot: "unfinished" if a job of its last boot had never ended.
         works: "yes" if `why_not_working` found nothing.
