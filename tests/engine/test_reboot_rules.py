@@ -109,6 +109,13 @@ async def test_node_is_rebooted_only_while_it_says_so(work, monkeypatch, order, 
     assert work.site.boots.record_stage.called is (outcome == "rebooted")
 
 
+@pytest.mark.parametrize(("after_drain", "is_canary"), [(YES, True), (NO, False)])
+async def test_drained_node_counts_as_the_canary_only_if_it_is_rebooted(work, monkeypatch, after_drain, is_canary):
+    answer(monkeypatch, rolling_reboot, read_reboot_need=[YES, YES, after_drain])
+    await rolling_reboot.reboot_in_turn(work, IF_NEEDED)
+    assert work.turns.mark_exempt.called is not is_canary
+
+
 @pytest.mark.parametrize(
     ("order", "expected"),
     [

@@ -210,6 +210,7 @@ async def reboot_in_turn(work: NodeWork, order: RebootOrder) -> None:
                 )
     except NotNeededError:
         work.update_record(wave=0)
+        work.turns.mark_exempt(work.node)  # its drain alone must not make it count as the canary
     if need is not None and need.answer is not Reboot.YES:
         _end_without_reboot(work, need)
         return
