@@ -25,7 +25,11 @@ from plasmatui.operations.drain.cordon_workloads import (
     uncordon_steps,
     uncordon_workloads,
 )
-from plasmatui.operations.drain.restart_services import restart_services_on_failure, restart_services_step
+from plasmatui.operations.drain.restart_services import (
+    NO_SUCH_UNIT_STATUS,
+    restart_services_on_failure,
+    restart_services_step,
+)
 from plasmatui.operations.kind import FinalState, implements
 from plasmatui.operations.power import undrain_power_on
 from plasmatui.operations.recover.unresponsive_node import (
@@ -63,9 +67,6 @@ MAX_CHECKS_WITHOUT_MAJORITY = 3
 """Number of consecutive checks that find a group without a majority before the stopped member is started again."""
 
 POLL_INTERVAL = 1.0
-
-NO_SUCH_UNIT_STATUS = 5
-"""Exit status of systemctl (LSB: "program is not installed")."""
 
 CORDONED_FLAG = "cordoned"
 """Flag of a node that accepts no VMs."""

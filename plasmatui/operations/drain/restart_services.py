@@ -7,6 +7,7 @@ import contextlib
 from collections.abc import AsyncIterator, Iterable
 from typing import Final
 
+from plasmatui.model.command import CommandFailedError
 from plasmatui.model.event import LifecycleChanged
 from plasmatui.model.operation import Step
 from plasmatui.model.standing import open_clusters_of
@@ -24,6 +25,9 @@ HEALTHY_TIMEOUT: Final = 60.0
 """Seconds to wait until the restarted services are healthy."""
 
 POLL_INTERVAL: Final = 1.0
+
+NO_SUCH_UNIT_STATUS = 5
+"""Exit status of systemctl (LSB: "program is not installed")."""
 
 
 def restart_services_step(node: str, units: Iterable[str]) -> Step:
@@ -98,13 +102,18 @@ async def _start_services(work: NodeWork, services: tuple[str, ...]) -> None:
     from plasmatui.cluster.service_order import confirm_service_started, start_steps
 
     host, clients = system_host(work), work.site.cluster()
-    steps = start_steps(services, work.site.inventory())
-    for step in steps:
+    started = []
+    for step in start_steps(services, work.site.inventory()):
         await run_with_retries(host, ("systemctl", "reset-failed", "--", step.unit), timeout=SYSTEMCTL_TIMEOUT)
-        await run_with_retries(host, ("systemctl", "start", "--", step.unit), timeout=SYSTEMCTL_TIMEOUT, check=True)
+        try:
+            await run_with_retries(host, ("systemctl", "start", "--", step.unit), timeout=SYSTEMCTL_TIMEOUT, check=True)
+            started.append(step)
+        except CommandFailedError as error:
+            if error.status != NO_SUCH_UNIT_STATUS:  # a missing unit was not stopped either
+                raise
     checks = ServiceHealthChecker(clients)
     end = asyncio.get_running_loop().time() + HEALTHY_TIMEOUT
-    for step in steps:
+    for step in started:
         async for _ in PollLoop(POLL_INTERVAL, end - asyncio.get_running_loop().time()):
             if (
                 seen := await confirm_service_started(clients, checks, work.node, step.service)

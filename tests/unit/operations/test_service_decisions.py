@@ -8,13 +8,15 @@ import pytest
 
 from plasmatui.cluster.raft import STATUS_NEVER_STARTED
 from plasmatui.cluster.service_order import ClusterConfirmation
+from plasmatui.model.command import Completed
 from plasmatui.model.step import Effect, Step
 from plasmatui.operations.backup import node_data
-from plasmatui.operations.drain import cordon_workloads, drain
+from plasmatui.operations.drain import cordon_workloads, drain, restart_services
 from plasmatui.operations.etcd import joining
 from plasmatui.operations.runner.errors import NodeFailedError
 from plasmatui.remote.units import Unit
 from plasmatui.workloads.guard import WorkloadImpact, workload_impact_of
+from tests.support.stepwork import answer, failure_of
 
 pytestmark = pytest.mark.simulated_time
 
@@ -86,3 +88,18 @@ def test_drain_that_stops_services_plans_how_to_start_them_again(monkeypatch, st
     monkeypatch.setattr("plasmatui.cluster.service_order.start_steps", lambda *_: [])
     monkeypatch.setattr(drain, "restart_services_step", lambda *_: "start again")
     assert drain.drain_steps(Mock(), "n1", Mock()) == steps
+
+
+@pytest.mark.parametrize(("status", "expected"), [(0, ["kv", "app"]), (drain.NO_SUCH_UNIT_STATUS, ["app"])])
+async def test_missing_unit_keeps_no_other_service_from_starting_again(monkeypatch, status, expected):
+    async def run(argv, **_):
+        return Completed(status, err=b"Unit kv not found.") if argv[-1] == "kv" and status else Completed(0)
+
+    steps = [SimpleNamespace(service=name, unit=name) for name in ("kv", "app")]
+    confirm = AsyncMock(return_value=ClusterConfirmation(True, ""))
+    monkeypatch.setattr("plasmatui.cluster.service_order.start_steps", lambda *_: steps)
+    monkeypatch.setattr("plasmatui.cluster.service_order.confirm_service_started", confirm)
+    monkeypatch.setattr("plasmatui.cluster.health.ServiceHealthChecker", Mock())
+    answer(monkeypatch, restart_services, system_host=Mock(run=run))
+    await restart_services._start_services(Mock(), ("kv", "app"))
+    assert [call.args[-1] for call in confirm.call_args_list] == expected
