@@ -61,8 +61,9 @@ async def restart_services_on_failure(work: NodeWork) -> AsyncIterator[None]:
         await _restart_stopped_services(work)
         raise
     except NodeCancelledError as error:
+        stopped = ", ".join(work.history.stopped_services())  # the restart empties this list
         problem = await _restart_stopped_services(work)
-        raise NodeCancelledError(f"{error}{_describe_cancelled_drain(work, problem)}") from None
+        raise NodeCancelledError(f"{error}{_describe_cancelled_drain(work, stopped, problem)}") from None
 
 
 async def _restart_stopped_services(work: NodeWork) -> str:
@@ -79,9 +80,8 @@ async def _restart_stopped_services(work: NodeWork) -> str:
     return ""
 
 
-def _describe_cancelled_drain(work: NodeWork, problem: str) -> str:
+def _describe_cancelled_drain(work: NodeWork, stopped: str, problem: str) -> str:
     """Return the end of the message of a cancel, or "" if the node was not changed."""
-    stopped = ", ".join(work.history.stopped_services())
     if not work.history.has_begun_drain() and not stopped:
         return ""
     text = f"{stopped} were started again" if stopped else "none of its services was stopped"

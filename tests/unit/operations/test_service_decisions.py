@@ -9,14 +9,15 @@ import pytest
 from plasmatui.cluster.raft import STATUS_NEVER_STARTED
 from plasmatui.cluster.service_order import ClusterConfirmation
 from plasmatui.model.command import Completed
-from plasmatui.model.step import Effect, Step
+from plasmatui.model.step import Effect, Step, StepRecord
+from plasmatui.model.words import StepResult
 from plasmatui.operations.backup import node_data
 from plasmatui.operations.drain import cordon_workloads, drain, restart_services
 from plasmatui.operations.etcd import joining
-from plasmatui.operations.runner.errors import NodeFailedError
+from plasmatui.operations.runner.errors import NodeCancelledError, NodeFailedError
 from plasmatui.remote.units import Unit
 from plasmatui.workloads.guard import WorkloadImpact, workload_impact_of
-from tests.support.stepwork import answer, failure_of
+from tests.support.stepwork import StepWork, answer, failure_of
 
 pytestmark = pytest.mark.simulated_time
 
@@ -103,3 +104,21 @@ async def test_missing_unit_keeps_no_other_service_from_starting_again(monkeypat
     answer(monkeypatch, restart_services, system_host=Mock(run=run))
     await restart_services._start_services(Mock(), ("kv", "app"))
     assert [call.args[-1] for call in confirm.call_args_list] == expected
+
+
+@pytest.mark.parametrize(
+    ("effect", "expected"),
+    [(Effect.STOPS_SERVICE, "app were started again"), (Effect.MOVES_WORK, "none of its services was stopped")],
+)
+async def test_cancelled_drain_says_what_became_of_the_services(effect, expected):
+    work = StepWork()
+
+    async def run_change_step(id_, _):
+        started = StepRecord(id_, "", "", 2.0, result=StepResult.DONE, effect=Effect.STARTS_SERVICE)
+        work.update_record(steps=(*work.record.steps, started))
+
+    work.run_change_step = run_change_step
+    work.update_record(steps=(StepRecord("first", "", "", 1.0, result=StepResult.DONE, effect=effect, service="app"),))
+    with pytest.raises(NodeCancelledError, match=expected):
+        async with restart_services.restart_services_on_failure(work):
+            raise NodeCancelledError("cancelled")
