@@ -121,12 +121,14 @@ async def wait_for_healthy_service(work: NodeWork, service: Service) -> None:
     checks = ServiceHealthChecker(clients)
     async for _ in PollLoop(HEALTH_POLL_INTERVAL, HEALTHY_TIMEOUT * 0.95):
         shown = await confirm_service_started(clients, checks, work.node, service.name)
+        if not shown.is_confirmed:
+            unit = await read_unit(system_host(work), service.unit_name, QUERY_TIMEOUT)
+            if unit.has_failed or (shown.is_confirmed is None and unit.is_restarting_after_crash):
+                raise await start_failure_error(work, service.unit_name)
         if shown.is_confirmed is not False:
             work.log(shown.message)
             return
         work.show_progress(shown.message)
-        if (await read_unit(system_host(work), service.unit_name, QUERY_TIMEOUT)).has_failed:
-            raise await start_failure_error(work, service.unit_name)
     raise NodeFailedError("service-unhealthy", f"{work.node}: {shown.message}", (shown.message,))
 
 

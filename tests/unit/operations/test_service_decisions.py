@@ -12,7 +12,7 @@ from plasmatui.model.command import Completed
 from plasmatui.model.step import Effect, Step, StepRecord
 from plasmatui.model.words import StepResult
 from plasmatui.operations.backup import node_data
-from plasmatui.operations.drain import cordon_workloads, drain, restart_services
+from plasmatui.operations.drain import cordon_workloads, drain, restart_services, temporary_service_stop
 from plasmatui.operations.etcd import joining
 from plasmatui.operations.runner.errors import NodeCancelledError, NodeFailedError
 from plasmatui.remote.units import Unit
@@ -122,3 +122,15 @@ async def test_cancelled_drain_says_what_became_of_the_services(effect, expected
     with pytest.raises(NodeCancelledError, match=expected):
         async with restart_services.restart_services_on_failure(work):
             raise NodeCancelledError("cancelled")
+
+
+@pytest.mark.parametrize(
+    ("unit", "fails"),
+    [(Unit("active"), False), (Unit("failed"), True), (Unit("activating", "auto-restart", "exit-code"), True)],
+)
+async def test_service_without_a_health_check_must_not_have_crashed_after_its_start(monkeypatch, unit, fails):
+    confirm = AsyncMock(return_value=ClusterConfirmation(None, "it has no health check"))
+    monkeypatch.setattr("plasmatui.cluster.service_order.confirm_service_started", confirm)
+    monkeypatch.setattr("plasmatui.cluster.health.ServiceHealthChecker", Mock())
+    answer(monkeypatch, temporary_service_stop, read_unit=unit, read_unit_evidence=())
+    assert bool(await failure_of(temporary_service_stop.wait_for_healthy_service(Mock(), Mock()))) is fails
