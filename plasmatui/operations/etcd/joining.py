@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import posixpath
 from functools import partial
 from typing import TYPE_CHECKING, Final
 
@@ -124,8 +125,9 @@ async def _start_as_joining_member(work: NodeWork, service: Service, settings: d
     """Start etcd with the settings of a joining member. Data of another group is moved aside."""
     host, unit = system_host(work), service.unit_name
     await host.run(("systemctl", "stop", "--", unit), timeout=COMMAND_TIMEOUT)
-    found = await host.run(("find", service.data, "-maxdepth", "2", "-name", "member"), timeout=COMMAND_TIMEOUT)
-    for path in found.out.decode(errors="replace").split():
+    data = posixpath.join(service.data, "")  # without the final slash, find does not enter a symbolic link
+    found = await host.run(("find", data, "-maxdepth", "2", "-name", "member"), timeout=COMMAND_TIMEOUT)
+    for path in found.out.decode(errors="replace").splitlines():
         aside = f"{path}.before-{work.unique_operation_mark}"
         await host.run(("mv", "-T", "--", path, aside), timeout=COMMAND_TIMEOUT, check=True)
         work.log(f"{path} belonged to another group, and was moved to {aside}")

@@ -1,6 +1,7 @@
 """Single decisions about a node's services and their data, without a rack."""
 
 import asyncio
+import subprocess
 from types import SimpleNamespace
 from unittest.mock import AsyncMock, Mock
 
@@ -134,3 +135,15 @@ async def test_service_without_a_health_check_must_not_have_crashed_after_its_st
     monkeypatch.setattr("plasmatui.cluster.health.ServiceHealthChecker", Mock())
     answer(monkeypatch, temporary_service_stop, read_unit=unit, read_unit_evidence=())
     assert bool(await failure_of(temporary_service_stop.wait_for_healthy_service(Mock(), Mock()))) is fails
+
+
+@pytest.mark.parametrize(("directory", "data"), [("etcd", "etcd"), ("private", "link"), ("my etcd", "my etcd")])
+async def test_joining_etcd_moves_the_data_of_another_group_aside(monkeypatch, tmp_path, directory, data):
+    def run(argv, **_):
+        return Completed(0, subprocess.check_output(argv) if argv[0] in ("find", "mv") else b"")
+
+    (tmp_path / directory / "member").mkdir(parents=True)
+    (tmp_path / "link").symlink_to(directory)
+    answer(monkeypatch, joining, system_host=AsyncMock(**{"run.side_effect": run}))
+    await joining._start_as_joining_member(StepWork(), Mock(data=str(tmp_path / data)), {})
+    assert [path.name for path in (tmp_path / directory).iterdir()] == ["member.before-mark"]
