@@ -10,7 +10,7 @@ import pytest
 
 from plasmatui.cluster.raft import RaftGroup, RaftGroupMember
 from plasmatui.cluster.service_health import ServiceHealth
-from plasmatui.model.command import Completed
+from plasmatui.model.command import Completed, ProgramTimeoutError
 from plasmatui.model.words import Health
 from plasmatui.operations import custom_commands
 from plasmatui.operations.health_gate import gate
@@ -261,3 +261,10 @@ async def test_own_check_that_has_failed_before_excuses_no_other(work, monkeypat
     checks = (await work.remember_health({0: WELL})).checks
     failing = after.split()
     assert (await work.wait({0: WELL}, checks=checks) is None) is passes
+
+
+async def test_own_check_that_hangs_has_failed_like_any_other(work):
+    work.policy.check, hangs = "curl localhost", ProgramTimeoutError("n1", ("sh",), 60.0, "it was ended there")
+    work.host.run.side_effect = [hangs, hangs, Completed(0)]
+    assert (await work.remember_health({0: WELL})).checks == ()
+    assert await work.wait({0: WELL}, checks=("passed",)) is None

@@ -15,7 +15,7 @@ import msgspec
 
 from plasmatui.cluster.request_descriptions import member_list_requests
 from plasmatui.inventory.inventory import NO_UNIT
-from plasmatui.model.command import CommandError
+from plasmatui.model.command import CommandError, ProgramTimeoutError
 from plasmatui.model.evidence import OF_CERTIFICATES
 from plasmatui.model.health import STORAGE_MISSING
 from plasmatui.model.operation import Step
@@ -410,8 +410,11 @@ async def _run_user_checks(work: NodeWork, names: tuple[str, ...]) -> str:
     only = None if names == _ALL_CHECKS else names
     if not check or (only is not None and _POLICY_CHECK not in only):
         return await run_health_hooks(work, only)
-    with withheld_from_trace("policy.check"):
-        ran = await system_host(work).run(("sh", "-c", check), timeout=USER_CHECK_TIMEOUT)
+    try:
+        with withheld_from_trace("policy.check"):
+            ran = await system_host(work).run(("sh", "-c", check), timeout=USER_CHECK_TIMEOUT)
+    except ProgramTimeoutError:
+        return f"the command of `policy.check` did not end within {USER_CHECK_TIMEOUT:g} s"
     output = (ran.err.strip() or ran.out.strip()).decode(errors="replace").splitlines()
     if ran.status == 0:
         return await run_health_hooks(work, only)
