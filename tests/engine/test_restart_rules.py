@@ -5,6 +5,7 @@ from unittest.mock import AsyncMock, MagicMock
 
 import pytest
 
+from plasmatui.bmc.controller import BmcError
 from plasmatui.model.life_signs import LifeSigns
 from plasmatui.model.node import ConsoleState
 from plasmatui.model.words import Power
@@ -69,6 +70,16 @@ async def test_power_is_cut_only_if_the_node_is_dead_or_ignores_the_button_in_si
         restarts,
         not restarts,
     )
+
+
+@pytest.mark.parametrize(("error", "waits"), [("timeout", True), ("bmc-unreachable", True), ("unsupported", False)])
+async def test_shutdown_is_waited_for_if_the_button_may_have_been_pressed(monkeypatch, error, waits):
+    controller = AsyncMock(**{"request_power_action.side_effect": BmcError(error, "")})
+    work, silent = MagicMock(controller=lambda: controller, site=AsyncMock()), LivenessReading(Liveness.UNRESPONSIVE)
+    monkeypatch.setattr(unresponsive_node, "read_liveness", AsyncMock(return_value=silent))
+    monkeypatch.setattr(unresponsive_node, "cycle_or_power_on", AsyncMock())
+    await unresponsive_node.restart_by_bmc(work, silent)
+    assert (work.site.bmcs.wait_for_power.called, unresponsive_node.cycle_or_power_on.called) == (waits, True)
 
 
 async def test_evidence_expires_with_each_wait_and_with_time_unless_it_was_renewed_for_this_step():

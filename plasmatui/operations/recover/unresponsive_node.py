@@ -215,7 +215,11 @@ async def restart_by_bmc(work: NodeWork, reading: LivenessReading) -> None:
     if reading.liveness is not Liveness.DEAD and power is not Power.OFF:
         work.show_progress("pressing its power button")
         with contextlib.suppress(BmcError):  # a power strip has no button
-            await controller.request_power_action(PowerAction.SOFT)
+            try:
+                await controller.request_power_action(PowerAction.SOFT)
+            except BmcError as error:
+                if not error.is_answer_lost:  # otherwise the node may be shutting down
+                    raise
             await work.site.bmcs.wait_for_power(work.node, Power.OFF, SHUTDOWN_TIMEOUT)
         reading, power = await read_liveness(work.node, work.site), await controller.power()
         if reading.liveness not in (Liveness.UNRESPONSIVE, Liveness.DEAD) and power is not Power.OFF:
