@@ -202,6 +202,19 @@ async def test_reset_needs_a_whole_silence_or_a_dead_console(work, monkeypatch, 
     assert ([step.id for step in work.record.steps].count("wait-silence"), work.repairs) == (waits, repairs)
 
 
+@pytest.mark.parametrize(
+    ("condition", "error", "id_", "repairs"),
+    [
+        (OFF, "disk-locked", "disk-locked", "on"),
+        (UNHEALTHY, "disk-locked", "disk-locked", "reboot"),
+        (OFF, "timeout", "not-recovered", "on reset"),
+    ],
+)
+async def test_stop_at_the_passphrase_prompt_ends_the_recovery(work, monkeypatch, condition, error, id_, repairs):
+    answer(monkeypatch, recover, wait_for_boot=NodeFailedError(error, ""))
+    assert ((await work.run(condition, SILENT)).id, work.repairs) == (id_, repairs.split())
+
+
 async def test_node_that_a_person_switches_off_during_the_wait_stays_off(work, monkeypatch):
     work.recheck_plan.side_effect = lambda: setattr(work, "times_lent", 1)
     answer(monkeypatch, recover, find_powered_off=("n1",))

@@ -23,6 +23,7 @@ from plasmatui.model.operation import NodePlan, Order, RecoverOrder, Step
 from plasmatui.model.repairs import FOR_LOGIN, TREATMENTS, Repair
 from plasmatui.model.step import Effect, Phase
 from plasmatui.model.words import Lifecycle, Power, PowerAction, RebootRule, StepResult, without_node
+from plasmatui.operations.disk_unlock.encrypted_boot_wait import DISK_LOCKED_FINDING
 from plasmatui.operations.disk_unlock.unattended_unlock import can_unlock
 from plasmatui.operations.drain.rolling_steps import (
     TURN_TIMEOUT,
@@ -678,6 +679,8 @@ async def _wait_until_settled(work: NodeWork, repair: Repair, previous_boot: str
         try:
             await wait_for_boot(work, SystemSshGoal(previous_boot_id=previous_boot), repair)
         except (NodeFailedError, CommandError) as error:
+            if error.id == DISK_LOCKED_FINDING:  # a person has chosen to leave it at its prompt
+                raise LeftOutOfServiceError(error.id, error.message, remedy=error.remedy) from None
             work.log(error.message)
             return await read_condition(work.node, work.site, stopped_boot=why_boot_stopped(work.node, work.site))
     await wait_for_voters(work)
