@@ -7,7 +7,7 @@ from unittest.mock import AsyncMock
 
 import pytest
 
-from plasmatui.model.command import Completed
+from plasmatui.model.command import Completed, ProgramTimeoutError
 from plasmatui.model.diagnosis import Boot, Evidence, Installer
 from plasmatui.model.expected import Expected
 from plasmatui.model.life_signs import LifeSigns
@@ -275,6 +275,21 @@ async def test_services_get_their_time_unless_the_same_units_stay_failed(work, m
     began = time.monotonic()
     await work.run()
     assert round(time.monotonic() - began) == seconds
+
+
+async def test_slow_unit_leaves_no_other_unit_reset_and_not_started(work, monkeypatch):
+    started = set()
+
+    async def systemctl(argv, *, timeout):
+        started.update(argv if "restart" in argv else ())
+        if "restart" in argv and "backup" in argv:
+            raise ProgramTimeoutError("n1", argv, timeout, "")
+        return Completed(0)
+
+    answer(monkeypatch, recover, system_host=AsyncMock(run=systemctl))
+    with pytest.raises(ProgramTimeoutError):
+        await work.run(up("backup", "smartd", has_failed_unit=True))
+    assert started >= {"backup", "smartd"}
 
 
 async def test_cancel_ends_the_wait_for_services(work):

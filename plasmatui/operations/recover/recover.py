@@ -664,10 +664,10 @@ async def _restart_units(work: NodeWork, units: tuple[str, ...]) -> None:
         return
     host = system_host(work)
     await host.run(("systemctl", "reset-failed", *units), timeout=NODE_QUERY_TIMEOUT)
-    for unit in units:
-        ran = await host.run(("systemctl", "restart", unit), timeout=120.0)
-        output = ran.err.decode(errors="replace").strip().splitlines()
-        work.log(f"systemctl restart {unit}: {output[0] if ran.status and output else 'done'}")
+    # One call queues all jobs before it waits, so a slow unit cannot leave the others reset and never started.
+    ran = await host.run(("systemctl", "restart", *units), timeout=UNIT_RESTART_TIMEOUT - 2 * NODE_QUERY_TIMEOUT)
+    output = ran.err.decode(errors="replace").strip().splitlines()
+    work.log(f"systemctl restart {' '.join(units)}: {' '.join(output) if ran.status and output else 'done'}")
 
 
 async def _wait_until_settled(work: NodeWork, repair: Repair, previous_boot: str | None) -> NodeCondition:
