@@ -189,6 +189,18 @@ def test_machine_that_goes_on_to_its_disk_tells_why_its_network_boot_failed(faul
         assert words in row.message
 
 
+@pytest.mark.parametrize(("fault", "error"), [("no-dhcp-answer", "wrong-boot"), ("console-silent", "")])
+def test_installed_system_is_not_taken_for_the_installer_without_a_console(fault, error):
+    with boot_rig() as rig:
+        inventory = rig.site.inventory
+        inventory.write_text(inventory.read_text().replace("ssh:\n", "ssh:\n  host_keys: accept-new\n"))
+        assert rig.run(PowerOrder(PowerAction.OFF)).state is DONE
+        for each in {fault, "console-silent"}:
+            rig.site.rack.fault(NODE, each)
+        row = rig.run(BootOrder())
+        assert (row.error, row.after) == (error, "" if error else "installer"), row.message
+
+
 def insert(patch, module, scene, *steps):
     """Let a scene of each boot begin with these steps. The rack's clock runs 20 times as fast as the engine's."""
     original = getattr(module, scene)

@@ -19,6 +19,7 @@ from plasmatui.model.command import CommandError
 from plasmatui.model.operation import BootOrder, NodePlan, Order, Step
 from plasmatui.model.step import Effect, Phase
 from plasmatui.model.words import ConsoleStatus, Power, PowerAction, Stage, StepResult, without_node
+from plasmatui.nix.nixos_anywhere import OS_RELEASE_ARGV, is_nixos_installer
 from plasmatui.operations.kind import implements
 from plasmatui.operations.power import boot_service_control, netboot_image_check, virtual_cd
 from plasmatui.operations.power.address_learning import AddressLearner
@@ -59,7 +60,7 @@ from plasmatui.operations.runner.errors import ANSWER_STOP, STOP_CHOICE, NodeCan
 from plasmatui.operations.runner.node_work import NodeWork
 from plasmatui.operations.runner.polling import PollLoop
 from plasmatui.operations.runner.site_access import SiteAccess
-from plasmatui.operations.runner.ssh import running_installer_host
+from plasmatui.operations.runner.ssh import running_installer_host, system_host
 from plasmatui.operations.runner.timeouts import BMC_CALL_TIMEOUT, POWER_CYCLE_TIMEOUT
 from plasmatui.pxe.iso.location import has_virtual_cd, iso_url_path
 
@@ -76,6 +77,8 @@ INSTALLER_SSH_TIMEOUT = 240.0
 
 HOST_KEY_TIMEOUT = 25.0
 """Seconds to wait for the installer's SSH host key on the console, before the operator is asked to confirm the key."""
+
+OS_RELEASE_TIMEOUT = 10.0
 
 CONSOLE_RECONNECT_TIMEOUT = 180.0
 """Seconds to wait for a lost serial console to reconnect. This covers two minutes of an unresponsive BMC, and the
@@ -287,7 +290,7 @@ async def boot_to_installer(work: NodeWork, boot_device: BootDevice) -> None:
         if not await wait_for_network_boot(work, "wait-installer", InstallerGoal(learner)):
             continue
         await virtual_cd.eject(work)  # a console without output has not shown the kernel
-        if await work.run_read_step("wait-ssh", partial(_wait_for_trusted_ssh, work, learner)):
+        if await work.run_read_step("wait-ssh", partial(_wait_for_installer_login, work, learner)):
             break
         work.correct_last_step(
             StepResult.SKIPPED, "its host key was not seen on the console, so the node will be booted again"
@@ -336,6 +339,31 @@ async def _did_power_up_take_effect(work: NodeWork) -> bool | None:
         return False
     left = await controller.boot_device()
     return None if left is None or left.persistent or left.device is Device.NONE else False
+
+
+async def _wait_for_installer_login(work: NodeWork, learner: AddressLearner) -> bool:
+    """Like `_wait_for_trusted_ssh`, but raise `NodeFailedError` if it is the installed system that answers.
+
+    Without a console, nothing else shows that the firmware has gone on to the disk.
+    """
+    if not await _wait_for_trusted_ssh(work, learner):
+        return False
+    boot = _boot_after_power_up(work)
+    if (boot is None or boot.outcome != "installer-up") and await _runs_installed_system(work):
+        raise NodeFailedError(WRONG_BOOT_ERROR, f"{work.node} came up from its disk instead of the network")
+    return True
+
+
+async def _runs_installed_system(work: NodeWork) -> bool:
+    """Whether the machine is seen to run no NixOS installer, and has the host key of the node's system."""
+    try:
+        ran = await running_installer_host(work).run(OS_RELEASE_ARGV, timeout=OS_RELEASE_TIMEOUT)
+        if is_nixos_installer(ran.out.decode(errors="replace")):
+            return False
+        await system_host(work).read_boot_id()
+    except CommandError:
+        return False
+    return True
 
 
 async def _wait_for_trusted_ssh(work: NodeWork, learner: AddressLearner) -> bool:
