@@ -79,9 +79,9 @@ def _why_cannot_rotate(order: SshKeysRotateOrder) -> str:
     if old.with_name(f"{old.name}-cert.pub").exists():
         return f"{old} logs in by a certificate of an SSH CA. Have that CA sign a new key instead"
     try:
-        public_key_line(order.old)
-        if Path(os.path.expanduser(order.new)).exists():
-            public_key_line(order.new)
+        in_use = public_key_line(order.old)
+        if Path(os.path.expanduser(order.new)).exists() and public_key_line(order.new) == in_use:
+            return f"{order.new} is the key that is already in use. Name another one, or omit --key"
     except KeyFileError as error:
         return str(error)
     return ""

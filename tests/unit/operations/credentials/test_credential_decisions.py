@@ -5,6 +5,7 @@ from unittest.mock import AsyncMock, Mock
 
 import pytest
 
+from plasmatui.certs.sshkeys import create_key_if_missing
 from plasmatui.operations.credentials import (
     certificate_rotation,
     provisioning_key_checks,
@@ -67,3 +68,12 @@ def test_nothing_is_left_to_do_if_flake_and_image_have_the_new_key(tmp_path, mon
         provisioning_key_checks.advice_after_rotation("n1", inventory)
         == "no node can be installed until you run `plasmatui images fetch`"
     )
+
+
+@pytest.mark.parametrize(("new", "is_refused"), [("old", True), ("link", True), ("other", False), ("missing", False)])
+def test_key_in_use_cannot_replace_itself(tmp_path, new, is_refused):
+    for name in ("old", "other"):
+        create_key_if_missing(str(tmp_path / name), name)
+    (tmp_path / "link").symlink_to("old")
+    order = SimpleNamespace(old=str(tmp_path / "old"), new=str(tmp_path / new))
+    assert bool(ssh_key_rotation._why_cannot_rotate(order)) is is_refused
