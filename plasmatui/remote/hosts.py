@@ -185,9 +185,9 @@ class Hosts:
             CommandError: it cannot be reached.
         """
         ssh = self._inventory.ssh
-        target = replace(
-            other_host_target(host, ssh.user, ssh.key, prefer_config_user=host == ssh.jump), exclusive_key=key
-        )
+        routes = (ssh.jump, *(own.jump for own in self._inventory.ssh_entries.values()))
+        is_jump = any(host == route.partition(",")[0] for route in routes)
+        target = replace(other_host_target(host, ssh.user, ssh.key, prefer_config_user=is_jump), exclusive_key=key)
         try:
             opened = await self._opener.open(await self._opener.resolve(target), KnownKeysOnly(), "")
         except CommandError as error:

@@ -138,13 +138,9 @@ def _plan_notes(
 def _jump_and_log_hosts(site: SiteAccess) -> tuple[str, ...]:
     """Return hosts that are not nodes but use the same key: a jump host, log hosts."""
     inventory = site.inventory()
-    return tuple(
-        dict.fromkeys(
-            host
-            for host in (*inventory.ssh.jump.split(",")[:1], *(log.ssh for log in inventory.logs))
-            if host not in ("", "none")
-        )
-    )
+    routes = (inventory.ssh.jump, *(own.jump for own in inventory.ssh_entries.values() if not own.key))
+    hosts = (*(route.partition(",")[0] for route in routes), *(log.ssh for log in inventory.logs))
+    return tuple(dict.fromkeys(host for host in hosts if host not in ("", "none")))
 
 
 async def rotate(work: NodeWork, order: SshKeysRotateOrder) -> None:

@@ -6,6 +6,7 @@ from unittest.mock import AsyncMock, Mock
 import pytest
 
 from plasmatui.certs.sshkeys import create_key_if_missing
+from plasmatui.inventory.inventory import SshEntry
 from plasmatui.operations.credentials import (
     certificate_rotation,
     provisioning_key_checks,
@@ -77,3 +78,17 @@ def test_key_in_use_cannot_replace_itself(tmp_path, new, is_refused):
     (tmp_path / "link").symlink_to("old")
     order = SimpleNamespace(old=str(tmp_path / "old"), new=str(tmp_path / new))
     assert bool(ssh_key_rotation._why_cannot_rotate(order)) is is_refused
+
+
+@pytest.mark.parametrize(
+    ("own", "hosts"),
+    [
+        (SshEntry(), ("gate",)),
+        (SshEntry(jump="none"), ("gate",)),
+        (SshEntry(jump="room2"), ("gate", "room2")),
+        (SshEntry(jump="room2", key="/keys/room2"), ("gate",)),
+    ],
+)
+def test_jump_host_of_a_node_must_accept_the_new_key(own, hosts):
+    inventory = SimpleNamespace(ssh=SimpleNamespace(jump="gate"), logs=(), ssh_entries={"n1": own})
+    assert ssh_key_rotation._jump_and_log_hosts(Mock(inventory=lambda: inventory)) == hosts
