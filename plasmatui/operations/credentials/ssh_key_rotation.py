@@ -119,7 +119,7 @@ async def _complete_plan(order: SshKeysRotateOrder, plan: NodePlan, site: SiteAc
 def _plan_notes(
     order: SshKeysRotateOrder, site: SiteAccess, chosen: frozenset[str], unreachable: tuple[str, ...]
 ) -> tuple[str, ...]:
-    outside = [node for node in site.inventory().nodes if node not in chosen]
+    outside = _other_nodes_using_key(site, chosen)
     notes = [f"put {order.new}.pub into the flake and the netboot images, or each installation brings the old key back"]
     if uses_generated_flake(site.inventory()):
         notes = ["the new key replaces the old one in flake/authorized_keys. Update the nodes afterwards"]
@@ -133,6 +133,12 @@ def _plan_notes(
         )
     notes += [f"{host}: must accept the new key too. Add it there first" for host in _jump_and_log_hosts(site)]
     return tuple(notes)
+
+
+def _other_nodes_using_key(site: SiteAccess, chosen: frozenset[str]) -> list[str]:
+    """Return the nodes outside `chosen` that have no key of their own."""
+    with_own_key = {node for node, own in site.inventory().ssh_entries.items() if own.key}
+    return [node for node in site.inventory().nodes if node not in chosen and node not in with_own_key]
 
 
 def _jump_and_log_hosts(site: SiteAccess) -> tuple[str, ...]:
@@ -282,7 +288,7 @@ def _format_like_old_path(work: NodeWork, path: str) -> str:
 
 async def _check_other_hosts_accept_key(work: NodeWork, order: SshKeysRotateOrder) -> None:
     site = work.site
-    outside = [node for node in site.inventory().nodes if node not in work.all_nodes]
+    outside = _other_nodes_using_key(site, work.all_nodes)
     hosts = _jump_and_log_hosts(site)
     answers = await asyncio.gather(
         *(_is_key_accepted_or_error(partial(accepts_key, site, node, order.new)) for node in outside),

@@ -13,6 +13,7 @@ from plasmatui.operations.credentials import (
     set_bmc_password,
     ssh_key_rotation,
 )
+from tests.support.stepwork import answer, failure_of
 
 
 class NextStepError(Exception):
@@ -92,3 +93,11 @@ def test_key_in_use_cannot_replace_itself(tmp_path, new, is_refused):
 def test_jump_host_of_a_node_must_accept_the_new_key(own, hosts):
     inventory = SimpleNamespace(ssh=SimpleNamespace(jump="gate"), logs=(), ssh_entries={"n1": own})
     assert ssh_key_rotation._jump_and_log_hosts(Mock(inventory=lambda: inventory)) == hosts
+
+
+@pytest.mark.parametrize(("own_key", "fails"), [("", True), ("/keys/n2", False)])
+async def test_node_with_its_own_key_need_not_accept_the_new_one(monkeypatch, own_key, fails):
+    answer(monkeypatch, ssh_key_rotation, accepts_key=False, _jump_and_log_hosts=())
+    work = Mock(node="n1", all_nodes={"n1"})
+    work.site.inventory.return_value = SimpleNamespace(nodes=("n1", "n2"), ssh_entries={"n2": SshEntry(key=own_key)})
+    assert bool(await failure_of(ssh_key_rotation._check_other_hosts_accept_key(work, Mock(new="new")))) is fails
