@@ -43,7 +43,11 @@ def _certificate_files_in(directory: Path) -> list[Path]:
         entries = sorted(directory.iterdir())[:_MAX_DIRECTORY_ENTRIES]
     except OSError:
         return []  # reported by the check `secrets-present`
-    return [path for path in entries if path.suffix in CERTIFICATE_SUFFIXES and "key" not in path.stem.lower()]
+    return [
+        path
+        for path in entries
+        if path.name.endswith("-cert.pem") or (path.suffix in CERTIFICATE_SUFFIXES and "key" not in path.stem.lower())
+    ]
 
 
 def _add_certificate(

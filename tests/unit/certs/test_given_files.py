@@ -322,3 +322,11 @@ def test_new_files_need_no_hard_links(tmp_path, monkeypatch):
     with pytest.raises(FileExistsError):
         issuing.write_without_overwriting(tmp_path / "key", b"second", 0o400)
     assert [path.read_bytes() for path in tmp_path.iterdir()] == [b"first"]
+
+
+@pytest.mark.parametrize("node", ["web01", "keycloak01", "key"])
+def test_name_of_a_node_does_not_make_its_certificate_a_key(inventory: Inventory, node: str) -> None:
+    inventory = replace(inventory, nodes={node: inventory.nodes["node01"]})
+    issue_certificates(inventory, plan_certificates(inventory, (node,), renew=False), Secret())
+    listed = [Path(each.place).name for each in list_local_certificates(inventory, (node,))]
+    assert listed == ["ca-cert.pem", f"{node}-cert.pem"]
