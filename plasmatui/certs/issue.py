@@ -445,9 +445,18 @@ def _sign_node_certificate(
         .add_extension(_key_usage(is_ca=False), critical=True)
         .add_extension(x509.ExtendedKeyUsage(purposes), critical=False)
         .add_extension(x509.SubjectKeyIdentifier.from_public_key(key.public_key()), critical=False)
-        .add_extension(x509.AuthorityKeyIdentifier.from_issuer_public_key(ca_key.public_key()), critical=False)
+        .add_extension(_authority_key_identifier(ca, ca_key), critical=False)
     )
     return _sign(builder, ca_key)
+
+
+def _authority_key_identifier(ca: x509.Certificate, ca_key: _PrivateKey) -> x509.AuthorityKeyIdentifier:
+    """Return the CA's own identifier, which need not be the SHA-1 of its key (RFC 5280, section 4.2.1.2)."""
+    try:
+        own = ca.extensions.get_extension_for_class(x509.SubjectKeyIdentifier).value
+    except x509.ExtensionNotFound:
+        return x509.AuthorityKeyIdentifier.from_issuer_public_key(ca_key.public_key())
+    return x509.AuthorityKeyIdentifier.from_issuer_subject_key_identifier(own)
 
 
 def _to_general_name(name: str) -> x509.GeneralName:

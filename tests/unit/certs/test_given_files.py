@@ -26,6 +26,7 @@ from plasmatui.inventory.inventory import Inventory
 from plasmatui.inventory.loader import load
 from plasmatui.inventory.secrets import Secret
 from plasmatui.operations.credentials.certificate_state import _is_foreign_certificate
+from tests.unit.certs.test_authority import handshake
 
 PEM, DER = serialization.Encoding.PEM, serialization.Encoding.DER
 TEXT = """
@@ -330,3 +331,13 @@ def test_name_of_a_node_does_not_make_its_certificate_a_key(inventory: Inventory
     issue_certificates(inventory, plan_certificates(inventory, (node,), renew=False), Secret())
     listed = [Path(each.place).name for each in list_local_certificates(inventory, (node,))]
     assert listed == ["ca-cert.pem", f"{node}-cert.pem"]
+
+
+@pytest.mark.parametrize("is_sha1", [True, False])
+def test_clients_find_a_ca_with_any_key_identifier(inventory: Inventory, secrets: Path, is_sha1: bool) -> None:
+    key = serialization.load_pem_private_key((secrets / "_ca/ca-key.pem").read_bytes(), None)
+    usual = x509.SubjectKeyIdentifier.from_public_key(key.public_key())
+    extensions = usual if is_sha1 else x509.SubjectKeyIdentifier(b"7" * 20), issuing._key_usage(is_ca=True)
+    (secrets / "_ca/ca-cert.pem").write_bytes(certificate("own CA", key, None, *extensions).public_bytes(PEM))
+    issue_certificates(inventory, plan_certificates(inventory, ("node01",), renew=True), Secret())
+    handshake(secrets, "node01", "node01")
