@@ -119,10 +119,12 @@ async def check_all_services(work: NodeWork, expected: ExpectedCertificate) -> l
     for service in services_to_rotate(work.node, work.site):
         if service not in expected.running_services or service in expected.with_own_certificate:
             continue
-        missing = await _why_unhealthy(work, service)
+        found = await presented_fingerprint(work.site, work.node, service)
+        # The certificate that it has kept may have expired, and a rollback would not help it.
+        was_left_running = service == VM_SERVICE and found not in ("", expected.fingerprint)
+        missing = "" if was_left_running else await _why_unhealthy(work, service)
         if missing:
             raise NodeFailedError("service-unhealthy", f"{work.node}: {missing}", (missing,))
-        found = await presented_fingerprint(work.site, work.node, service)
         work.log(f"{service} shows {found or 'no certificate'}")
         if found != expected.fingerprint and service != VM_SERVICE:
             text = f"{service} shows the old certificate"

@@ -9,6 +9,7 @@ from plasmatui.certs.sshkeys import create_key_if_missing
 from plasmatui.inventory.inventory import SshEntry
 from plasmatui.operations.credentials import (
     certificate_rotation,
+    certificate_services,
     provisioning_key_checks,
     set_bmc_password,
     ssh_key_rotation,
@@ -101,3 +102,19 @@ async def test_node_with_its_own_key_need_not_accept_the_new_one(monkeypatch, ow
     work = Mock(node="n1", all_nodes={"n1"})
     work.site.inventory.return_value = SimpleNamespace(nodes=("n1", "n2"), ssh_entries={"n2": SshEntry(key=own_key)})
     assert bool(await failure_of(ssh_key_rotation._check_other_hosts_accept_key(work, Mock(new="new")))) is fails
+
+
+@pytest.mark.parametrize(
+    ("service", "shown", "fails"),
+    [("plasmavmc", "old", False), ("plasmavmc", "new", True), ("plasmavmc", "", True), ("iam", "old", True)],
+)
+async def test_expired_certificate_of_the_vm_service_undoes_no_rotation(monkeypatch, service, shown, fails):
+    answer(
+        monkeypatch,
+        certificate_services,
+        services_to_rotate=(service,),
+        presented_fingerprint=shown,
+        _why_unhealthy="its certificate has expired",
+    )
+    expected = certificate_services.ExpectedCertificate("new", frozenset({service}))
+    assert bool(await failure_of(certificate_services.check_all_services(Mock(), expected))) is fails
