@@ -92,7 +92,9 @@ async def read_certificate_state(
     )
     trusted = await _read_trusted_cas(site)
     own = frozenset(
-        service for service, found in shown.items() if found and _is_foreign_certificate(found, current, trusted)
+        service
+        for service, found in shown.items()
+        if found and all(_is_foreign_certificate(found, each, trusted) for each in (current, before or current))
     )
     if strict:
         await _check_services_healthy(node, site, [service for service in services if service in running])

@@ -8,6 +8,7 @@ import shutil
 import ssl
 from dataclasses import replace
 from pathlib import Path
+from unittest.mock import AsyncMock, Mock
 
 import pytest
 from cryptography import x509
@@ -25,7 +26,9 @@ from plasmatui.checks.secrets import _check_node_certificates
 from plasmatui.inventory.inventory import Inventory
 from plasmatui.inventory.loader import load
 from plasmatui.inventory.secrets import Secret
+from plasmatui.operations.credentials import certificate_state
 from plasmatui.operations.credentials.certificate_state import _is_foreign_certificate
+from tests.support.stepwork import answer
 from tests.unit.certs.test_authority import handshake
 
 PEM, DER = serialization.Encoding.PEM, serialization.Encoding.DER
@@ -341,3 +344,23 @@ def test_clients_find_a_ca_with_any_key_identifier(inventory: Inventory, secrets
     (secrets / "_ca/ca-cert.pem").write_bytes(certificate("own CA", key, None, *extensions).public_bytes(PEM))
     issue_certificates(inventory, plan_certificates(inventory, ("node01",), renew=True), Secret())
     handshake(secrets, "node01", "node01")
+
+
+@pytest.mark.parametrize(("shown", "is_own"), [("old", False), ("new", False), ("other", True)])
+async def test_resumed_rotation_knows_the_old_certificate_with_another_subject(monkeypatch, shown, is_own):
+    key = ec.generate_private_key(ec.SECP256R1())
+    made = {name: certificate(name, None, ("CA", key), ca=False) for name in ("old", "new", "other")}
+    answer(
+        monkeypatch,
+        certificate_state,
+        read_ownership=None,
+        read_certificate=[parse_pem(made[name].public_bytes(PEM))[0] for name in ("new", "old")],
+        services_to_rotate=("iam",),
+        uncheckable_services=(),
+        _read_running_services=frozenset({"iam"}),
+        presented_certificate=made[shown].public_bytes(DER),
+        _read_trusted_cas=parse_pem(certificate("CA", key).public_bytes(PEM)),
+    )
+    site = Mock(**{"hosts.return_value.system.return_value": AsyncMock()})
+    state = await certificate_state.read_certificate_state("n1", site, Mock(), strict=False)
+    assert bool(state.with_own_certificate) is is_own
