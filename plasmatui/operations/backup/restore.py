@@ -177,7 +177,7 @@ async def _check_targets(
         service = service_of(part, work.site)
         path = await real_path(host, service.data or part.path) or part.path
         parent = path.rpartition("/")[0]
-        if await real_path(host, parent) is None:
+        if not await _exists(host, parent):
             raise NodeFailedError(
                 "data-missing", f"{work.node}: {path} cannot be created, because {parent} does not exist"
             )

@@ -12,7 +12,7 @@ from plasmatui.cluster.service_order import ClusterConfirmation
 from plasmatui.model.command import Completed
 from plasmatui.model.step import Effect, Step, StepRecord
 from plasmatui.model.words import StepResult
-from plasmatui.operations.backup import node_data
+from plasmatui.operations.backup import node_data, restore
 from plasmatui.operations.drain import cordon_workloads, drain, restart_services, temporary_service_stop
 from plasmatui.operations.etcd import joining
 from plasmatui.operations.runner.errors import NodeCancelledError, NodeFailedError
@@ -147,3 +147,17 @@ async def test_joining_etcd_moves_the_data_of_another_group_aside(monkeypatch, t
     answer(monkeypatch, joining, system_host=AsyncMock(**{"run.side_effect": run}))
     await joining._start_as_joining_member(StepWork(), Mock(data=str(tmp_path / data)), {})
     assert [path.name for path in (tmp_path / directory).iterdir()] == ["member.before-mark"]
+
+
+@pytest.mark.parametrize(
+    ("data", "fails"), [("/opt/consul", False), ("/var/lib/app", False), ("/gone/app", True), ("/opt/gone/app", True)]
+)
+async def test_restore_needs_only_the_parent_of_the_data(monkeypatch, data, fails):
+    def run(argv, **_):
+        if argv[0] == "df":
+            return Completed(0, b"Avail\n1000000000\n")
+        return Completed(int(argv[0] == "findmnt" or "gone" in argv[-1]), argv[-1].encode())
+
+    host = AsyncMock(**{"run.side_effect": run})
+    answer(monkeypatch, restore, system_host=host, service_of=Mock(data=data), read_unit=Unit("active"))
+    assert bool(await failure_of(restore._check_targets(Mock(), ((None, Mock(path=data)),), {}))) is fails
