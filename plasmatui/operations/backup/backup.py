@@ -162,7 +162,8 @@ async def _back_up_service(
 ) -> None:
     """Copy the data of one service. A service that was running is always started again."""
     name = service.name
-    quiesce, quiesced = data.active and not order.live, not (data.active and order.live)
+    active = data.active or await temporary_service_stop.is_running_now(work, service)
+    quiesce, quiesced = active and not order.live, not (active and order.live)
     raft = await work.run_cached_read_step(
         f"read-group-{name}", lambda: _read_raft_state(work, order, name), RaftStateAtBackup | None
     )

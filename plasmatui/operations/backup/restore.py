@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import asyncio
 from collections.abc import AsyncIterator
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from pathlib import Path
 from typing import TYPE_CHECKING, Final
 
@@ -221,7 +221,9 @@ async def _restore_service(work: NodeWork, backup: str, item: RestoreItem) -> No
         await roll_back_and_fail(work, item, NodeFailedError("restore-failed", text))
     await unpack_and_verify(work, backup, item)
     try:
-        if item.target.active or work.history.was_started_earlier(f"stop-{name}"):
+        was_skipped = work.history.was_done_earlier(f"stop-{name}") and not work.history.started_at(f"stop-{name}")
+        if item.target.active or (not was_skipped and await temporary_service_stop.is_running_now(work, service)):
+            item = replace(item, target=RestoreTarget(name, item.target.path, active=True))
             await temporary_service_stop.stop_service(work, service, _no_op)
         else:
             work.skip_step(f"stop-{name}", "it was not running")

@@ -7,8 +7,9 @@ from collections.abc import Awaitable, Callable
 from typing import Final
 
 from plasmatui.inventory.inventory import Service
+from plasmatui.model.command import CommandError
 from plasmatui.operations.backup.transfer_cancellation import CancellableCopy
-from plasmatui.operations.runner.errors import NodeFailedError
+from plasmatui.operations.runner.errors import NodeFailedError, error_from_command
 from plasmatui.operations.runner.node_work import NodeWork
 from plasmatui.operations.runner.polling import PollLoop
 from plasmatui.operations.runner.ssh import system_host
@@ -28,6 +29,16 @@ MAJORITY_POLL_INTERVAL: Final = 3.0
 MAX_CHECKS_WITHOUT_MAJORITY: Final = 3
 """Number of consecutive checks that find the raft group without a majority before a stopped service is started
 again."""
+
+
+async def is_running_now(work: NodeWork, service: Service) -> bool:
+    """Whether a service runs, which an earlier step may have seen stopped hours ago. Raises `NodeFailedError`."""
+    if work.history.was_started_earlier(f"stop-{service.name}"):
+        return True  # it ran, and must be started again
+    try:
+        return (await read_unit(system_host(work), service.unit_name, QUERY_TIMEOUT)).is_running
+    except CommandError as error:
+        raise error_from_command(error) from None
 
 
 async def stop_service(work: NodeWork, service: Service, last_check: Callable[[], Awaitable[None]]) -> None:

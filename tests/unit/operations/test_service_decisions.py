@@ -12,7 +12,7 @@ from plasmatui.cluster.service_order import ClusterConfirmation
 from plasmatui.model.command import Completed
 from plasmatui.model.step import Effect, Step, StepRecord
 from plasmatui.model.words import StepResult
-from plasmatui.operations.backup import node_data, restore
+from plasmatui.operations.backup import backup, node_data, restore
 from plasmatui.operations.drain import cordon_workloads, drain, restart_services, temporary_service_stop
 from plasmatui.operations.etcd import joining
 from plasmatui.operations.runner.errors import NodeCancelledError, NodeFailedError
@@ -161,3 +161,18 @@ async def test_restore_needs_only_the_parent_of_the_data(monkeypatch, data, fail
     host = AsyncMock(**{"run.side_effect": run})
     answer(monkeypatch, restore, system_host=host, service_of=Mock(data=data), read_unit=Unit("active"))
     assert bool(await failure_of(restore._check_targets(Mock(), ((None, Mock(path=data)),), {}))) is fails
+
+
+@pytest.mark.parametrize(("state", "is_stopped"), [("inactive", False), ("active", True)])
+async def test_service_that_has_started_since_the_check_is_stopped_for_its_data(monkeypatch, state, is_stopped):
+    service, work = Mock(unit_name="app"), StepWork()
+    service.name, work.run_change_step = "app", AsyncMock()
+    answer(monkeypatch, temporary_service_stop, system_host=None, read_unit=Unit(state), stop_service=None)
+    answer(monkeypatch, restore, service_of=service, unpack_and_verify=None)
+    answer(monkeypatch, backup, _read_raft_state=None)
+    answer(monkeypatch, temporary_service_stop, start_service=None)
+    target = restore.RestoreTarget("app", "/srv/app", False)
+    await restore._restore_service(work, "", restore.RestoreItem(Mock(service="app"), Mock(), target, "", "", Mock()))
+    data = node_data.ServiceData("app", "/srv/app", 1, False)
+    await backup._back_up_service(work, Mock(live=False), Mock(codec="gzip"), data, service, Mock())
+    assert temporary_service_stop.stop_service.call_count == (2 if is_stopped else 0)
