@@ -328,6 +328,17 @@ def test_a_cancelled_backup_starts_the_service_and_is_partial(rack: Site, operat
     assert not list(tmp_path.rglob("*.part"))
 
 
+def test_a_second_retry_leaves_the_completed_backup_intact(rack, operator, tmp_path, monkeypatch) -> None:
+    with monkeypatch.context() as patch:
+        patch.setattr("plasmatui.backups.writer.free_bytes", lambda _: 1000)
+        failed = operator.run(BackupOrder(str(tmp_path), ("chainfire",)), "node03")
+    for expected in (DONE, FAILED):
+        Keys(rack).put("node01", "retry", expected.name)
+        record = operator.ended(operator.ask(wire.RetryOperation(failed.number)).operation.number)
+        assert rack.cli("backup", "verify", str(tmp_path)).code == 0
+        assert record.state is expected, told(record)
+
+
 def test_a_cluster_that_lives_is_not_recovered(rack: Site, operator: Operator, backup: Path) -> None:
     plan = operator.plan(RecoverClusterOrder(str(backup)), *VOTERS)
     assert "is running" in plan.refused

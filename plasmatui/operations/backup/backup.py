@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import asyncio
 import errno
+import os
 import time
 from collections.abc import Awaitable, Callable
 from functools import partial
@@ -89,6 +90,10 @@ async def back_up(work: NodeWork, order: BackupOrder) -> None:
 
 
 async def _check_node(work: NodeWork, order: BackupOrder) -> NodeData:
+    directory = Path(order.directory) / order.name
+    if await asyncio.to_thread(os.path.exists, directory / work.node / NODE_MANIFEST_FILE):
+        text = f"{work.node}: its backup in {directory} is already complete"
+        raise NodeFailedError("refused", text, remedy="To make a new one, run `plasmatui backup`.")
     found = await read_data_to_back_up(work.site, work.node, services_to_back_up(order, work.node, work.site))
     await _check_free_space(work, order, found.bytes)
     return found
