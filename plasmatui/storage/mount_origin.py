@@ -10,6 +10,8 @@ from collections.abc import Collection, Mapping
 from dataclasses import dataclass, field
 from typing import TYPE_CHECKING, Final
 
+from plasmatui.model.command import Completed
+from plasmatui.remote.inconclusive_results import SYSTEMD_UNAVAILABLE_RE
 from plasmatui.remote.isolated_queries import output_of, run_isolated_queries
 from plasmatui.storage.fstab import MAPPER_PREFIX, parse_fstab
 from plasmatui.text import clean_line
@@ -170,7 +172,7 @@ async def read_manual_mounts(host: Host, sources: Mapping[str, str]) -> dict[str
         BOOTED_FSTAB_ARGV,
     )
     shown, finish, crypttab, booted_fstab = await run_isolated_queries(host, questions)
-    if shown is None or finish is None:  # nothing is learnt of them until systemd answers
+    if _is_unanswered(shown) or _is_unanswered(finish):  # nothing is learnt of them until systemd answers
         return dict.fromkeys(sources, ManualMount())
     units = {values.get("Where") or values.get("Id"): values for values in _parse_unit_properties(output_of(shown))}
     boot = CurrentBoot(
@@ -200,6 +202,11 @@ async def read_manual_mounts(host: Host, sources: Mapping[str, str]) -> dict[str
             needs_person = any(boot.auto_unlock_by_device.get(device) is False for device in devices)
             by_hand[path] = ManualMount(needs_person, layers[source].built_in_disks)
     return by_hand
+
+
+def _is_unanswered(done: Completed | None) -> bool:
+    """Whether systemctl hung, or could not reach systemd on a node that runs it."""
+    return done is None or (bool(SYSTEMD_UNAVAILABLE_RE.search(done.err)) and b"not been booted" not in done.err)
 
 
 async def _read_layers(host: Host, sources: Collection[str]) -> dict[str, DeviceLayers]:

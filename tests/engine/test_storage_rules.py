@@ -96,3 +96,18 @@ async def test_late_mount_is_the_boots_own_only_while_that_runs(monkeypatch, ser
     answers = [(shown, finish and Completed(0, finish), None, None), (lsblk,)]
     monkeypatch.setattr(mount_origin, "run_isolated_queries", AsyncMock(side_effect=answers))
     assert (await mount_origin.read_manual_mounts(None, {"/data": "/dev/sdb"})).keys() == by_hand
+
+
+@pytest.mark.parametrize(
+    ("error", "by_hand"),
+    [
+        (b"Failed to get properties: Connection reset by peer", {"/data"}),
+        (b"Failed to connect to bus: Connection refused", {"/data"}),
+        (b"System has not been booted with systemd as init system (PID 1).\nFailed to connect to bus: down", set()),
+        (b"sh: systemctl: not found", set()),
+    ],
+)
+async def test_mount_is_not_taken_for_the_boots_own_while_systemd_restarts(monkeypatch, error, by_hand):
+    failed = Completed(1, b"", error)
+    monkeypatch.setattr(mount_origin, "run_isolated_queries", AsyncMock(return_value=(failed, failed, None, None)))
+    assert (await mount_origin.read_manual_mounts(None, {"/data": "/dev/sdb"})).keys() == by_hand
