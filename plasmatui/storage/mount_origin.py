@@ -126,10 +126,10 @@ def _was_opened_by_boot(device: str, opened: int, boot: CurrentBoot) -> bool:
     return opened > 0 and boot.is_before_multi_user_target(opened)
 
 
-def parse_crypttab(crypttab: str) -> dict[str, bool]:
+def parse_crypttab(crypttab: str, *, on_demand: bool = False) -> dict[str, bool]:
     """Parse crypttab, and return for each device whether it is unlocked automatically at boot.
 
-    That means that a key file or a TPM unlocks it.
+    That means that a key file or a TPM unlocks it. With `on_demand`, that also counts for a device with `noauto`.
     """
     devices = {}
     for line in crypttab.splitlines():
@@ -139,7 +139,7 @@ def parse_crypttab(crypttab: str) -> dict[str, bool]:
         name, _, key, option_list = (*fields, "-", "")[:4]
         options = {option.partition("=")[0] for option in option_list.split(",")}
         has_key = key not in ("none", "-") or "tpm2-device" in options
-        devices[MAPPER_PREFIX + name] = has_key and "noauto" not in options
+        devices[MAPPER_PREFIX + name] = has_key and (on_demand or "noauto" not in options)
     return devices
 
 

@@ -64,7 +64,7 @@ async def read_unlock_method(host: Host, in_initrd: Mapping[str, bool]) -> Unloc
         devices = msgspec.json.decode(output_of(listed), type=_LsblkOutput).blockdevices
     except (msgspec.DecodeError, RecursionError):
         return UnlockMethod.UNKNOWN
-    has_key = {**in_initrd, **parse_crypttab(output_of(crypttab))}
+    has_key = {**in_initrd, **parse_crypttab(output_of(crypttab), on_demand=True)}
     luks = {device.kname for device in devices if device.fstype == "crypto_LUKS"}
     found = {UnlockMethod.AUTOMATIC}
     without_key = []

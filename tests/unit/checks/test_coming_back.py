@@ -142,6 +142,8 @@ TPM = HEADER.format("  0: systemd-tpm2\n\ttpm2-pin:         false\n")
         ("data", "data /dev/sda2 none luks", HEADER.format("  0: systemd-fido2\n"), UnlockMethod.LUKS_PASSPHRASE),
         ("data", "data /dev/sda2 /etc/data.key", PLAIN, UnlockMethod.AUTOMATIC),
         ("data", "data /dev/sda2 /etc/data.key\nusb /dev/sdx none noauto", PLAIN, UnlockMethod.AUTOMATIC),
+        ("data", "data /dev/sda2 /etc/data.key noauto", PLAIN, UnlockMethod.AUTOMATIC),
+        ("data", "data /dev/sda2 none noauto", PLAIN, UnlockMethod.LUKS_PASSPHRASE),
         ("ceph-osd", "", PLAIN, UnlockMethod.UNKNOWN),
     ],
 )
