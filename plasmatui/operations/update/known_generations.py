@@ -93,14 +93,16 @@ def note_generations(node: str, kv_store: KeyValueStore, history: Sequence[Histo
 def note_generation_marks(node: str, kv_store: KeyValueStore, marks: Mapping[str, Mark]) -> None:
     """Store in the journal the `marks` that are being set on the node's systems.
 
-    A good mark also clears the failed attempts of `recover`.
+    A good mark also clears the failed attempts of `recover`. As on the node, "untried" replaces no other mark.
     """
     known = load_known_generations(node, kv_store)
     if Mark.GOOD in marks.values():
         known = known.without_attempts()
     if known.broken in marks:
         known = replace(known, broken="")
-    _save_known_generations(node, kv_store, replace(known, marks={**known.marks, **marks}))
+    marked = {system for system, mark in known.marks.items() if mark is not Mark.NONE}
+    changed = {system: mark for system, mark in marks.items() if mark is not Mark.UNTRIED or system not in marked}
+    _save_known_generations(node, kv_store, replace(known, marks={**known.marks, **changed}))
 
 
 def note_booted_system(node: str, kv_store: KeyValueStore, facts: SystemFacts) -> None:

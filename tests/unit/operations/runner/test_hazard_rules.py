@@ -53,6 +53,16 @@ def test_record_without_a_default_protects_the_last_booted_system_until_it_is_re
     assert not load_known_generations("n1", memory).default_has_worked
 
 
+@pytest.mark.parametrize(
+    ("earlier", "kept"), [(Mark.NONE, Mark.UNTRIED), (Mark.GOOD, Mark.GOOD), (Mark.REJECTED, Mark.REJECTED)]
+)
+def test_unfinished_trial_keeps_an_earlier_mark_as_the_node_does(earlier, kept):
+    memory = VolatileStore()
+    note_generation_marks("n1", memory, {"a": earlier})
+    note_generation_marks("n1", memory, {"a": Mark.UNTRIED})
+    assert load_known_generations("n1", memory).marks == {"a": kept}
+
+
 CRASHED = {"stage": StageState(Stage.FIRST_BOOT, 1.0, outcome="stopped", has_crashed=True)}
 RECORDED = {"console": ConsoleState(since=0.5), "facts": NodeFacts(system=login("a", "a", "a"))}
 UNRECORDED = {"console": ConsoleState(since=2.0)}
