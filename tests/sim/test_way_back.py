@@ -393,3 +393,11 @@ def test_plan_names_the_keys_that_a_node_lacks(rack, node):
     new_system(rack, node, options=options)
     assert "it lacks deployment.keys (new)." in str(Operator(rack).plan(UpdateOrder(), node).nodes[0].notes)
     new_system(rack, node, options={})
+
+
+def test_packages_of_a_staged_system_are_compared_with_the_running_one(rack, node):
+    new_system(rack, node, kernel=True)
+    before = Operator(rack).plan(UpdateOrder(), node).nodes[0].consequences.packages
+    staged = step_of(update(rack, node, next_boot=True).nodes[0], "see-changes").message
+    assert Operator(rack).plan(UpdateOrder(), node).nodes[0].consequences.packages == before > 0
+    assert step_of(update(rack, node).nodes[0], "see-changes").message == staged

@@ -63,7 +63,7 @@ REJECTED_BEFORE_TEXT: Final = "this same system has failed here before, and was 
 
 def list_changes_step(node: str) -> Step:
     """Return the step that lists the changes. The operation's log has the full list."""
-    command = f"ssh {node} nix path-info --recursive --size {SYSTEM_PROFILE} TOPLEVEL"
+    command = f"ssh {node} nix path-info --recursive --size OLD TOPLEVEL"
     return Step(
         "see-changes", "List which packages change, and by how much the system grows", command, 2 * CLOSURE_READ_TIMEOUT
     )
@@ -84,7 +84,7 @@ async def log_package_changes(
         host, boot_changes = system_host(work), None
         try:
             programs = (
-                closure_argv("nix", SYSTEM_PROFILE),
+                closure_argv("nix", _running_system(work.node, work.site)),
                 closure_argv("nix", toplevel),
                 *boot_changes_argvs(toplevel),
             )
@@ -233,7 +233,7 @@ class _UpdatePreview:
     async def _with_package_changes(self, plan: NodePlan, new: str) -> NodePlan:
         host = self._site.hosts().system(plan.node)
         old = await run_with_retries(
-            host, closure_argv("nix", SYSTEM_PROFILE), timeout=CLOSURE_READ_TIMEOUT, check=True
+            host, closure_argv("nix", _running_system(plan.node, self._site)), timeout=CLOSURE_READ_TIMEOUT, check=True
         )
         found = _compare_closures(old.out, await self._run_locally(closure_argv(self._nix_program(), new)))
         release = _release_change_lines(plan.node, self._site, new)
@@ -273,6 +273,12 @@ async def with_package_diff_on_node(plan: NodePlan, running: str, target: str, s
 def _change_lines(release: tuple[str, ...], diff: ClosureDiff) -> tuple[str, ...]:
     more = [f"and {left} more"] if (left := len(diff.packages) - MAX_PACKAGES_IN_PLAN) > 0 else []
     return (str(diff), *release, *map(str, diff.packages[:MAX_PACKAGES_IN_PLAN]), *more)
+
+
+def _running_system(node: str, site: SiteAccess) -> str:
+    """Return the path of the system that the node runs. Its profile may already hold one for the next boot."""
+    system = site.state(node).facts.system
+    return system.base if system is not None and system.base else SYSTEM_PROFILE
 
 
 def _running_version(node: str, site: SiteAccess) -> NixosVersion | None:
