@@ -107,7 +107,7 @@ def test_without_a_way_back_a_reboot_needs_consent(rack):
     system = system_of(rack, node)
     was = system.current, boots(rack, node)
     rack.rack.fault(node, "grub-on-raid")
-    new_system(rack, node, kernel=True)
+    new_system(rack, node, kernel=True, options={"system.autoUpgrade.enable": True})
     assert "no rollback" in Operator(rack).plan(UpdateOrder(), node).nodes[0].skipped
     (part,) = run(rack, unread_plan(rack, UpdateOrder(**QUICK), node)).nodes
     assert (part.error, system.current, boots(rack, node)) == ("no-way-back", *was)
@@ -120,6 +120,7 @@ def test_without_a_way_back_a_reboot_needs_consent(rack):
     record = run(rack, plan)
     assert record.state is DONE, told(record)
     assert "no one-time boot" in record.nodes[0].message
+    assert "system.autoUpgrade is on" in record.nodes[0].message, "a later note keeps an earlier warning"
     assert (system.oneshot, system.chosen) == (None, system.profile)
 
     (back,) = Operator(rack).plan(RollbackOrder(), node).nodes

@@ -13,6 +13,7 @@ from plasmatui.model.position import Footprint
 from plasmatui.model.step import StepRecord
 from plasmatui.model.words import OperationState, StepResult
 from plasmatui.operations.runner.errors import NodeFailedError, NotNeededError
+from plasmatui.operations.runner.node_work import NodeWork
 from plasmatui.operations.runner.rollout import OneAtATime
 from plasmatui.operations.runner.step_history import StepHistory
 from tests.support.states import node
@@ -92,6 +93,8 @@ class StepWork:
 
     def update_record(self, **fields):
         self.record = replace(self.record, **fields)
+
+    add_to_message = NodeWork.add_to_message
 
     def note_in_footprint(self, **fields):
         self.footprint = replace(self.footprint, **fields)

@@ -1007,6 +1007,11 @@ class NodeWork:
         self.record = msgspec.structs.replace(self.record, **fields)
         self._context.save_record(self.full_record)
 
+    def add_to_message(self, text: str) -> None:
+        """Append `text` to the record's message unless it is there already, so that earlier warnings are kept."""
+        if text not in self.record.message:
+            self.update_record(message="; ".join(filter(None, (self.record.message, text))))
+
     @property
     def full_record(self) -> NodeRecord:
         """The node's record as it is saved, including the steps of an earlier run that this run has not reached yet.

@@ -92,9 +92,7 @@ async def prepare_one_time_boot(work: NodeWork, change: SystemChange, state: Boo
         work, new.system, (*marks, point_profile_argv(new), *clear_efi_choices_argvs(work))
     )
     await verify_boot_default(work, written, new, change.system_to_run)
-    work.update_record(
-        message=f"{work.node}: {NO_ONE_TIME_BOOT_TEXT}, so the new system becomes the default before it has ever booted"
-    )
+    work.add_to_message(f"{NO_ONE_TIME_BOOT_TEXT}, so the new system becomes the default before it has ever booted")
     work.log(f"{NO_ONE_TIME_BOOT_TEXT}: {why}")
 
 
@@ -242,8 +240,8 @@ async def verify_boot_default(work: NodeWork, loader: BootLoader, target: Target
     if not loader.boots_by_default(number, *systems):
         if not (await _pin_default_in_efi(work, loader, number, target.system)).boots_by_default(number, *systems):
             raise NodeFailedError("bootloader-failed", f"{work.node}: {_describe_wrong_default(loader, number)}")
-        work.update_record(
-            message='an EFI variable makes it boot next. To clear that, run `bootctl set-default ""` on the node'
+        work.add_to_message(
+            'an EFI variable makes it boot next. To clear that, run `bootctl set-default ""` on the node'
         )
 
 

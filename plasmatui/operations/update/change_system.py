@@ -323,9 +323,7 @@ async def _read_starting_state(
         state = boot_state or await read_boot_state(work.node, work.site, target.system)
         old = state.running_system
         if old.specialisation and state.system_to_run == target.system:
-            work.update_record(
-                message=f"it ran the specialisation {old.specialisation}, which the new system does not have"
-            )
+            work.add_to_message(f"it ran the specialisation {old.specialisation}, which the new system does not have")
         if not old.default:
             text = f"{work.node}: its system profile points to no system, so it could not be rolled back"
             raise NodeFailedError("generation-drift", text)
@@ -504,11 +502,8 @@ async def _verify_new_system(work: NodeWork, change: SystemChange, *, live: bool
             (f"it is running {facts.running} and would boot {facts.profile}, but both should be {change.new.system}",),
         )
     if not live and (why := why_not_activated_live(work)):
-        work.update_record(
-            message=f"{why}. The node will run its old system until you run `plasmatui reboot {work.node}`"
-        )
+        work.add_to_message(f"{why}. The node will run its old system until you run `plasmatui reboot {work.node}`")
     elif live and facts.reboot_needed:
-        work.update_record(message="; ".join(filter(None, (work.record.message, "reboot to use its kernel"))))
-    if (warning := live_trial_result(work).warning) not in work.record.message:
-        work.update_record(message="; ".join(filter(None, (work.record.message, warning))))
+        work.add_to_message("reboot to use its kernel")
+    work.add_to_message(live_trial_result(work).warning)
     work.update_record(after=f"generation {facts.generation}{'' if live else ' at the next boot'}")

@@ -115,7 +115,7 @@ async def save_renewed_lock(work: NodeWork, *, changed: bool) -> None:
             problem = str(error)
         if problem:
             text = f"the renewed flake.lock could not be saved, so the next update needs --renew-lock again: {problem}"
-            work.update_record(message="; ".join(filter(None, (work.record.message, text))))
+            work.add_to_message(text)
 
     with work.defer_cancel():
         await work.run_change_step(WRITE_LOCK_STEP, write)

@@ -87,7 +87,7 @@ async def wait_for_trial_boot(work: NodeWork, change: SystemChange, old_boot: st
     if not has_booted_new and failure.id != SHUTDOWN_HANGS_ERROR:
         raise failure  # the choice for one boot was used up, so it was the new system that hung
     note = f"{failure.message.rstrip('. ')}. It was restarted through its BMC"
-    work.update_record(message="; ".join(filter(None, (work.record.message, note))))
+    work.add_to_message(note)
 
 
 async def _restart_if_untried(work: NodeWork, change: SystemChange, error: NodeFailedError, old_boot: str) -> bool:

@@ -173,9 +173,8 @@ async def _update_node(work: NodeWork, order: UpdateOrder) -> bool:
         if order.reboot is RebootRule.NEVER and why_not_activated_live(work):
             work.turns.mark_exempt(work.node)  # the new system has not run, so the next node is the canary
     if order.ssh_port and system_host(work).target.port == order.ssh_port:
-        work.update_record(
-            message=f"its sshd listens on port {order.ssh_port}. Set that port in the inventory or in your SSH "
-            "configuration"
+        work.add_to_message(
+            f"its sshd listens on port {order.ssh_port}. Set that port in the inventory or in your SSH configuration"
         )
     return True
 
@@ -196,7 +195,7 @@ def _warn_of_earlier_rejection(work: NodeWork, state: BootState | None) -> Itera
     except NodeFailedError as error:
         error.message = f"{error.message.removesuffix('.')}. {warning}"
         raise
-    work.update_record(message="; ".join(filter(None, (work.record.message, warning))))
+    work.add_to_message(warning)
 
 
 async def _read_old_system(work: NodeWork) -> OldSystem:
