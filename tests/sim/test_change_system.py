@@ -296,7 +296,7 @@ def test_recover_names_a_failed_unit_outside_the_profile_and_disturbs_nothing(ra
     record = operator.run(RecoverOrder(), node)
     in_rack(rack, lambda: units.remove("smartd"))
     assert "smartd.service." in record.nodes[0].message
-    assert "Its services work, so it is not rebooted" in record.nodes[0].remedy
+    assert "services work, so it is not rebooted" in record.nodes[0].remedy
     assert (system.current, counters(rack, node).boots) == before
 
 

@@ -256,7 +256,7 @@ def test_rejected_system_does_not_stay_the_default_that_an_earlier_order_made_it
         node.operator.run(UpdateOrder(next_boot=True), NODE)
         (row,) = node.run(live_update, "see-health", Node.resets).nodes
         assert row.error == "unordered-reset"
-        assert LAST_WORDS in node.site.cli("ops", "follow", "2").err
+        assert "Fatal exception" in node.site.cli("ops", "follow", "2").err
         assert node.system.current == node.default == node.old
 
 

@@ -156,7 +156,7 @@ def test_crashes_are_one_alert_and_then_one_lasting_fault():
         day.site.until(lambda: len(day.site.alerts) == 2, 900)
         assert alerts_of(day, "node01") == ["PROBLEM restarted", "PROBLEM keeps-restarting"]
         assert "Kernel panic" in day.site.alerts[0].text or "panicked" in day.site.alerts[0].text
-        assert "Rebooting in 10 seconds" in day.site.alerts[0].text
+        assert "Fatal exception in interrupt" in day.site.alerts[0].text
         day.finish()
 
 

@@ -8,6 +8,7 @@ from typing import Any
 from plasmatui.model.boot import Evidence, Signal, SignalKind
 from plasmatui.watch.identity import NodeIdentity
 
+K = SignalKind
 A = NodeIdentity("node01", ("52:54:00:00:00:01",), ("10.0.0.1",))
 B = NodeIdentity("node02", ("52:54:00:00:00:02",), ("10.0.0.2",))
 SERVER = "http://10.0.0.10"
