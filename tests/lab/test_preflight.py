@@ -24,12 +24,12 @@ import asyncio, dataclasses, json, sys
 from plasmatui.pxe.preflight import dhcp, tftp
 
 async def main():
-    offers = await dhcp.probe("boot0", listen=1.5)
+    offers = await dhcp.probe_dhcp_servers("boot0", listen_seconds=1.5)
     files = {}
     for name in ("ipxe.efi", "small", "none"):
         try:
             got = await tftp.fetch("10.0.100.10", name)
-            files[name] = [len(got.data), got.size, got.block_size, got.told]
+            files[name] = [len(got.data), got.size, got.block_size, got.was_size_announced]
         except tftp.TftpError as error:
             files[name] = str(error)
     told = [[str(each.server), str(each.address), each.boot_file] for each in offers]

@@ -22,13 +22,13 @@ class Alerts:
     def __init__(self, id_):
         self.id, self.calls = id_, []
 
-    def steps(self, node):
+    def drain_and_undrain_steps(self, node):
         return (
             Step(self.id, "Silence", "-", 60.0, effect=Effect.MOVES_WORK, phase=Phase.DRAIN, repeatable=True),
             Step(f"un{self.id}", "End the silence", "-", 60.0, effect=Effect.HARMLESS, phase=Phase.UNDRAIN),
         )
 
-    async def status(self, nodes=None):
+    async def read_facts(self, nodes=None):
         return {}
 
     async def cordon(self, node):

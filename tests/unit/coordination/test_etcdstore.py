@@ -196,14 +196,14 @@ async def test_facts_reach_every_engine_once(servers: EtcdServers) -> None:
     class Heard(FactListener):
         last = 0
 
-        def fact(self, kind: str, node: str, host: str, value: bytes) -> None:
+        def on_fact(self, kind: str, node: str, host: str, value: bytes) -> None:
             told.append((kind, node, value.decode()))
 
-        def line(self, host: str, line: AuditLine) -> None:
+        def on_audit_line(self, host: str, line: AuditLine) -> None:
             self.last = line.number
             told.append(("audit", line.text))
 
-        def heard(self, engine: str) -> int:
+        def last_audit_number(self, engine: str) -> int:
             return self.last
 
     async with engines(servers, "a", "facts") as (a,):
