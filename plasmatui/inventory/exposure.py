@@ -11,7 +11,13 @@ from pathlib import Path
 from typing import Final
 
 from plasmatui.inventory.inventory import Inventory
-from plasmatui.inventory.secret_paths import node_secrets, passwords_folder, private_folder, secret_paths
+from plasmatui.inventory.secret_paths import (
+    backup_folders,
+    node_secrets,
+    passwords_folder,
+    private_folder,
+    secret_paths,
+)
 from plasmatui.text import clean_line
 from plasmatui.units import join_first_few
 
@@ -88,9 +94,7 @@ def _known_secret_paths(inventory: Inventory) -> set[Path]:
     passwords = passwords_folder(inventory.path)
     own_files = (private / "id_ed25519", private / "environment", passwords / "bmc", passwords / "console")
     paths += filter(os.path.isfile, own_files)
-    backups = inventory.path.resolve().parent / "backups"
-    for pattern in ("*/backup.json", "*/manifest.json", "*/*/manifest.json"):  # see backups/manifest.py
-        paths += [file.parent for file in backups.glob(pattern)]
+    paths += backup_folders(inventory)
     return {Path(os.path.realpath(each)) for each in paths}
 
 

@@ -68,6 +68,13 @@ def console_password_file(inventory: Path) -> Path:
     return passwords_folder(inventory) / "console"
 
 
+def backup_folders(inventory: Inventory) -> list[Path]:
+    """Return the folders beside the inventory that hold a backup, or a node's part of one."""
+    backups = inventory.path.resolve().parent / "backups"
+    patterns = ("*/backup.json", "*/manifest.json", "*/*/manifest.json")  # see backups/manifest.py
+    return [file.parent for pattern in patterns for file in backups.glob(pattern)]
+
+
 def secret_paths(inventory: Inventory) -> list[Path]:
     """Return the real paths of the files and directories for secrets, whether they exist yet or not."""
     site, private = inventory.path.resolve().parent, private_folder(inventory.path)
@@ -78,6 +85,6 @@ def secret_paths(inventory: Inventory) -> list[Path]:
     # Inside a flake, a folder of this name may as well hold the user's modules and scripts.
     flake, backups = inventory.flake_directory, site / "backups"
     is_in_flake = flake is not None and backups.is_relative_to(flake)
-    paths += [each.parent for each in backups.glob("*/manifest.json")] if is_in_flake else [backups]
+    paths += backup_folders(inventory) if is_in_flake else [backups]
     real = {Path(os.path.realpath(each)) for each in paths} - {site, *site.parents}
     return sorted(each for each in real if each.suffix != ".pub" and real.isdisjoint(each.parents))

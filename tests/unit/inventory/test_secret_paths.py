@@ -118,3 +118,12 @@ def test_only_a_certain_secret_stops_a_build(tmp_path, name, text, refused, warn
     )
     inventory = load(tmp_path / "inventory.yaml")
     assert (bool(exposure(inventory)), name in str(inventory.warnings)) == (refused, warned)
+
+
+@pytest.mark.parametrize(("header", "refused"), [("backup.json", True), ("a/manifest.json", True), ("notes", False)])
+def test_a_backup_in_the_sites_own_flake_is_refused(tmp_path, header, refused):
+    (tmp_path / "backups/monday/a").mkdir(parents=True)
+    for name in ("flake.nix", f"backups/monday/{header}", "backups/monday/a/etcd.snapshot"):
+        (tmp_path / name).write_text("text")
+    (tmp_path / "inventory.yaml").write_text(f"{HEAD}flake: path:.\n")
+    assert bool(exposure(load(tmp_path / "inventory.yaml"))) == refused
