@@ -107,7 +107,7 @@ def _read_file_start(file: Path) -> bytes:
 def _files_nix_would_copy(inventory: Inventory) -> list[Path]:
     """Return the files in secret paths that nix copies: in a git repository the tracked ones, otherwise all."""
     flake = inventory.flake_directory
-    if flake is None or not os.path.isfile(flake / "flake.nix"):
+    if flake is None or not os.path.isfile(flake / inventory.flake_file):
         return []
     above = () if inventory.flake.startswith("path:") else (flake, *flake.parents)
     repository = next((each for each in above if os.path.exists(each / ".git")), None)
@@ -118,7 +118,7 @@ def _files_nix_would_copy(inventory: Inventory) -> list[Path]:
         return [file for path in inside for file in (path, *sorted(path.rglob("*")))]
     argv = ["git", "--literal-pathspecs", "-C", str(repository), "ls-files", "-z"]
     if "submodules=1" in inventory.flake or re.search(
-        rb"self\W+submodules\s*=\s*true", _read_file_start(flake / "flake.nix")
+        rb"self\W+submodules\s*=\s*true", _read_file_start(flake / inventory.flake_file)
     ):
         argv.append("--recurse-submodules")
     argv += ["--", *map(str, inside)]

@@ -9,6 +9,7 @@ from functools import cached_property
 from ipaddress import IPv4Address, IPv4Network
 from pathlib import Path
 from typing import Any
+from urllib.parse import parse_qs
 
 from plasmatui.inventory.diagnostics import Diagnostic, InventoryError, Place
 from plasmatui.inventory.interfaces import Interface
@@ -567,6 +568,12 @@ class Inventory:
             if not uri.startswith(("/", ".", "~")):
                 return None
         return (self.path.absolute().parent / Path(os.path.expanduser(uri))).resolve()
+
+    @property
+    def flake_file(self) -> Path:
+        """Return the path of `flake.nix` relative to `flake_directory`. `?dir=` puts it into a subdirectory."""
+        query = parse_qs(self.flake.partition("#")[0].partition("?")[2])
+        return Path(*query.get("dir", [])[:1], "flake.nix")
 
 
 NODE_TABLES = tuple(

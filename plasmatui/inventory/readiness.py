@@ -23,7 +23,7 @@ def operations(inventory: Inventory, places: Places, problems: Problems) -> None
     directory = inventory.flake_directory
     if (
         directory is not None
-        and _is_path_missing(directory / "flake.nix")
+        and _is_path_missing(directory / inventory.flake_file)
         and _is_path_missing(directory / "default.nix")
     ):
         message = f"flake: {directory} holds no flake.nix, which installations are made from"

@@ -6,6 +6,7 @@ import subprocess
 import pytest
 
 from plasmatui.inventory.loader import load
+from plasmatui.inventory.report import check
 from plasmatui.nix.flake import configuration_location
 
 
@@ -59,3 +60,12 @@ def test_only_what_nix_copies_counts(tmp_path, flake, git, refused):
         for words in (("init", "-q"), ("add", "-f", git)):
             subprocess.run(["git", "-C", tmp_path, *words], check=True)
     assert is_refused(inventory(tmp_path, "ssh: {key: secret}", flake)) == refused
+
+
+@pytest.mark.parametrize(("key", "refused"), [("secret", True), ("none", False)])
+def test_a_flake_in_a_subdirectory_is_copied_with_all_around_it(tmp_path, key, refused):
+    loaded = inventory(tmp_path, f"ssh: {{key: {key}}}", "path:.?dir=os")
+    (tmp_path / "os").mkdir()
+    (tmp_path / "flake.nix").rename(tmp_path / "os/flake.nix")
+    assert is_refused(load(loaded.path)) == refused
+    assert "holds no flake.nix" not in str(check(loaded.path).warnings)
