@@ -62,7 +62,8 @@ class Risk(Enum):
 
 def risks(inventory: Inventory) -> dict[Path, Risk]:
     """Return the risk of each file in a secret path that nix would copy, except for files known to be harmless."""
-    files = [file for file in _files_nix_would_copy(inventory) if os.path.isfile(file) and not os.path.islink(file)]
+    copied, _ = _files_nix_would_copy(inventory)
+    files = [file for file in copied if os.path.isfile(file) and not os.path.islink(file)]
     known_secrets = _known_secret_paths(inventory) if files else set()
     risk_by_file = {}
     for file in files:
@@ -104,18 +105,21 @@ def _read_file_start(file: Path) -> bytes:
     return b"unreadable"
 
 
-def _files_nix_would_copy(inventory: Inventory) -> list[Path]:
-    """Return the files in secret paths that nix copies: in a git repository the tracked ones, otherwise all."""
+def _files_nix_would_copy(inventory: Inventory) -> tuple[list[Path], bool]:
+    """Return the files in secret paths that nix copies, and whether that is certain.
+
+    In a git repository these are the tracked ones. Elsewhere, and if git gives no answer, they are all.
+    """
     flake = inventory.flake_directory
     if flake is None or not os.path.isfile(flake / inventory.flake_file):
-        return []
+        return [], True
     above = () if inventory.flake.startswith("path:") else (flake, *flake.parents)
     repository = next((each for each in above if os.path.exists(each / ".git")), None)
     inside = [
         path for path in secret_paths(inventory) if (repository or flake) in path.parents and os.path.exists(path)
     ]
     if repository is None or not inside:
-        return [file for path in inside for file in (path, *sorted(path.rglob("*")))]
+        return _with_contents(inside), True
     argv = ["git", "--literal-pathspecs", "-C", str(repository), "ls-files", "-z"]
     if "submodules=1" in inventory.flake or re.search(
         rb"self\W+submodules\s*=\s*true", _read_file_start(flake / inventory.flake_file)
@@ -123,10 +127,14 @@ def _files_nix_would_copy(inventory: Inventory) -> list[Path]:
         argv.append("--recurse-submodules")
     argv += ["--", *map(str, inside)]
     try:
-        listed = subprocess.run(argv, stdin=subprocess.DEVNULL, capture_output=True, timeout=GIT_TIMEOUT, check=False)
-    except (OSError, subprocess.TimeoutExpired):
-        return []  # nix needs git for such a flake, too
-    return [repository / os.fsdecode(name) for name in listed.stdout.split(b"\0") if name]
+        listed = subprocess.run(argv, stdin=subprocess.DEVNULL, capture_output=True, timeout=GIT_TIMEOUT, check=True)
+    except (OSError, subprocess.SubprocessError):
+        return _with_contents(inside), False  # newer versions of nix read a repository without git
+    return [repository / os.fsdecode(name) for name in listed.stdout.split(b"\0") if name], True
+
+
+def _with_contents(paths: list[Path]) -> list[Path]:
+    return [file for path in paths for file in (path, *sorted(path.rglob("*")))]
 
 
 def exposure(inventory: Inventory) -> str:
@@ -134,6 +142,12 @@ def exposure(inventory: Inventory) -> str:
     if not (files := exposed_files(inventory)):
         return ""
     named = clean_line(join_first_few([str(file) for file in files]))
+    _, is_certain = _files_nix_would_copy(inventory)
+    if not is_certain:
+        return (
+            f"git cannot tell whether nix would copy these secrets with the flake into its store: {named}. "
+            "Install git, or see why `git ls-files` fails in the flake for this user"
+        )
     flake, advice = (
         inventory.flake_directory,
         "Move them out of the flake, or keep the flake in git and do not track them",

@@ -69,3 +69,15 @@ def test_a_flake_in_a_subdirectory_is_copied_with_all_around_it(tmp_path, key, r
     (tmp_path / "flake.nix").rename(tmp_path / "os/flake.nix")
     assert is_refused(load(loaded.path)) == refused
     assert "holds no flake.nix" not in str(check(loaded.path).warnings)
+
+
+@pytest.mark.parametrize("git", ["", "#!/bin/sh\nexit 128\n"], ids=["missing", "failing"])
+def test_without_an_answer_of_git_a_secret_in_the_repository_may_be_tracked(tmp_path, monkeypatch, git):
+    (tmp_path / ".git").mkdir()
+    monkeypatch.setenv("PATH", str(tmp_path))
+    if git:
+        (tmp_path / "git").touch(0o700)
+        (tmp_path / "git").write_text(git)
+    assert not is_refused(inventory(tmp_path, ""))
+    with pytest.raises(ValueError, match=r"git cannot tell .*/secret\. "):
+        configuration_location(inventory(tmp_path, "ssh: {key: secret}"), "n1")
