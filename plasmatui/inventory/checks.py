@@ -168,7 +168,8 @@ def _check_shared_consoles(inventory: Inventory, places: Places, problems: Probl
 
 
 def _describe_bmc_endpoint(bmc: BmcEntry) -> str:
-    return f"{bmc.address} port {bmc.port or DEFAULT_BMC_PORTS[bmc.driver]}{bmc.system and ' system ' + bmc.system}"
+    system = f" system {bmc.system}" if bmc.system and bmc.driver == "redfish" else ""  # IPMI ignores it
+    return f"{bmc.address} port {bmc.port or DEFAULT_BMC_PORTS[bmc.driver]}{system}"
 
 
 def _check_addresses_in_networks(inventory: Inventory, places: Places, problems: Problems) -> None:

@@ -11,7 +11,14 @@ from plasmatui.inventory import builtin, fields, values
 from plasmatui.inventory.fields import Problems, Section, describe, text
 from plasmatui.inventory.inventory import Diagnostic, Inventory, InventoryError, Place
 from plasmatui.inventory.ranges import MOST_NODES
-from plasmatui.inventory.sections.bmcs import DEFAULT_KEYS, GROUP_KEYS, BmcDefaults, GroupDefaults, read_bmc_settings
+from plasmatui.inventory.sections.bmcs import (
+    DEFAULT_KEYS,
+    GROUP_KEYS,
+    BmcDefaults,
+    GroupDefaults,
+    read_bmc_settings,
+    without_shared_fallbacks,
+)
 from plasmatui.inventory.sections.install import read_install
 from plasmatui.inventory.sections.nodes import NodeReader
 from plasmatui.inventory.sections.own import read_actions, read_hooks
@@ -171,7 +178,7 @@ def _read_inventory(path: Path, root: Node | None, source: Source, complete: boo
         domain=cluster.get("domain", fields.as_text(values.domain), ""),
         environment=cluster.get("environment", fields.as_text(values.label), ""),
         nodes=reader.nodes,
-        bmcs=reader.bmcs,
+        bmcs=without_shared_fallbacks(reader.bmcs),
         networks=read_networks(top, source),
         pxe=pxe,
         logs=(*builtin.logs(pxe), *read_logs(top, source)),

@@ -3,10 +3,12 @@
 from __future__ import annotations
 
 import re
+from collections import Counter
 from collections.abc import Callable
 from dataclasses import dataclass, field, replace
 from pathlib import Path
 
+from plasmatui.base.hostnames import canonical_host
 from plasmatui.inventory import fields, values
 from plasmatui.inventory.catalogue import DEFAULT_BMC_PORTS
 from plasmatui.inventory.fields import Section, WrongError, describe, text
@@ -253,6 +255,17 @@ def _settings_from_url(
         tls=False if scheme.endswith("+http") else settings.tls,
         system=system[1] if system and "system" not in explicit_keys else settings.system,
     )
+
+
+def without_shared_fallbacks(bmcs: dict[str, BmcEntry]) -> dict[str, BmcEntry]:
+    """Drop IPMI as the second driver of systems that share a BMC. It cannot name one, so it would switch another."""
+    endpoints = {
+        name: (canonical_host(bmc.address), bmc.console.port or DEFAULT_BMC_PORTS["ipmi"])
+        for name, bmc in bmcs.items()
+        if bmc.system and bmc.fallback == "ipmi"
+    }
+    counts = Counter(endpoints.values())
+    return bmcs | {name: replace(bmcs[name], fallback="") for name, each in endpoints.items() if counts[each] > 1}
 
 
 def with_host(address: str, host: str) -> str:

@@ -148,6 +148,19 @@ def test_bmcs_behind_one_address_need_different_ports(tmp_path: Path) -> None:
     assert same.endswith("b: found bmc 127.0.0.1 port 623, which is a.bmc already, expected another")
 
 
+def test_several_systems_of_one_bmc_are_never_switched_over_ipmi(tmp_path: Path) -> None:
+    nodes = """nodes:
+  a: {bmc: {address: 127.0.0.1, system: '1'}}
+  b: {bmc: {address: 127.0.0.1, system: '2'}}
+  own-port: {bmc: {address: 127.0.0.1, system: '3', console: {port: 6233}}}
+  alone: {bmc: {address: 127.0.0.2, system: '1'}}
+"""
+    inventory = report(tmp_path, "bmc_defaults: {driver: auto}\n" + nodes).inventory
+    assert inventory is not None
+    assert [bmc.fallback for bmc in inventory.bmcs.values()] == ["", "", "ipmi", "ipmi"]
+    assert "b: found bmc 127.0.0.1 port 623, which is a.bmc already" in str(report(tmp_path, nodes).errors)
+
+
 def test_a_good_inventory_passes_every_check(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setenv("PLASMATUI_BMC_PASSWORD", "correct horse")
     path = tmp_path / "inventory.yaml"
