@@ -247,6 +247,8 @@ def _settings_from_url(
         raise WrongError(node, f"{scheme}:// and driver: {settings.driver}", "one of them")
     if driver != settings.driver and "port" not in explicit_keys:
         settings = replace(settings, port=None)  # that of the other driver
+    if scheme.endswith("https") and not settings.tls and "tls" not in explicit_keys:
+        settings = replace(settings, tls=True)
     system = _REDFISH_SYSTEM_PATH_RE.fullmatch(url[3])
     return replace(
         settings,

@@ -148,3 +148,19 @@ def test_addresses_of_nodes_with_the_length_of_their_network(tmp_path: Path) -> 
     text = HEAD + "nodes: {a: {provisioning_ip: 10.0.100.50/24, production_ip: 10.0.200.50/24}}\n"
     node = load_text(tmp_path, text).nodes["a"]
     assert (node.provisioning_ip, node.production_ip) == ("10.0.100.50", "10.0.200.50")
+
+
+@pytest.mark.parametrize(
+    ("scheme", "default", "tls"),
+    [
+        ("https", "false", True),
+        ("redfish+https", "false", True),
+        ("redfish", "false", False),
+        ("https", "legacy", "legacy"),
+    ],
+)
+def test_an_https_address_has_tls_whatever_the_defaults_say(
+    tmp_path: Path, scheme: str, default: str, tls: object
+) -> None:
+    text = HEAD + f"bmc_defaults: {{tls: {default}}}\nnodes: {{a: {{bmc: '{scheme}://10.0.0.7'}}}}\n"
+    assert load_text(tmp_path, text).bmcs["a"].tls == tls
