@@ -14,6 +14,7 @@ from plasmatui.inventory.text.tree import Sequence as Items
 T = TypeVar("T")
 
 _DECIMAL_RE = re.compile(r"0?[0-9]|[1-9][0-9]{1,9}", re.ASCII)
+_URL_PASSWORD_RE = re.compile(r"(://[^/:@\s]*:)\S+@")
 
 
 class WrongError(Exception):
@@ -69,7 +70,8 @@ def describe(node: Node) -> str:
         return "nothing"
     if kind == "tagged":
         return f"a value with the tag {shown(node.tag)}"
-    quoted = f'"{shown(node.text)}"'
+    masked = _URL_PASSWORD_RE.sub(r"\1********@", node.text)
+    quoted = f'"{shown(masked)}"'
     return quoted if kind == "text" else f"the {kind} {shown(node.text)}"
 
 

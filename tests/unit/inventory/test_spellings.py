@@ -164,3 +164,9 @@ def test_an_https_address_has_tls_whatever_the_defaults_say(
 ) -> None:
     text = HEAD + f"bmc_defaults: {{tls: {default}}}\nnodes: {{a: {{bmc: '{scheme}://10.0.0.7'}}}}\n"
     assert load_text(tmp_path, text).bmcs["a"].tls == tls
+
+
+@pytest.mark.parametrize(("login", "printed"), [("root:hunter2@", "root:********@"), ("root@", "root@")])
+def test_a_password_in_a_url_is_not_printed(tmp_path: Path, login: str, printed: str) -> None:
+    (found,) = errors(tmp_path, HEAD + f"policy: {{shared: {{etcd: ['https://{login}10.0.0.1:2379']}}}}\nnodes: {{}}\n")
+    assert f'found "https://{printed}10.0.0.1:2379"' in found
