@@ -27,7 +27,7 @@ from plasmatui.inventory.sections.bmcs import jump_host
 from plasmatui.inventory.sections.nodes import Places
 from plasmatui.units import join_first_few
 
-STABLE_DISKS = ("/dev/disk/by-id/", "/dev/disk/by-path/", "/dev/disk/by-diskseq/", "/dev/mapper/", "/dev/md/")
+STABLE_DISKS = ("/dev/disk/by-id/", "/dev/disk/by-path/", "/dev/mapper/", "/dev/md/")
 """Disk names that stay the same across reboots. /dev/sda does not."""
 
 HOMES = (("provisioning_ip", "provisioning"), ("production_ip", "production"))

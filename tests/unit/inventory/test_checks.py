@@ -126,6 +126,14 @@ def messages(found: CheckReport) -> list[str]:
             ["4:34 warning a: the disk /dev/nvme0n1 may be another after a reboot, expected /dev/disk/by-id/..."],
         ),
         (
+            "disks",
+            "nodes:\n  a: {disks: [/dev/disk/by-diskseq/1]}\n",
+            [
+                "4:15 warning a: the disk /dev/disk/by-diskseq/1 may be another after a reboot, "
+                "expected /dev/disk/by-id/..."
+            ],
+        ),
+        (
             "address-in-network",
             NETS
             + "bmc_defaults: {firmware: uefi, username: u, password: {command: [x]}}\nnodes:\n  a: {bmc: 10.0.11.1}\n",
