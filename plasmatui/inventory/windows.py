@@ -69,7 +69,9 @@ def _parse_days(text: str | None) -> frozenset[int]:
         return frozenset(range(7))
     found: set[int] = set()
     for part in text.split(","):
-        first, *rest = (DAYS.index(day.capitalize()) for day in part.split("-"))
-        last = rest[-1] if rest else first
-        found |= {(first + step) % 7 for step in range((last - first) % 7 + 1)}
+        days = [DAYS.index(day.capitalize()) for day in part.split("-")]
+        if len(days) == 2:
+            first, last = days
+            days = [(first + step) % 7 for step in range((last - first) % 7 + 1)]
+        found.update(days)  # `Mon-Wed-Fri` is a list
     return frozenset(found)

@@ -43,3 +43,8 @@ def test_without_windows_nodes_may_always_be_disturbed() -> None:
 def test_what_is_no_window_is_refused(text: str) -> None:
     with pytest.raises(ValueError, match="a window such as"):
         window(text)
+
+
+@pytest.mark.parametrize(("days", "numbers"), [("Mon-Wed-Fri", {0, 2, 4}), ("Mon-Wed", {0, 1, 2}), ("Sun-Mon", {6, 0})])
+def test_only_two_days_make_a_range(days: str, numbers: set[int]) -> None:
+    assert window(f"{days} 01:00-02:00").days == numbers
