@@ -87,6 +87,16 @@ def test_job_that_runs_again_is_read_until_its_run_has_ended():
     assert (node.read(360, timer_job("inactive")), node.history.recheck_delay) == ("", None)
 
 
+@pytest.mark.parametrize(
+    ("later", "finding"),
+    [(JOB_FAILED, ALERT), (timer_job("inactive"), ""), (timer_job("active", "running", age=720.0), "")],
+)
+def test_alert_of_a_job_stays_until_its_next_run_has_ended(later, finding):
+    node = Node(ALERTED)
+    assert (node.read(0, JOB_RUNS), node.history.recheck_delay) == (ALERT, 60)
+    assert node.read(60, later) == finding
+
+
 def test_crash_loop_of_a_daemon_that_a_timer_has_started_gets_two_minutes():
     node = Node()
     found = [node.read(60 * minute, timer_job("active", restarts=3 * minute)) for minute in range(4)]

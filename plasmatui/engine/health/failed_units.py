@@ -134,8 +134,9 @@ class UnitHistory:
         better = {name for name in open_faults.keys() - unhealthy if not is_ignored(name, ignored)}
         undecided = {name for name in better if _is_recovery_unproven(name, units)}
         # A job of Type=simple is active while it runs. If that restarted its grace, it could fail at every run
-        # unnoticed.
-        running_again = {name for name in self._failed_since if _is_running_timer_job(name, units)}
+        # unnoticed. If it ended its alert, each run would be announced as a recovery.
+        running_again = {name for name in alerted.union(self._failed_since) if _is_running_timer_job(name, units)}
+        undecided |= running_again & alerted & better
         if running_again:
             self._recheck_within(RECHECK_DELAY)
         unrecovered = (down & unhealthy) | undecided | running_again
