@@ -57,6 +57,32 @@ async def test_a_failing_disk_is_one_alert_until_another_has_taken_its_place(sit
     assert await site.told(ROUND) == [["RESOLVED n001: disk-failing SERIAL1"]]
 
 
+@pytest.mark.parametrize("left", [{}, {"sdd": disk("B", passed=False)}], ids=["pulled together", "dies later"])
+async def test_one_new_disk_replaces_only_one_of_two_failing_disks(site, machine, left):
+    fit(machine, sdc=disk("A", passed=False), sdd=disk("B", passed=False))
+    assert await faults(site) == {"disk-failing": ("A", "B")}
+    await asyncio.sleep(10)
+    for disks in (left, {}):
+        fit(machine, sdc=disk("NEW1"), **disks)
+        assert len((await faults(site)).get("disk-failing", ())) == 1
+    fit(machine, sdc=disk("NEW1"), sdd=disk("NEW2"))
+    assert await faults(site) == {}
+
+
+async def test_failing_disks_may_be_pulled_after_both_new_ones_have_come(site, machine):
+    disks = {"sdc": disk("A"), "sdd": disk("B")}
+    changes = {"sdc": disk("A", passed=False), "sde": disk("NEW1"), "sdd": disk("B", passed=False), "sdf": disk("NEW2")}
+    for name, changed in changes.items():
+        disks[name] = changed
+        fit(machine, **disks)
+        await faults(site)
+        await asyncio.sleep(10)
+    for name, expected in (("sdc", {"disk-failing": ("B",)}), ("sdd", {})):
+        del disks[name]
+        fit(machine, **disks)
+        assert await faults(site) == expected
+
+
 @pytest.mark.parametrize("first", ["smart", "md", "bmc"])
 async def test_a_disk_that_smart_md_and_the_bmc_report_is_one_alert_and_another_disk_is_another(site, machine, first):
     drive = SensorReading("Drive 1", "drive", None, "", "critical", serial="WCC4E1234")

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Collection, Iterator, Mapping, Sequence
+from collections.abc import Callable, Collection, Mapping, Sequence
 from typing import Final
 
 from msgspec.structs import replace
@@ -121,9 +121,9 @@ def build_smart_reading(
     for disk in filter(has_fault, disks):
         faults += _faults_of_disk(disk, contents(disk), parts.disks[stable_name_of(disk)])
     answered = {stable_name_of(disk) for disk in disks}
-    earlier = [each for each in parts.faults if each.part.source == SMART_SOURCE and each.part.kind is PartKind.DISK]
+    earlier = _earlier_faults(parts)
     absent = [fault for fault in earlier if _disk_name_of(fault) not in answered]
-    replaced = set(_replaced_disks(absent, answered, parts.disks))
+    replaced = set(_replacement_by_disk(parts, answered))
     unknown = set()
     for fault in absent:
         name = _disk_name_of(fault)
@@ -153,20 +153,31 @@ def _failure_part_name(disk: str) -> str:
     return f"{disk} failure"
 
 
-def _replaced_disks(
-    absent: Sequence[PartFault], answered: Collection[str], known: Mapping[str, KnownDisk]
-) -> Iterator[str]:
-    """Yield the names of the absent faulty disks that count as replaced.
+def _earlier_faults(parts: NodeParts) -> list[PartFault]:
+    return [each for each in parts.faults if each.part.source == SMART_SOURCE and each.part.kind is PartKind.DISK]
 
-    They count as replaced because a new disk has appeared since their fault began.
+
+def _replacement_by_disk(parts: NodeParts, answered: Collection[str]) -> dict[str, str]:
+    """Return the name of the new disk for each absent faulty disk that counts as replaced.
+
+    It counts as replaced because a new disk has appeared since its fault began.
     """
-    arrivals = sorted(known[name].first_seen for name in answered)
+    absent = (fault for fault in _earlier_faults(parts) if _disk_name_of(fault) not in answered)
     latest_first = sorted(absent, key=lambda each: each.part.since, reverse=True)
     faulty_since = {_disk_name_of(fault): fault.part.since for fault in latest_first}
+    arrivals = sorted((parts.disks[name].first_seen, name) for name in answered)
+    replacements: dict[str, str] = {}
     for name, since in faulty_since.items():
-        if arrivals and arrivals[-1] > since:
-            arrivals.pop()
-            yield name
+        newer = [new for first_seen, new in arrivals if first_seen > since and new not in replacements.values()]
+        if newer:
+            replacements[name] = newer[0]
+    return replacements
+
+
+def with_replacements_used(parts: NodeParts, answered: Collection[str]) -> NodeParts:
+    """Return `parts` in which a disk that has just replaced a faulty one is not new, and so replaces no second one."""
+    used = {new: replace(parts.disks[new], first_seen=0.0) for new in _replacement_by_disk(parts, answered).values()}
+    return replace(parts, disks=parts.disks | used)
 
 
 def _faults_of_disk(disk: DiskHealth, contents: DiskContents, known: KnownDisk) -> list[PartFault]:

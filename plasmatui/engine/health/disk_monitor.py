@@ -207,6 +207,7 @@ class DiskMonitor:
         reading = disk_faults.build_smart_reading(
             answered, known, layout.contents_of, problems, has_sleeping_disks=bool(sleeping)
         )
+        known = disk_faults.with_replacements_used(known, answers)
         self._machine_monitor.add_readings(name, known, (reading,), MAX_UNREADABLE_SECONDS)
         if (system := self._store.systems.get(name)) is not None and not system.problem:
             self._store.update_system(replace(system, disks=node.disks))

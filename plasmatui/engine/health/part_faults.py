@@ -44,7 +44,7 @@ class KnownDisk(msgspec.Struct, frozen=True, omit_defaults=True):
     """A disk that has reported its SMART status.
 
     Attributes:
-        first_seen: Unix seconds.
+        first_seen: Unix seconds, or 0 once it has replaced a faulty disk.
         was_worn_out: wear was once its only failure, so a user may have silenced its serial number.
         is_only_worn_out: wear was still its only failure at the last reading.
     """
