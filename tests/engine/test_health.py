@@ -190,6 +190,19 @@ async def test_silence_is_unknown_and_costs_the_quorum_its_margin(start: Start, 
     assert store.raft_group_states[0].margin == 1
 
 
+async def test_a_raft_service_that_has_left_the_inventory_has_no_group(start: Start, inventory: Inventory) -> None:
+    running = await start(inventory=inventory)
+    cluster = cluster_of(running, inventory)
+    store, monitor = running.engine._store, running.engine._service_monitor
+    await monitor.check_now()
+    cluster.silent = {"n2", "n3"}
+    await until(lambda: "quorum-lost" in findings(running, "n1"))
+    profiles = inventory.profiles | {"cp": Profile("cp", voter=True, services=("iam",))}
+    await cluster.update_inventory(dataclasses.replace(inventory, profiles=profiles))
+    await monitor.check_now()
+    assert (store.raft_group_states, findings(running, "n1")) == ((), {})
+
+
 async def test_only_what_changed_goes_out(start: Start, inventory: Inventory) -> None:
     running = await start(inventory=inventory)
     cluster = cluster_of(running, inventory)

@@ -517,7 +517,7 @@ class ServiceMonitor:
                 self._changed_at.update(dict.fromkeys(named[group.name], time.monotonic()))
             if text := describe_leader_change(before, after):
                 self._store.publish_note(text)
-        for name in [name for name, nodes in named.items() if not nodes]:
+        for name in [name for name in self._raft_group_states if not named.get(name)]:
             self._raft_group_states.pop(name, None)
             self._last_group_readings.pop(name, None)
         self._store.set_raft_groups(tuple(self._raft_group_states.values()))
