@@ -9,11 +9,7 @@ from typing import TypeVar
 import msgspec
 
 from plasmatui.journal.records import DECODE_ERRORS
-from plasmatui.journal.sqlite import SqliteJournal
-
-_UPSERT_SQL = "INSERT OR REPLACE INTO memory VALUES (?,?)"
-_DELETE_SQL = "DELETE FROM memory WHERE key = ?"
-
+from plasmatui.journal.sqlite import DELETE_FACT_SQL, UPSERT_FACT_SQL, SqliteJournal
 
 T = TypeVar("T")
 
@@ -71,7 +67,7 @@ class JournalKeyValueStore:
             for prefix, found in self._values_by_prefix.items():
                 if key.startswith(prefix):
                     found[key[len(prefix) :]] = value
-            self._journal.put_rows([(_UPSERT_SQL, (key, value))])
+            self._journal.put_rows([(UPSERT_FACT_SQL, (key, value))])
 
     def rename_keys(self, new_key_by_old: Mapping[str, str]) -> None:
         """Give facts their new keys, all at once."""
@@ -79,7 +75,7 @@ class JournalKeyValueStore:
         self._value_by_key |= moved
         self._values_by_prefix.clear()
         self._journal.put_rows(
-            [*((_DELETE_SQL, (old,)) for old in new_key_by_old), *((_UPSERT_SQL, row) for row in moved.items())]
+            [*((DELETE_FACT_SQL, (old,)) for old in new_key_by_old), *((UPSERT_FACT_SQL, row) for row in moved.items())]
         )
 
 

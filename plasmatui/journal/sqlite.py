@@ -67,6 +67,8 @@ _INSERT_EVENT_SQL = "INSERT OR REPLACE INTO events VALUES (?,?,?,?,?,?,?)"
 _INSERT_AUDIT_SQL = "INSERT OR IGNORE INTO audit VALUES (?,?,?,?,?,?,?,?,?,?,?)"
 _SELECT_AUDIT_SQL = "SELECT number, wall, actor, node, text, result, uid, client, operation, before, after FROM audit"
 _CANCEL_OPERATION_SQL = "UPDATE operations SET ended = 1, record = ? WHERE number = ?"
+UPSERT_FACT_SQL = "INSERT OR REPLACE INTO memory VALUES (?,?)"
+DELETE_FACT_SQL = "DELETE FROM memory WHERE key = ?"
 
 _NO_OPERATIONS: tuple[OperationRecord, ...] = ()
 
@@ -107,6 +109,7 @@ class SqliteJournal:
         self._replacement_notice = ""
         self._retry_interval = retry_interval
         self._pending_rows: deque[SqlStatement] = deque()
+        self._overflowed_facts: dict[object, SqlStatement] = {}  # by key; older than all pending rows
         self._pending_operations: dict[int, PendingOperationChanges] = {}
         self._operations_being_written: dict[int, PendingOperationChanges] = {}
         self._is_corrupt = False
@@ -205,8 +208,15 @@ class SqliteJournal:
     def _drop_excess_rows(self) -> None:
         max_rows = MAX_PENDING_ROWS_WHILE_FAILING if self.write_problem else MAX_PENDING_ROWS
         while len(self._pending_rows) > max_rows:
-            self._pending_rows.popleft()
-            self.lost_row_count += 1
+            statement, values = row = self._pending_rows.popleft()
+            if statement in (UPSERT_FACT_SQL, DELETE_FACT_SQL):  # state, not history: nothing writes it again
+                self._overflowed_facts[values[0]] = row
+            else:
+                self.lost_row_count += 1
+
+    def _restore_overflowed_facts(self) -> None:
+        self._pending_rows.extendleft(self._overflowed_facts.values())
+        self._overflowed_facts.clear()
 
     # --- the writer's thread --------------------------------------------------------------------------------------
 
@@ -283,6 +293,7 @@ class SqliteJournal:
                 self._writer_condition.wait_for(
                     lambda: self._pending_rows or self._pending_operations or self._is_corrupt or self._is_closing
                 )
+            self._restore_overflowed_facts()
             batch = _WriteBatch(
                 list(self._pending_rows), dict(self._pending_operations), self._write_request_count, self._is_closing
             )
@@ -305,6 +316,7 @@ class SqliteJournal:
 
     def _requeue(self, batch: _WriteBatch) -> None:
         with self._writer_condition:
+            self._restore_overflowed_facts()
             self._pending_rows.extendleft(reversed(batch.rows))
             self._pending_operations, self._operations_being_written = self._unwritten_operations(), {}
 

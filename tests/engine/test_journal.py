@@ -11,6 +11,7 @@ from pathlib import Path
 import pytest
 
 from plasmatui.journal import pruning, sqlite
+from plasmatui.journal.memory import JournalKeyValueStore
 from plasmatui.journal.sqlite import SqliteJournal
 from plasmatui.model.event import AuditLine, Event, EventLine, PowerSeen
 from plasmatui.model.operation import NodeRecord, OperationRecord, Pace, PowerOrder
@@ -184,6 +185,27 @@ async def test_memory_is_bounded_and_losses_are_counted(tmp_path: Path, monkeypa
     assert [each.number for each in await journal.read_events("", 0, 100)] == list(range(25, 15, -1))
     assert journal.lost_row_count == 15
     assert "15 lines were lost" in said[-1]
+    await journal.close()
+
+
+async def test_facts_outlast_the_lines_that_are_dropped(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(sqlite, "MAX_PENDING_ROWS_WHILE_FAILING", 3)
+    journal = await opened(tmp_path / "journal.db")
+    memory = JournalKeyValueStore(journal)
+    memory.put("lock:old", b"anna")
+    assert await journal.flush()
+    disk = FullDisk(monkeypatch)
+    memory.rename_keys({"lock:old": "lock:new"})
+    for number in range(1, 11):
+        memory.put("lifecycle:n1", b"%d" % min(number, 5))
+        journal.add_event(*line(number))
+        await journal.flush()
+    await asyncio.sleep(0.1)  # another attempt fails
+    disk.full = False
+    await until(lambda: not journal.write_problem)
+    await memory.load()
+    assert memory.get_by_prefix("") == {"lock:new": b"anna", "lifecycle:n1": b"5"}
+    assert journal.lost_row_count == 7
     await journal.close()
 
 
