@@ -54,6 +54,24 @@ def _connect(path: Path) -> sqlite3.Connection:
     return connection
 
 
+def connect_while_unwritable(uri: str) -> sqlite3.Connection:
+    """Open a journal for reading although its disk is full or read-only. `uri` has a query already.
+
+    SQLite needs a -shm file, which it may be unable to write or to create. `immutable` needs none, but it ignores the
+    newest rows, which are in the WAL, so it comes last.
+    """
+    for option in ("", "&readonly_shm=1"):
+        connection = None
+        try:
+            connection = sqlite3.connect(uri + option, uri=True, timeout=0.5)
+            connection.execute("PRAGMA schema_version")
+        except sqlite3.Error:
+            close_quietly(connection)
+        else:
+            return connection
+    return sqlite3.connect(f"{uri}&immutable=1", uri=True)
+
+
 def close_quietly(connection: sqlite3.Connection | None) -> None:
     """Close the connection, and ignore errors."""
     if connection is not None:

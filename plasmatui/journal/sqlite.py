@@ -29,7 +29,7 @@ import msgspec
 from plasmatui.base.background import log_crash
 from plasmatui.journal import operations
 from plasmatui.journal.journal import LastJournalNumbers
-from plasmatui.journal.opening import close_quietly, is_corruption_error, open_journal
+from plasmatui.journal.opening import close_quietly, connect_while_unwritable, is_corruption_error, open_journal
 from plasmatui.journal.operations import PendingOperationChanges
 from plasmatui.journal.pruning import prune
 from plasmatui.journal.records import read_record
@@ -493,9 +493,8 @@ class SqliteJournal:
             return fallback
 
         def run() -> T:
-            # Without `immutable`, SQLite needs a -shm file, which it cannot create in a read-only directory.
-            mode = "mode=ro&immutable=1" if self.write_problem else "mode=ro"
-            connection = sqlite3.connect(f"{self._path.absolute().as_uri()}?{mode}", uri=True)
+            uri = f"{self._path.absolute().as_uri()}?mode=ro"
+            connection = connect_while_unwritable(uri) if self.write_problem else sqlite3.connect(uri, uri=True)
             try:
                 connection.execute("BEGIN")  # header and rows of an operation are of one moment
                 return query(connection)

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import asyncio
 import os
+import resource
 import sqlite3
 import stat
 from pathlib import Path
@@ -207,6 +208,34 @@ async def test_facts_outlast_the_lines_that_are_dropped(tmp_path: Path, monkeypa
     assert memory.get_by_prefix("") == {"lock:new": b"anna", "lifecycle:n1": b"5"}
     assert journal.lost_row_count == 7
     await journal.close()
+
+
+@pytest.mark.parametrize("is_in_wal", [True, False])
+@pytest.mark.parametrize("max_file_bytes", [1, 40_000], ids=["no room for -shm", "room for -shm"])
+async def test_an_engine_on_a_full_disk_reads_all_that_was_written(
+    tmp_path: Path, max_file_bytes: int, is_in_wal: bool
+) -> None:
+    await (await opened(tmp_path / "journal.db")).close()
+    journal = await opened(tmp_path / "journal.db")
+    for number in range(1, 301):
+        journal.add_audit(AuditLine(number, 1.0, "anna", "n1", "x" * 300))
+    journal.put_operation(operation(7))
+    assert await journal.flush()
+    if not is_in_wal:
+        await journal.close()
+    limits = resource.getrlimit(resource.RLIMIT_FSIZE)
+    resource.setrlimit(resource.RLIMIT_FSIZE, (max_file_bytes, limits[1]))
+    try:
+        if is_in_wal:
+            await journal.close()  # its checkpoint fails
+        journal = await opened(tmp_path / "journal.db")
+        journal.add_audit(AuditLine(301, 1.0, "anna", "n1", "x" * 50_000))
+        is_written = await journal.flush()
+        numbers, unfinished = await journal.read_last_numbers(), await journal.read_unfinished_operations()
+        await journal.close()
+    finally:
+        resource.setrlimit(resource.RLIMIT_FSIZE, limits)
+    assert (is_written, numbers.last_audit_line, unfinished) == (False, 300, (operation(7),))
 
 
 async def test_a_corrupt_journal_is_moved_aside(tmp_path: Path) -> None:
