@@ -30,6 +30,9 @@ SPREAD_KEYS = ("mac", "bmc", "console", "provisioning_ip", "production_ip", "ssh
 _COUNTING_KEYS = ("address", "port")
 """Keys of these fields' mappings whose values may count up."""
 
+_COUNTING_RE = re.compile(r"(?P<scheme>[^/]+://)?(?P<first>[\d.]+)\+(?P<path>[/?#].*)?")
+"""A number or address that counts up. That of a BMC may be part of a URL."""
+
 _PLAIN_SCALAR_RE = re.compile(r"[A-Za-z/~][A-Za-z0-9 ./_+@=~-]*")
 
 
@@ -122,10 +125,14 @@ class Entry:
         if isinstance(value, Sequence):
             return self._splice_items_for(value, indices)
         assert isinstance(value, Scalar)
-        first, more = value.text[:-1], "+" if len(indices) > 1 else ""
+        counting = _COUNTING_RE.fullmatch(value.text)
+        assert counting is not None
+        first, more = counting["first"], "+" if len(indices) > 1 else ""
         own = f"{(int(first) if first.isdecimal() else IPv4Address(first)) + indices[0]}{more}"
         source = self.source(value)
-        if source.endswith(("'", '"')) and value.text in source and more:
+        if counting["scheme"]:
+            own = flow(f"{counting['scheme']}{own}{counting['path'] or ''}")
+        elif source.endswith(("'", '"')) and value.text in source and more:
             own = f"{source[-1]}{own}{source[-1]}"
         return Splice(value.start, value.end, own)
 
@@ -163,7 +170,7 @@ class Entry:
 def _is_positional(value: Node, count: int) -> bool:
     if isinstance(value, Sequence):
         return count > 1 and len(value.items) == count
-    return isinstance(value, Scalar) and value.text.endswith("+")
+    return isinstance(value, Scalar) and _COUNTING_RE.fullmatch(value.text) is not None
 
 
 def _range_keys_for(names: list[str]) -> list[tuple[str, list[str]]]:

@@ -128,6 +128,17 @@ def test_remove_from_the_ends_of_a_range(inventory: Path) -> None:
     assert load(inventory).nodes == {n: v for n, v in before.items() if n not in ("worker01", "worker03", "worker05")}
 
 
+@pytest.mark.parametrize("form", ["%s", "ipmi://%s", "{address: 'https://%s'}", "redfish://%s/redfish/v1/Systems/1"])
+def test_bmc_urls_of_a_split_range_stay_those_of_their_nodes(tmp_path: Path, form: str) -> None:
+    path = tmp_path / "inventory.yaml"
+    path.write_text(f"version: 1\ncluster: {{name: c1}}\nnodes:\n  n[1-4]:\n    bmc: {form % '10.0.0.1+'}\n")
+    before = load(path).bmcs
+    editor = Editor(path)
+    editor.remove_node("n2")
+    editor.edit().apply()
+    assert load(path).bmcs == {name: before[name] for name in ("n1", "n3", "n4")}
+
+
 def test_consoles_of_a_split_range_stay_those_of_their_nodes(tmp_path: Path) -> None:
     path = tmp_path / "inventory.yaml"
     path.write_text(
