@@ -109,7 +109,7 @@ class EtcdFactSharing:
             self._revision_by_key[key] = max(int(kv["mod_revision"]), self._revision_by_key.get(key, 0))
             fact = _decode_fact(decode_from_etcd(kv["value"]))
             kind, _, name = key.partition("/")
-            if not new:
+            if not new and kind != "audit":  # fetching the lines may have failed the last time
                 continue
             if kind != "audit":
                 subject = (kind, self._listener.local_name_of(name, fact.marks))
