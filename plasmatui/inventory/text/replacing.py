@@ -17,16 +17,22 @@ from plasmatui.inventory.text.splice import EditError
 _FS_IOC_GETFLAGS, _IMMUTABLE_FLAG, _APPEND_ONLY_FLAG = 0x80086601, 0x10, 0x20
 """From ioctl_iflags(2): FS_IOC_GETFLAGS, and the attributes +i and +a of chattr(1)."""
 
+_ACL_ATTRIBUTE = "system.posix_acl_access"
+
 
 def written_beside(target: Path, data: bytes) -> contextlib.AbstractContextManager[Path]:
-    """Return a context manager that writes a temporary file beside `target`, with its owner and mode.
+    """Return a context manager that writes a temporary file beside `target`, with its owner, mode and ACL.
 
     Raises OSError.
     """
     info = target.stat()
-    return temporary_file_beside(
-        target, data, stat.S_IMODE(info.st_mode), prepare=lambda descriptor: _copy_ownership(descriptor, info)
-    )
+
+    def copy_access(descriptor: int) -> None:
+        _copy_ownership(descriptor, info)
+        with contextlib.suppress(OSError):  # most files have no ACL
+            os.setxattr(descriptor, _ACL_ATTRIBUTE, os.getxattr(target, _ACL_ATTRIBUTE))
+
+    return temporary_file_beside(target, data, stat.S_IMODE(info.st_mode), prepare=copy_access)
 
 
 def _copy_ownership(descriptor: int, old: os.stat_result) -> None:

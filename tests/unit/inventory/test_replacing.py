@@ -4,13 +4,14 @@ from __future__ import annotations
 
 import contextlib
 import os
+import struct
 import tempfile
 from collections.abc import Iterator
 from pathlib import Path
 
 import pytest
 
-from plasmatui.inventory.text.edit import EditError
+from plasmatui.inventory.text.edit import Edit, EditError
 from plasmatui.inventory.text.replacing import check_writable
 
 NOBODY = 65534
@@ -74,3 +75,16 @@ def test_nobody_loses_a_right_by_an_edit(inventory: Path, owner: int, group: int
     os.chown(inventory, owner, group)
     with nobody(), contextlib.nullcontext() if may else pytest.raises(EditError, match="would lose it"):
         check_writable(inventory)
+
+
+def test_an_edit_keeps_the_access_control_list(inventory: Path) -> None:
+    """As after `chmod 600; setfacl -m u:4711:rw`. The mode's group bits are then the mask, not the group's rights."""
+    name = "system.posix_acl_access"
+    entries = [(1, 6, -1), (2, 6, 4711), (4, 0, -1), (16, 6, -1), (32, 0, -1)]
+    acl = struct.pack("<I", 2) + b"".join(struct.pack("<HHi", *each) for each in entries)
+    try:
+        os.setxattr(inventory, name, acl)
+    except OSError:
+        pytest.skip("this file system has no ACLs")
+    Edit(inventory, inventory.read_bytes(), b"version: 1  # edited\n").apply()
+    assert os.getxattr(inventory, name) == acl
