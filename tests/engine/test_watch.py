@@ -167,6 +167,15 @@ async def test_a_failed_boot_is_no_trouble_once_the_machine_was_switched_off(
         await client.ask(wire.StartOrder(PowerOrder(PowerAction.OFF), ("n1",)))
         await until(lambda: states["n1"].power.value == "off" and states["n1"].findings == ())
     assert (await boots(running, "n1"))[0].findings, "its timeline keeps why"
+    server.boot("n2", upto=1)
+    server.fetch(IPS["n2"], "/bzImage", 404, 153)
+    await until(lambda: bool(states["n2"].findings))
+    await running.close()
+    running = await start(inventory=inventory)
+    await following(running)
+    states = running.engine._store.states
+    assert (await boots(running, "n1"))[0].findings
+    assert [[each.id for each in states[node].findings] for node in ("n1", "n2")] == [[], ["kernel-missing"]]
 
 
 async def test_machines_that_nobody_knows_are_listed_and_enrolled(

@@ -65,6 +65,9 @@ CRASH_RETRY_DELAY = 10.0
 EVENT_SOURCE = "watch"
 JOB_NAME = "boot watch"
 
+_CODE_BY_USER = "by-user"
+"""The code of a `POWER_OFF` that a user has ordered."""
+
 _SIGNAL_BY_STAGE_STATE = {
     "running": SignalKind.STAGE_BEGUN,
     "done": SignalKind.STAGE_DONE,
@@ -96,6 +99,7 @@ class BootTracker:
         self._findings = BootFindings(store, EVENT_SOURCE)
         self._last_ended_boot_number: dict[str, int] = {}  # number of the last finished boot
         self._boot_number_offset: dict[str, int] = {}  # boots before those that the correlator knows
+        self._found_switched_off: set[str] = set()  # by a user, before this engine started
         self._dirty_nodes: dict[str, None] = {}
         self._recheck_schedule: dict[str, tuple[float, float]] = {}  # node -> next check, without progress since
         self._wake = asyncio.Event()
@@ -192,6 +196,7 @@ class BootTracker:
     async def _replay_stored_signals(self, recalled: StoredBootData) -> None:
         """Replay the stored signals of running boots."""
         begun = time.perf_counter()
+        last_signals = {kept.node: kept.signal for kept in recalled.signals}
         for kept in recalled.signals:
             with CatchCrashes(BackgroundJob(JOB_NAME, is_monitoring=True)):
                 self._correlate_signal(kept.signal, kept.heard)
@@ -204,6 +209,9 @@ class BootTracker:
             alone = self._power_events.restore(boot)
             self._boot_number_offset[node] = boot.number - (self._correlator.boot_number_of(node) or int(alone))
             self._last_ended_boot_number[node] = boot.number - 1
+            last = last_signals.get(node)
+            if last is not None and (last.kind, last.code) == (SignalKind.POWER_OFF, _CODE_BY_USER):
+                self._found_switched_off.add(node)
             self._publish_boot(node, quietly=True)
 
     # --- in -------------------------------------------------------------------------------------------------------
@@ -289,9 +297,8 @@ class BootTracker:
                 # boot that still seemed to run.
                 if published is not None and (before.power.value is Power.ON or published.outcome == "running"):
                     evidence = _evidence_from_event(event, f"power off{_by_user_suffix(payload.by)}")
-                    self.feed(
-                        Signal(kind=SignalKind.POWER_OFF, evidence=evidence, wall=timestamp, node=node), timestamp
-                    )
+                    signal = Signal(kind=SignalKind.POWER_OFF, evidence=evidence, wall=timestamp, node=node)
+                    self.feed(replace(signal, code=_CODE_BY_USER) if payload.by else signal, timestamp)
             case FactsSeen(system=system) if system is not None and _has_continued_to_disk(before, system):
                 self.record_stage(node, Stage.FIRST_BOOT, "done", "its system accepts a login")
             case FactsSeen(system=system) if system is not None and _has_left_installer(before, system):
@@ -510,8 +517,9 @@ class BootTracker:
             self._pending_writes.add_boot(boot)
         self._store.update_timeline(boot)
         if quietly:
-            self._findings.restore(boot)
-            self._store.restore_boot(node, self._current_stage_of(boot), boot.findings)
+            raised = replace(boot, findings=()) if node in self._found_switched_off else boot
+            self._findings.restore(raised)
+            self._store.restore_boot(node, self._current_stage_of(boot), raised.findings)
             return
         self._pending_writes.add_durations(self.stage_durations.record_boot(boot))
         self._store.apply_event(node, EVENT_SOURCE, StageSeen(self._current_stage_of(boot)))
