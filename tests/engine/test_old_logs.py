@@ -8,7 +8,7 @@ from pathlib import Path
 
 import pytest
 
-from plasmatui.engine.boots import log_feed
+from plasmatui.engine.boots import log_feed, old_log_search
 from plasmatui.inventory.inventory import Inventory
 from plasmatui.model import wire
 from plasmatui.model.boot import LogFilter
@@ -48,6 +48,21 @@ async def test_lines_of_hours_ago_are_found_in_the_files(start: Start, inventory
         assert await old(since=time.time() - 2.5 * HOUR) == [("n2", "/old")]
         assert await old(since=since, nodes=("n2",)) == [("n2", "/old")]
         assert await old(since=time.time() - 30) == []
+
+
+async def test_lines_of_other_nodes_do_not_silently_displace_those_of_a_node(
+    start: Start, inventory: Inventory, server: Server, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    write_old(server)
+    running = await start(inventory=inventory)
+    await following(running)
+    wanted = wire.ListOldLogs(LogFilter(kinds=("http",), nodes=("n1",), since=time.time() - 6 * HOUR), limit=1)
+    async with await running.client() as client:
+        for most, nodes, is_cut in ((100, ["n1"], False), (1, [], True)):
+            monkeypatch.setattr(old_log_search, "MAX_RESULT_LINES", most)
+            reply = await client.ask(wanted)
+            assert isinstance(reply, wire.OldLogs)
+            assert ([line.node for line in reply.lines], bool(reply.notes)) == (nodes, is_cut)
 
 
 async def test_files_that_cannot_be_read_are_named_and_the_others_searched(

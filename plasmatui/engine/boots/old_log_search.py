@@ -42,6 +42,8 @@ async def search_old_lines(
     """
     line_filter = to_store_filter(wanted)
     limit = max(1, min(limit, MAX_RESULT_LINES))
+    per_log = limit if line_filter.nodes is None else MAX_RESULT_LINES  # a line's node is known only after the search
+    is_cut = False
     found: list[LogLine] = []
     notes: list[str] = []
     for feed in feeds:
@@ -60,8 +62,9 @@ async def search_old_lines(
             continue
         until = begin if line_filter.until is None else min(begin, line_filter.until)
         read, note = await asyncio.to_thread(
-            _search_files, Path(feed.inventory_entry.file), feed.make_timestamp_parser(), line_filter, until, limit
+            _search_files, Path(feed.inventory_entry.file), feed.make_timestamp_parser(), line_filter, until, per_log
         )
+        is_cut |= len(read) == MAX_RESULT_LINES
         if note:
             notes.append(note)
         for (wall, text), node in zip(read, feed.nodes_of_lines([text for _, text in read]), strict=True):
@@ -72,6 +75,11 @@ async def search_old_lines(
     if len(found) >= limit == MAX_RESULT_LINES:
         notes.append(
             f"only the last {MAX_RESULT_LINES} older lines are shown. Narrow the search with --grep or a later --since"
+        )
+    elif is_cut and len(found) < limit:
+        notes.append(
+            f"only the last {MAX_RESULT_LINES} older lines of a log were searched for these nodes. "
+            "Narrow the search with --grep"
         )
     return tuple(found[-limit:]), tuple(notes)
 
