@@ -110,6 +110,8 @@ async def test_operation_hides_only_what_it_may_have_caused(site, order, state, 
         ("bmc-auth", {"power": OFF}, FaultEnding.RESOLVED),
         ("bmc-auth", {"bmc": DEAD_BMC}, None),
         ("bmc-auth", {"bmc": BmcState(BmcStatus.NONE)}, FaultEnding.PART_REMOVED),
+        ("certificate-untrusted", {"bmc": DEAD_BMC}, None),
+        ("certificate-expired", {"bmc": DEAD_BMC}, FaultEnding.RESOLVED),
         ("quorum-lost", {}, None),
         ("service-silent", {}, FaultEnding.PART_REMOVED),
         ("restarted", {}, FaultEnding.NEEDS_NO_MESSAGE),
@@ -136,6 +138,22 @@ async def test_service_and_majority_are_resolved_by_their_own_answers(site):
         assert await site.alerts(findings=[]) == expected
     await site.alerts(findings=["quorum-lost"])
     assert await site.alerts(findings=[]) == {FaultEnding.RESOLVED}
+
+
+@pytest.mark.parametrize("fault", ["certificate-expired", "certificate-untrusted"])
+@pytest.mark.parametrize(
+    ("service", "then", "ending"),
+    [
+        (ServiceState("iam", Health.OK), {}, FaultEnding.RESOLVED),
+        (ServiceState("iam", Health.OK), {"bmc": BmcState(BmcStatus.NONE)}, FaultEnding.RESOLVED),
+        (ServiceState("iam", finding="service-silent"), {}, None),
+        (ServiceState("iam", finding="service-silent"), {"lifecycle": Lifecycle.DRAINED}, FaultEnding.OUT_OF_SERVICE),
+    ],
+)
+async def test_certificate_of_a_service_that_has_stopped_is_not_resolved(site, fault, service, then, ending):
+    await site.alerts(200, findings=[fault])
+    site.store.services["n1"] = NodeServices("n1", (service,))
+    assert await site.alerts(findings=[], **then) == {ending} - {None}
 
 
 async def test_new_engine_and_a_relapse_each_delay_the_end(site):

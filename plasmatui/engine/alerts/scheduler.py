@@ -15,7 +15,7 @@ from plasmatui.engine.health.expected_state import Expected
 from plasmatui.engine.health.machine_findings import MachineMonitor
 from plasmatui.engine.state.store import Store
 from plasmatui.journal.memory import JournalKeyValueStore
-from plasmatui.model.evidence import NETWORK_ATTEMPT
+from plasmatui.model.evidence import NETWORK_ATTEMPT, OF_CERTIFICATES
 from plasmatui.model.failed import ERRORS_WITH_JOURNAL, NOT_RECOVERED, FailedOperation
 from plasmatui.model.health import (
     DISK_FULL,
@@ -371,6 +371,12 @@ class AlertScheduler:
             return FaultEnding.OUT_OF_SERVICE if is_meant_to_be_away else None
         if subject.id in _SERVICE_FINDINGS:
             return self._why_service_fault_ended(subject)
+        if subject.id in OF_CERTIFICATES:  # what does not answer shows no certificate
+            if subject.id == "certificate-untrusted" and state.bmc.finding:
+                return None
+            known = self._store.services.get(subject.node)
+            if known is not None and any(each.finding == "service-silent" for each in known.services):
+                return FaultEnding.OUT_OF_SERVICE if is_meant_to_be_away else None
         if subject.id == "quorum-lost" and not all(group.readable for group in self._store.raft_group_states):
             return None
         if subject.id in _BMC_FINDINGS and state.bmc.status is not BmcStatus.UP:
