@@ -272,6 +272,12 @@ async def test_logs_in_pages_searched_and_followed(start: Start, inventory: Inve
         both = await client.ask(wire.SearchLogs("7", LogFilter(include="number 1")))
         assert isinstance(both, wire.LogHits)
         assert both.total == 1
+        server.write(server.dhcp, "dhcpd: DHCPACK of number 7")
+        await until(lambda: len(pushed) == 11)
+        for pattern, include, total in (("dhcpack", "DHCP", 1), ("DHCP", "dhcpack", 1), ("NUMBER", "dhcpack", 0)):
+            both = await client.ask(wire.SearchLogs(pattern, LogFilter(include=include)))
+            assert isinstance(both, wire.LogHits)
+            assert both.total == total
         for body in (wire.ListLogs(LogFilter(include="(")), wire.FollowLogs(LogFilter(exclude="(a+)+"))):
             with pytest.raises(EngineError, match="pattern cannot be used"):
                 await client.ask(body)
@@ -279,7 +285,7 @@ async def test_logs_in_pages_searched_and_followed(start: Start, inventory: Inve
         server.write(server.dhcp, "dhcpd: number 7")
         await until(lambda: running.engine._boot_watch.lines.next_seq > 101)
         await asyncio.sleep(0.15)
-        assert len(pushed) == 10
+        assert len(pushed) == 11
 
 
 class SlowOutbound:

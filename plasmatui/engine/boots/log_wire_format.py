@@ -44,7 +44,8 @@ def to_store_filter(wanted: LogFilter, extra_pattern: str = "") -> LineFilter:
     """
     includes = [text for text in (wanted.include, extra_pattern) if text]
     if len(includes) > 1:
-        includes = ["^" + "".join(f"(?=.*(?:{text}))" for text in includes)]
+        flagged = (f"(?{'i' if text == text.lower() else ''}:{text})" for text in includes)
+        includes = ["^" + "".join(f"(?=.*{group})" for group in flagged)]
     result = LineFilter(
         kinds=frozenset(wanted.kinds),
         sources=frozenset(wanted.sources),
