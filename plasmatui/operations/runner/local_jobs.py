@@ -14,12 +14,16 @@ from plasmatui.model.operation import SHOWN_OUTPUT
 from plasmatui.nix import job as jobs
 from plasmatui.nix.job import Job, JobResult
 from plasmatui.operations.runner.errors import NodeCancelledError, NodeFailedError, explain_hanging_step
+from plasmatui.operations.runner.machine_fault_detection import has_lost_power
 from plasmatui.operations.runner.node_work import NodeWork
 from plasmatui.trace import request_records
 from plasmatui.trace.recording import MAX_STDERR_BYTES
 
 STALL_CHECK_INTERVAL = 1.0
 """Seconds between two checks whether a job still prints output."""
+
+MIN_OFF_SECONDS = 30.0
+"""Seconds for which a job's machine must be off before the job is stopped. A power cycle is shorter."""
 
 
 def last_job_argv(work: NodeWork, name: str) -> tuple[str, ...]:
@@ -48,7 +52,8 @@ class StepJob:
 
     Args:
         name: name of the step. With number and node it forms the name of the job's directory.
-        stall_timeout: seconds without output after which the job counts as stuck; 0: only the step's timeout applies.
+        stall_timeout: seconds without output after which the job counts as stuck, as it also does if its machine goes
+            off. 0: only the step's timeout applies.
         left_behind: what a cancelled job leaves behind, in words for the user.
     """
 
@@ -113,7 +118,7 @@ class StepJob:
 
         Raises:
             NodeCancelledError: the job was stopped because the operation was cancelled.
-            NodeFailedError: "stalled": the job printed nothing for too long and was stopped.
+            NodeFailedError: "stalled": the job printed nothing for too long, or its machine went off.
         """
         if self._work.cancel_reason_in_effect:  # `stop` was called before there was a job
             job.terminate()
@@ -141,11 +146,13 @@ class StepJob:
                 await asyncio.wait({waiting}, timeout=STALL_CHECK_INTERVAL)
                 # This host was paused, not the job.
                 self._last_output_at += max(0.0, time.monotonic() - looked - 2 * STALL_CHECK_INTERVAL)
-                if (
-                    self._stall_timeout
-                    and not waiting.done()
-                    and time.monotonic() - self._last_output_at > self._stall_timeout
-                ):
+                if not self._stall_timeout or waiting.done():
+                    continue
+                if self._has_machine_gone_off():  # nixos-anywhere would try to log in, and say so, without end
+                    job.terminate()
+                    await waiting
+                    raise NodeFailedError("stalled", f"{self._work.node} went off")
+                if time.monotonic() - self._last_output_at > self._stall_timeout:
                     job.terminate()
                     await waiting
                     text = f"{self._work.node}: no progress for {self._stall_timeout:g} s"
@@ -153,6 +160,11 @@ class StepJob:
             return waiting.result()
         finally:
             waiting.cancel()
+
+    def _has_machine_gone_off(self) -> bool:
+        work = self._work
+        is_lasting = time.time() - work.site.state(work.node).power.since >= MIN_OFF_SECONDS
+        return is_lasting and has_lost_power(work.node, work.site, since=work.record.steps[0].begin)
 
     async def _forward_output(self, job: Job) -> None:
         async for chunk in job.follow_output():

@@ -35,7 +35,7 @@ class MachineFault:
 async def find_machine_fault(node: str, site: SiteAccess, since: float) -> MachineFault | None:
     """Return the fault that has stopped a machine after `since` (Unix seconds), or None without direct evidence."""
     await _refresh_power_state(node, site, since)
-    if _has_lost_power(node, site, since):
+    if has_lost_power(node, site, since):
         why_off = site.state(node).why_off or WhyOff()
         checks = " ".join(check for reason, check in BEFORE_POWER_ON.items() if reason in why_off.reasons)
         return MachineFault(POWER_LOST, f"{node} went off. {why_off.sentence()}", bmc_lines(why_off), checks)
@@ -60,11 +60,11 @@ async def _refresh_power_state(node: str, site: SiteAccess, since: float) -> Non
     with contextlib.suppress(BmcError, TimeoutError):
         async with asyncio.timeout(BMC_TIMEOUT):
             await site.bmcs.controller(node).power()
-            if _has_lost_power(node, site, since):
+            if has_lost_power(node, site, since):
                 await site.monitoring.read_why_off(node)
 
 
-def _has_lost_power(node: str, site: SiteAccess, since: float) -> bool:
+def has_lost_power(node: str, site: SiteAccess, since: float) -> bool:
     """Whether the machine went off by itself after `since`.
 
     A machine that was off before, or that one of our commands has switched off, has no new fault.
