@@ -256,6 +256,18 @@ async def test_part_that_the_bmc_reports_opens_the_recipe_for_its_kind(cockpit, 
         assert "serial number S64F" in ui.text()
 
 
+async def test_remedy_of_a_finding_stands_once_above_its_examples(cockpit):
+    remedy = FINDINGS["clock-skew"].remedy
+    async with cockpit() as ui:
+        ui.world.change(
+            "node01", findings=(Finding("clock-skew", Severity.WARNING, "Two clocks differ.", remedy, 1.0),)
+        )
+        await ui.settle(lambda: way_out(ui.context, "node01"))
+        await ui.press("F")
+        assert "examples from the manual" in ui.text()
+        assert ui.text().count("Run NTP") == 1
+
+
 async def test_a_dead_disk_opens_its_recipe_for_this_node_even_when_read_only(cockpit):
     async with cockpit(size=(80, 24), read_only=True) as ui:
         ui.world.change("node01", findings=(DEAD_DISK,), holds_system=True)

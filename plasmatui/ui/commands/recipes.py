@@ -4,6 +4,8 @@ from __future__ import annotations
 
 from typing import Final
 
+from msgspec.structs import replace
+
 from plasmatui.base.manual_pages import find_page
 from plasmatui.model.findingkind import Recipe
 from plasmatui.model.findings import FINDINGS
@@ -22,7 +24,8 @@ EXAMPLE_NODE: Final = "node07"
 def recipe_location_for_node(context: Context, recipe: Recipe, node: str, step: ByHand | None = None) -> ManualLocation:
     """Return the manual's recipe adapted to a node: with its name filled in, below its faults and its next step."""
     page = find_page(recipe.page)
-    is_in_manual = page is not None and page.find_section(recipe.heading) is not None  # a site's own findings are not
+    section = None if page is None else page.find_section(recipe.heading)
+    is_in_manual = section is not None  # a site's own findings are not
     state = context.store.state_of(node)
     facts: list[TextLine] = []
     shown_finding_ids = set()
@@ -42,6 +45,8 @@ def recipe_location_for_node(context: Context, recipe: Recipe, node: str, step: 
             facts.append(text_line((f"   {text.remedy.replace('NODE', node)}", ""), hang=3))
     facts = list(dict.fromkeys(facts))  # the partitions of a disk share its headline
     if step is not None:
+        if section is not None and step.what in section.text.replace("NODE", node):
+            step = replace(step, what="")  # the manual says it just below
         facts += next_step_lines(without_shown_facts(step, shown_finding_ids), key="")
     if facts:
         facts.append(text_line())
