@@ -112,6 +112,15 @@ def boot_fault(state: NodeState) -> Fault | None:
     return next((fault for fault in failures if not _is_of_cluster_or_machine(fault.finding.id)), None)
 
 
+def boot_fault_behind_outage(state: NodeState) -> Fault | None:
+    """Return `boot_fault`, or else a stalled boot that keeps the node unreachable. That alone is only a warning."""
+    if (fault := boot_fault(state)) is not None or state.stage is None or state.stage.outcome != "stopped":
+        return fault
+    if not (state.finding(NODE_DOWN) or state.finding(LOGIN_LOST)):
+        return None
+    return next((fault for fault in judge(state).faults if fault.finding.id == "stalled"), None)
+
+
 def _is_of_cluster_or_machine(id_: str) -> bool:
     return bool(machine_word(id_)) or id_ in ("quorum-lost", "identity-mismatch", "service-silent", "service-unhealthy")
 

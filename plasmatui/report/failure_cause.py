@@ -30,7 +30,7 @@ from plasmatui.model.health import (
     UNIT_FAILED,
     UNIT_WARNING,
 )
-from plasmatui.model.judgement import Fault, boot_fault, is_up, judge
+from plasmatui.model.judgement import Fault, boot_fault_behind_outage, is_up, judge
 from plasmatui.model.next_step import Basis, ByHand, NextStep, Run
 from plasmatui.model.node import Finding, NodeState
 from plasmatui.model.operation import NodeRecord, OperationRecord
@@ -221,7 +221,7 @@ def finding_that_outlasted_repair(state: NodeState, end: float) -> Finding | Non
 
     A repair that starts a unit or a machine makes its finding begin anew, so monitoring may raise that a little later.
     """
-    stopped = boot_fault(state)
+    stopped = boot_fault_behind_outage(state)
     treated = (each for each in judge(state).faults if each == stopped or each.finding.id in _REPAIRED_FINDINGS)
     return next((each.finding for each in treated if each.since <= end + MAX_DETECTION_DELAY), None)
 
@@ -235,7 +235,7 @@ def _outage_finding_at(state: NodeState, row: NodeRecord, end: float) -> Finding
     """Return the finding for an outage that had begun by `end`, although monitoring may have raised it later."""
     if (off := state.finding(POWER_LOST)) is not None:
         return off if min(off.since, state.power.since) <= end else None
-    if (stopped := boot_fault(state)) is not None:
+    if (stopped := boot_fault_behind_outage(state)) is not None:
         return stopped.finding
     silences = (each for each in state.findings if each.id in _UNREACHABLE_FINDINGS)
     was_silent = row.error in OF_LOGIN or any(each.since <= end + MAX_DETECTION_DELAY for each in silences)

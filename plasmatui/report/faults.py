@@ -25,7 +25,7 @@ from plasmatui.model.health import (
     STORAGE_NOT_MOUNTED,
     kind_of,
 )
-from plasmatui.model.judgement import FRESH, Fault, boot_fault, judge
+from plasmatui.model.judgement import FRESH, Fault, boot_fault_behind_outage, judge
 from plasmatui.model.node import Finding, NodeState
 from plasmatui.model.parts import ZFS, ArrayRole, ArrayState, Defect, Part, PartKind, Verdict
 from plasmatui.model.repairs import TREATMENTS
@@ -95,13 +95,14 @@ def finding_title(finding: str) -> str:
 def faults_to_show(state: NodeState) -> list[Fault]:
     """Return a node's faults, the worst first, without those that only follow from another one."""
     judgement = judge(state)
-    stopped = None if state.bmc.finding or state.may_go_on_to_disk else boot_fault(state)
+    stopped = None if state.bmc.finding or state.may_go_on_to_disk else boot_fault_behind_outage(state)
     effects = _symptom_finding_ids(state, is_down=judgement.verdict is Verdict.DOWN, has_stopped=stopped is not None)
     faults = [fault for fault in judgement.faults if fault.finding.id not in effects]
     if stopped is not None and stopped in faults and faults[0].verdict is not judgement.verdict:
         # It stands for the outage that it has caused.
         faults.remove(stopped)
-        faults.insert(0, replace(stopped, verdict=judgement.verdict))
+        finding = replace(stopped.finding, severity=Severity.ERROR)
+        faults.insert(0, replace(stopped, verdict=judgement.verdict, finding=finding))
     if judgement.verdict is not Verdict.DOWN and state.finding("service-silent"):
         # An unreachable voter is the cause of a lost majority, and must not look like the one that still runs.
         faults.sort(key=lambda fault: fault.finding.id == "quorum-lost")
@@ -123,7 +124,8 @@ def _symptom_finding_ids(state: NodeState, *, is_down: bool, has_stopped: bool) 
         effects.add("quorum-at-risk")  # the other voters show it
     if has_services_without_storage(state):
         effects.add(STORAGE_NOT_MOUNTED)  # it is part of their evidence
-    if state.finding(NODE_DOWN) and state.bmc.finding == "bmc-unreachable":
+    is_going_down = state.finding("service-silent") and state.signs.is_silent and not state.signs.answers
+    if (state.finding(NODE_DOWN) or is_going_down) and state.bmc.finding == "bmc-unreachable":
         effects |= {state.bmc.finding, state.console.finding}
     return effects
 

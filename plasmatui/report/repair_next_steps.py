@@ -24,7 +24,7 @@ from plasmatui.model.health import (
     STORAGE_NOT_MOUNTED,
     kind_of,
 )
-from plasmatui.model.judgement import Fault, boot_fault, is_up, judge
+from plasmatui.model.judgement import Fault, boot_fault, boot_fault_behind_outage, is_up, judge
 from plasmatui.model.next_step import Basis, ByHand, NextStep, Run, Wait
 from plasmatui.model.node import NodeState
 from plasmatui.model.operation import Order
@@ -199,7 +199,7 @@ def _evidence_for_cause(state: NodeState, cause: Cause, treatment: Treatment) ->
         return Basis(bmc_lines(why_off), POWER_LOST)
     if why_off is not None and why_off.reasons and cause.precedes(Cause.POWER):
         return Basis((why_off.sentence(), *bmc_lines(why_off)), POWER_LOST, is_same_fact=False)
-    if cause in (Cause.BOOT, Cause.BOOT_STALLED) and (stopped := boot_fault(state)) is not None:
+    if cause in (Cause.BOOT, Cause.BOOT_STALLED) and (stopped := boot_fault_behind_outage(state)) is not None:
         return Basis(build_fault_text(state, (stopped,)).details, stopped.finding.id)
     if cause is Cause.LOCK_UP and state.signs.last_line:
         return Basis((f"console: {state.signs.last_line}",))

@@ -298,11 +298,13 @@ def _find_waiting_console(case: BootCase) -> RuleMatch | None:
         return None  # a command was typed at this prompt, and failed
     if last.kind is SignalKind.NO_BOOT_DEVICE:
         left = case.stages.is_network_boot or case.stages.uses_ipxe
-        tried = "It left the network boot, and the" if left else "It did not boot from the network; the"
-        cause = f"{tried} firmware finds nothing else to boot ({message})."
+        if left:
+            cause = f"It left the network boot, and the firmware finds nothing else to boot ({message})."
+        else:
+            cause = f"The firmware finds nothing to boot, and has not tried the network ({message})."
         remedy = (
-            "Set the boot device (`plasmatui bootdev pxe NODE`), and see that the firmware boots the NIC that has a "
-            "cable; a boot script that ends with `exit` needs a disk with a system."
+            "If it should boot from its disk, check that the firmware sees that disk, and that it has a system. For a "
+            "network boot, run `plasmatui bootdev pxe NODE`, and check that the firmware boots the NIC with the cable."
         )
     elif halted:
         cause = f"The firmware stopped: {message}"

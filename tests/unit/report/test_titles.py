@@ -9,9 +9,9 @@ from plasmatui.model.bmc import SensorReading
 from plasmatui.model.catalogue import entries
 from plasmatui.model.health import LOGIN_REFUSED
 from plasmatui.model.life_signs import LifeSigns, Passphrase
-from plasmatui.model.node import Finding
-from plasmatui.model.parts import ZFS, Defect, Part, PartKind
-from plasmatui.model.words import Severity
+from plasmatui.model.node import BmcState, Finding, StageState
+from plasmatui.model.parts import ZFS, Defect, Part, PartKind, Verdict
+from plasmatui.model.words import Severity, Stage
 from plasmatui.remote.connection_errors import AgentGoneError, ConnectError, ConnectFailure, login_defect
 from plasmatui.report.faults import fault_headlines, fault_label, faults_to_show, standalone_finding_lines
 from plasmatui.report.glyphs import Glyphs
@@ -88,3 +88,27 @@ def test_power_supply_without_input_is_not_called_broken(state, defect):
     sensor = SensorReading("PSU2 Status", "Power Supply", None, "", "critical", ("Present", state), present=True)
     (fault,) = SensorSample([sensor], NodeParts()).to_reading().faults
     assert fault.part.defect is defect
+
+
+STALLED = Finding("stalled", Severity.WARNING, "The firmware finds nothing to boot.", "", 100.0)
+
+
+def test_stalled_boot_stands_for_the_outage_that_it_causes():
+    stage = StageState(Stage.FIRMWARE, 100.0, outcome="stopped")
+    states = {"n1": node("n1", "node-down", STALLED, stage=stage)}
+    (problem,) = list_problems(states, (), (), (), (), 1000.0)
+    assert (problem.state, problem.finding.severity, problem.verdict) == ("boot stalled", Severity.ERROR, Verdict.DOWN)
+    advisor = NextStepAdvisor(states, (), {}, (), 1000.0)
+    assert advisor.next_step("n1").basis.finding == "stalled"
+
+
+def test_stalled_boot_of_a_node_that_nobody_misses_stays_a_warning():
+    states = {"n1": node("n1", STALLED, stage=StageState(Stage.FIRMWARE, 100.0, outcome="stopped"))}
+    assert [each.finding.severity for each in list_problems(states, (), (), (), (), 1000.0)] == [Severity.WARNING]
+
+
+@pytest.mark.parametrize(("is_silent", "count"), [(True, 1), (False, 2)])
+def test_machine_that_is_cut_off_has_one_entry_before_it_counts_as_down(is_silent, count):
+    signs, bmc = LifeSigns(is_silent=is_silent), BmcState(finding="bmc-unreachable")
+    state = node("n1", "service-silent", "bmc-unreachable", signs=signs, bmc=bmc)
+    assert len(list_problems({"n1": state}, (), (), (), (), 200.0)) == count

@@ -199,7 +199,7 @@ CASES: dict[str, tuple[tuple[str, ...], str, Verdict]] = {
     "a machine that never tried the network": (
         ("SeaBIOS (version 1.16.2-1)", "Booting from Hard Disk...", "No bootable device."),
         "",
-        ("firmware", "stalled", "warning", "did not boot from the network"),
+        ("firmware", "stalled", "warning", "finds nothing to boot, and has not tried the network"),
     ),
     "a machine that starts again and again": (
         (*(*TO_SCRIPT, FILES, "[    3.1] reboot: Restarting system") * 3, AMI, PXE),
