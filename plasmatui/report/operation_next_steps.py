@@ -89,7 +89,8 @@ def step_for_failure_in_running_op(state: NodeState, record: OperationRecord) ->
     """Return the step for a node that has failed in an operation that still runs, and so cannot be retried yet."""
     why = f"Operation {record.number} has failed on {state.name}, and is still running on other nodes."
     if isinstance(record.order, ProvisionOrder) and can_start_anew(record) and not state.holds_system:
-        return command_step(record.order, state.name, why)
+        row = next(each for each in record.nodes if each.node == state.name)
+        return replace(command_step(record.order, state.name, why), remedy=remedy_in_operation(record.number, row))
     return Wait(why, operation=record.number)
 
 

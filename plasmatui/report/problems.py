@@ -62,6 +62,9 @@ MAX_NODES_TO_SPLIT = 100
 """A problem with more nodes than this is not split by next step, because deriving all their steps after each change
 would make the TUI slow to respond to keys."""
 
+MIN_OVERDUE_REBOOT_SECONDS = 300.0
+"""A reboot is not listed before this, since the self-test of a healthy server varies by minutes."""
+
 
 class ProblemSource(Enum):
     FAILED_OPERATION = "failed"
@@ -389,6 +392,12 @@ def _problems_of_running_operation(
             late,
             Finding("waiting", Severity.WARNING, cause, remedy, step.begin),
         )
+    if late := [row for row in rows if _is_reboot_overdue(row, now)]:
+        step = late[0].steps[-1]
+        cause = step.progress or f"Operation {number} ({words}) is waiting for it to come back."
+        remedy = f"Check its console. The wait {timeout_warning(step, now)}."
+        finding = Finding("waiting", Severity.WARNING, cause, remedy, step.begin)
+        yield problem(ProblemSource.RUNNING_OPERATION, "not back yet", late, finding)
     asking = [row for row in rows if awaits_answer(row)]
     if asking or record.held:
         cause = question_text(asking[0]) if asking else record.held
@@ -406,3 +415,11 @@ def _is_health_check_overdue(row: NodeRecord, state: NodeState, now: float) -> b
     """
     step = running_step(row) if state.health is not Health.OK else None
     return step is not None and step.phase is Phase.CHECK and bool(timeout_warning(step, now))
+
+
+def _is_reboot_overdue(row: NodeRecord, now: float) -> bool:
+    """Whether an operation's reboot of a node is taking long. Monitoring reports nothing about that either."""
+    step = running_step(row)
+    if step is None or step.phase is not Phase.REBOOT:
+        return False
+    return now - step.begin >= MIN_OVERDUE_REBOOT_SECONDS and bool(timeout_warning(step, now))

@@ -29,6 +29,7 @@ from plasmatui.ui.commands.operations import undo_action_of
 from plasmatui.ui.dialogs import base
 from plasmatui.ui.dialogs.commandlog import CommandLogDialog
 from plasmatui.ui.dialogs.running_operation import AnswerDialog, RetryDialog
+from plasmatui.ui.nodes.next_step import next_step_for_problem
 from tests.ui import pipelines
 from tests.ui.fake import NOW, FakeWorld
 from tests.ui.pipelines import INSTALL
@@ -72,7 +73,7 @@ def world() -> FakeWorld:
 
 
 def rows(ui: Any) -> list[str]:
-    return [line.plain for line in ui.main.view.pane.lines]
+    return [line.plain for line in ui.main.view.list_pane.lines]
 
 
 async def open_view(ui: Any) -> None:
@@ -82,7 +83,7 @@ async def open_view(ui: Any) -> None:
 
 async def choose(ui: Any, key: str) -> None:
     number, node = key.split("/")
-    ui.main.view.choose(int(number), node)
+    ui.main.view.select_operation(int(number), node)
     await ui.settle()
 
 
@@ -103,20 +104,20 @@ async def test_the_newest_operation_stays_open_when_it_failed(cockpit) -> None:
 async def test_the_bar_is_loud_about_who_waits_and_what_failed(cockpit) -> None:
     async with cockpit(world()) as ui:
         assert "▲ node02 needs an answer: Q" in ui.text().splitlines()[0]
-        bar = ui.main.bars.jobs[0].plain
+        bar = ui.main.bars.operation_lines[0].plain_text
         for words in ("▲ node02 asks", "✗ 1 failed", "3/6 done", "node01: The step install 40s 2.0x usual"):
             assert words in bar
         told = "operation 7 needs an answer: node02: Wipe the disks"
         await ui.settle(lambda: any(told in toast for toast in ui.toasts()))
         ui.world.push(operations=(msgspec.structs.replace(install(), by="bob"),))
-        await ui.settle(lambda: ui.context.store.operations[7].by == "bob" and not ui.main._pending)
+        await ui.settle(lambda: ui.context.store.operations[7].by == "bob" and not ui.main._is_update_scheduled)
         assert sum("needs an answer" in toast for toast in ui.toasts()) == 1, "the same question is told once"
 
 
 async def test_the_bar_takes_no_row_from_the_grid(cockpit) -> None:
     made = world()
     async with cockpit(made, size=(120, 50)) as ui:
-        assert ui.main.bars.jobs
+        assert ui.main.bars.operation_lines
         for node in made.nodes:
             await ui.settle(lambda name=node.name: f"\n│  {name} " in ui.text())
 
@@ -128,7 +129,7 @@ async def test_more_operations_than_lines_are_counted(cockpit) -> None:
         made.operations[number] = OperationRecord(number, PowerOrder(PowerAction.ON), "bob", "plasmatui power",
                                                   NOW - 5, RUNNING, nodes, Pace())  # fmt: skip
     async with cockpit(made) as ui:
-        first, second = (line.plain for line in ui.main.bars.jobs[:2])
+        first, second = (line.plain_text for line in ui.main.bars.operation_lines[:2])
         assert first.startswith(" operation 7 install"), "what waits for a person comes first"
         assert second.startswith(" operation 10 power on")
         assert "and 2 more: 4" in second
@@ -245,7 +246,7 @@ async def test_the_log_follows_stands_still_and_counts(cockpit) -> None:
         await ui.press("G")
         await ui.settle(lambda: "line 62" in ui.text() and "line 61 [/]" in ui.text())
         await ui.press("w")
-        assert ui.main.view.log_panel.pane.wrap
+        assert ui.main.view.log_panel.pane.wraps_lines
         await ui.press("escape")
         assert not ui.main.view.is_log_on_top
 
@@ -388,10 +389,15 @@ async def test_a_node_is_provisioned_anew_while_others_run_only_if_its_disks_wer
 async def test_a_node_that_failed_while_others_run_has_a_step_in_the_first_view(cockpit, reached, is_retried):
     made = world()
     failed = pipelines.failed(pipelines.row("node01", INSTALL, NOW - 900), INSTALL, reached, "timeout", "too late")
+    failed = replace(failed, remedy="Compare the disks.")
     made.operations[7] = replace(install(), order=ProvisionOrder(), nodes=(failed, NodeRecord("node02", RUNNING)))
     async with cockpit(made, grid=True) as ui:
         shown = "F provision node01" if is_retried else "Operation 7 has failed on node01"
-        await ui.settle(lambda: shown in ui.main.view.detail.pane.text)
+        await ui.settle(lambda: shown in ui.main.view.detail_pane.pane.unwrapped_text)
+        (problem,) = (each for each in ui.context.problems if each.operation == 7)
+        step = next_step_for_problem(ui.context, problem)
+        assert step == ui.context.next_step_advisor.next_step("node01")
+        assert not is_retried or step.remedy == "Compare the disks."
         await ui.press("F")
         await ui.settle(lambda: "(boot, install and join)" in ui.text() if is_retried else "Waiting." in ui.text())
         assert "no fault" not in " ".join(ui.toasts())
@@ -420,7 +426,7 @@ async def test_a_small_screen_shows_the_log_of_a_failure_and_no_toast_covers_it(
     made.operations[7] = replace(install(), order=UpdateOrder(), state=FAILED, end=NOW, nodes=(failed, *others))
     async with cockpit(made, (80, 24)) as ui:
         await ui.press("4")
-        ui.main.tell("word " * 100, "warning")
+        ui.main.show_toast("word " * 100, "warning")
         await ui.settle(lambda: "ctrl+n: all" in ui.text())
         assert log[-1] in ui.text()
-        assert not ui.main.query_one("Toast").region.overlaps(ui.main.view.about.region)
+        assert not ui.main.query_one("Toast").region.overlaps(ui.main.view.explanation_pane.region)

@@ -10,8 +10,10 @@ from plasmatui.model.catalogue import entries
 from plasmatui.model.health import LOGIN_REFUSED
 from plasmatui.model.life_signs import LifeSigns, Passphrase
 from plasmatui.model.node import BmcState, Finding, StageState
+from plasmatui.model.operation import NodeRecord, OperationRecord, Pace, RebootOrder, StepRecord
 from plasmatui.model.parts import ZFS, Defect, Part, PartKind, Verdict
-from plasmatui.model.words import Severity, Stage
+from plasmatui.model.step import Phase
+from plasmatui.model.words import OperationState, Severity, Stage
 from plasmatui.remote.connection_errors import AgentGoneError, ConnectError, ConnectFailure, login_defect
 from plasmatui.report.faults import fault_headlines, fault_label, faults_to_show, standalone_finding_lines
 from plasmatui.report.glyphs import Glyphs
@@ -112,3 +114,16 @@ def test_machine_that_is_cut_off_has_one_entry_before_it_counts_as_down(is_silen
     signs, bmc = LifeSigns(is_silent=is_silent), BmcState(finding="bmc-unreachable")
     state = node("n1", "service-silent", "bmc-unreachable", signs=signs, bmc=bmc)
     assert len(list_problems({"n1": state}, (), (), (), (), 200.0)) == count
+
+
+@pytest.mark.parametrize(("spent", "listed"), [(90.0, []), (600.0, ["not back yet"])])
+def test_reboot_that_takes_far_too_long_is_listed_with_what_it_waits_for(spent, listed):
+    progress = "it is still shutting down: A stop job is running"
+    step = StepRecord(
+        "wait-system", "Watch", "", 100.0, progress=progress, limit=1800.0, usual=60.0, phase=Phase.REBOOT
+    )
+    rows = (NodeRecord("n1", OperationState.RUNNING, (step,)),)
+    record = OperationRecord(1, RebootOrder(), "ada", "", 100.0, OperationState.RUNNING, rows, Pace())
+    problems = list_problems({"n1": node("n1")}, (), (record,), (), (), 100.0 + spent)
+    assert [each.state for each in problems] == listed
+    assert all(progress in each.detail and each.finding.severity is Severity.WARNING for each in problems)
