@@ -103,7 +103,7 @@ async def test_units_that_had_failed_before_the_upgrade_only_warn_until_they_hav
 
 async def test_a_unit_that_has_failed_on_a_new_node_raises_an_alert(site, machine):
     site.stop()
-    site.memory.rename({"parts:n001": "unused", "logged-in:n001": "unused"})
+    site.memory.rename_keys({"parts:n001": "unused", "logged-in:n001": "unused"})
     fail(machine, "db.service")
     await site.restart()
     assert await site.told(300) == FAILED

@@ -132,8 +132,8 @@ async def test_a_migration_that_is_killed_goes_on(private_directories, statement
         assert connection.execute(split).fetchone() == left
     assert holds(msgspec.to_builtins(await SqliteJournal(path).read_operations(9)), stored[::-1]), "readable halfway"
     journal = await opened(path)
-    assert holds(msgspec.to_builtins(await journal.operations(9)), stored[::-1])
-    assert [each.tally.done for each in await journal.summaries(9)] == [4, 4, 4]
+    assert holds(msgspec.to_builtins(await journal.read_operations(9)), stored[::-1])
+    assert [each.tally.done for each in await journal.read_operation_summaries(9)] == [4, 4, 4]
     await journal.close()
 
 
@@ -202,7 +202,7 @@ async def test_the_journal_is_pruned_by_bytes(tmp_path, monkeypatch):
     await journal.close()
     monkeypatch.setattr(pruning, "MAX_JOURNAL_BYTES", 500_000)
     journal = await opened(path)
-    kept = await journal.operations(99)
+    kept = await journal.read_operations(99)
     await journal.close()
     assert [each.number for each in kept] == [*range(40, 41 - len(kept), -1), 1]
     assert 5 < len(kept) < 20

@@ -96,7 +96,8 @@ def test_empty_nodes_go_first_and_a_cancel_ends_the_wait_for_a_job(operator, slu
 
 def test_a_job_that_outlasts_the_timeout_is_named_and_not_killed(operator, slurm):
     record = operator.run(REBOOT, BUSY)
-    assert "timed out after 1m with 1 job left: job 7 of ada" in told(record)
+    assert "timed out after 1m with 1 job left" in told(record)
+    assert "job 7 of ada" in node_of(record, BUSY).evidence[0]
     assert (slurm.rebooted(BUSY), slurm.drained) == (False, set())
 
 

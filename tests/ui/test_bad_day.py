@@ -130,13 +130,13 @@ async def test_down_and_needs_a_part_differ_and_the_command_agrees(cockpit):
 async def test_a_fault_is_whole_and_boots_of_other_nodes_do_not_move_it(cockpit, size):
     world = bad_day()
     async with cockpit(world, size, grid=True) as ui:
-        panes = ui.main.nodes_view.panes
+        panes = ui.main.nodes_view.lower_panes
         await ui.settle(lambda: ("enter more" if size == (80, 24) else "has 1 of 2 disks") in ui.text())
         assert f"disk sdb  serial {SERIAL}  for 12m" in ui.text()
-        before = (panes.detail.region[:3], panes.detail.pane.lines[:8])
+        before = (panes.detail_pane.region[:3], panes.detail_pane.pane.lines[:8])
         world.change("node11", stage=BOOTING)
         await ui.settle(lambda: "◐ 1" in ui.text() and "DHCP · TFTP" in ui.text())
-        assert (panes.detail.region[:3], panes.detail.pane.lines[:8]) == before
+        assert (panes.detail_pane.region[:3], panes.detail_pane.pane.lines[:8]) == before
 
 
 async def test_problems_that_do_not_fit_are_counted_and_the_evidence_scrolls(cockpit):
@@ -185,7 +185,7 @@ async def test_the_tail_has_no_start_up_lines_and_no_time_zone(cockpit):
     world.log("DHCPDISCOVER from 52:54:00:00:00:01 via eth0", node="node01")
     async with cockpit(world, grid=True) as ui:
         await ui.settle(lambda: "DISCOVER" in ui.text())
-        [line] = ui.main.nodes_view.panes.tail.text.splitlines()
+        [line] = ui.main.nodes_view.lower_panes.log_tail.unwrapped_text.splitlines()
         assert len(line.split()[0]) == len("14:30:05")
 
 

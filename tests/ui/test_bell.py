@@ -38,7 +38,7 @@ async def test_long_operations_of_ones_own(cockpit) -> None:
         ui.main.attention_notifier.notify_unless_focused = told.append
         own = wire.ClientInfo(ui.context.store.welcome.client, "tui", "anna", "pts/1", NOW, False)
         ui.world.push(clients=(own,), operations=(record(1, "anna"), record(2, "anna"), record(3, "ben")))
-        await ui.settle(lambda: len(ui.main.operation_actions._running) == 3)
+        await ui.settle(lambda: len(ui.main.operation_actions._running_numbers) == 3)
         ui.world.push(operations=(record(1, "anna", NOW + 90), record(2, "anna", NOW + 9), record(3, "ben", NOW + 90)))
         await ui.settle(lambda: told)
         assert [text.partition(" power")[0] for text in told] == ["operation 1"]

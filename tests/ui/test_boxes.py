@@ -60,8 +60,8 @@ async def test_a_booting_node_has_a_wide_console_beside_grid_health_and_logs(coc
     async with cockpit(world, size, grid=True) as ui:
         view = ui.main.view
         await ui.settle(lambda: all(part in ui.text() for part in ("operation 7", "Health", "DISCOVER")))
-        assert view.panes.console.size == console
-        assert view.cells.cells.height <= view.cells.size.height
+        assert view.lower_panes.console_box.size == console
+        assert view.cell_grid.cell_layout.height <= view.cell_grid.size.height
 
 
 @pytest.mark.parametrize("size", SIZES)
@@ -85,10 +85,12 @@ async def test_a_notice_covers_neither_the_selected_node_nor_the_problems(cockpi
     async with cockpit(calm(), size, grid=True) as ui:
         view = ui.main.view
         for _ in range(3):
-            ui.main.tell("word " * 100, "warning")
+            ui.main.show_toast("word " * 100, "warning")
         await ui.settle(lambda: "ctrl+n: all" in ui.text())
         [toast] = ui.main.query("Toast")
-        assert not any(toast.region.overlaps(each.region) for each in (view.detail, view.health, view.problems))
+        assert not any(
+            toast.region.overlaps(each.region) for each in (view.detail_pane, view.health_pane, view.problems_pane)
+        )
 
 
 async def test_the_error_of_the_selected_node_stays_in_the_tail(cockpit):
@@ -100,11 +102,11 @@ async def test_the_error_of_the_selected_node_stays_in_the_tail(cockpit):
         world.log(request.format(f"part{number}", 200), node="node02", kind="http")
     world.logs = [replace(line, source="http nginx", severity="error" * (" 404 " in line.text)) for line in world.logs]
     async with cockpit(world, (120, 35), grid=True) as ui:
-        tail = ui.main.view.panes.tail
-        await ui.settle(lambda: "part19" in tail.text)
-        assert "404" in tail.text
+        tail = ui.main.view.lower_panes.log_tail
+        await ui.settle(lambda: "part19" in tail.unwrapped_text)
+        assert "404" in tail.unwrapped_text
         await ui.press("right")
-        await ui.settle(lambda: "404" not in tail.text)
+        await ui.settle(lambda: "404" not in tail.unwrapped_text)
 
 
 @pytest.mark.parametrize("view", "3456")

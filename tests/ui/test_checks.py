@@ -114,7 +114,7 @@ async def test_hidden_it_draws_nothing_and_goes_on(cockpit, monkeypatch) -> None
         monkeypatch.setattr(pane, "set_lines", drawn.append)
         await ui.press("1")
         world.speak.set()
-        await ui.settle(lambda: not ui.context.store.checklist.running)
+        await ui.settle(lambda: not ui.context.store.checklist.is_running)
         await ui.pilot.pause(0.3)
         assert not drawn
         assert len(ui.context.store.checklist.seen) == len(CHECKS)

@@ -97,14 +97,14 @@ def test_no_two_conditions_have_the_same_sign(ascii_only: bool) -> None:
 )
 async def test_all_nodes_are_in_sight(cockpit, count: int, size: tuple[int, int], shape: CellShape) -> None:
     async with cockpit(fleet(count), size, grid=True) as ui:
-        grid = ui.main.view.cells
-        assert grid.cells.shape is shape
+        grid = ui.main.view.cell_grid
+        assert grid.cell_layout.shape is shape
         assert sum(grid.render_line(y).text.count("●") for y in range(grid.size.height)) == count
 
 
 async def test_large_tiles_stand_three_in_a_row_beside_a_full_console(cockpit) -> None:
     async with cockpit(fleet(6), (160, 50), grid=True) as ui:
-        cells = ui.main.view.cells.cells
+        cells = ui.main.view.cell_grid.cell_layout
         assert (cells.shape, [len(names) for names in cells.rows.values()]) == (CellShape.LARGE_CARD, [3, 3])
 
 
@@ -135,16 +135,16 @@ async def test_cursor_marks_mouse_and_counts_work_in_the_grid(cockpit) -> None:
         view = ui.main.view
         await ui.press("down", "right", "space", "v", "right", "right", "v")
         assert ui.context.marks == {"node022", "node023", "node024", "node025"}
-        await ui.pilot.click("#cells", offset=view.cells.cells.places["node150"])
+        await ui.pilot.click("#cells", offset=view.cell_grid.cell_layout.places["node150"])
         await ui.settle(lambda: ui.context.current == "node150")
         ui.world.change("node077", findings=(MISSING,))
         await ui.settle(lambda: "✗ 1 failed" in ui.text())
         await ui.pilot.click("#status", offset=(ui.text().index("1 failed"), 0))
-        await ui.settle(lambda: view.grid.order == ["node077"])
+        await ui.settle(lambda: view.grid.displayed_keys == ["node077"])
         await ui.press("tab")
-        assert len(view.grid.order) == 199
+        assert len(view.grid.displayed_keys) == 199
         await ui.press("escape", "b", "b")
-        assert view.grid.order[:2] == ["node077", "node001"], "grouped by state, the urgent ones first"
+        assert view.grid.displayed_keys[:2] == ["node077", "node001"], "grouped by state, the urgent ones first"
 
 
 async def test_the_table_opens_at_the_node_that_was_selected_in_the_grid(cockpit) -> None:
@@ -161,9 +161,9 @@ async def test_the_table_shows_who_is_not_updated_and_is_kept(cockpit, tmp_path:
     async with cockpit(world, (160, 40), keep=tmp_path / "screen.json") as ui:
         assert "0badc0d on 1 node " in ui.text()
         await ui.press("T")
-        ui.main.keeper.leave()
+        ui.main.state_keeper.save_on_exit()
     async with cockpit(world, (160, 40), keep=tmp_path / "screen.json") as ui:
-        rows = [" ".join(line.split()) for line in ui.main.view.grid.text.splitlines()]
+        rows = [" ".join(line.split()) for line in ui.main.view.grid.unwrapped_text.splitlines()]
         assert "STATE WORK DETAIL TIME SYSTEM GEN ROLE SERIAL" in rows[0]
         assert "3 pods 3f2a1c9 7 leader SN1" in rows[1]
         assert "3 pods 0badc0d 7 voter SN2" in rows[2]
@@ -317,7 +317,7 @@ async def test_a_drain_shows_what_it_waits_for(cockpit) -> None:
     world.operations = {1: replace(install(), number=1, order=DrainOrder(), nodes=(part,))}
     async with cockpit(world, grid=True) as ui:
         await ui.settle(lambda: "draining 2 pods" in ui.text())
-        status = ui.main.view.detail.pane.text
+        status = ui.main.view.detail_pane.pane.unwrapped_text
         assert f"2 pods left: {pods[0]}" in status
         assert pods[1] in status
         await ui.press("3")
@@ -343,7 +343,7 @@ def test_a_card_names_a_finding_in_words(id_: str, evidence: tuple[str, ...], wo
 async def test_a_scrolled_grid_names_the_group_at_its_top(cockpit) -> None:
     async with cockpit(fleet(1000), (80, 24), grid=True) as ui:
         await ui.press("b", "G")
-        assert ui.main.view.cells.scroll_offset.y > 1
+        assert ui.main.view.cell_grid.scroll_offset.y > 1
         assert ui.text().splitlines()[3].split()[1] == ui.context.store.nodes[ui.context.current].profile
 
 
@@ -371,10 +371,10 @@ async def test_an_overdue_phase_fits_into_80_columns(cockpit) -> None:
 async def test_marks_end_when_their_order_starts(cockpit) -> None:
     async with cockpit(fleet(4)) as ui:
         await ui.press("space", "space")
-        ui.main.operations.start(wire.StartOrder(UpdateOrder(), ("node004",)))
+        ui.main.operation_actions.start(wire.StartOrder(UpdateOrder(), ("node004",)))
         await ui.settle(lambda: 1 in ui.context.store.operations)
         assert ui.context.marks == {"node001", "node002"}
-        ui.main.operations.start(wire.StartOrder(UpdateOrder(), ("node001", "node002")))
+        ui.main.operation_actions.start(wire.StartOrder(UpdateOrder(), ("node001", "node002")))
         await ui.settle(lambda: not ui.context.marks)
 
 

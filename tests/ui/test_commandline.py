@@ -145,7 +145,7 @@ async def test_pasted_lines_never_become_one_command(cockpit, handed):
         assert ("U+00A0" in ui.text(), ui.main.prompt.input.value) == (True, "")
         await paste("mark node02\rnode03\r")
         await ui.press("enter")
-        assert ui.context.targets() == ("node02", "node03")
+        assert ui.context.selected_nodes() == ("node02", "node03")
         await paste("ssh node01 'rm -f a\r\tls b'")
         assert "'rm -f a↵→ls b'" in ui.text()
         await ui.press("enter")
@@ -159,7 +159,7 @@ async def test_reboot_dialog_takes_a_command_of_several_lines_and_plans_only_the
         return ui.dialog.plan.order
 
     async with rack_cockpit((80, 24), nodes=5, on=5) as ui:
-        await ui.settle(lambda: ui.context.store.state("node01").power.value == "on")
+        await ui.settle(lambda: ui.context.store.state_of("node01").power.value == "on")
         await ui.plan("P", "b")
         assert "reboot only if needed: [ ]" in ui.text()
         await ui.type("ixsync")
@@ -196,9 +196,9 @@ async def test_the_repairs_are_found_by_their_plain_names(cockpit):
         for words, action in first.items():
             ui.dialog.query_one("#search").value = words
             await ui.settle()
-            assert ui.dialog.pane.cursor == action
+            assert ui.dialog.pane.cursor_key == action
         await ui.press("enter")
-        assert "drained" in ui.dialog.pane.text
+        assert "drained" in ui.dialog.pane.unwrapped_text
 
 
 async def test_words_of_views(cockpit) -> None:
@@ -209,7 +209,7 @@ async def test_words_of_views(cockpit) -> None:
         assert ui.main.view_name == "operations"
         await command(ui, "nodes @control-plane")
         await ui.settle(lambda: ui.main.view_name == "nodes")
-        assert ui.main.view.grid.order == ["node01", "node02", "node03"]
+        assert ui.main.view.grid.displayed_keys == ["node01", "node02", "node03"]
         await command(ui, "sensors node02")
         await ui.settle(lambda: "CPU [/] Temp" in ui.text())
         await ui.press("minus")
@@ -313,9 +313,9 @@ async def test_the_prompt_says_which_nodes_a_line_without_any_is_for(cockpit, li
 async def test_reboot_dialog_offers_its_last_command_only_on_request(cockpit):
     async with cockpit() as ui:
         await ui.press("P", "b", "x", "l", "s", "tab", "escape", "P", "b")
-        assert ui.dialog.order().run == ""
+        assert ui.dialog.selected_order().run == ""
         await ui.press("x", "tab")
-        assert ui.dialog.order().run == "ls"
+        assert ui.dialog.selected_order().run == "ls"
         await ui.press("escape", "P", "b", "colon")
         await ui.settle(lambda: ui.main.prompt.is_open)
         assert "--run" not in ui.text()

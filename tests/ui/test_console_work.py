@@ -19,7 +19,7 @@ def world_with(data):
 
 async def open_console(ui, *keys):
     await ui.press(*keys)
-    console = ui.main.view.tile.console
+    console = ui.main.view.focused_console_tile.console
     await ui.settle(lambda: console.all_text() and not console.backlog and console.writing == ("i" in keys))
     return console
 
@@ -28,7 +28,7 @@ async def open_console(ui, *keys):
 async def test_a_firmware_menu_is_whole_at_80x24_while_typing(cockpit, view):
     async with cockpit(world_with(b"".join(recording("ovmf")[2])), (80, 24)) as ui:
         console = await open_console(ui, view, "i")
-        rows = {row for row in console.vt.text().splitlines() if row.strip(" │")}
+        rows = {row for row in console.emulator.text().splitlines() if row.strip(" │")}
         await ui.settle(lambda: rows <= set(ui.text().splitlines()))
         await ui.send(b"\x05c.")
         await ui.settle(lambda: console.size.width < 80)
@@ -61,7 +61,7 @@ async def test_a_break_keeps_its_place_and_the_search_gets_the_keys_after_it(coc
     async with cockpit(world_with(b"login: ")) as ui:
         await open_console(ui, "c", "i")
         await ui.send(b"a\x05bh\x05/Perl by\r")
-        await ui.settle(lambda: ui.main.view.tile.pattern == "Perl by")
+        await ui.settle(lambda: ui.main.view.focused_console_tile.search_pattern == "Perl by")
         sent = ui.world.of((wire.ConsoleWrite, wire.ConsoleBreak))
         assert [getattr(each, "data", "break") for each in sent] == [b"a", "break", b"h"]
 

@@ -41,7 +41,7 @@ async def test_marked_nodes_are_tiled_and_history_is_shown(cockpit) -> None:
     world = FakeWorld()
     world.recording = {"node02": b"node two booted\r\n", "node04": b"node four booted\r\n"}
     async with cockpit(world) as ui:
-        ui.main.view.mark(("node02", "node04"))
+        ui.main.view.set_marked_nodes(("node02", "node04"))
         await ui.settle()
         await ui.press("c")
         await ui.settle(lambda: "node two booted" in ui.text() and "node four booted" in ui.text())
@@ -57,12 +57,12 @@ async def test_typing_and_the_prefix(cockpit) -> None:
         await ui.press("escape")
         assert not ui.world.of(wire.ConsoleWrite), "view-only until typing begins"
         await ui.press("c", "i")
-        await ui.settle(lambda: ui.main.view.tile.console.writing)
+        await ui.settle(lambda: ui.main.view.focused_console_tile.console.writing)
         assert "TYPING" in ui.text()
         await ui.send(b"q1P\x03\r\x11\x1b\x05e\x05b")
         await ui.settle(lambda: ui.world.of(wire.ConsoleBreak))
         await ui.send(b"\x05.")
-        await ui.settle(lambda: not ui.main.view.tile.console.writing)
+        await ui.settle(lambda: not ui.main.view.focused_console_tile.console.writing)
         await ui.settle(lambda: ui.world.of(wire.ConsolePen)[-1:] == [wire.ConsolePen("node01", take=False)])
         sent = b"".join(body.data for body in ui.world.of(wire.ConsoleWrite))
         assert sent == b"q1P\x03\r\x11\x1b\x05"
@@ -97,16 +97,16 @@ async def test_a_console_where_somebody_types_is_asked_for(cockpit) -> None:
         assert "bert[/] (pts/4) is attached" in ui.text()
         await ui.press("i")
         await ui.settle(lambda: "bert[/] (pts/4) has write access." in ui.text())
-        assert not ui.main.view.tile.console.writing
+        assert not ui.main.view.focused_console_tile.console.writing
         await ui.press("y")
-        await ui.settle(lambda: ui.main.view.tile.console.writing)
+        await ui.settle(lambda: ui.main.view.focused_console_tile.console.writing)
         assert ui.world.of(wire.ConsolePen)[-1] == wire.ConsolePen("node01", take=True, steal=True)
 
 
 async def test_leaving_the_view_ends_typing(cockpit) -> None:
     async with cockpit() as ui:
         await ui.press("c", "i")
-        await ui.settle(lambda: ui.main.view.tile.console.writing)
+        await ui.settle(lambda: ui.main.view.focused_console_tile.console.writing)
         await ui.main.show_view("nodes")
         await ui.settle(lambda: ui.world.of(wire.ConsolePen)[-1] == wire.ConsolePen("node01", take=False))
 
@@ -115,7 +115,7 @@ async def test_leaving_the_view_ends_typing(cockpit) -> None:
 async def test_a_paste_of_several_lines_is_asked_about(cockpit, end) -> None:
     async with cockpit() as ui:
         await ui.press("c", "i")
-        await ui.settle(lambda: ui.main.view.tile.console.writing)
+        await ui.settle(lambda: ui.main.view.focused_console_tile.console.writing)
         await ui.send(b"\x1b[200~one \xfc\x05. line\x1b[201~")
         for answer in ("enter", "y"):
             await ui.send(b"\x1b[200~%b%bb%b\x1b[201~" % (answer.encode(), end, end))
@@ -190,7 +190,7 @@ async def test_the_first_tile_is_the_node_under_the_cursor(cockpit) -> None:
     async with cockpit() as ui:
         await ui.press("down", "down", "2")
         await ui.settle(lambda: ui.world.engine.open == {"node03", "node05", "node07", "node09"})
-        assert ui.main.view.tile.node == "node03"
+        assert ui.main.view.focused_console_tile.node == "node03"
         await ui.press("left_square_bracket")
         await ui.settle(lambda: ui.world.engine.open == {"node01", "node03", "node05", "node07"})
 
@@ -199,7 +199,7 @@ async def test_the_last_tiles_are_full(cockpit) -> None:
     async with cockpit() as ui:
         await ui.press("G", "2")
         await ui.settle(lambda: ui.world.engine.open == {"node06", "node08", "node10", "node12"})
-        await ui.settle(lambda: ui.main.view.tile.node == "node12")
+        await ui.settle(lambda: ui.main.view.focused_console_tile.node == "node12")
 
 
 async def test_keys_typed_while_the_view_is_made_reach_it(cockpit) -> None:
@@ -213,7 +213,7 @@ async def test_keys_typed_while_the_view_is_made_reach_it(cockpit) -> None:
 async def test_after_an_order_the_consoles_begin_at_its_first_node(cockpit) -> None:
     async with cockpit() as ui:
         order = wire.StartOrder(PowerOrder(PowerAction.ON), ("node04", "node06"))
-        ui.main.spawn(ui.main.operations._begin(order), "start")
+        ui.main.spawn(ui.main.operation_actions._send_start_request(order), "start")
         await ui.settle(lambda: ui.context.current == "node04")
         await ui.press("2")
         await ui.settle(lambda: ui.world.engine.open == {"node04", "node06", "node08", "node10"})
@@ -266,7 +266,7 @@ async def test_a_narrow_tile_wraps_lines_and_pans_menus(cockpit) -> None:
     world.recording = {"node01": b"\x1b[?7l" + "".join(f"{number:02} {error}\r\n" for number in range(30)).encode()}
     async with cockpit(world, size=(120, 40)) as ui:
         await ui.press("2")
-        console = ui.main.view.tile.console
+        console = ui.main.view.focused_console_tile.console
 
         def shown() -> str:
             return "".join(console.render_line(y).text for y in range(console.size.height))

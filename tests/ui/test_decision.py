@@ -59,7 +59,7 @@ async def dialog_of(ui, command: str) -> list[str]:
 
 async def test_dialogs_of_the_real_planner(rack_cockpit) -> None:
     async with rack_cockpit((80, 24), nodes=7, on=5) as ui:
-        await ui.settle(lambda: ui.context.store.state("node04").facts.workloads and ui.context.store.groups)
+        await ui.settle(lambda: ui.context.store.state_of("node04").facts.workloads and ui.context.store.groups)
         rows = await dialog_of(ui, "reboot node04")
         assert re.fullmatch(r"Reboot node04\. About \d+m \(not measured yet\)\.", rows[0])
         assert rows[1:] == ["2 VMs will move."]
@@ -92,7 +92,7 @@ async def test_dialogs_of_the_real_planner(rack_cockpit) -> None:
         assert len(await dialog_of(ui, "power on node[06-07]")) == 1
         await ui.press("escape")
 
-        ui.main.orders.open_dialog("rollback", ("node06",))
+        ui.main.operation_dialogs.open_dialog("rollback", ("node06",))
         await ui.settle()
         assert (ui.dialog, ui.toasts()[-1]) == (ui.main, "Cannot roll back node06: the power is off")
 
@@ -195,11 +195,11 @@ async def test_many_nodes_fit_into_80x24_and_tab_shows_each(rack_cockpit) -> Non
         await ui.plan("a", "I", "p")
         disk = ui.dialog.plan.nodes[13].disks[0].name.rpartition("/")[2]
         assert all(words in ui.text() for words in ("node[01-16]", "16 disks", 'type "wipe 16"'))
-        assert disk not in ui.dialog.body.text
+        assert disk not in ui.dialog.body.unwrapped_text
         await ui.press("tab")
-        assert disk in ui.dialog.body.text
+        assert disk in ui.dialog.body.unwrapped_text
         await ui.press("tab")
-        assert "On each of node" in ui.dialog.body.text
+        assert "On each of node" in ui.dialog.body.unwrapped_text
         await ui.press("tab")
         assert "16 disks" in ui.text()
 
@@ -231,10 +231,10 @@ async def test_a_refusal_of_workloads_alone_is_overridden_by_their_names(rack_co
         path = ui.world.rack.inventory_path
         text = re.sub(r"worker: \{services: .*", "worker: {services: [slurm]}", path.read_text())
         path.write_text(text.replace("\nservices:\n", "\nservices:\n  slurm: {}\n"))
-        await ui.world.engines.engine.reload()
+        await ui.world.engines.engine.reload_inventory()
         await dialog_of(ui, "power off node[01-02]")
         await ui.press("v")
-        assert ui.dialog.phrase == ui.context.store.welcome.cluster, "the quorum guard refuses, too"
+        assert ui.dialog.confirm_phrase == ui.context.store.welcome.cluster, "the quorum guard refuses, too"
         await ui.press("escape")
         await dialog_of(ui, "power off node02")
         await ui.press("v")

@@ -65,7 +65,7 @@ async def test_problems_claims_nothing_until_the_new_engine_has_read_every_node(
         assert world.of(wire.LookSystems) == [wire.LookSystems(in_background=True)]
         await ui.press("exclamation_mark")
         world.push(look=HealthLook(unread=("node02",)))
-        await ui.settle(lambda: "checking 1 node" in ui.dialog.pane.text)
+        await ui.settle(lambda: "checking 1 node" in ui.dialog.pane.unwrapped_text)
         assert "no problems" not in ui.text().lower()
         world.push(look=HealthLook(unread=("removed",)))
         await ui.settle(lambda: "No problems" in ui.text())
@@ -99,7 +99,9 @@ async def test_an_update_goes_from_its_dialog_to_the_node_and_its_failure_stays_
         system = rack.machines["node02"].system_disk.system
         before = system.current
         await ui.plan("down", "space", "space", "O", "r", "d")
-        assert ui.dialog.body.text.startswith("Update 2 nodes (node[02-03]), one at a time, node02 first. About")
+        assert ui.dialog.body.unwrapped_text.startswith(
+            "Update 2 nodes (node[02-03]), one at a time, node02 first. About"
+        )
         assert "drain first: no" in ui.text(), "an option that was changed is shown"
         await ui.start("y")
         await ui.settle(lambda: store.failed, 900)
@@ -114,8 +116,8 @@ async def test_an_update_goes_from_its_dialog_to_the_node_and_its_failure_stays_
         top = ui.text().splitlines()[0]
         assert "✗ update #1 failed" in top, "neither another order nor a restart has ended it"
         assert "no problems" not in ui.text()
-        assert "✗ node03 update #1 failed" in ui.main.nodes_view.problems.text
-        assert "to fix" in ui.main.nodes_view.detail.pane.text
+        assert "✗ node03 update #1 failed" in ui.main.nodes_view.problems_pane.unwrapped_text
+        assert "to fix" in ui.main.nodes_view.detail_pane.pane.unwrapped_text
 
         await ui.press("g", "F")
         assert ui.dialog is ui.main, "the selected node is healthy"
@@ -152,7 +154,9 @@ async def test_a_plan_in_the_background_outlives_the_screen_and_then_asks(rack_c
         await ui.settle(lambda: "compiling the kernel" in ui.text())
         since = store.link.since
         await ui.context.link._engine.close()
-        ui.context.link._lost.done() or ui.context.link._lost.set_result("the terminal was closed")
+        ui.context.link._connection_lost.done() or ui.context.link._connection_lost.set_result(
+            "the terminal was closed"
+        )
         await ui.settle(lambda: store.link.online and store.link.since != since)
         builds.set()
         await ui.settle(lambda: "Q review and confirm" in ui.text())
@@ -243,7 +247,10 @@ async def test_esc_leaves_the_plan_of_another_screen_and_says_so(rack_cockpit, b
         await other.ask(wire.DropPlan(store.pending[0].number))
         await ui.settle(lambda: not store.pending)
         await ui.press("y")
-        assert (ALREADY_ANSWERED_MESSAGE in ui.dialog.verdict.plain, ui.world.of(wire.StartOrder)) == (True, [])
+        assert (ALREADY_ANSWERED_MESSAGE in ui.dialog.status_paragraph.plain_text, ui.world.of(wire.StartOrder)) == (
+            True,
+            [],
+        )
 
 
 async def test_silent_services_are_counted_and_80x24_shows_all_parts(cockpit):
@@ -261,8 +268,8 @@ async def test_silent_services_are_counted_and_80x24_shows_all_parts(cockpit):
         assert "✓ services" not in ui.text()
         row = NodeRecord("node07", OperationState.FAILED, error="timeout", message="node07: it is not healthy")
         world.push(failed=(FailedOperation(1, "update", "update", NOW, (row,), ("node07",), ("node08", "node09")),))
-        await ui.settle(lambda: "node07 update #1 stopped; 2 not started" in ui.main.view.health.text)
-        ui.main.tell("word " * 100, "warning")
+        await ui.settle(lambda: "node07 update #1 stopped; 2 not started" in ui.main.view.health_pane.unwrapped_text)
+        ui.main.show_toast("word " * 100, "warning")
         await ui.settle(lambda: "ctrl+n: all" in ui.text())
         assert sum("word word" in line for line in ui.text().splitlines()) == 2
         assert ui.context.notices[-1].text == "word " * 100
@@ -296,7 +303,7 @@ async def test_the_letter_of_a_kind_still_works_after_a_quick_plan(rack_cockpit)
     async with rack_cockpit(nodes=1, on=0, speed=100.0) as ui:
         await ui.plan("I")
         await ui.plan("i")
-        assert (ui.dialog.order(), ui.dialog.phrase_input.value) == (InstallOrder(), "")
+        assert (ui.dialog.selected_order(), ui.dialog.phrase_input.value) == (InstallOrder(), "")
         await ui.press("escape")
         await ui.plan("I")
         await ui.type("pnode01")
@@ -324,7 +331,7 @@ async def test_a_console_is_copied_by_key_and_by_dragging(cockpit):
     world.recording["node05"] = b"first line\r\nerror 0x42 here\r\n"
     async with cockpit(world) as ui:
         await ui.press(*["down"] * 4, "3", "2")
-        console, copied = ui.main.view.tile.console, state_root() / "copied.txt"
+        console, copied = ui.main.view.focused_console_tile.console, state_root() / "copied.txt"
         await ui.settle(lambda: "0x42" in ui.text())
         await ui.press("y", "enter")
         assert copied.read_text() == "first line\nerror 0x42 here"
@@ -356,11 +363,11 @@ async def test_pane_of_a_node_without_a_bmc_has_no_dashes_and_shows_where_ssh_go
     world = FakeWorld((Node("spare"),))
     world.states["spare"] = NodeState("spare", bmc=BmcState(BmcStatus.NONE), health=Health.OK)
     async with cockpit(world, (120, 40), grid=True) as ui:
-        detail = ui.main.view.detail
-        await ui.settle(lambda: "state" in detail.pane.text)
-        assert [line.split()[0] for line in detail.pane.text.strip().splitlines()] == ["state"]
+        detail = ui.main.view.detail_pane
+        await ui.settle(lambda: "state" in detail.pane.unwrapped_text)
+        assert [line.split()[0] for line in detail.pane.unwrapped_text.strip().splitlines()] == ["state"]
         world.push(systems=(NodeSystem("spare", NOW, ssh_address="192.0.2.7", ssh_port=2222),))
-        await ui.settle(lambda: "address 192.0.2.7 SSH port 2222" in " ".join(detail.pane.text.split()))
+        await ui.settle(lambda: "address 192.0.2.7 SSH port 2222" in " ".join(detail.pane.unwrapped_text.split()))
         rows = [line.plain.split() for line in node_detail_lines(ui.context, "spare")]
         assert ["addresses", "SSH", "192.0.2.7"] in rows
         assert not [row for row in rows if "-" in row]

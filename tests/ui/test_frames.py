@@ -202,7 +202,7 @@ async def test_updates_give_way_to_a_key_that_is_held_down_for_a_quarter_second(
         keys, called = 0, asyncio.get_running_loop().create_future()
         set_low_priority_timer(ui.main, 0.02, lambda: called.set_result(keys), "test")
         while keys < 40:
-            ui.app.pacer.key()
+            ui.app.pacer.record_key_press()
             await asyncio.sleep(0.01)
             keys += 1
         assert 20 < await called < 30, "it was due after the second key"

@@ -46,26 +46,26 @@ async def test_installer_flake_and_nix_are_supplied_by_their_keys(cockpit, tmp_p
     (tmp_path / "flake.nix").touch()
     async with cockpit(grid=True) as ui:
         ui.context.options = replace(ui.context.options, inventory=inventory)
-        guide = ui.main.guide
-        await guide.check()
-        assert guide.plain.split()[-3:] == ["B", "fetch", "it"]
+        guide = ui.main.setup_guide
+        await guide.check_prerequisites()
+        assert guide.plain_text.split()[-3:] == ["B", "fetch", "it"]
         await ui.press("B", "escape")
         assert (ui.act, started) == ("boot", [])
         await ui.press("escape", "B", "y")
         await ui.settle(lambda: ui.act == "boot")
-        assert "B boot a machine" in guide.plain
+        assert "B boot a machine" in guide.plain_text
 
         inventory.write_text(INVENTORY.format(root=tmp_path, node="provisioning_ip: 192.0.2.11"))
-        await guide.check()
-        assert "needs a flake.   I generate one" in guide.plain
+        await guide.check_prerequisites()
+        assert "needs a flake.   I generate one" in guide.plain_text
         extra += ["--use", str(tmp_path), "--disk", "/dev/vda"]
         await ui.press("escape", "I", "y")
         await ui.settle(lambda: "plasmatui setup can install them" in ui.text())
-        assert "needs nix and nixos-anywhere" in guide.plain
+        assert "needs nix and nixos-anywhere" in guide.plain_text
         await ui.press("y")
         await ui.settle(lambda: ui.act == "install")
         assert [argv[-3:] for argv in started[2:]] == [("setup", "--nix", "--no-screen")]
 
         ui.context.options = replace(ui.context.options, read_only=True)
-        await guide.check()
-        assert not guide.plain
+        await guide.check_prerequisites()
+        assert not guide.plain_text

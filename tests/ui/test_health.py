@@ -17,15 +17,15 @@ def matrix(ui):
 
 async def opened(ui):
     await ui.press("5")
-    await ui.settle(lambda: matrix(ui).order)
+    await ui.settle(lambda: matrix(ui).displayed_keys)
     await ui.press("home")
 
 
 async def test_problems_come_first_and_the_service_under_the_cursor_is_told(cockpit) -> None:
     async with cockpit(cluster()) as ui:
         await opened(ui)
-        assert matrix(ui).order[:5] == ["node02", "node01", "node03", "node07", "node05"]
-        assert matrix(ui).order[-1] == "node12", "what is off is no problem"
+        assert matrix(ui).displayed_keys[:5] == ["node02", "node01", "node03", "node07", "node05"]
+        assert matrix(ui).displayed_keys[-1] == "node12", "what is off is no problem"
         text = ui.text()
         assert "chainfire at risk  2/3 voters, margin 0" in text
         assert "✓ node01 leader  ▲ node02 unreachable" in text
@@ -111,7 +111,7 @@ async def test_a_node_in_full_tells_of_its_services_groups_and_system(cockpit) -
         await ui.settle(lambda: "raft groups" in ui.text())
         assert "✗ chainfire failed  ✓ flaredb  ✓ iam" in ui.text()
         assert "chainfire follower, unreachable" in ui.text()
-        assert "flaredb join refused: no" in ui.main.view.detail.pane.text
+        assert "flaredb join refused: no" in ui.main.view.detail_pane.pane.unwrapped_text
 
 
 async def test_the_journal_of_the_service_under_the_cursor(cockpit) -> None:
@@ -143,7 +143,7 @@ async def test_changes_are_followed_and_told(cockpit) -> None:
         ]
         odd = NodeServices("node05", (service("plasmavmc", Health.DEGRADED, "degraded"), service("prismnet")))
         world.push(*states, services=(well, odd), look=HealthLook(True, 5.0, 10.0))
-        await ui.settle(lambda: matrix(ui).order[:3] == ["node01", "node03", "node05"])
+        await ui.settle(lambda: matrix(ui).displayed_keys[:3] == ["node01", "node03", "node05"])
         assert matrix(ui).cursor_key == "node01", "the cursor stays with its row"
         await ui.settle(lambda: len(ui.context.notices) == 2)
         assert ui.toasts() == ["node05: services degraded: plasmavmc degraded"]
@@ -160,20 +160,20 @@ async def test_it_leads_to_the_node_its_console_its_logs_and_its_boot(cockpit) -
                 if ui.main.view_name != "health":
                     await ui.press("escape")
             assert ui.main.view_name == "health"
-        assert ui.context.targets() == ("node02",)
+        assert ui.context.selected_nodes() == ("node02",)
 
 
 async def test_filter_and_problems_narrow_it_and_escape_widens(cockpit) -> None:
     async with cockpit(cluster()) as ui:
         await opened(ui)
         await ui.press("x")
-        assert matrix(ui).order == ["node02", "node01", "node03", "node07"]
+        assert matrix(ui).displayed_keys == ["node02", "node01", "node03", "node07"]
         await ui.press("slash")
         await ui.type("health=failed")
         await ui.press("enter")
-        assert matrix(ui).order == ["node02"]
+        assert matrix(ui).displayed_keys == ["node02"]
         await ui.press("escape", "escape")
-        assert len(matrix(ui).order) == 12
+        assert len(matrix(ui).displayed_keys) == 12
 
 
 async def test_without_a_cluster_it_says_so_and_asks_when_told(cockpit) -> None:
@@ -203,7 +203,7 @@ async def test_it_works_in_the_smallest_terminal_and_with_many_nodes(cockpit) ->
         await opened(ui)
         assert "[x]" in ui.text(), "the glyph of the service under the cursor"
         await ui.press("end")
-        assert len(matrix(ui).order) < 12
+        assert len(matrix(ui).displayed_keys) < 12
 
 
 async def test_nodes_that_are_alike_share_a_row_if_they_do_not_fit(cockpit) -> None:
@@ -213,19 +213,19 @@ async def test_nodes_that_are_alike_share_a_row_if_they_do_not_fit(cockpit) -> N
         await opened(ui)
         await ui.press("end")
         off = tuple(f"node{number:02d}" for number in range(4, 61, 2))
-        assert "29 nodes" in matrix(ui).text.splitlines()[-1]
-        assert ui.context.targets() == ("node04",), "the box below describes its first node"
+        assert "29 nodes" in matrix(ui).unwrapped_text.splitlines()[-1]
+        assert ui.context.selected_nodes() == ("node04",), "the box below describes its first node"
         await ui.press("enter")
-        assert (matrix(ui).order[-29:], ui.context.targets()) == (list(off), ("node04",))
+        assert (matrix(ui).displayed_keys[-29:], ui.context.selected_nodes()) == (list(off), ("node04",))
         await ui.press("escape", "home")
-        assert "node06" not in matrix(ui).order
-        assert ui.context.targets() == ("node02",)
+        assert "node06" not in matrix(ui).displayed_keys
+        assert ui.context.selected_nodes() == ("node02",)
         world.push(
             msgspec.structs.replace(world.states["node11"], name="node02"),
             services=(msgspec.structs.replace(world.services[10], node="node02"),),
         )
-        await ui.settle(lambda: matrix(ui).order[0] != "node02")
-        assert ui.context.targets() == ("node02",), "it is like many others now, but an order is for it alone"
+        await ui.settle(lambda: matrix(ui).displayed_keys[0] != "node02")
+        assert ui.context.selected_nodes() == ("node02",), "it is like many others now, but an order is for it alone"
 
 
 async def test_the_grid_of_nodes_tells_of_health(cockpit) -> None:

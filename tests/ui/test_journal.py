@@ -34,7 +34,7 @@ async def test_pane_shows_the_reason_and_the_dialog_searches_copies_and_switches
     monkeypatch.setattr(journal.clipboard, "copy", lambda _, text: copied.append(text) or "copied")
     async with cockpit(world_with_failed_unit(), (80, 24), grid=True) as ui:
         await ui.settle(lambda: "Fatal: [/] permission denied" in ui.text())
-        assert "exit status 1" in ui.main.view.detail.pane.text
+        assert "exit status 1" in ui.main.view.detail_pane.pane.unwrapped_text
         assert "Failed with result" not in ui.text()
         await ui.press("u")
         await ui.settle(lambda: "backup.service, updated" in ui.text())
@@ -63,7 +63,7 @@ async def test_viewer_sees_the_exit_status_but_no_journal(cockpit):
     world = world_with_failed_unit()
     world.role = Role.VIEWER
     async with cockpit(world, grid=True) as ui:
-        await ui.settle(lambda: "exit status 1" in ui.main.view.detail.pane.text)
+        await ui.settle(lambda: "exit status 1" in ui.main.view.detail_pane.pane.unwrapped_text)
         await ui.press("u")
         assert "operator" in ui.toasts()[-1]
         assert not world.of(wire.AskJournal)

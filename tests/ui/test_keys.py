@@ -37,7 +37,7 @@ async def begin(ui: Cockpit, scope: str) -> None:
     if ui.main.prompt.is_open:
         ui.main.prompt.close()
     if isinstance(ui.main.view, ConsolesView):
-        await ui.settle(lambda: ui.app.input_interceptor is None or ui.main.view.tile.console.writing)
+        await ui.settle(lambda: ui.app.input_interceptor is None or ui.main.view.focused_console_tile.console.writing)
         ui.main.view.writer.stop_typing()
         ui.main.view.writer.handle_typed_bytes(b" ")
     await ui.settle(lambda: ui.app.input_interceptor is None)

@@ -52,7 +52,7 @@ async def test_rows_out_of_sight_are_made_when_they_come_into_it(cockpit, monkey
         monkeypatch.setattr(
             NodeTable, "_build_and_measure_cells", lambda view, name: (made.append(name), cells(view, name))[1]
         )
-        names = ui.main.view.grid.order
+        names = ui.main.view.grid.displayed_keys
         ui.world.push(*(msgspec.structs.replace(ui.world.states[name], last_event="seen again") for name in names))
         await ui.settle(lambda: "seen again" in ui.text())
         assert len(made) < 100
@@ -60,7 +60,7 @@ async def test_rows_out_of_sight_are_made_when_they_come_into_it(cockpit, monkey
         await ui.press("end")
         assert ui.text().count("seen again") > 10
         assert names[-1] in made
-        assert ui.main.view.grid.text.count("seen again") > 200
+        assert ui.main.view.grid.unwrapped_text.count("seen again") > 200
 
 
 async def test_a_change_of_one_node_judges_no_other(cockpit, monkeypatch) -> None:

@@ -36,7 +36,7 @@ async def test_losing_the_engine_is_shown_and_everything_comes_back(cockpit, mon
         await ui.settle(lambda: "after" in ui.text())
         for word in ("before", "meanwhile", "after"):
             assert ui.text().count(word) == 1, word
-        assert ui.context.store.state("node02").power.value is Power.ON
+        assert ui.context.store.state_of("node02").power.value is Power.ON
         assert not ui.main.has_class("stale")
 
 
@@ -172,9 +172,9 @@ async def test_writing_ends_with_the_connection(cockpit, monkeypatch) -> None:
     monkeypatch.setattr(engine_connection, "FIRST_RECONNECT_DELAY", 3600.0)
     async with cockpit() as ui:
         await ui.press("c", "i")
-        await ui.settle(lambda: ui.main.view.tile.console.writing)
+        await ui.settle(lambda: ui.main.view.focused_console_tile.console.writing)
         ui.world.lose()
-        await ui.settle(lambda: not ui.main.view.tile.console.writing)
+        await ui.settle(lambda: not ui.main.view.focused_console_tile.console.writing)
         assert "TYPING" not in ui.text()
 
 

@@ -25,12 +25,12 @@ async def test_lines_are_followed_and_moving_up_stands_still(cockpit) -> None:
         ui.world.log("a new line")
         await ui.settle(lambda: "a new line" in ui.text())
         await ui.press("up")
-        before = ui.main.view.pane._visible_rows()
+        before = ui.main.view.active_pane._visible_rows()
         ui.world.log(*("flood" for _ in range(300)), severity="error")
         await ui.settle(lambda: "+300" in ui.text())
         assert "FOLLOW off" in ui.text()
         assert "flood" not in ui.text()
-        assert ui.main.view.pane._visible_rows() == before, "nothing moves under the reader"
+        assert ui.main.view.active_pane._visible_rows() == before, "nothing moves under the reader"
         await ui.press("G")
         await ui.settle(lambda: "flood" in ui.text())
         assert "FOLLOW off" not in ui.text()
@@ -48,10 +48,10 @@ async def test_search_goes_over_everything_that_is_kept(cockpit) -> None:
         await ui.settle(lambda: "(2 of 2 hits)" in ui.text())
         await ui.press("N")
         await ui.settle(lambda: "number 42 " in ui.text())
-        assert ui.main.view.pane.current.seq == 42
+        assert ui.main.view.active_pane.cursor_line.seq == 42
         assert any(line.rstrip(" │").endswith("◂") for line in ui.text().splitlines())
         await ui.press("n")
-        await ui.settle(lambda: ui.main.view.pane.current.seq == 2999)
+        await ui.settle(lambda: ui.main.view.active_pane.cursor_line.seq == 2999)
         await ui.press("escape", "escape")
         await ui.settle(lambda: "hits" not in ui.text() and "number 3000" in ui.text())
 
@@ -59,16 +59,16 @@ async def test_search_goes_over_everything_that_is_kept(cockpit) -> None:
 async def test_the_past_is_read_page_by_page(cockpit) -> None:
     async with cockpit(world()) as ui:
         await ui.press("3")
-        await ui.settle(lambda: len(ui.main.view.pane.lines) == 500)
+        await ui.settle(lambda: len(ui.main.view.active_pane.lines) == 500)
         for _ in range(25):
             await ui.press("pageup")
-        await ui.settle(lambda: len(ui.main.view.pane.lines) == 1000)
+        await ui.settle(lambda: len(ui.main.view.active_pane.lines) == 1000)
         await ui.press("g")
         await ui.settle(lambda: "number 1 " in ui.text())
         for _ in range(20):
             await ui.press("pagedown")
-        await ui.settle(lambda: len(ui.main.view.pane.lines) == 1000)
-        seqs = [line.seq for line in ui.main.view.pane.lines]
+        await ui.settle(lambda: len(ui.main.view.active_pane.lines) == 1000)
+        seqs = [line.seq for line in ui.main.view.active_pane.lines]
         assert seqs == list(range(1, 1001))
 
 
@@ -87,7 +87,7 @@ async def test_filters(cockpit) -> None:
         await ui.press("x")
         await ui.type("1[2-9]")
         await ui.press("enter")
-        await ui.settle(lambda: [line.seq for line in ui.main.view.pane.lines] == [1, 10, 11])
+        await ui.settle(lambda: [line.seq for line in ui.main.view.active_pane.lines] == [1, 10, 11])
         assert ui.world.followed == LogFilter(SERVER_LOG_KINDS, include="number 1", exclude="1[2-9]")
         await ui.press("f")
         await ui.type("(")
@@ -120,7 +120,7 @@ async def test_marks_times_wrap_and_saving(cockpit, private_directories) -> None
         await ui.settle(lambda: "Marked lines" in ui.text())
         assert "number 3" in ui.text()
         await ui.press("1")
-        await ui.settle(lambda: ui.main.view.pane.current.text.endswith("number 3 [/]"))
+        await ui.settle(lambda: ui.main.view.active_pane.cursor_line.text.endswith("number 3 [/]"))
         await ui.press("m", "t", "w")
         await ui.settle(lambda: ui.text().count("x" * 20) > 1)
         await ui.press("ctrl+s")
@@ -181,7 +181,7 @@ async def test_lines_stand_at_their_times(cockpit) -> None:
         made.logs.append(late)
         made.engine.on_logs(wire.LogLines((late,)))
         await ui.settle(lambda: "late" in ui.text())
-        pane = ui.main.view.pane
+        pane = ui.main.view.active_pane
         assert [line.seq for line in pane.lines] == [1, 2, 4, 3]
         await ui.press("up")
         later = msgspec.structs.replace(late, seq=5, wall=first + 0.1, text="later")
@@ -208,20 +208,20 @@ async def test_sources_and_nodes_side_by_side(cockpit) -> None:
         made.log("lease 41 end", kind="dhcp")
         await ui.settle(lambda: "lease 41 end" in ui.text())
         await ui.press("tab")
-        assert view().column.spec.title == "http"
+        assert view().active_column.spec.title == "http"
         await ui.press("slash")
         await ui.type(" 7 end")
         await ui.press("enter")
         await ui.settle(lambda: "(1 of 1 hits)" in ui.text())
-        assert view().pane.current.text == "fetch 7 end"
-        await ui.settle(lambda: view().columns[0].pane.current.text == "lease 7 end")
+        assert view().active_pane.cursor_line.text == "fetch 7 end"
+        await ui.settle(lambda: view().columns[0].pane.cursor_line.text == "lease 7 end")
         await ui.press("j")
-        await ui.settle(lambda: view().columns[0].pane.current.text == "lease 8 end")
+        await ui.settle(lambda: view().columns[0].pane.cursor_line.text == "lease 8 end")
         made.log("lease 42 end", kind="dhcp")
         await ui.settle(lambda: "+1" in ui.text())
-        assert not any(column.pane.following for column in view().columns)
+        assert not any(column.pane.is_following for column in view().columns)
         await ui.press("escape", "G")
-        await ui.settle(lambda: all(column.pane.following for column in view().columns))
+        await ui.settle(lambda: all(column.pane.is_following for column in view().columns))
         await ui.press("1", "space", "space", "3", "c")
         await ui.settle(lambda: [column.spec.title for column in view().columns] == ["node01", "node02"])
         assert {line.node for line in view().columns[1].pane.lines} == {"node02"}

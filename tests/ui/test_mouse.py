@@ -7,11 +7,11 @@ from plasmatui.model import wire
 
 async def click(ui, widget, word: str) -> None:
     """Click on a word in a line."""
-    text = widget.plain
+    text = widget.plain_text
     if not hasattr(widget, "_right_parts"):
         column = text.index(word)
     else:
-        left, right = ("".join(part for part, _ in parts) for parts in (widget._left, widget._right_parts))
+        left, right = ("".join(part for part, _ in parts) for parts in (widget._left_parts, widget._right_parts))
         column = left.index(word) if word in left else widget.size.width - len(right) + right.index(word)
     await ui.pilot.click(widget, offset=(column, 0))
     await ui.settle()
@@ -23,7 +23,7 @@ async def test_views_keys_and_tabs(cockpit) -> None:
         await ui.settle(lambda: ui.main.view_name == "logs")
         await click(ui, ui.main.query_one("#crumbs"), "1 Nodes")
         await ui.settle(lambda: ui.main.view_name == "nodes")
-        detail = ui.main.view.detail
+        detail = ui.main.view.detail_pane
         y, title = next((y, line) for y, line in enumerate(ui.text().splitlines()) if "details" in line)
         await ui.pilot.click(offset=(title.index("details"), y))
         await ui.settle()

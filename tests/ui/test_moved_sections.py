@@ -10,4 +10,4 @@ async def test_old_pointer_opens_the_new_page_and_its_links_keep_the_node(cockpi
         )
         await ui.settle(lambda: "restarts.md" in ui.text())
         await ui.press("tab", "enter")
-        assert "plasmatui sensors web1" in ui.dialog.pane.text
+        assert "plasmatui sensors web1" in ui.dialog.pane.unwrapped_text

@@ -16,10 +16,10 @@ async def test_marks_and_only_the_marked(cockpit) -> None:
         await ui.press("enter", "a")
         assert ui.context.marks == {"node01", "node02", "node03"}
         await ui.press("escape", "m")
-        assert ui.main.query_one("#grid").order == ["node01", "node02", "node03"]
+        assert ui.main.query_one("#grid").displayed_keys == ["node01", "node02", "node03"]
         await ui.press("a")  # all are marked: now none is, and all nodes are listed
         assert ui.context.marks == frozenset()
-        await ui.settle(lambda: len(ui.main.query_one("#grid").order) == 12)
+        await ui.settle(lambda: len(ui.main.query_one("#grid").displayed_keys) == 12)
 
 
 async def test_filters_with_names_are_kept(cockpit, tmp_path: Path) -> None:
@@ -33,9 +33,9 @@ async def test_filters_with_names_are_kept(cockpit, tmp_path: Path) -> None:
         await ui.type("first")
         await ui.press("enter")
         assert ui.context.filters == {"first": "node0[12]$ power=on"}
-        ui.main.keeper.leave()
+        ui.main.state_keeper.save_on_exit()
     async with cockpit(keep=keep) as ui:
-        assert len(ui.main.query_one("#grid").order) == 12
+        assert len(ui.main.query_one("#grid").displayed_keys) == 12
         await ui.press("f", "1")
         assert "/node0[12]$ power=on" in ui.text()
         await ui.press("colon")
@@ -56,7 +56,7 @@ async def test_chosen_columns_are_kept(cockpit, tmp_path: Path) -> None:
         await ui.press("space", "enter")
         assert "PROFILE" in ui.text()
         assert " TIME " not in ui.text()
-        ui.main.keeper.leave()
+        ui.main.state_keeper.save_on_exit()
     async with cockpit(keep=keep) as ui:
         await ui.settle(lambda: "PROFILE" in ui.text() and " TIME " not in ui.text())
         await ui.press("w", "w")

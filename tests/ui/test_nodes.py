@@ -60,7 +60,7 @@ async def test_filter_language(cockpit) -> None:
     async with cockpit() as ui:
         for text, names in FILTERS:
             assert ui.main.view.set_filter(text) == ""
-            assert set(ui.main.view.grid.order) == names, text
+            assert set(ui.main.view.grid.displayed_keys) == names, text
 
 
 async def test_a_wrong_filter_says_why_and_escape_restores(cockpit) -> None:
@@ -69,12 +69,12 @@ async def test_a_wrong_filter_says_why_and_escape_restores(cockpit) -> None:
         await ui.type("colour=red")
         assert "no field 'colour'" in ui.text()
         await ui.press("escape")
-        assert len(ui.main.view.grid.order) == 12
+        assert len(ui.main.view.grid.displayed_keys) == 12
         await ui.press("slash")
         await ui.type("node01")
-        assert ui.main.view.grid.order == ["node01"]
+        assert ui.main.view.grid.displayed_keys == ["node01"]
         await ui.press("escape")
-        assert len(ui.main.view.grid.order) == 12
+        assert len(ui.main.view.grid.displayed_keys) == 12
 
 
 async def test_order_keeps_the_cursor_on_its_row(cockpit) -> None:
@@ -83,20 +83,20 @@ async def test_order_keeps_the_cursor_on_its_row(cockpit) -> None:
         assert ui.context.current == "node02"
         await ui.press("o")
         await ui.press("2")
-        assert ui.main.view.grid.order[:2] == ["node02", "node04"]
+        assert ui.main.view.grid.displayed_keys[:2] == ["node02", "node04"]
         assert ui.context.current == "node02"
         await ui.press("o")
         await ui.press("2")
-        assert ui.main.view.table.reverse
+        assert ui.main.view.table.is_reversed
         assert ui.context.current == "node02"
 
 
 async def test_problems_only_and_back(cockpit) -> None:
     async with cockpit() as ui:
         await ui.press("x")
-        assert ui.main.view.grid.order == ["node07", "node09"]
+        assert ui.main.view.grid.displayed_keys == ["node07", "node09"]
         await ui.press("escape")
-        assert len(ui.main.view.grid.order) == 12
+        assert len(ui.main.view.grid.displayed_keys) == 12
         await ui.press("exclamation_mark")
         await ui.settle(lambda: "Correct `bmc_defaults`." in ui.text())
         await ui.press("down", "enter")
@@ -144,22 +144,22 @@ async def test_detail_pane_follows_and_asks_the_bmc_only_when_told(cockpit) -> N
 
 async def test_the_panes_are_open_where_there_is_room_and_obey_p(cockpit) -> None:
     async with cockpit(size=(120, 36)) as ui:
-        panes = ui.main.view.panes
+        panes = ui.main.view.lower_panes
         await ui.settle(lambda: ui.context.hub.open_nodes == {"node01"} and ui.world.followed)
         await ui.press("p")
         await ui.settle(lambda: not ui.context.hub.open_nodes and ui.world.followed is None)
         await ui.pilot.resize_terminal(100, 50)
         await ui.settle()
-        assert not panes.display, "who closed them wants them closed"
+        assert not panes.is_displayed, "who closed them wants them closed"
         await ui.pilot.resize_terminal(100, 19)
         await ui.press("p")
-        assert not panes.display
+        assert not panes.is_displayed
         assert "need 20 lines" in ui.toasts()[-1]
 
 
 async def test_the_panes_take_what_the_rows_leave(cockpit) -> None:
     async with cockpit(size=(120, 40)) as ui:
-        detail = ui.main.view.detail
+        detail = ui.main.view.detail_pane
         await ui.settle(lambda: detail.size.height == 20)
         ui.world.push(nodes=rack(60))
         await ui.settle(lambda: detail.size.height == 14)
@@ -172,7 +172,7 @@ async def test_the_pane_says_what_is_behind_the_worst_finding(cockpit) -> None:
         await ui.settle(lambda: ui.context.hub.open_nodes == {"node01"})
         await ui.press(*["down"] * 6)
         await ui.settle(lambda: ui.context.hub.open_nodes == {"node07"})
-        assert ui.main.view.detail.pane.text.count("RAKP 2 status 0x0d") == 1
+        assert ui.main.view.detail_pane.pane.unwrapped_text.count("RAKP 2 status 0x0d") == 1
         assert "Correct `bmc_defaults`." in ui.text()
 
 
@@ -267,7 +267,7 @@ async def test_node_in_full_shows_the_breaker(cockpit) -> None:
 
 async def test_refresh_asks_the_bmcs_of_the_marked(cockpit) -> None:
     async with cockpit() as ui:
-        ui.main.view.mark(("node08", "node09"))
+        ui.main.view.set_marked_nodes(("node08", "node09"))
         await ui.settle()
         await ui.press("ctrl+r")
         await ui.settle(lambda: ui.toasts())
@@ -302,7 +302,7 @@ async def test_hostile_names_and_texts_stay_text(cockpit, grid: bool) -> None:
         for keys in ("6", "4", "2", "at", "escape", "exclamation_mark", "escape", "1"):
             await ui.press(keys)
             assert not set("\x1b\x07\x00\x9b\u202e") & set(ui.text())
-        ui.main.tell("[/] [@click=app.exit]boo")
+        ui.main.show_toast("[/] [@click=app.exit]boo")
         await ui.settle()
         assert "[@click=app.exit]x1" in ui.text()
 
@@ -312,7 +312,7 @@ async def test_an_inventory_that_was_read_again(cockpit) -> None:
         new = (*ui.world.nodes[:2], Node("spare01"))
         ui.world.push(NodeState("spare01"), nodes=new)
         await ui.settle(lambda: "spare01" in ui.text())
-        assert ui.main.view.grid.order == ["node01", "node02", "spare01"]
+        assert ui.main.view.grid.displayed_keys == ["node01", "node02", "spare01"]
 
 
 async def test_too_small_and_large_again(cockpit) -> None:

@@ -175,7 +175,7 @@ async def test_commands_of_the_site_are_in_palette_menu_and_command_line(cockpit
         await ui.press("escape")
         await ui.settle(lambda: ui.dialog is ui.main)
         await ui.press("A")
-        assert "cordon: Let no pods" in ui.dialog.pane.text
+        assert "cordon: Let no pods" in ui.dialog.pane.unwrapped_text
         await ui.press("escape")
         await ui.settle(lambda: ui.dialog is ui.main)
         await ui.press("colon")

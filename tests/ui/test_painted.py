@@ -40,7 +40,7 @@ def painted(monkeypatch):
 
     def paint(app, screen, update) -> None:
         if isinstance(update, LayoutUpdate | ChopsUpdate) and not app._batch_count:
-            terminals.setdefault(app, TerminalFrameDiffer(ColorSystem.TRUECOLOR, (999, 999))).update(
+            terminals.setdefault(app, TerminalFrameDiffer(ColorSystem.TRUECOLOR, (999, 999))).output_for_changes(
                 _positioned_segments_of(update)
             )
         display(app, screen, update)

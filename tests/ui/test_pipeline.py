@@ -39,7 +39,7 @@ def printed(world: FakeWorld, node: str, *lines: tuple[float, str]) -> None:
 
 
 def listed(ui) -> list[str]:
-    return [" ".join(line.plain.split()) for line in ui.main.view.pane.lines]
+    return [" ".join(line.plain.split()) for line in ui.main.view.list_pane.lines]
 
 
 async def test_an_update_with_a_failure_at_80x24(cockpit) -> None:
@@ -56,9 +56,9 @@ async def test_an_update_with_a_failure_at_80x24(cockpit) -> None:
         ]
         assert "to fix" in ui.text()
         await ui.press("down", "down", "down")
-        assert (ui.main.view.pane.cursor, ui.context.targets()) == ("7/@node002", ("node002",))
+        assert (ui.main.view.list_pane.cursor_key, ui.context.selected_nodes()) == ("7/@node002", ("node002",))
         await ui.press("enter")
-        assert ui.main.view.pane.cursor == "7/node002", "the row was unfolded"
+        assert ui.main.view.list_pane.cursor_key == "7/node002", "the row was unfolded"
 
 
 async def test_a_thousand_nodes_fit_and_the_end_says_where_the_time_went(cockpit) -> None:
@@ -66,8 +66,8 @@ async def test_a_thousand_nodes_fit_and_the_end_says_where_the_time_went(cockpit
     world = world_with(operation(7, RebootOrder(), in_waves(names, REBOOT, 50, ago=1300)), 2)
     async with cockpit(world, (80, 24)) as ui:
         await ui.press("4")
-        assert ui.main.view.pane.max_scroll_y == 0
-        assert sum(len(row.nodes) for row in ui.main.view._rows[7]) == 1000
+        assert ui.main.view.list_pane.max_scroll_y == 0
+        assert sum(len(row.nodes) for row in ui.main.view._rows_by_operation[7]) == 1000
         world.push(operations=(operation(7, RebootOrder(), in_waves(names, REBOOT, 50, ago=9000)),))
         await ui.settle(lambda: "Where the time went  median of 1000 nodes" in ui.text())
         assert "reboot    2m10s" in ui.text()
@@ -101,10 +101,10 @@ async def test_the_cursor_stays_with_its_node_when_the_row_is_folded(cockpit) ->
     world = world_with(operation(7, UpdateOrder(), in_waves(names, UPDATE, 2, ago=300)))
     async with cockpit(world, (80, 24)) as ui:
         await ui.press("4", "down", "down", "down")
-        assert ui.context.targets() == ("node003",)
+        assert ui.context.selected_nodes() == ("node003",)
         world.push(operations=(operation(7, UpdateOrder(), in_waves(names, UPDATE, 2, ago=3000)),))
-        await ui.settle(lambda: "@" in ui.main.view.pane.cursor)
-        assert ui.context.targets() == ("node003",)
+        await ui.settle(lambda: "@" in ui.main.view.list_pane.cursor_key)
+        assert ui.context.selected_nodes() == ("node003",)
 
 
 @pytest.mark.parametrize("view", ["1", "4"])

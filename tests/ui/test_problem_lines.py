@@ -62,8 +62,8 @@ def squeezed(text):
 
 async def test_box_list_key_command_and_alert_have_the_same_facts_in_the_same_order(cockpit, capfd):
     async with cockpit(three_faults(), (160, 48), grid=True) as ui:
-        await ui.settle(lambda: "backup.service" in ui.main.view.problems.text)
-        assert squeezed(ui.main.view.problems.text) == [
+        await ui.settle(lambda: "backup.service" in ui.main.view.problems_pane.unwrapped_text)
+        assert squeezed(ui.main.view.problems_pane.unwrapped_text) == [
             "⊘ node08 AC lost since 22:10 F power on",
             "◪ node05 PSU2 fault: Power input lost F how to fix it",
             "△ node02 backup.service failed since 22:01 F how to fix it",
@@ -75,7 +75,7 @@ async def test_box_list_key_command_and_alert_have_the_same_facts_in_the_same_or
             visited.append(ui.context.current)
         assert visited == ["node08", "node05", "node02", "node08"]
         await ui.press("exclamation_mark")
-        assert squeezed(ui.dialog.pane.text)[2] == "△ node02 12m backup.service failed F how to fix it"
+        assert squeezed(ui.dialog.pane.unwrapped_text)[2] == "△ node02 12m backup.service failed F how to fix it"
         situation = ui.context.next_step_advisor
 
     print_problems(situation, situation.state_by_node)
@@ -97,7 +97,7 @@ async def test_a_small_screen_has_every_step(cockpit, size):
     async with cockpit(three_faults(), size, grid=True) as ui:
         await ui.settle(lambda: "backup.service failed" in ui.text())
         view = ui.main.view
-        entries = re.split("[⊘◪△]", (view.problems if view.lists_problems else view.health).text)
+        entries = re.split("[⊘◪△]", (view.problems_pane if view.lists_problems else view.health_pane).unwrapped_text)
         for fact in FACTS:
             [entry] = [entry for entry in entries if fact in entry]
             assert " F " in entry.partition(fact)[2]
@@ -120,8 +120,8 @@ async def test_nodes_share_an_entry_only_with_the_same_cause_and_step(cockpit):
     world.states["node09"] = replace(off, name="node09")
     world.states["node10"] = replace(off, name="node10", signs=LifeSigns(last_screen=LastScreen.SHUTDOWN))
     async with cockpit(world, (160, 48), grid=True) as ui:
-        await ui.settle(lambda: "overheated" in ui.main.view.problems.text)
-        assert squeezed(ui.main.view.problems.text)[:3] == [
+        await ui.settle(lambda: "overheated" in ui.main.view.problems_pane.unwrapped_text)
+        assert squeezed(ui.main.view.problems_pane.unwrapped_text)[:3] == [
             "⊘ node07 overheated since 22:10 F check and power on",
             "⊘ node[08-09] AC lost since 22:10 ! then F power on",
             "⊘ node10 AC lost since 22:10 F check and power on",
@@ -138,12 +138,12 @@ async def test_pane_dialog_command_and_alert_show_fact_evidence_and_step_once(co
     state = world.states["node08"] = replace(world.states["node08"], why_off=WhyOff((OffReason.HEAT,), (trip,)))
     async with cockpit(world, (160, 48), grid=True) as ui:
         await ui.press("n")
-        await ui.settle(lambda: "Thermal Trip" in ui.main.view.detail.pane.text)
-        texts = [ui.main.view.detail.pane.text]
+        await ui.settle(lambda: "Thermal Trip" in ui.main.view.detail_pane.pane.unwrapped_text)
+        texts = [ui.main.view.detail_pane.pane.unwrapped_text]
         await ui.press("e")
-        assert FINDINGS["power-lost"].cause in ui.main.view.detail.pane.text
+        assert FINDINGS["power-lost"].cause in ui.main.view.detail_pane.pane.unwrapped_text
         await ui.press("F")
-        await ui.settle(lambda: ui.act and "Thermal Trip" in ui.dialog.body.text)
+        await ui.settle(lambda: ui.act and "Thermal Trip" in ui.dialog.body.unwrapped_text)
         texts.append(to_plain_text(ui.context.fault))
         situation = ui.context.next_step_advisor
     print_problems(situation, ["node08"])
@@ -190,8 +190,8 @@ async def test_details_wrap_only_into_lines_that_are_free(cockpit):
     world.states["node01"] = replace(world.states["node01"], findings=(silent,))
     world.states["node02"] = replace(world.states["node02"], findings=of_parts(*DISK))
     async with cockpit(world, (120, 40), grid=True) as ui:
-        await ui.settle(lambda: "BMC unreachable" in ui.main.view.problems.text)
-        box = " ".join(ui.main.view.problems.plain.split())
+        await ui.settle(lambda: "BMC unreachable" in ui.main.view.problems_pane.unwrapped_text)
+        box = " ".join(ui.main.view.problems_pane.plain_text.split())
         assert long in box
         assert "sdb2 failed in md126" in box, "the fact has the serial number, so the path is left out"
         assert len(problem_lines_of_box(ui.context, 50, 2)) == 2
@@ -235,10 +235,10 @@ async def test_a_clean_shutdown_is_named_before_the_node_is_switched_on(cockpit,
     world = three_faults()
     world.states["node08"] = replace(world.states["node08"], signs=LifeSigns(last_screen=LastScreen.SHUTDOWN))
     async with cockpit(world, (160, 48), grid=True, read_only=read_only) as ui:
-        await ui.settle(lambda: "F check and power on" in ui.main.view.problems.text)
+        await ui.settle(lambda: "F check and power on" in ui.main.view.problems_pane.unwrapped_text)
         await ui.press("n", "F")
         assert ui.act == ("" if read_only else "power")
-        assert "node08 was shut down cleanly." in (ui.dialog.pane if read_only else ui.dialog.body).text
+        assert "node08 was shut down cleanly." in (ui.dialog.pane if read_only else ui.dialog.body).unwrapped_text
 
 
 async def test_retry_of_stopped_boots_takes_only_the_nodes_of_its_entry(cockpit):

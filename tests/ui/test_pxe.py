@@ -33,7 +33,7 @@ async def at(ui, key: str) -> None:
     """Put the cursor on a line, by keys."""
     await ui.press("home")
     for _ in range(40):
-        if ui.main.view.sections.cursor == key:
+        if ui.main.view.sections_pane.cursor_key == key:
             return
         await ui.press("down")
     raise AssertionError(f"no line {key}: {ui.main.view.sections.plain}")
@@ -64,17 +64,17 @@ async def test_it_is_asked_while_it_is_in_sight_and_not_otherwise(cockpit) -> No
         ui.app.context.clock = lambda: now
         await ui.press("1")
         now += 1000
-        ui.main.query_one("#boot")._tick()
+        ui.main.query_one("#boot")._refresh_ages()
         await ui.pilot.pause(0.1)
         assert [len(ui.world.of(kind)) for kind in kinds] == [1, 1, 1]
         await ui.press("6")
         await ui.settle(lambda: [len(ui.world.of(kind)) for kind in kinds] == [2, 2, 2])
         now += 20
-        ui.main.view._tick()
+        ui.main.view._refresh_ages()
         await ui.settle(lambda: [len(ui.world.of(kind)) for kind in kinds] == [2, 3, 3])
         await ui.press("equals_sign")
         now += 1000
-        ui.main.view._tick()
+        ui.main.view._refresh_ages()
         await ui.pilot.pause(0.1)
         assert [len(ui.world.of(kind)) for kind in kinds] == [2, 3, 3], "frozen, nothing is asked"
 
@@ -85,12 +85,12 @@ async def test_tab_walks_through_the_sections_and_the_events(cockpit) -> None:
         view = ui.main.view
         seen = []
         for _ in range(6):
-            seen.append("events" if view._events_have_focus else view.sections.cursor.split()[0])
+            seen.append("events" if view._events_have_focus else view.sections_pane.cursor_key.split()[0])
             await ui.press("tab")
         assert seen == ["service", "image", "file", "client", "events", "service"]
         await ui.press("shift+tab", "shift+tab")
         assert view._events_have_focus
-        assert view.pane.has_focus
+        assert view.events_pane.has_focus
 
 
 async def test_a_file_that_differs_is_opened_and_its_command_copied(cockpit) -> None:
@@ -169,7 +169,7 @@ async def test_activating_asks_first_and_then_tells(cockpit) -> None:
         await at(ui, f"image {OLD}")
         await ui.press("A")
         await ui.settle(lambda: f"plasmatui images activate {OLD}" in ui.text())
-        assert ui.dialog.level == 2
+        assert ui.dialog.confirm_level == 2
         assert f"/var/lib/pxe-boot/nixos/worker -> ../versions/{OLD}" in ui.text()
         await ui.press("enter")
         assert not ui.world.of(wire.ActivateImage)

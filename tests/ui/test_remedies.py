@@ -238,8 +238,8 @@ async def test_a_node_that_was_rolled_back_is_not_told_to_go_back_again(cockpit)
     row = NodeRecord("node01", OperationState.FAILED, error="activation-failed", message="node01: it is unhealthy")
     async with cockpit(calm(), grid=True) as ui:
         ui.world.push(failed=(FailedOperation(1, "update", "update", NOW, (row,), ("node01",)),))
-        await ui.settle(lambda: "Correct the configuration" in ui.main.view.detail.pane.text)
-        assert "rollback" not in ui.main.view.detail.pane.text
+        await ui.settle(lambda: "Correct the configuration" in ui.main.view.detail_pane.pane.unwrapped_text)
+        assert "rollback" not in ui.main.view.detail_pane.pane.unwrapped_text
 
 
 @pytest.mark.parametrize(
@@ -249,8 +249,8 @@ async def test_part_that_the_bmc_reports_opens_the_recipe_for_its_kind(cockpit, 
     failed = found("part-failed", evidence=("Bay 3: critical",), subjects=(Part("Bay 3", kind, serial="S64F"),))
     async with cockpit() as ui:
         ui.world.change("node01", findings=(failed,), holds_system=True)
-        await ui.settle(lambda: "F how to fix it" in ui.main.view.detail.pane.text)
-        assert "plasmatui" not in ui.main.view.detail.pane.text
+        await ui.settle(lambda: "F how to fix it" in ui.main.view.detail_pane.pane.unwrapped_text)
+        assert "plasmatui" not in ui.main.view.detail_pane.pane.unwrapped_text
         await ui.press("F")
         assert heading in ui.text()
         assert "serial number S64F" in ui.text()
@@ -275,8 +275,8 @@ async def test_a_dead_disk_opens_its_recipe_for_this_node_even_when_read_only(co
         await ui.press("F")
         assert "serial number S64F" in ui.text()
         assert FINDINGS["mirror-degraded"].recipe.heading in ui.text()
-        assert "plasmatui update node01" in ui.dialog.pane.text
-        assert "node07" not in ui.dialog.pane.text
+        assert "plasmatui update node01" in ui.dialog.pane.unwrapped_text
+        assert "node07" not in ui.dialog.pane.unwrapped_text
 
         await ui.press("escape")
         ui.world.change("node01", findings=(found("power-lost"),), **LOST_MAINS)
@@ -288,7 +288,7 @@ async def test_a_dead_disk_opens_its_recipe_for_this_node_even_when_read_only(co
 
 async def test_the_manual_opens_at_a_page_and_is_searched(cockpit):
     async with cockpit() as ui:
-        ui.main.do("docs repair")
+        ui.main.run_command_line("docs repair")
         await ui.settle(lambda: isinstance(ui.dialog, DocsScreen))
         assert "repair.md" in ui.text().splitlines()[0]
         await ui.type("/silence known fault")
@@ -296,5 +296,5 @@ async def test_the_manual_opens_at_a_page_and_is_searched(cockpit):
         assert "Silence a known fault" in ui.text().splitlines()[1]
         await ui.press("escape", "escape", "escape")
         assert ui.dialog is ui.main
-        ui.main.do("docs [/] zzyzx")
+        ui.main.run_command_line("docs [/] zzyzx")
         await ui.settle(lambda: "No section contains" in ui.text())

@@ -14,6 +14,6 @@ async def test_install_key_plans_kexec_for_a_server_that_has_only_ssh(rack_cockp
     monkeypatch.setattr(rackworld, "write_hardware", rent_first_node)
     async with rack_cockpit(nodes=1) as ui:
         await ui.plan("I")
-        assert ui.dialog.order().kexec
+        assert ui.dialog.selected_order().kexec
         assert "kexec" in [step.id for step in ui.dialog.plan.nodes[0].steps]
         assert not ui.world.of(wire.StartOrder)

@@ -44,14 +44,14 @@ def busy_cluster():
 async def test_every_key_and_command_of_every_view_acts_on_the_selection(cockpit, given, handed, marked):
     async with cockpit(busy_cluster(), grid=True) as ui:
         await ui.press(*["right"] * 6)
-        ui.main.nodes_view.mark(marked)
+        ui.main.nodes_view.set_marked_nodes(marked)
         selection = marked or ("node07",)
         for key, scope in VIEWS.items():
             await ui.press("1", key)
             assert scope == ui.main.view.KEY_SCOPE
             for action in ACTIONS:
                 if action.scope == scope and action.call.startswith("act("):
-                    await ui.main.run(action)
+                    await ui.main.run_if_enabled(action)
                     assert given.pop() == selection, action.id
             for line in ("drain", "power on", "update"):
                 assert CommandLine(ui.main).run(line) == ""
@@ -75,11 +75,11 @@ async def test_only_a_move_of_the_user_changes_the_cursor_and_view_one_follows_i
     async with cockpit(world, grid=True) as ui:
         moved_to = set()
         for _ in range(12):
-            before = ui.context.targets()
+            before = ui.context.selected_nodes()
             await ui.press(chance.choice("123456"))
             world.change(chance.choice(world.nodes).name, health=chance.choice(list(Health)))
             await ui.pilot.pause(0.3)
-            assert ui.context.targets() == before
+            assert ui.context.selected_nodes() == before
             await ui.press(chance.choice(("down", "right", "up")))
             moved_to.add(ui.context.current)
         selected = ui.context.current
@@ -101,7 +101,7 @@ async def test_consoles_say_that_they_show_only_the_marked_nodes_and_esc_shows_a
         await ui.press("space", "space", "2")
         assert "marked nodes only  esc all" in ui.text()
         await ui.press("escape")
-        assert (len(ui.main.view.names()), ui.context.targets()) == (12, ("node01", "node02"))
+        assert (len(ui.main.view.node_names()), ui.context.selected_nodes()) == (12, ("node01", "node02"))
 
 
 async def test_f_takes_all_selected_nodes_that_need_the_same_step(cockpit, given):
@@ -115,7 +115,7 @@ async def test_f_takes_all_selected_nodes_that_need_the_same_step(cockpit, given
             holds_system=True,
         )
     async with cockpit(world, grid=True) as ui:
-        ui.main.nodes_view.mark(("node05", "node06", "node08"))
+        ui.main.nodes_view.set_marked_nodes(("node05", "node06", "node08"))
         await ui.press("F")
         assert given == [("node05", "node06")], "neither the cursor's node01 nor the unmarked node07"
 

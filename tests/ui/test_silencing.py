@@ -14,7 +14,7 @@ async def test_a_dead_disk_is_silenced_after_a_question_and_watched_again(rack_c
         before = path.read_text()
 
         def judgement():
-            return judge(ui.context.store.state("node01"))
+            return judge(ui.context.store.state_of("node01"))
 
         async def answer(question, key):
             await ui.press("S")

@@ -136,7 +136,7 @@ async def test_a_problem_leads_to_its_log_lines_and_back(cockpit) -> None:
             "the first is chosen"
         )
         await ui.press("down", "l")
-        await ui.settle(lambda: ui.main.view_name == "logs" and ui.main.view.wanted.nodes == ("node09",))
+        await ui.settle(lambda: ui.main.view_name == "logs" and ui.main.view.user_filter.nodes == ("node09",))
         await ui.press("escape", "escape", "escape")
         await ui.settle(lambda: ui.main.view_name == "nodes")
 
@@ -149,9 +149,9 @@ async def test_logs_are_where_they_were_left(cockpit) -> None:
         await ui.press("3")
         await ui.settle(lambda: "line 89" in ui.text() and not ui.main.view._is_loading_lines, limit=30)
         await ui.press("pageup", "pageup")
-        here = ui.main.view.pane.current
+        here = ui.main.view.active_pane.cursor_line
         await ui.press("1", "3")
-        await ui.settle(lambda: ui.main.view.pane.current == here, limit=30)
+        await ui.settle(lambda: ui.main.view.active_pane.cursor_line == here, limit=30)
         assert "FOLLOW off" in ui.text()
 
 
@@ -160,4 +160,4 @@ async def test_a_click_on_a_title_orders_by_its_column(cockpit) -> None:
         await ui.pilot.click("#grid", offset=(14, 0))
         await ui.settle(lambda: "POWER▲" in ui.text())
         await ui.pilot.click("#grid", offset=(14, 0))
-        await ui.settle(lambda: ui.main.view.table.reverse)
+        await ui.settle(lambda: ui.main.view.table.is_reversed)

@@ -73,7 +73,7 @@ def prepare(*keys: str, wait: Callable[[Any], bool] | None = None, then: tuple[s
         app = pilot.app
         await pilot.pause()
         for _ in range(250):
-            if app.context.store.link.online and app.screen.query_one("#grid").order:
+            if app.context.store.link.online and app.screen.query_one("#grid").displayed_keys:
                 break
             await pilot.pause(0.02)
         for key in keys:
@@ -177,7 +177,7 @@ def test_past(snap_compare: Any, size: tuple[int, int]) -> None:
 
 @pytest.mark.parametrize(("size", "look"), LOOKS[1:3])
 def test_consoles(snap_compare: Any, size: tuple[int, int], look: str) -> None:
-    writing = prepare("2", "i", wait=lambda app: app.screen.view.tile.console.writing)
+    writing = prepare("2", "i", wait=lambda app: app.screen.view.focused_console_tile.console.writing)
     assert snap_compare(app_for(look), terminal_size=size, run_before=writing)
 
 

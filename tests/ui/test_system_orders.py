@@ -99,20 +99,20 @@ async def test_pace_per_rack_is_offered_where_nodes_share_one(cockpit) -> None:
 
 async def test_what_has_no_usual_value_is_asked_for(cockpit) -> None:
     async with cockpit() as ui:
-        ui.main.orders.open_dialog("restore", ("node01",))
+        ui.main.operation_dialogs.open_dialog("restore", ("node01",))
         await ui.settle(lambda: ui.act == "restore")
         assert not ui.world.of(wire.PlanOrder), "nothing is restored before it is said what is lost"
         await ui.press("c")
         assert asked(ui).order == RecoverClusterOrder()
         await ui.press("escape")
 
-        ui.main.orders.open_dialog("backup", ("node01",))
+        ui.main.operation_dialogs.open_dialog("backup", ("node01",))
         await ui.settle(lambda: ui.act == "backup")
         await ui.press("r", "k")
         assert asked(ui).order == BackupOrder(live=True, secrets=True)
         await ui.press("escape")
 
-        ui.main.orders.open_dialog("own", ("node01", "node02"))
+        ui.main.operation_dialogs.open_dialog("own", ("node01", "node02"))
         await ui.settle(lambda: ui.main.prompt.is_open)
         await ui.type("sync")
         await ui.press("enter")
@@ -174,9 +174,9 @@ async def test_a_phrase_that_is_typed_before_the_plan_is_there_does_nothing(rack
         await ui.press("I", "p")
         await ui.type("node01")
         await ui.press("enter")
-        assert (ui.dialog.order(), ui.dialog.plan) == (ProvisionOrder(), None)
+        assert (ui.dialog.selected_order(), ui.dialog.plan) == (ProvisionOrder(), None)
         assert "Read the plan first" in ui.text()
-        await ui.settle(lambda: "flake" in ui.dialog.verdict.plain)
+        await ui.settle(lambda: "flake" in ui.dialog.status_paragraph.plain_text)
         await ui.plan()
         await ui.press("escape")
         assert (ui.dialog, ui.world.operations) == (ui.main, {})
@@ -193,9 +193,11 @@ async def test_a_replacement_shows_how_the_inventory_changes(rack_cockpit) -> No
         await ui.type("52:54:00:aa:bb:cc")
         await ui.plan("enter")
         assert asked(ui).order == ReplaceOrder(mac="52:54:00:aa:bb:cc")
-        assert "the inventory file" in ui.dialog.body.text
+        assert "the inventory file" in ui.dialog.body.unwrapped_text
         await ui.press("tab", "tab")
-        assert any(line.split()[:1] == ["+"] and "aa:bb:cc" in line for line in ui.dialog.body.text.splitlines())
+        assert any(
+            line.split()[:1] == ["+"] and "aa:bb:cc" in line for line in ui.dialog.body.unwrapped_text.splitlines()
+        )
 
 
 async def test_a_retry_wants_the_phrase_until_the_disks_are_wiped(rack_cockpit) -> None:
@@ -212,7 +214,7 @@ async def test_a_retry_wants_the_phrase_until_the_disks_are_wiped(rack_cockpit) 
         plan = await engines.plan(ProvisionOrder(), ("node01",))
         await rack.set_fault("node01", "disko-device-missing")
         await retry_of(engines.begin(plan), "F")
-        assert "is not on the node" in ui.dialog.body.text
+        assert "is not on the node" in ui.dialog.body.unwrapped_text
         await rack.set_fault("node01", "install-no-space")
         await ui.press("y")
         assert not ui.world.of(wire.RetryOperation)

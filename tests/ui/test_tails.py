@@ -107,7 +107,11 @@ async def test_the_raw_line_is_on_a_key_and_search_finds_both(cockpit) -> None:
             await ui.press("enter")
             await ui.settle(
                 lambda w=words: (
-                    w in (ui.main.view.pane.current.text + "".join(getattr(ui.main.view.pane.current, "texts", ())))
+                    w
+                    in (
+                        ui.main.view.active_pane.cursor_line.text
+                        + "".join(getattr(ui.main.view.active_pane.cursor_line, "texts", ()))
+                    )
                 )
             )
         await ui.press("escape", "escape", "r", "v")
@@ -128,7 +132,7 @@ async def test_an_unknown_machine_does_not_fill_the_tail(cockpit) -> None:
             severity="warning",
         )
     async with cockpit(world, grid=True) as ui:
-        tail = ui.main.view.panes.tail
-        await ui.settle(lambda: ":03 3x" in tail.text)
-        assert tail.text.count("ignored") == 1
-        assert "ALLOC_ENGINE" not in tail.text, "the event says it"
+        tail = ui.main.view.lower_panes.log_tail
+        await ui.settle(lambda: ":03 3x" in tail.unwrapped_text)
+        assert tail.unwrapped_text.count("ignored") == 1
+        assert "ALLOC_ENGINE" not in tail.unwrapped_text, "the event says it"

@@ -45,7 +45,7 @@ class Judge:
         self.found, self.plans, self._lifecycles = {}, {}, {}
         self._confirmed, self._orders, self._met = None, Counter(), defaultdict(set)
         self._remembered = RememberedFacts(patch, self.fail)
-        before(patch, cli_order, "confirm", lambda plan, _: setattr(self, "_confirmed", plan))
+        before(patch, cli_order, "confirm_plan", lambda plan, _: setattr(self, "_confirmed", plan))
         begin = Runner._create_operation
         patch.setattr(
             Runner, "_create_operation", lambda *arguments, **options: self._begun(begin(*arguments, **options))
