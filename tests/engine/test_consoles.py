@@ -227,6 +227,17 @@ async def test_a_full_disk_leaves_the_console_live(rig: Rig, monkeypatch: pytest
     assert files.read(0, 100) == (0, b"during the outage"), "memory was large enough: nothing is missing"
 
 
+async def test_a_node_whose_recording_fails_can_be_removed(rig: Rig) -> None:
+    rig.full = True
+    for node in "ab":
+        rig.hub.on_data(node, b"output")
+    await rig.hub._recorder.flush()
+    await rig.hub.replace_nodes(["b"])
+    assert "1 console is not recorded" in rig.store.snapshot().notices[0]
+    await rig.hub.replace_nodes([])
+    assert rig.store.snapshot().notices == ()
+
+
 async def test_close_writes_the_rest(tmp_path: Path) -> None:
     rig = await Rig(tmp_path).start()
     rig.hub.on_data("a", b"last words")

@@ -421,7 +421,8 @@ class ConsoleHub:
                 timer.cancel()
 
     def _publish_state(self, node: str) -> None:
-        self._store.apply_event(node, "console", ConsoleChanged(self.state(node)))
+        if node in self._consoles:  # the recording of a removed node is flushed once more
+            self._store.apply_event(node, "console", ConsoleChanged(self.state(node)))
 
     def _send_to_readers(self, node: str) -> None:
         """Send collected bytes to the readers."""

@@ -75,8 +75,9 @@ class ConsoleRecorder:
         for name, each, extent in zip(new, files, extents, strict=True):
             self._recordings[name] = _NodeRecording(each, Recording(extent))
         for name in self._recordings.keys() - names:
-            del self._recordings[name]
             self._dirty_nodes.discard(name)
+            if self._recordings.pop(name).problem:
+                self._report_problems()
 
     async def close(self) -> None:
         """Write bytes in memory to disk and stop."""
