@@ -35,6 +35,10 @@ KEY = (
 PLANTED = {
     "password=Tr0ub4dor&3": "Tr0ub4dor",
     '"password": "Tr0ub4dor"': "Tr0ub4dor",
+    '"password": "correct horse battery"': "battery",
+    'psk = "it\'s open; sesame";': "sesame",
+    r'"msg":"psk = \"open sesame\";"': "sesame",
+    "PASSPHRASE='a,b&sesame' unlock": "sesame",
     "root_passwd: s3cr3tvalue": "s3cr3tvalue",
     "GET /boot.ipxe?token=abcdef0123&mac=52:54 HTTP/1.1": "abcdef0123",
     "GET /a?X-Amz-Signature=feedface00&x=1": "feedface00",
@@ -75,6 +79,13 @@ def test_what_is_written_like_a_secret(inventory: Inventory, text: str) -> None:
         assert PLANTED[text].encode() not in clean
         assert len(clean) == len(whole)
         assert [i for i, b in enumerate(clean) if b in b"\r\n"] == [i for i, b in enumerate(whole) if b in b"\r\n"]
+
+
+@pytest.mark.parametrize(
+    "text", ['{"a":"token:","b":"c d"}', '{"password": "", "user": "anna"}', "echo 'token:' 'a b'"]
+)
+def test_text_between_two_quoted_strings_stays(text: str) -> None:
+    assert Redactor(None).redact_text(text) == text
 
 
 def test_the_inventory_s_secrets_in_every_form(inventory: Inventory) -> None:

@@ -32,6 +32,12 @@ _SECRET_PATTERNS = tuple(
         # What follows a question for a password, up to the end of the line: typed, or echoed.
         rb"((?:password|passphrase|passcode)\b[^\r\n:=\"?&]{0,120}:[ \t]*)([^\r\n\"]+)",
         rb"((?:authorization|cookie)[\"']?\s*[:=]\s*[\"']?)([^\r\n]+)",
+        # A quoted value may contain blanks. A quote before a blank or a separator ends another string instead.
+        *(
+            rb"(%s%s\s*[:=]\s*\\{0,7}%s(?:bearer |basic )?)(?![\s,;)}\]]|\.\.\.)([^%s\r\n]{3,400}?)(?=\\{0,7}%s)"
+            % (_SECRET_NAME_PATTERN, _QUOTES_PATTERN, quote, quote, quote)
+            for quote in (b'"', b"'")
+        ),
         rb"(%s%s\s*[:=]\s*%s(?:bearer |basic )?)((?:(?!\.\.\.|\\+\")[^\s\"',;&]){3,})"
         % (_SECRET_NAME_PATTERN, _QUOTES_PATTERN, _QUOTES_PATTERN),
         rb"([?&;](?:key|sig|auth|code|session|sid|jwt|pass|pw|p)=)((?:(?!\.\.\.)[^\s\"'&;])+)",
