@@ -294,7 +294,8 @@ def _diff_deployed_file(path: Path, relative: str) -> wire.DriftDiff:
     lines = found.diff() if found.error is None else ()
     file = _to_drift_file(found, prepared, directory, is_render_directory(directory), images)
     redactor = Redactor(None)  # deployed files may contain secrets that are not in the inventory
-    redacted = tuple(redactor.redact_text(line[:MAX_DIFF_LINE_CHARS]) for line in lines[:MAX_DIFF_LINES])
+    shown = "".join(f"{line[:MAX_DIFF_LINE_CHARS]}\n" for line in lines[:MAX_DIFF_LINES])
+    redacted = tuple(redactor.redact_text(shown).split("\n")[:-1])  # as one text, since a private key has many lines
     return wire.DriftDiff(file, redacted, len(lines) - len(redacted))
 
 

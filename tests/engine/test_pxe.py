@@ -97,6 +97,16 @@ async def test_what_was_rendered_is_the_same_until_somebody_edits_it(rig: Rig) -
     assert [file.output for file in (await rig.drift()).files] == ["squid"]
 
 
+async def test_a_diff_shows_no_private_key(rig: Rig) -> None:
+    rig.render()
+    kea = rig.out / KEA
+    key = "-----BEGIN PRIVATE KEY-----\nMIIEvQIBADANBgkqhkiG9w0BAQ\n-----END PRIVATE KEY-----\n"
+    kea.write_text(f"{kea.read_text()}{key}authoritative\n")
+    diff = pxe_requests._diff_deployed_file(rig.file, KEA)
+    assert diff.lines[-3:] == ("-" + "*" * 26, "------END PRIVATE KEY-----", "-authoritative")
+    assert pxe_requests._diff_deployed_file(rig.file, "server/etc/squid/squid.conf").lines == ()
+
+
 async def test_a_change_of_the_inventory_is_a_drift_before_it_is_read_again(rig: Rig) -> None:
     rig.render()
     await rig.begin()
