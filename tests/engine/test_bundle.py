@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import asyncio
 from pathlib import Path
 
 import pytest
@@ -10,6 +11,8 @@ import yaml
 from plasmatui.engine.bundle import evidence
 from plasmatui.inventory.inventory import Inventory
 from plasmatui.model import wire
+from plasmatui.model.operation import NodeRecord, OperationRecord, Pace, UpdateOrder
+from plasmatui.model.words import OperationState
 from plasmatui.watch.bundle.bundle import read_bundle
 from tests.engine.bootserver import IPS, Server, following
 from tests.engine.conftest import Start, until
@@ -41,3 +44,23 @@ async def test_of_a_long_log_the_newest_lines_are_kept(
     ]
     assert yaml.safe_load((directory / "bundle.yaml").read_text())["left_out"] == list(reply.left_out)
     assert read_bundle(directory).files
+
+
+async def test_output_of_a_hook_that_begins_while_the_bundle_is_made_stays_out(
+    start: Start, inventory: Inventory, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    running = await start(inventory=inventory)
+    logs = running.engine._step_logs
+    logs.add(1, "n1", "copied the system")
+    await asyncio.sleep(0.005)
+
+    async def read_just_before_the_hook(*_: object) -> tuple[OperationRecord, ...]:
+        logs.add(1, "n1", "output of the hook")
+        rows = (NodeRecord("n1", OperationState.RUNNING),)
+        return (OperationRecord(1, UpdateOrder(), "anna", "", 1.0, OperationState.RUNNING, rows, Pace()),)
+
+    monkeypatch.setattr(evidence, "collect_operations", read_just_before_the_hook)
+    async with await running.client() as client:
+        await client.ask(wire.MakeBundle(("n1",), str(tmp_path / "bundle")))
+    lines = (tmp_path / "bundle/operation-1-n1.log").read_text().splitlines()
+    assert [line.partition(" ")[2] for line in lines] == ["copied the system"]

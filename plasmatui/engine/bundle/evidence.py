@@ -92,6 +92,7 @@ class EvidenceCollector:
             events += [line for line in stored_events if line.wall >= since]
             if len(stored_events) == MAX_EVENTS and stored_events[-1].wall >= since:
                 left_out.append(f"{node}: events before the last {MAX_EVENTS}")
+        read_at = time.time()
         operations = await collect_operations(self._journal, nodes, since, self._exchanges.user_commands_known_since)
         content = BundleContent(
             tuple(self._store.nodes.get(node) or Node(node) for node in nodes),
@@ -100,7 +101,7 @@ class EvidenceCollector:
             tuple(timelines),
             without_user_errors(events, operations),
             operations,
-            tuple([printed async for printed in collect_step_outputs(self._step_logs, operations)]),
+            tuple([printed async for printed in collect_step_outputs(self._step_logs, operations, read_at)]),
             (*left_out, *describe_withheld_parts(operations, self._exchanges.user_commands_known_since)),
         )
         return await with_diagnostics(content, since, self._boot_watch.inventory, self._exchanges, self._query_bmc)
@@ -164,7 +165,7 @@ def _format_operation_numbers(numbers: list[int]) -> str:
 
 
 async def collect_step_outputs(
-    logs: StepLogs, operations: tuple[OperationRecord, ...]
+    logs: StepLogs, operations: tuple[OperationRecord, ...], read_at: float = math.inf
 ) -> AsyncIterator[BundleStepOutput]:
     for record in operations:
         for row in record.nodes:
@@ -173,7 +174,7 @@ async def collect_step_outputs(
                 offset, text = page[0], text + page[1]
             if text:
                 yield BundleStepOutput(
-                    record.number, row.node, await asyncio.to_thread(without_user_log_lines, text, record, row)
+                    record.number, row.node, await asyncio.to_thread(without_user_log_lines, text, record, row, read_at)
                 )
 
 

@@ -84,16 +84,19 @@ def without_user_errors(events: Iterable[EventLine], operations: Iterable[Operat
     )
 
 
-def without_user_log_lines(log: str, record: OperationRecord, row: NodeRecord) -> str:
+def without_user_log_lines(log: str, record: OperationRecord, row: NodeRecord, read_at: float = math.inf) -> str:
     """Return a node's step log without the lines that the user's commands may have printed.
 
-    Each run of such lines is replaced by a placeholder.
+    Each run of such lines is replaced by a placeholder. The log of an unfinished node ends at the Unix time `read_at`,
+    when `row` was read, because a command that has begun since is not among its steps.
     """
     own = user_command_steps(record, row)
     ours = [step for step in row.steps if step not in own]
     lines: list[str] = []
     for line in log.splitlines():
         stamp = line.partition(" ")[0]
+        if not row.state.ended and (_parse_timestamp(stamp) or 0.0) + _TIMESTAMP_TOLERANCE >= read_at:
+            break
         if not any(_may_have_printed(step, _parse_timestamp(stamp), ours) for step in own):
             lines.append(private.withhold_private_text(line))
         elif not lines or not lines[-1].endswith(OUTPUT_WITHHELD_TEXT):
