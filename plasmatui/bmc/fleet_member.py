@@ -213,6 +213,8 @@ class FleetMember:
         unexpected_answers.report_bmc_failure(self.node, error.message)
         if self._closed or self._current_error() is not None or not (poll or error.id in BROKEN_BMC_ERRORS):
             return
+        if self.target.power is not None and not poll and error.id not in LOGIN_REFUSED_ERRORS:
+            return  # the programs switch the power without the BMC
         now = self._clock.monotonic()
         if self.is_up and now - self._up_since >= self._options.min_stable_seconds:
             self._failures = 0

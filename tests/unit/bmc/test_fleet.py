@@ -559,3 +559,24 @@ async def test_queries() -> None:
         with pytest.raises(BmcError, match="names no BMC"):
             await made.fleet.query("z", "power")
         assert made.fleet.describe_call("a", PowerAction.ON) == "fake on"
+
+
+@pytest.mark.parametrize(
+    ("programs", "id_", "is_usable"),
+    [(True, "bmc-unreachable", True), (True, "bmc-auth", False), (False, "bmc-unreachable", False)],
+)
+async def test_dead_bmc_does_not_block_the_power_programs(programs, id_, is_usable) -> None:
+    fake = FakeController(replace(target("a"), power=PowerCommands((), (), ()) if programs else None))
+
+    async def sel():
+        raise BmcError(id_, "a: no")
+
+    fake.sel = sel
+    fleet = Fleet({"a": fake.target}, lambda _: fake, lambda _: None)
+    fleet.start()
+    await until(lambda: fleet.state("a").status is BmcStatus.UP)
+    with pytest.raises(BmcError):
+        await fleet.query("a", "sel")
+    obstacle = fleet.why_unusable("a")
+    await fleet.close()
+    assert (obstacle is None) is is_usable
