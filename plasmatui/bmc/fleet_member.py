@@ -365,11 +365,10 @@ class FleetMember:
     def _record_power_unknown(self, error: BmcError) -> None:
         """Record that the BMC answers but does not report its power."""
         unexpected_answers.report_bmc_failure(self.node, error.message)
-        self._mark_up(self._latency_ms)
-        self._update_state(message=clean_line(error.message))
+        self._mark_up(self._latency_ms, clean_line(error.message))
         self.record_power(Power.UNKNOWN, self._clock.monotonic())
 
-    def _mark_up(self, latency: float) -> None:
+    def _mark_up(self, latency: float, message: str = "") -> None:
         self._error = None
         self._password_refusals = 0
         if not self.is_up:
@@ -385,7 +384,7 @@ class FleetMember:
         self._update_state(
             status=BmcStatus.UP,
             finding="",
-            message="",
+            message=message,
             retry_at=0.0,
             failures=0,
             latency_ms=round(self._latency_ms, 1) if changed or not self.is_up else reported,

@@ -474,6 +474,11 @@ async def test_a_bmc_that_does_not_tell_its_power_is_up() -> None:
         await until(lambda: len(made.powers("a")) == 2)
         assert made.powers("a")[-1] == (Power.UNKNOWN, "")
         assert made.fleet.state("a").status is BmcStatus.UP
+        events, polls = len(made.events), len(fake.polls)
+        await until(lambda: len(fake.polls) > polls + 2)
+        assert (len(made.events), made.fleet.state("a").message) == (events, "a: refuses chassis status")
+        fake.error = None
+        await until(lambda: not made.fleet.state("a").message)
 
 
 async def test_a_slow_reading_is_not_an_outage_but_a_slow_poll_is() -> None:
