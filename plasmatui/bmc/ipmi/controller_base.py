@@ -85,6 +85,10 @@ class IpmiControllerBase(ABC):
         self.on_chassis_flags: ChassisFlagsCallback | None = None
 
     @abstractmethod
+    async def connect(self) -> None:
+        """Open a session unless there is one."""
+
+    @abstractmethod
     async def command(
         self,
         netfn: int,
@@ -240,6 +244,7 @@ class IpmiControllerBase(ABC):
         self.check_reply(reply, NETFN_APP, _SET_PASSWORD, "the new password")
 
     async def restart(self) -> None:
+        await self.connect()  # a login without an answer has restarted nothing
         try:
             self.check_reply(await self.command(NETFN_APP, _COLD_RESET), NETFN_APP, _COLD_RESET, "a restart")
         except BmcError as error:
