@@ -283,6 +283,8 @@ class IpmiControllerBase(ABC):
         The GUID in the login handshake is not used, because virtual BMCs invent a new one at each start.
         """
         reply = await self.command(NETFN_APP, _GET_SYSTEM_GUID)
+        if reply.code in (*TEMPORARY_CODES, TIMED_OUT_CODE):
+            self.check_reply(reply, NETFN_APP, _GET_SYSTEM_GUID, "its machine's UUID")
         guid = str(uuid.UUID(bytes_le=bytes(reply.data))) if reply.code == 0 and len(reply.data) == 16 else ""
         model = serial = ""
         if full:

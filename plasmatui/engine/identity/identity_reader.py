@@ -524,6 +524,8 @@ class IdentityReader:
             reading = await self._bmcs.controller(node).identity(full=full)
         except BmcError as error:
             report_skipped_check(node, _BMC_CHECK_NAME, error.message)
+            if error.temporary:
+                return
             session, lost = (*self._bmc_session_key(node), full), error.id in ("timeout", "bmc-reset")
             if error.id in ("unsupported", "rejected") or (
                 lost and self._bmc_timed_out_in_session.get(node) == session
