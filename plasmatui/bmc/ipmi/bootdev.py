@@ -21,6 +21,8 @@ _SET_IN_PROGRESS, _VALID_BIT_CLEARING, _INFO_ACKNOWLEDGE, _BOOT_FLAGS = 0, 3, 4,
 _VALID_BIT, _PERSISTENT_BIT, _EFI_BIT = 0x80, 0x40, 0x20
 _DEVICE_SELECTOR_MASK: Final = 0x3C
 _SET_COMPLETE, _SET_BEGIN, _COMMIT_WRITE = 0, 1, 2
+_ALREADY_IN_PROGRESS: Final = 0x81
+"""Completion code for "set in progress" if an interrupted attempt has left it on. The write must still be completed."""
 _NO_CLEARING_ON_TIMEOUT: Final = 0x08
 """Boot option parameter 3, bit 3: the BMC keeps the boot override even if no power command follows within 60
 seconds."""
@@ -156,7 +158,7 @@ class BootOptions:
         self._raise_if_busy(reply, NETFN_CHASSIS, _SET_BOOT_OPTIONS)
         if reply.code:
             log.debug("boot option %d refused with code 0x%02x", parameter, reply.code)
-        return reply.code == 0
+        return reply.code in (0, _ALREADY_IN_PROGRESS)
 
 
 def decode_boot_flags(flags: bytes) -> BootDevice:
