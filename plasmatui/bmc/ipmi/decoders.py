@@ -358,13 +358,15 @@ def _read_sensor(command: Any, record: Any) -> SensorReading | None:
         return unreadable_sensor(name, f"belongs to controller 0x{record.sensor_owner:02x}", single=True)
     answer = command.raw_command(*_READ_SENSOR, data=(record.sensor_number,), rslun=record.sensor_lun)
     if "error" not in answer:
-        return _interpret_by_sensor_type(
-            _convert_reading(record.decode_sensor_reading(command, answer["data"])), record
-        )
-    if answer["code"] != _NO_RECORD:
+        try:
+            reading = _convert_reading(record.decode_sensor_reading(command, answer["data"]))
+        except (ArithmeticError, AttributeError, IndexError, ValueError):  # a short answer, or a non-linear formula
+            return unreadable_sensor(name, "its value cannot be decoded", single=True)
+        return _interpret_by_sensor_type(reading, record)
+    if answer["code"] == INSUFFICIENT_PRIVILEGE:
         raise pyghmi_errors.IpmiException(answer["error"])
     code = command.ipmi_session.last_completion_code
-    if code in (*TEMPORARY_CODES, TIMED_OUT_CODE):
+    if answer["code"] != _NO_RECORD or code in (*TEMPORARY_CODES, TIMED_OUT_CODE):
         return unreadable_sensor(name, describe_completion_code(*_READ_SENSOR, code), single=True)
     return (
         empty_bay_reading(name, _clean_text(record.sensor_type))

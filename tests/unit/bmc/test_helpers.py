@@ -245,3 +245,19 @@ async def test_discrete_sensors_that_show_a_fault(name, kind, reading_type, bits
     bmc.table[4, 0x2D] = lambda _: IpmiReply(0, bytes([0, 0xC0, bits, 0]))
     faults = SensorSample(await Helpers(bmc).sensors(), NodeParts()).to_reading().faults
     assert [fault.part.name for fault in faults] == ([name] if is_fault else [])
+
+
+@pytest.mark.parametrize(
+    ("linearization", "reply"),
+    [
+        (0x70, IpmiReply(0, bytes([40, 0xC0, 0xC0]))),  # non-linear
+        (0x0A, IpmiReply(0, bytes([0, 0xC0, 0xC0]))),  # a square root, at 0
+        (0x00, IpmiReply(0, bytes([40, 0xC0]))),
+        (0x00, IpmiReply(0xC9, b"")),
+    ],
+)
+async def test_sensor_that_cannot_be_decoded_does_not_hide_the_others(linearization, reply):
+    bmc = BadBmc()
+    bmc.records[0] = sensor(1)[:23] + bytes([linearization]) + sensor(1)[24:]
+    bmc.table[4, 0x2D] = lambda data: reply if data[0] == 1 else IpmiReply(0, bytes([40, 0xC0, 0xC0]))
+    assert [reading.health for reading in await Helpers(bmc).sensors()] == ["unknown", "ok"]
