@@ -56,6 +56,7 @@ MAX_SEL_RECORDS: Final = 4096
 _GET_DEVICE_ID: Final = (0x06, 0x01)
 _DEVICE_ID_LENGTH: Final = 15  # IPMI 2.0, section 20.1
 _READ_SENSOR: Final = (0x04, 0x2D)
+_GET_SDR_INFO: Final = (0x0A, 0x20)
 _READ_SDR: Final = (0x0A, 0x23)
 _BMC_SLAVE_ADDRESS: Final = 0x20
 _EXPECTED_SDR_CODES: Final = (0, 0xC5, 0xCA, INSUFFICIENT_PRIVILEGE)
@@ -205,6 +206,7 @@ class _PyghmiCommandAdapter(pyghmi_command.Command):  # type: ignore[misc]
         self.certverify = None
         self.kwargs: dict[str, object] = {}
         self._sdr = None
+        self.sdr_info = b""  # the repository's record count and times of change when `_sdr` was read
         self._sdrcachedir = None
         self._oem = None
         self._oemknown = False
@@ -212,6 +214,9 @@ class _PyghmiCommandAdapter(pyghmi_command.Command):  # type: ignore[misc]
         self._ipv6support = None
 
     def init_sdr(self) -> Any:
+        info = self.ipmi_session.raw_command(*_GET_SDR_INFO)
+        if not info["code"] and info["data"] != self.sdr_info:
+            self._sdr, self.sdr_info = None, bytes(info["data"])
         try:
             return super().init_sdr()
         except pyghmi_errors.IpmiException:
@@ -235,13 +240,14 @@ class _EmptySdr:
 class Helpers:
     """Reads one BMC's sensors, event log and FRU data with pyghmi, one reading at a time.
 
-    The sensor descriptions (SDR) are read once and cached.
+    The sensor descriptions (SDR) are cached until the BMC reports a change.
     """
 
     def __init__(self, bmc: CommandSender) -> None:
         self._bmc = bmc
         self._lock = asyncio.Lock()
         self._sdr: Any = None
+        self._sdr_info = b""
 
     async def sensors(self) -> tuple[SensorReading, ...]:
         return await self._run_in_thread("sensors", _read_sensors)
@@ -265,7 +271,7 @@ class Helpers:
             loop = asyncio.get_running_loop()
             session = _PyghmiSessionAdapter(self._bmc, loop)
             command = _PyghmiCommandAdapter(session, "bmc")
-            command._sdr = self._sdr
+            command._sdr, command.sdr_info = self._sdr, self._sdr_info
             if self._sdr is not None:
                 self._sdr.ipmicmd = command
 
@@ -304,6 +310,7 @@ class Helpers:
             finally:
                 session.stopped.set()
             self._sdr = None if isinstance(command._sdr, _EmptySdr) or session.why_sdr_incomplete else command._sdr
+            self._sdr_info = command.sdr_info
             return found
 
     def _timeout_error(self, what: str) -> BmcError:

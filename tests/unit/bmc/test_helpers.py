@@ -261,3 +261,13 @@ async def test_sensor_that_cannot_be_decoded_does_not_hide_the_others(linearizat
     bmc.records[0] = sensor(1)[:23] + bytes([linearization]) + sensor(1)[24:]
     bmc.table[4, 0x2D] = lambda data: reply if data[0] == 1 else IpmiReply(0, bytes([40, 0xC0, 0xC0]))
     assert [reading.health for reading in await Helpers(bmc).sensors()] == ["unknown", "ok"]
+
+
+async def test_sensor_descriptions_are_read_again_only_when_the_repository_has_changed():
+    bmc = BadBmc()
+    helpers = Helpers(bmc)
+    assert len(await helpers.sensors()) == 1
+    bmc.records.append(sensor(3))
+    assert len(await helpers.sensors()) == 2
+    del bmc.table[10, 0x23]
+    assert len(await helpers.sensors()) == 2
