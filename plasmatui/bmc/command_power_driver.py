@@ -27,7 +27,7 @@ PROGRAM_TIMEOUT: Final = 30.0
 MAX_PARALLEL_PROGRAMS: Final = 16
 _MAX_OUTPUT_BYTES: Final = 64 * 1024
 _OFF_WORDS_RE: Final = re.compile(
-    r"\b(?:off|shut off|shut down|not running|stopped|halted|inactive|down)\b", re.IGNORECASE
+    r"\b(?:off|shut off|shut down|not (?:on|running|active|up)|stopped|halted|inactive|down)\b", re.IGNORECASE
 )
 _ON_WORDS_RE: Final = re.compile(r"\b(?:on|running|active|up|paused)\b", re.IGNORECASE)
 _EMPTY_HEADING_RE: Final = re.compile(r"^[^:\n]*:[ \t]*$", re.MULTILINE)
@@ -207,7 +207,7 @@ def parse_power_state(commands: PowerCommands, code: int, output: str) -> Power:
             return Power.UNKNOWN
         return Power.OFF if commands.is_on else Power.ON
     text = _EMPTY_HEADING_RE.sub("", output).strip()
-    if not text:
+    if not output.strip():
         return {0: Power.ON, 1: Power.OFF}.get(code, Power.UNKNOWN)
     if code:
         return (

@@ -39,6 +39,10 @@ NO_COMMANDS = PowerCommands((), (), ())
         ("error: failed to connect: the daemon is down\n", 1, Power.UNKNOWN),
         ("outlet 3 on, outlet 4 off\n", 0, Power.UNKNOWN),
         ("fine\n", 0, Power.UNKNOWN),
+        ("domain is not active\n", 0, Power.OFF),
+        ("outlet 3 is not on\n", 0, Power.OFF),
+        ("State: \n", 0, Power.UNKNOWN),
+        ("Error:\n", 1, Power.UNKNOWN),
     ],
 )
 def test_what_a_status_means(said: str, code: int, power: Power) -> None:
