@@ -196,6 +196,8 @@ class ConsoleSupervisor:
         return keeper
 
     def _emit_state(self, node: str, state: ConsoleState) -> None:
+        if node in self._supervisor_by_node and state is not self.state(node):
+            return  # from a console that was still closing when it was requested again
         self._emit(Event(node, "sol", ConsoleChanged(state), self._wall_clock(), time.monotonic()))
 
 

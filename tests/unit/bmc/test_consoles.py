@@ -304,3 +304,26 @@ async def test_a_console_of_a_controller_alone_keeps_its_session(monkeypatch: py
         await bmc.close()
         assert [end[0] for end in ends] == ["bmc-reset"]
         assert rack.sessions == 0
+
+
+async def test_console_that_closes_slowly_does_not_mark_its_successor_closed() -> None:
+    class Slow:
+        notice = ""
+
+        async def wait_until_ready(self, on_waiting): ...
+
+        async def open(self, on_data, on_down, *, takeover):
+            return self
+
+        async def close(self):
+            await asyncio.sleep(0.05)
+
+    events: list[Event] = []
+    keeper = ConsoleSupervisor(lambda _: Slow(), events.append, lambda *_: None)
+    for nodes in ({"a"}, (), {"a"}):
+        keeper.set_consoles_to_keep_open(frozenset(nodes))
+        await asyncio.sleep(0.01)
+    await asyncio.sleep(0.1)
+    last = events[-1].payload.state.status
+    await keeper.close()
+    assert (last, events[-1].payload.state.status) == (ConsoleStatus.OPEN, ConsoleStatus.CLOSED)
