@@ -29,7 +29,7 @@ from plasmatui.bmc.ipmi.status_codes import (
 )
 
 _INVALID_SESSION: Final = 0x02
-_ROLE_REFUSED_CODES: Final = (0x09, 0x0D)
+_ROLE_REFUSED_CODES: Final = (0x09, 0x0A, 0x0D)
 """Status codes of RAKP 2 for a user without the requested privilege level."""
 _MAX_UNANSWERED_OPEN_REQUESTS: Final = 2
 """Number of unanswered Open Session requests after which the next cipher suite is proposed. Some BMCs ignore a request
