@@ -203,7 +203,9 @@ class Engine:
         self._suspension_detector = SuspensionDetector(self._on_host_suspended)
         id_ = load_or_create_engine_id(paths.engine_id)
         locks = InMemoryNodeLocks()
-        self._shared_facts = SharedFacts(self._store, self._memory, self._rename_tracker)
+        self._shared_facts = SharedFacts(
+            self._store, self._memory, self._rename_tracker, self._notes_and_locks.expire_locks
+        )
         self._coordinator = self._notes_and_locks.coordinator = self._make_coordinator(shared_store, locks, id_)
         self._notes_and_locks.fence_node = self._fence_node
         workloads = WorkloadRegistry(

@@ -77,7 +77,7 @@ class NotesAndLocks:
             if node in self._store.states:
                 restored = tuple(decode_or_fallback(bytes(note), _NOTE_DECODER.decode, odd) for note in notes)
                 self._store.apply_event(node, "journal", NotesChanged(restored))
-        self._expire_locks()
+        self.expire_locks()
 
     def resend_unshared_locks(self) -> None:
         """Queue the lock changes that the previous engine could not write to the shared store.
@@ -221,7 +221,7 @@ class NotesAndLocks:
             before = self.lock_of(node)
             await self._set_and_share_lock(node, lock, session.id.user)
             self._audit(session, node, "lock", describe_lock(before), describe_lock(lock))
-        self._expire_locks()
+        self.expire_locks()
         notes = [
             _describe_running_operation(*operation, fold(names))
             for operation, names in self.operations_on_nodes(nodes).items()
@@ -301,7 +301,7 @@ class NotesAndLocks:
     def _audit(self, session: Session, node: str, text: str, before: str, after: str) -> None:
         self._store.audit(session.id.user, node, text, "done", origin=session.id.origin, before=before, after=after)
 
-    def _expire_locks(self) -> None:
+    def expire_locks(self) -> None:
         """Remove expired locks, and schedule the next expiry."""
         self.close()
         now, ends = time.time(), []
@@ -319,7 +319,7 @@ class NotesAndLocks:
         if ends:
             # Checked at least once a day, because the clock may be set meanwhile.
             delay = min(max(0.05, min(ends) - now), 86400.0)
-            self._expiry_timer = asyncio.get_running_loop().call_later(delay, self._expire_locks)
+            self._expiry_timer = asyncio.get_running_loop().call_later(delay, self.expire_locks)
 
 
 def _describe_running_operation(number: int, order: str, finishes: bool, nodes: str) -> str:

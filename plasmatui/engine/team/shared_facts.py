@@ -2,6 +2,9 @@
 
 from __future__ import annotations
 
+import time
+from collections.abc import Callable
+
 import msgspec
 
 from plasmatui.coordination.coordinator import FactSharing
@@ -33,12 +36,19 @@ class SharedFacts(FactListener):
         is_applying_remote_fact: True while a fact from another engine is applied, so that it is not sent back.
     """
 
-    def __init__(self, store: Store, memory: JournalKeyValueStore, rename_tracker: RenameTracker) -> None:
+    def __init__(
+        self,
+        store: Store,
+        memory: JournalKeyValueStore,
+        rename_tracker: RenameTracker,
+        expire_locks: Callable[[], None],
+    ) -> None:
         self.is_applying_remote_fact = False
         self._store = store
         self._last_shared_stages: dict[str, tuple[str, ...]] = {}
         self._memory = memory
         self._rename_tracker = rename_tracker
+        self._expire_locks = expire_locks
 
     def marks_of(self, node: str) -> frozenset[str]:
         return self._rename_tracker.hardware_ids_of(node)
@@ -54,6 +64,8 @@ class SharedFacts(FactListener):
         except (msgspec.DecodeError, ValueError):  # another version wrote it
             return
         if isinstance(payload, LockChanged):
+            if payload.lock is not None and 0 < payload.lock.until <= time.time():  # the store keeps expired locks
+                payload = LockChanged(None)
             if payload.lock is not None:  # Unix numbers mean nothing on other hosts
                 lock = msgspec.structs.replace(payload.lock, by=f"{payload.lock.by} on {host}", uid=-1)
                 payload = msgspec.structs.replace(payload, lock=lock)
@@ -67,6 +79,8 @@ class SharedFacts(FactListener):
             self._store.apply_event(node, f"engine on {host}", payload)
         finally:
             self.is_applying_remote_fact = False
+        if isinstance(payload, LockChanged) and payload.lock is not None and payload.lock.until:
+            self._expire_locks()
 
     def share_stage(self, node: str, payload: StageSeen, facts: FactSharing) -> None:
         """Share a node's changed boot stage with the other engines.

@@ -1,0 +1,24 @@
+"""The locks that an engine on another host has set."""
+
+import asyncio
+import time
+
+import msgspec
+import pytest
+
+from plasmatui.model.event import LockChanged
+from plasmatui.model.node import NodeLock
+
+
+def lock_on_other_host(engine, node, until=0.0):
+    changed = LockChanged(NodeLock("anna", 1000, "new disk", time.time(), until), "anna")
+    engine._shared_facts.on_fact("lock", node, "jump2", msgspec.msgpack.encode(changed))
+
+
+@pytest.mark.parametrize("seconds_left", [-60.0, 0.1])
+async def test_a_lock_of_another_host_ends_at_its_time(start, seconds_left):
+    engine = (await start()).engine
+    lock_on_other_host(engine, "n1", time.time() + seconds_left)
+    lock_on_other_host(engine, "n2")
+    await asyncio.sleep(0.3)
+    assert [name for name, state in engine._store.states.items() if state.lock] == ["n2"]
