@@ -8,6 +8,7 @@ import pytest
 
 from plasmatui.model.event import LockChanged
 from plasmatui.model.node import NodeLock
+from tests.engine.fakes import rack
 
 
 def lock_on_other_host(engine, node, until=0.0):
@@ -22,3 +23,11 @@ async def test_a_lock_of_another_host_ends_at_its_time(start, seconds_left):
     lock_on_other_host(engine, "n2")
     await asyncio.sleep(0.3)
     assert [name for name, state in engine._store.states.items() if state.lock] == ["n2"]
+
+
+async def test_a_lock_applies_to_a_node_that_reaches_our_inventory_later(start, private_directories):
+    engine = (await start(2)).engine
+    lock_on_other_host(engine, "n3")
+    engine._active_inventory.latest = rack(4, private_directories / "inventory.yaml")
+    await engine._active_inventory._apply_latest()
+    assert [name for name, state in engine._store.states.items() if state.lock] == ["n3"]

@@ -57,7 +57,7 @@ class SharedFacts(FactListener):
         return self._rename_tracker.local_name_of(node, marks)
 
     def on_fact(self, kind: str, node: str, host: str, value: bytes) -> None:
-        if kind not in PAYLOAD_TYPE_BY_KIND or node not in self._store.states:
+        if kind not in PAYLOAD_TYPE_BY_KIND:
             return
         try:
             payload = msgspec.msgpack.decode(value, type=PAYLOAD_TYPE_BY_KIND[kind])
@@ -72,7 +72,9 @@ class SharedFacts(FactListener):
             self._memory.put(f"lock:{node}", msgspec.msgpack.encode(payload.lock))
         elif isinstance(payload, NotesChanged):
             self._memory.put(f"notes:{node}", msgspec.msgpack.encode(payload.notes))
-        elif isinstance(payload, StageSeen) and self._has_console(node):
+        if node not in self._store.states:  # its lock and notes are restored when our inventory gets the node
+            return
+        if isinstance(payload, StageSeen) and self._has_console(node):
             return
         self.is_applying_remote_fact = True
         try:
