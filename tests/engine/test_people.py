@@ -6,6 +6,7 @@ import asyncio
 import dataclasses
 import json
 import os
+import socket
 import sqlite3
 import subprocess
 import sys
@@ -22,7 +23,7 @@ from plasmatui.bmc.controller import BmcError
 from plasmatui.cli import bundle
 from plasmatui.client import NOBODY, EngineClient, EngineError, EngineUnreachableError, connect
 from plasmatui.engine.process.process_setup import EngineStartError
-from plasmatui.engine.server.access import AccessRefusedError, Gatekeeper, Peer
+from plasmatui.engine.server.access import AccessRefusedError, Gatekeeper, Peer, peer_of
 from plasmatui.inventory.inventory import Access, Inventory
 from plasmatui.journal import schema
 from plasmatui.model import wire
@@ -222,6 +223,19 @@ async def test_the_name_is_the_kernels(people: People, monkeypatch: pytest.Monke
         lines = await audit(client, nodes=("n1",))
     assert {line.by for line in lines} == {"olga"}
     assert all(line.client.startswith("cli ") and line.client.endswith("from 10.9.8.7") for line in lines)
+
+
+@pytest.mark.skipif(os.getuid() != 0, reason="only root can choose its groups")
+@pytest.mark.parametrize("groups", [(), (500, 501)])
+def test_the_groups_of_the_connecting_process_are_read(groups: tuple[int, ...]) -> None:
+    before = os.getgroups()
+    os.setgroups(groups)
+    try:
+        ours, theirs = socket.socketpair()
+    finally:
+        os.setgroups(before)
+    with ours, theirs:
+        assert peer_of(ours).gids == {os.getgid(), *groups}
 
 
 @pytest.mark.real_time

@@ -24,7 +24,7 @@ LOOKUP_TIMEOUT = 5.0
 
 _UCRED = struct.Struct("3i")  # pid, uid, gid
 _SO_PEERGROUPS = 59  # Linux 4.13; asm-generic/socket.h
-_MAX_GROUPS = 4096
+_MAX_GROUPS = 256  # Python's getsockopt refuses a buffer of more than 1024 bytes
 
 
 @dataclass(frozen=True)
