@@ -45,7 +45,7 @@ from plasmatui.engine.operations.lifecycles import LifecycleTracker
 from plasmatui.engine.operations.next_step_checks import PlanChecks
 from plasmatui.engine.operations.pending_plans import PendingPlans
 from plasmatui.engine.operations.recorder import JournalRecorder
-from plasmatui.engine.operations.step_logs import StepLogs, prune_periodically
+from plasmatui.engine.operations.step_logs import StepLogs, highest_operation_number, prune_periodically
 from plasmatui.engine.process.crashing_jobs import CHECK_NAME, CrashingJobs
 from plasmatui.engine.process.engine_status import EngineDescription
 from plasmatui.engine.process.idleness import IdleTimer
@@ -429,7 +429,11 @@ class Engine:
         journal = SqliteJournal(paths.journal, early_problems.append)
         journal_loss = describe_missing_journal(paths)
         await journal.open()
-        engine = cls(paths, inventory, backend, journal, await journal.read_last_numbers(), idle, shared_store)
+        numbers = await journal.read_last_numbers()
+        # The logs and jobs of operations outlive a lost journal.
+        highest_on_disk = await asyncio.to_thread(highest_operation_number, (paths.operations, paths.jobs))
+        numbers.last_operation = max(numbers.last_operation, highest_on_disk)
+        engine = cls(paths, inventory, backend, journal, numbers, idle, shared_store)
         journal.on_problem = engine._on_journal_problem
         if journal_loss:
             engine.lost_journal.record_loss(journal_loss)

@@ -34,3 +34,14 @@ async def test_notice_stands_on_every_command_until_it_is_acknowledged(command, 
     await running.close()
     await start()
     assert "acknowledge" not in (await command("nodes"))[1]
+
+
+@pytest.mark.parametrize("folder", ["operations", "jobs"])
+async def test_a_new_operation_does_not_inherit_the_files_of_a_lost_one(command, start, folder):
+    running = await start()
+    await running.close()
+    (getattr(running.paths, folder) / "7").mkdir(parents=True)
+    running.paths.journal.unlink()
+    running = await start()
+    await command("power on n1 -y")
+    assert list(running.engine._store.operations) == [8]

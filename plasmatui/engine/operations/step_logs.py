@@ -184,6 +184,11 @@ def prune_by_bytes(directory: Path, unfinished: frozenset[int]) -> None:
     prune_by_count(directory, unfinished, kept)
 
 
+def highest_operation_number(directories: Iterable[Path]) -> int:
+    """Return the highest number of an operation that has files in one of `directories`, or 0."""
+    return max((number for directory in directories for number in _operation_numbers_in(directory)), default=0)
+
+
 def _operation_numbers_in(directory: Path) -> list[int]:
     try:
         return sorted(int(entry.name) for entry in directory.iterdir() if entry.name.isdecimal())
