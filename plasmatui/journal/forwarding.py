@@ -14,13 +14,17 @@ from plasmatui.model.event import AuditLine, Event, FindingCleared, FindingRaise
 MAX_BATCH_ROWS: Final = 500
 """Most audit lines, and most findings, that are read at once."""
 
+CONNECTION_SOURCE: Final = "connection"
+"""Source of the events that record the findings of a BMC's or a console's connection. They have no text."""
+
 _SELECT_AUDIT_SQL: Final = (
     "SELECT number, wall, actor, node, text, result, uid, client, operation, before, after FROM audit "
     "WHERE number > ? ORDER BY number LIMIT ?"
 )
-# An event without text repeats a finding that is known already.
+# Any other event without text repeats a finding that is known already.
 _SELECT_FINDINGS_SQL: Final = (
-    "SELECT number, payload FROM events WHERE number > ? AND kind IN (?, ?) AND text != '' ORDER BY number LIMIT ?"
+    "SELECT number, payload FROM events WHERE number > ? AND kind IN (?, ?) AND (text != '' OR source = ?) "
+    "ORDER BY number LIMIT ?"
 )
 _FINDING_EVENT_KINDS: Final = (FindingRaised.__struct_config__.tag, FindingCleared.__struct_config__.tag)
 _EVENT_DECODER: Final = msgspec.msgpack.Decoder(Event)
@@ -49,7 +53,7 @@ async def read_batch_after(journal: SqliteJournal, position: ForwardingPosition)
             AuditLine(*row) for row in connection.execute(_SELECT_AUDIT_SQL, (position.audit, MAX_BATCH_ROWS))
         )
         rows = connection.execute(
-            _SELECT_FINDINGS_SQL, (position.event, *_FINDING_EVENT_KINDS, MAX_BATCH_ROWS)
+            _SELECT_FINDINGS_SQL, (position.event, *_FINDING_EVENT_KINDS, CONNECTION_SOURCE, MAX_BATCH_ROWS)
         ).fetchall()
         (newest,) = connection.execute("SELECT COALESCE(MAX(number), 0) FROM events").fetchone()
         end = ForwardingPosition(

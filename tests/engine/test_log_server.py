@@ -11,9 +11,9 @@ from plasmatui.inventory.inventory import InventoryError, LogServer
 from plasmatui.inventory.loader import load
 from plasmatui.journal.forwarding import MAX_BATCH_ROWS, ForwardingBatch, ForwardingPosition
 from plasmatui.model import wire
-from plasmatui.model.event import AuditLine, FindingCleared, FindingRaised
-from plasmatui.model.node import Finding
-from plasmatui.model.words import Severity
+from plasmatui.model.event import AuditLine, BmcChanged, FindingCleared, FindingRaised
+from plasmatui.model.node import BmcState, Finding
+from plasmatui.model.words import BmcStatus, Severity
 from tests.engine.conftest import until
 from tests.engine.fakes import rack
 from tests.unit.remote.opensshd import free_port
@@ -79,6 +79,20 @@ async def test_audit_and_findings_are_sent_once(start, listener, logged):
     assert [(each["cluster"], each["node"]) for each in listener.fields("audit")] == [("lab", "n1")]
     assert [(each["node"], each["cause"]) for each in listener.fields("finding")] == [("n2", "It panicked.")]
     assert [line.split()[0] for line in listener.lines] == ["<85>1", "<27>1", "<30>1"]
+
+
+async def test_the_finding_of_an_unreachable_bmc_is_sent_once(start, listener, logged):
+    await listener.start()
+    store = (await start(inventory=logged)).engine._store
+    for message in ("no answer", "still no answer"):
+        store.apply_event(
+            "n2", "test", BmcChanged(BmcState(BmcStatus.WAITING, finding="bmc-unreachable", message=message))
+        )
+    store.apply_event("n2", "test", BmcChanged(BmcState(BmcStatus.UP)))
+    await asyncio.sleep(30)
+    about = {"cluster": "lab", "node": "n2", "id": "bmc-unreachable"}
+    assert [{key: each[key] for key in about} for each in listener.fields("finding")] == [about]
+    assert listener.fields("resolved") == [{"type": "resolved", **about}]
 
 
 async def test_a_server_that_was_away_gets_everything_from_the_next_engine(start, listener, logged):

@@ -16,14 +16,18 @@ from plasmatui.engine.state.change_batch import MAX_KEPT_EVENTS, ChangeBatch
 from plasmatui.engine.state.event_text import describe_event
 from plasmatui.engine.state.reducer import ROUTINE_EVENT_TEXTS, persistent_node_state, persistent_service_state, reduce
 from plasmatui.inventory.ranges import fold
+from plasmatui.journal.forwarding import CONNECTION_SOURCE
 from plasmatui.model import wire
 from plasmatui.model.boot import BootTimeline, SourceState, UnknownClient
 from plasmatui.model.event import (
     OF_FINDINGS,
     AuditLine,
+    BmcChanged,
+    ConsoleChanged,
     Event,
     EventLine,
     FactsSeen,
+    FindingCleared,
     FindingRaised,
     GroupsSeen,
     LifecycleChanged,
@@ -41,7 +45,7 @@ from plasmatui.model.health import GroupState, HealthLook, NodeServices, NodeSys
 from plasmatui.model.node import Finding, Node, NodeState, StageState
 from plasmatui.model.operation import NOWHERE, NodeRecord, OperationRecord, Origin
 from plasmatui.model.rows import Rows, settled, since, summarized, tally_of
-from plasmatui.model.words import Health, Lifecycle
+from plasmatui.model.words import BmcStatus, ConsoleStatus, Health, Lifecycle
 from plasmatui.text import clean_line
 
 CHANGE_SET_INTERVAL = 0.1
@@ -189,6 +193,20 @@ class Store:
             self._update_removed_from_raft(event.node)
         if isinstance(event.payload, FactsSeen):
             self._on_facts_seen(event.node, event.payload)
+        elif isinstance(event.payload, BmcChanged | ConsoleChanged):
+            is_connected = event.payload.state.status in (BmcStatus.UP, ConsoleStatus.OPEN)
+            self._record_connection_findings(before, after, is_connected=is_connected)
+
+    def _record_connection_findings(self, before: NodeState, after: NodeState, *, is_connected: bool) -> None:
+        """Write the findings that a change of a connection has ended or raised to the journal, for the log server."""
+        for finding in before.findings:
+            if after.finding(finding.id) is None:
+                self._write_to_journal_only(
+                    after.name, FindingCleared(finding.id, repaired=is_connected), CONNECTION_SOURCE
+                )
+        for finding in after.findings:
+            if before.finding(finding.id) is None:
+                self._write_to_journal_only(after.name, FindingRaised(finding), CONNECTION_SOURCE)
 
     def _on_facts_seen(self, node: str, facts: FactsSeen) -> None:
         if facts.identity is not None:
