@@ -81,6 +81,15 @@ async def test_audit_and_findings_are_sent_once(start, listener, logged):
     assert [line.split()[0] for line in listener.lines] == ["<85>1", "<27>1", "<30>1"]
 
 
+async def test_a_warning_that_becomes_an_error_is_sent_again(start, listener, logged):
+    await listener.start()
+    store = (await start(inventory=logged)).engine._store
+    for severity in (Severity.WARNING, Severity.WARNING, Severity.ERROR):
+        store.apply_event("n2", "test", FindingRaised(Finding("service-unhealthy", severity, "Ill.", "Look.", 1.0)))
+    await asyncio.sleep(30)
+    assert [each["severity"] for each in listener.fields("finding")] == ["warning", "error"]
+
+
 async def test_the_finding_of_an_unreachable_bmc_is_sent_once(start, listener, logged):
     await listener.start()
     store = (await start(inventory=logged)).engine._store

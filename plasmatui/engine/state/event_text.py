@@ -215,7 +215,7 @@ def _describe_cordon_change(state: NodeState, after: WorkloadFacts) -> str:
 def _finding_signature(finding: Finding) -> tuple[object, ...]:
     """Return the values whose change makes a finding worth a new event line.
 
-    These are its id, its parts and their severity levels.
+    These are its id, its severity, its parts and their severity levels.
     """
     levels = [part.level for part in finding.subjects] if finding.parts else []
-    return finding.id, finding.parts, levels
+    return finding.id, finding.severity, finding.parts, levels
