@@ -188,7 +188,7 @@ async def test_a_broken_connection_leaves_the_moment_where_it_is(cockpit, world)
         ui.world.lose()
         await ui.settle(lambda: "engine not connected" in ui.text())
         ui.world.down = False
-        ui.context.link.retry()
+        ui.context.link.reconnect_now()
         await at(ui, "22:01:20")
         assert "12 off" in ui.text()
         await go(ui, "now")

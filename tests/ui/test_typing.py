@@ -39,7 +39,7 @@ class Hands:
             self.done = done
             self.cancelled = False
 
-        def key(self) -> None:
+        def record_key_press(self) -> None:
             """The wait begins anew."""
 
         def cancel(self) -> None:

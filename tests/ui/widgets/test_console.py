@@ -73,7 +73,7 @@ async def settle(pilot: Pilot[None]) -> None:
 
 
 async def test_a_tall_pane_shows_scrollback_above_the_screen() -> None:
-    view = Watched("n1", vt=TerminalEmulator(40, 5))
+    view = Watched("n1", emulator=TerminalEmulator(40, 5))
     app = ConsoleApp(view)
     async with app.run_test(size=(40, 10)) as pilot:
         view.feed(numbered(0, 20))
@@ -82,7 +82,7 @@ async def test_a_tall_pane_shows_scrollback_above_the_screen() -> None:
 
 
 async def test_a_small_pane_shows_the_part_with_the_cursor_and_wraps() -> None:
-    view = Watched("n1", vt=TerminalEmulator(80, 25))
+    view = Watched("n1", emulator=TerminalEmulator(80, 25))
     app = ConsoleApp(view)
     async with app.run_test(size=(20, 4)) as pilot:
         view.feed(b"\x1b[10;1Hshort\r\n" + b"0123456789" * 7 + b"\r\nend")
@@ -91,7 +91,7 @@ async def test_a_small_pane_shows_the_part_with_the_cursor_and_wraps() -> None:
 
 
 async def test_lines_wrap_between_words_unless_that_takes_another_row() -> None:
-    view = Watched("n1", vt=TerminalEmulator(80, 25))
+    view = Watched("n1", emulator=TerminalEmulator(80, 25))
     async with ConsoleApp(view).run_test(size=(20, 4)) as pilot:
         view.feed(b"worker/initrd... No such file\r\nfits in two rows-only-if-cut-in-a-word-")
         await settle(pilot)
@@ -99,7 +99,7 @@ async def test_lines_wrap_between_words_unless_that_takes_another_row() -> None:
 
 
 async def test_nothing_moves_under_a_reader_who_paged_back() -> None:
-    view = Watched("n1", vt=TerminalEmulator(40, 10))
+    view = Watched("n1", emulator=TerminalEmulator(40, 10))
     app = ConsoleApp(view)
     async with app.run_test(size=(40, 10)) as pilot:
         view.focus()
@@ -122,7 +122,7 @@ async def test_nothing_moves_under_a_reader_who_paged_back() -> None:
 
 
 async def test_one_typed_character_refreshes_its_cell_only() -> None:
-    view = Watched("n1", vt=TerminalEmulator(40, 10))
+    view = Watched("n1", emulator=TerminalEmulator(40, 10))
     app = ConsoleApp(view)
     async with app.run_test(size=(40, 10)) as pilot:
         view.feed(b"login: ")
@@ -134,7 +134,7 @@ async def test_one_typed_character_refreshes_its_cell_only() -> None:
 
 
 async def test_a_hidden_pane_neither_emulates_nor_draws_and_catches_up() -> None:
-    view, other = Watched("n1", vt=TerminalEmulator(40, 10)), Watched("n2", vt=TerminalEmulator(40, 10))
+    view, other = Watched("n1", emulator=TerminalEmulator(40, 10)), Watched("n2", vt=TerminalEmulator(40, 10))
     app = ConsoleApp(view, other)
     async with app.run_test(size=(80, 10)) as pilot:
         view.display = False
@@ -156,7 +156,7 @@ async def test_a_hidden_pane_neither_emulates_nor_draws_and_catches_up() -> None
 
 
 async def test_what_a_hidden_pane_keeps_is_bounded_and_the_loss_is_said() -> None:
-    view = Watched("n1", vt=TerminalEmulator(60, 10))
+    view = Watched("n1", emulator=TerminalEmulator(60, 10))
     app = ConsoleApp(view)
     async with app.run_test(size=(60, 10)) as pilot:
         view.display = False
@@ -177,7 +177,7 @@ async def test_what_a_hidden_pane_keeps_is_bounded_and_the_loss_is_said() -> Non
 
 
 async def test_hostile_bytes_reach_no_strip_and_no_title() -> None:
-    view = Watched("evil\x1b]0;x\x07[red]", vt=TerminalEmulator(60, 10))
+    view = Watched("evil\x1b]0;x\x07[red]", emulator=TerminalEmulator(60, 10))
     app = ConsoleApp(view)
     async with app.run_test(size=(60, 10)) as pilot:
         view.feed(
@@ -193,7 +193,7 @@ async def test_hostile_bytes_reach_no_strip_and_no_title() -> None:
 
 
 async def test_search_marks_hits_and_walks_through_them() -> None:
-    view = Watched("n1", vt=TerminalEmulator(40, 10))
+    view = Watched("n1", emulator=TerminalEmulator(40, 10))
     app = ConsoleApp(view)
     async with app.run_test(size=(40, 10)) as pilot:
         view.feed(numbered(0, 100) + b"\r\nERROR here" + numbered(100, 200) + b"\r\nan error")
@@ -229,7 +229,7 @@ async def test_keys_go_to_the_owner_only_while_writing(data: bytes) -> None:
 
 
 async def test_typing_goes_back_to_the_newest_lines() -> None:
-    view = Watched("n1", vt=TerminalEmulator(40, 10))
+    view = Watched("n1", emulator=TerminalEmulator(40, 10))
     app = ConsoleApp(view)
     async with app.run_test(size=(40, 10)) as pilot:
         view.feed(numbered(0, 100))
@@ -243,7 +243,7 @@ async def test_typing_goes_back_to_the_newest_lines() -> None:
 
 
 async def test_the_cursor_is_drawn_only_while_writing() -> None:
-    view = Watched("n1", vt=TerminalEmulator(40, 10))
+    view = Watched("n1", emulator=TerminalEmulator(40, 10))
     app = ConsoleApp(view)
     async with app.run_test(size=(40, 10)) as pilot:
         view.feed(b"login: ")
@@ -255,7 +255,7 @@ async def test_the_cursor_is_drawn_only_while_writing() -> None:
 
 
 async def test_a_preview_shows_the_last_lines_that_hold_text() -> None:
-    view = Watched("n1", vt=TerminalEmulator(40, 25), preview=True)
+    view = Watched("n1", emulator=TerminalEmulator(40, 25), preview=True)
     app = ConsoleApp(view)
     async with app.run_test(size=(40, 3)) as pilot:
         view.feed(b"one\r\n\r\ntwo\r\n\r\n\r\nthree\r\nfour\r\n\r\n")
@@ -264,7 +264,7 @@ async def test_a_preview_shows_the_last_lines_that_hold_text() -> None:
 
 
 async def test_what_came_before_the_first_screen_is_shown() -> None:
-    view = Watched("n1", vt=TerminalEmulator(40, 10))
+    view = Watched("n1", emulator=TerminalEmulator(40, 10))
     view.feed(b"early")
     async with ConsoleApp(view).run_test(size=(40, 10)) as pilot:
         await settle(pilot)
@@ -326,7 +326,7 @@ async def test_arrows_follow_the_mode_that_the_machine_set() -> None:
 
 
 async def test_colours_of_the_machine_and_of_the_theme() -> None:
-    view = Watched("n1", vt=TerminalEmulator(40, 10))
+    view = Watched("n1", emulator=TerminalEmulator(40, 10))
     app = ConsoleApp(view)
     async with app.run_test(size=(40, 10)) as pilot:
         view.feed(b"plain \x1b[31mred\x1b[0m \x1b[1;7mloud")
@@ -344,7 +344,7 @@ async def test_colours_of_the_machine_and_of_the_theme() -> None:
 
 
 async def test_a_pane_on_another_screen_waits_until_that_is_shown() -> None:
-    view = Watched("n1", vt=TerminalEmulator(40, 10))
+    view = Watched("n1", emulator=TerminalEmulator(40, 10))
     app = ConsoleApp(view)
     async with app.run_test(size=(40, 10)) as pilot:
         await app.push_screen(Screen())

@@ -119,13 +119,15 @@ def test_an_id_that_was_altered_is_not_moved() -> None:
 
 sizes = st.none() | st.integers(0, 9000)
 vms_ = st.lists(
-    st.builds(Vm, id=st.uuids().map(str), node=st.sampled_from(["node01", "node02", ""]), memory=sizes, cores=sizes),
+    st.builds(
+        Vm, id=st.uuids().map(str), node=st.sampled_from(["node01", "node02", ""]), memory_mib=sizes, cores=sizes
+    ),
     max_size=12,
     unique_by=lambda vm: vm.id,
 )
 rooms = st.lists(
     st.builds(
-        NodeVmCapacity, node=st.sampled_from(["node01", "node02", "node03", "node04"]), memory=sizes, cores=sizes
+        NodeVmCapacity, node=st.sampled_from(["node01", "node02", "node03", "node04"]), memory_mib=sizes, cores=sizes
     ),
     max_size=4,
     unique_by=lambda each: each.node,

@@ -21,7 +21,7 @@ POINTER = re.compile(
     r"`plasmatui\s+help\s+([a-z0-9_/#\s-]+)`|plasmatui help ([a-z0-9_/#-]+(?: [a-z0-9_-]+)*)(?=$|\)|  )", re.M
 )
 FILE_OF_A_PAGE = re.compile(r"(?<![\w/-])docs/[\w/-]+\.md")
-MAY_NAME_A_FILE = {"pages.py", "keysdoc.py"}
+MAY_NAME_A_FILE = {"manual_pages.py", "keysdoc.py"}
 """The first has the released value of a JSON key, and the second says to developers where its page is written."""
 
 

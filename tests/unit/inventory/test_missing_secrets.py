@@ -29,23 +29,25 @@ def site(tmp_path):
 def test_a_clone_keeps_the_hash_of_the_console_password(site):
     _write_console_password(site)
     hashed = (site.flake / "console.hash").read_text()
-    shutil.rmtree(site.passwords)
+    shutil.rmtree(site.passwords_directory)
     assert "This host lacks it" in _write_console_password(site)
     assert (site.flake / "console.hash").read_text() == hashed
-    assert not site.passwords.exists()
+    assert not site.passwords_directory.exists()
 
 
 def test_new_console_password_replaces_the_hash_and_keeps_the_password_that_the_nodes_still_have(site):
     _write_console_password(site)
-    hashed, old = (site.flake / "console.hash").read_text(), (site.passwords / "console").read_text()
+    hashed, old = (site.flake / "console.hash").read_text(), (site.passwords_directory / "console").read_text()
     assert "replaces another one" in _write_console_password(site, renew=True)
     assert (site.flake / "console.hash").read_text() != hashed
-    assert [(each.read_text(), each.stat().st_mode & 0o077) for each in site.passwords.glob("*.old")] == [(old, 0)]
+    assert [(each.read_text(), each.stat().st_mode & 0o077) for each in site.passwords_directory.glob("*.old")] == [
+        (old, 0)
+    ]
 
 
 def test_check_compares_the_password_with_its_hash_however_an_editor_has_saved_it(site):
     _write_console_password(site)
-    file = site.passwords / "console"
+    file = site.passwords_directory / "console"
     file.write_bytes(f"{file.read_text().strip()}\r\n".encode("utf-16"))
     assert str(file) not in str(check(site.inventory, [CONSOLE_PASSWORD_CHECK]).warnings)
     file.write_text("Another-0ne\n")

@@ -33,7 +33,7 @@ def test_seen():
     assert command_line(order, ("n1",)) == "plasmatui blink n1 --times 5"
     assert role_of_order(order) == "operator"
     assert BY_ID["nodes.blink"].word == "blink SET"
-    assert real_commands().call(["blink", "n1"], ()).has_dialog
+    assert real_commands().prepare_invocation(["blink", "n1"], ()).has_dialog
     request = wire.StartOrder(order, ("n1",))
     assert msgspec.json.decode(msgspec.json.encode(request), type=wire.StartOrder) == request
 """

@@ -21,7 +21,7 @@ async def started(script):
 
 async def test_it_reads_answers_from_its_controlling_terminal():
     program, task, output = await started('echo ready; read answer </dev/tty; echo "got $answer"; exit 3')
-    program.type(b"y\r")
+    program.send_input(b"y\r")
     assert await task == 3
     assert b"got y" in await output.read(1000)
 

@@ -34,7 +34,9 @@ def log_at(path: Path, at: float) -> OperationLogReader:
     async def ask(body: wire.AskOperationLog) -> wire.OperationLog:
         return wire.OperationLog(*step_output.read_page(path, body.offset))
 
-    return OperationLogReader(cast(Any, SimpleNamespace(store=SimpleNamespace(at=at), ask=ask)), 7, "node01")
+    return OperationLogReader(
+        cast(Any, SimpleNamespace(store=SimpleNamespace(shown_past_time=at), ask=ask)), 7, "node01"
+    )
 
 
 @pytest.mark.parametrize(("at", "last"), [(0.0, 299), (1100.5, 100), (1000.0, 0), (900.0, None)])

@@ -66,13 +66,16 @@ def test_no_earlier_rule_hides_the_example_of_a_rule():
 
 @pytest.mark.parametrize(("cause", "example"), EXAMPLES)
 def test_example_of_a_cause_raises_its_finding(cause, example):
-    if cause.written.by == "bmc":
+    if cause.definition.by == "bmc":
         assert RULES.cause_by_code[RULES.cause_of_bmc_event(example)] is cause
         return
-    console = io.BytesIO(f"{BEFORE[cause.written.by]}{example}\n".encode())
+    console = io.BytesIO(f"{BEFORE[cause.definition.by]}{example}\n".encode())
     ((boot,),) = read_boots_from_files([Path("-")], console, print, print).values()
     finding = boot.findings[0]
-    assert (finding.id, finding.remedy) == (cause.entry.id, cause.written.remedy or cause.entry.remedy)
+    assert (finding.id, finding.remedy) == (
+        cause.finding_entry.id,
+        cause.definition.remedy or cause.finding_entry.remedy,
+    )
     assert example.strip() in finding.evidence[0]
 
 

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import importlib
 import pkgutil
+import re
 from pathlib import Path
 
 import pytest
@@ -85,7 +86,7 @@ def test_memory_is_bounded(format_: str, monkeypatch: pytest.MonkeyPatch) -> Non
     """Many clients, processes, hosts and programs leave no more behind than a fixed number of them."""
     for module in pkgutil.iter_modules(parsers.__path__, f"{parsers.__name__}."):
         for name in vars(importlib.import_module(module.name)):
-            if name.endswith("_KEPT"):
+            if re.fullmatch(r"_?MAX_(TRANSACTIONS|(TRACKED|CACHED)_\w+)", name):
                 monkeypatch.setattr(f"{module.name}.{name}", 8)
     parser = make_parser(format_, "log", reference_time=REFERENCE)
     for number in range(400):

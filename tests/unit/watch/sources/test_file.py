@@ -201,7 +201,7 @@ async def test_begins_at_a_time(tmp_path: Path) -> None:
     def stamp(raw: bytes) -> float | None:
         return float(raw.split()[0]) if raw[:1].isdigit() else None
 
-    reader = source(path, collector, start=9000.0, stamp=stamp)
+    reader = source(path, collector, start=9000.0, parse_line_time=stamp)
     reader.start()
     await until(lambda: len(collector.lines) == 2 * 3 * 2000)
     await reader.close()
@@ -211,7 +211,7 @@ async def test_begins_at_a_time(tmp_path: Path) -> None:
 async def test_unfinished_lines_wait_and_then_come(tmp_path: Path) -> None:
     path, collector = tmp_path / "a.log", Collector()
     path.write_bytes(b"one\r\ntw")
-    reader = source(path, collector, patience=0.3)
+    reader = source(path, collector, partial_line_timeout=0.3)
     reader.start()
     await until(lambda: collector.raws == [b"one"])
     append(path, b"o \xff\xc3\nthree")
