@@ -58,9 +58,10 @@ async def find_system(http: RedfishHttp, wanted: str) -> str:
         bodies = await _read_answering_systems(http, paths)
         powered = [path for path, body in bodies.items() if parse.object_at(body, "Actions", "#ComputerSystem.Reset")]
         hosts = [path for path in powered if parse.text_at(bodies[path], "SystemType") in ("", "Physical")]
-        for found in (powered, hosts):  # a DPU also has a power switch, but reports its type
-            if len(found) == 1:
-                return found[0]
+        if len(hosts) == 1:  # a DPU also has a power switch, but reports its type
+            return hosts[0]
+        if len(powered) == 1 and all(bodies.get(path) for path in paths):  # an unreadable system may be the host
+            return powered[0]
     if wanted:
         for path in paths:
             body = await read_optional(http, path)

@@ -383,3 +383,17 @@ async def test_the_types_of_a_restart_may_stand_in_a_resource_of_their_own(
     stub.on("POST", reset, Reply(204))
     await make().restart()
     assert stub.seen("POST")[-1].body == sent
+
+
+@pytest.mark.parametrize("status", [500, 503])
+async def test_dpu_is_not_taken_for_a_host_that_cannot_be_read(stub, make, status):
+    dpu = "/redfish/v1/Systems/Dpu"
+    stub.resources["/redfish/v1/Systems"]["Members"].append({"@odata.id": dpu})
+    stub.resources[dpu] = {"SystemType": "DPU", "PowerState": "Off", "Actions": stub.system["Actions"]}
+    stub.system["PowerState"] = "On"
+    stub.on("GET", SYSTEM, error(status))
+    bmc = make()
+    with pytest.raises(BmcError):
+        await bmc.power()
+    stub.handlers.clear()
+    assert await bmc.power() is Power.ON
