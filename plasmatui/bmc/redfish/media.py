@@ -113,7 +113,11 @@ async def eject(http: RedfishHttp, system: parse.ComputerSystem, url: str = "", 
 
     If `url` is given, eject only the image with its file name, and skip the `foreign` drives and those attached in the
     BMC's web console.
+
+    Raises:
+        BmcError: the BMC refuses, or the image may be in a drive that cannot be read.
     """
+    has_ejected = False
     for path, drive in await _read_cd_drives(http, system):
         ours = (
             path not in foreign
@@ -122,6 +126,9 @@ async def eject(http: RedfishHttp, system: parse.ComputerSystem, url: str = "", 
         )
         if _has_medium(drive) and (ours or not url):
             await _call_drive_action(http, path, drive, _EJECT_ACTION, {"Image": None, "Inserted": False})
+            has_ejected = True
+    if not has_ejected and (why := next(iter(http.read_errors.values()), "")):
+        raise BmcError("rejected", f"{http.message_prefix}: nothing was ejected, because a read failed: {why}")
 
 
 async def has_image(http: RedfishHttp, system: parse.ComputerSystem) -> bool:

@@ -223,3 +223,16 @@ async def test_an_image_from_another_url_is_ejected_from_a_drive_that_must_be_em
     )
     await make().set_boot_device(FROM_ISO)
     assert stub.system["Boot"][TARGET_PROPERTY] == "Cd"
+
+
+@pytest.mark.parametrize("image", ["", ISO])
+@pytest.mark.parametrize("path", [MANAGER, MEDIA, f"{MEDIA}/Cd"])
+async def test_unreadable_drive_does_not_count_as_ejected(stub, make, path, image):
+    drives(stub, Cd={"Inserted": True, "Image": ISO}, Floppy={"MediaTypes": ["Floppy"]})
+    bmc = make()
+    stub.on("GET", path, error(500))
+    with pytest.raises(BmcError, match=r"nothing was ejected.*HTTP 500"):
+        await bmc.set_boot_device(BootDevice(Device.NONE, image=image))
+    stub.handlers["GET", f"{MEDIA}/Floppy"] = stub.handlers.pop(("GET", path))
+    await bmc.set_boot_device(BootDevice(Device.NONE, image=image))
+    assert stub.seen("POST", f"{MEDIA}/Cd/Actions/EjectMedia")
