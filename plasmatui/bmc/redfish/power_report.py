@@ -48,12 +48,14 @@ _EVENT_BY_VENDOR_MESSAGE: Final = {
 
 
 async def read_power_report(http: RedfishHttp, system: parse.ComputerSystem) -> PowerReport:
-    """Return the system's `PowerReport`. Raises `BmcError` if a log exists and cannot be read."""
+    """Return the system's `PowerReport`. Raises `BmcError` if its chassis or log exists and cannot be read."""
     chassis = await system_queries.read_first_chassis(http, system)
+    if not chassis and (why := next(iter(http.read_errors.values()), "")):  # its lid may be open
+        raise BmcError("rejected", f"{http.message_prefix}: its chassis could not be read: {why}")
     try:
         entries = await logs.read_newest_entries(http, system)
     except BmcError as error:
-        if error.id != "unsupported":
+        if error.id != "unsupported" or http.read_errors:
             raise
         entries = []
     records = tuple(

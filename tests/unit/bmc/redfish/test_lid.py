@@ -4,9 +4,11 @@ from dataclasses import replace
 
 import pytest
 
+from plasmatui.bmc.controller import BmcError
 from plasmatui.bmc.redfish.controller import RedfishController
 from plasmatui.bmc.redfish.tls import TlsContexts
 from plasmatui.model.power_report import ChassisFlag
+from tests.unit.bmc.redfish.stub import error
 
 OWN, ENCLOSURE = "/redfish/v1/Chassis/1", "/redfish/v1/Chassis/Enclosure"
 
@@ -26,3 +28,16 @@ async def test_only_the_own_chassis_of_a_running_machine_shows_what_is_usual(stu
     finally:
         await bmc.close()
     assert usual == expected
+
+
+@pytest.mark.parametrize("path", [OWN, f"{OWN}/LogServices"])
+async def test_unreadable_chassis_or_log_gives_no_power_report(stub, make, path):
+    stub.resources[OWN] = {
+        "PhysicalSecurity": {"IntrusionSensor": "HardwareIntrusion"},
+        "LogServices": {"@odata.id": f"{OWN}/LogServices"},
+    }
+    bmc = make()
+    assert (await bmc.power_report()).flags == {ChassisFlag.INTRUSION: True}
+    stub.on("GET", path, error(500))
+    with pytest.raises(BmcError, match="HTTP 500"):
+        await bmc.power_report()
