@@ -62,7 +62,9 @@ class ConsoleStream:
         if last_line:
             why = private.quote_private_text(f"{why}: ", last_line) if is_private else f"{why}: {last_line}"
         message = f"{self.message_prefix} {why}"
-        held = _IN_USE_RE.search(self._output_tail) is not None
+        # A slow refusal is short. Longer output is the machine's, which may have the same words.
+        may_be_refusal = self._early_failure is not None or len(self._output_tail) < _TAIL_BYTES
+        held = may_be_refusal and _IN_USE_RE.search(self._output_tail) is not None
         if self._early_failure is not None:
             self._early_failure.set_result(BmcError("sol-in-use" if held else "console-silent", message))
         else:

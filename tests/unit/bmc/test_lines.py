@@ -207,3 +207,21 @@ async def test_a_console_that_is_there_only_while_the_machine_is_on(
     powers.news.set()
     await until(lambda: b"BIOS" in heard)
     await keeper.close()
+
+
+@pytest.mark.parametrize(
+    ("output", "id_"),
+    [
+        (b"Port already in use\r\nConnection to ts01 closed.\r\n", "sol-in-use"),
+        (b"[  OK  ] Stopped target.\r\n" * 20 + b"Logical volume in use.\r\nreboot: Power down\r\n", "bmc-reset"),
+    ],
+    ids=["late refusal", "shutdown"],
+)
+async def test_the_machine_s_own_output_is_no_refusal(monkeypatch: pytest.MonkeyPatch, output: bytes, id_: str) -> None:
+    monkeypatch.setattr(console_stream, "MIN_OPEN_SECONDS", 0.0)
+    ends: list[str] = []
+    stream = console_stream.ConsoleStream("n1: console", lambda _: None, lambda why, _: ends.append(why))
+    await stream.wait_until_open()
+    stream.on_output(output)
+    stream.report_end("ended")
+    assert ends == [id_]
