@@ -102,7 +102,7 @@ class SshConsoleSource:
             ConsoleStream(self._message_prefix, on_data, on_down), self._console_settings.host_key is False, self._node
         )
         try:
-            opened.shell = await self._connect(password, opened.on_output, opened.stream.report_end)
+            opened.shell = await self._connect(password, opened.on_output, opened.on_end)
             enter = self._console_settings.enter or (
                 LOGIN_IS_CONSOLE if self._console_settings.port == _OPENBMC_CONSOLE_PORT else ()
             )
@@ -231,6 +231,11 @@ class _ShellConsole:
             self._console_exit_timer = asyncio.get_running_loop().call_later(
                 CONSOLE_EXIT_DELAY, self._report_console_exit
             )
+
+    def on_end(self, why: str) -> None:
+        if not self._started:
+            self.stream.on_output(self._recent_output)  # the server's reason, or the echo of the user's `enter` line
+        self.stream.report_end(why, is_private=not self._started)
 
     def _report_console_exit(self) -> None:
         """Report the console as ended, because the BMC's prompt is back: further input would be commands to the BMC."""

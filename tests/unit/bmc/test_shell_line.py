@@ -163,3 +163,16 @@ async def test_unknown_prompt_is_not_taken_for_the_console(prompt: str) -> None:
     console, _, _ = await opened(bmc, enter=("none",))
     assert bmc.commands == []
     await console.close()
+
+
+@pytest.mark.parametrize(("reason", "id_"), [("Port 7 is in use", "sol-in-use"), ("No such port", "console-silent")])
+async def test_server_that_hangs_up_after_the_login_is_quoted(reason: str, id_: str) -> None:
+    async def hang_up(password: str, say: Callable[[bytes], None], end: Callable[[str], None]) -> Bmc:
+        say(f"{reason}\r\n".encode())
+        end("was closed")
+        return Bmc("", {})
+
+    line = SshConsoleSource("n1", BmcConsole(22, "admin", Secret(), "ssh", "10.0.0.1", enter=("none",)), hang_up)
+    with pytest.raises(BmcError, match=reason) as caught:
+        await line.open(lambda _: None, lambda *_: None, takeover=False)
+    assert caught.value.id == id_
