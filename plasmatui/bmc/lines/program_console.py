@@ -137,7 +137,8 @@ class _ProgramConsole:
 
     async def _terminate(self, process: asyncio.subprocess.Process) -> None:
         for number in (signal.SIGHUP, signal.SIGKILL):
-            with contextlib.suppress(ProcessLookupError):
+            # A program that became root's by sudo ends when its terminal is closed.
+            with contextlib.suppress(ProcessLookupError, PermissionError):
                 os.killpg(process.pid, number)
             with contextlib.suppress(TimeoutError):
                 async with asyncio.timeout(TERMINATE_TIMEOUT):

@@ -225,3 +225,16 @@ async def test_the_machine_s_own_output_is_no_refusal(monkeypatch: pytest.Monkey
     stream.on_output(output)
     stream.report_end("ended")
     assert ends == [id_]
+
+
+async def test_closing_a_program_that_sudo_runs_does_not_fail(monkeypatch: pytest.MonkeyPatch) -> None:
+    def refuse(group: int, number: int) -> None:
+        raise PermissionError
+
+    heard = Heard()
+    console = await heard.open(ProgramConsoleSource("n1", ("sh", "-c", "echo $$; exec cat")))
+    await until(lambda: b"\n" in heard.data)
+    monkeypatch.setattr(os, "killpg", refuse)
+    await console.close()
+    with pytest.raises(ProcessLookupError):
+        os.kill(int(heard.data), 0)
