@@ -127,7 +127,7 @@ async def test_nothing_acts_in_the_past(cockpit, world) -> None:
         asked = len(ui.world.asked)
         for action in ACTIONS:
             if action.changes_machine:
-                assert "viewing the past" in ui.context.disabled(action)
+                assert "viewing the past" in ui.context.why_disabled(action)
         await ui.press("P", "B", "D")
         assert ui.app.screen is ui.main
         assert sum("viewing the past" in each.text for each in ui.context.notices) == 3

@@ -71,7 +71,7 @@ def hands(monkeypatch: pytest.MonkeyPatch) -> Hands:
 async def write(ui: Cockpit, hands: Hands) -> None:
     await ui.press("c", "i")
     hands.rest()
-    await ui.settle(lambda: ui.main.view.tile.console.writing)
+    await ui.settle(lambda: ui.main.view.focused_console_tile.console.writing)
     await ui.type("ls")
     await ui.settle(lambda: ui.world.of(wire.ConsoleWrite))
 
@@ -191,7 +191,7 @@ async def test_after_somebody_took_over_esc_reads_on_and_i_takes_it_back(cockpit
         await choose(ui, hands, "i")
         assert "bert[/] (pts/4) has write access. Esc: keep watching, i: take over" in await box(ui)
         await choose(ui, hands, "i")
-        await ui.settle(lambda: ui.main.view.tile.console.writing)
+        await ui.settle(lambda: ui.main.view.focused_console_tile.console.writing)
         assert ui.world.of(wire.ConsolePen)[-1] == wire.ConsolePen("node01", take=True, steal=True)
         assert "Esc: " not in ui.text()
         sent = len(ui.world.of(wire.ConsoleWrite))
@@ -221,16 +221,16 @@ async def test_typing_goes_on_where_it_was(cockpit, hands: Hands) -> None:
         await ui.press("P", "y")
         assert "Another view opened." in await box(ui)
         await choose(ui, hands, "i")
-        await ui.settle(lambda: ui.main.view_name == "consoles" and ui.main.view.tile.console.writing)
+        await ui.settle(lambda: ui.main.view_name == "consoles" and ui.main.view.focused_console_tile.console.writing)
         assert ui.dialog is ui.main
-        assert ui.main.view.tile.node == "node01"
+        assert ui.main.view.focused_console_tile.node == "node01"
 
 
 async def test_a_click_on_another_tile_is_no_order_either(cockpit, hands: Hands) -> None:
     async with cockpit() as ui:
         await ui.press("2", "i")
         hands.rest()
-        await ui.settle(lambda: ui.main.view.tile.console.writing)
+        await ui.settle(lambda: ui.main.view.focused_console_tile.console.writing)
         await ui.pilot.click(ui.main.view.tiles[1].console)
         assert "You left node01 for node03. Esc: keep watching, i: type here" in await box(ui)
         await ui.type("Pry")
@@ -274,9 +274,9 @@ async def test_what_comes_in_one_go_with_i_is_dropped_and_that_is_said(cockpit, 
         await ui.press("enter")
         ui.app.post_message(events.Paste("rm -rf /\n"))
         await ui.settle()
-        assert not ui.main.view.tile.console.writing
+        assert not ui.main.view.focused_console_tile.console.writing
         hands.rest()
-        await ui.settle(lambda: ui.main.view.tile.console.writing)
+        await ui.settle(lambda: ui.main.view.focused_console_tile.console.writing)
         (toast,) = ui.toasts()
         assert toast == "Dropped the input right after i: 16 characters. You can type on node01 now."
         await ui.type("ls")
@@ -313,7 +313,7 @@ async def test_who_presses_i_and_waits_a_moment_loses_nothing(cockpit, hands: Ha
         await ui.type("Perl by")
         assert ui.dialog is ui.main
         slow.set()
-        await ui.settle(lambda: ui.main.view.tile.console.writing)
+        await ui.settle(lambda: ui.main.view.focused_console_tile.console.writing)
         await ui.type("te")
         await ui.settle(lambda: sent(ui.world) == b"Perl byte")
         assert not ui.toasts()
@@ -335,7 +335,7 @@ async def test_a_pause_begins_anew_with_each_key(cockpit) -> None:
 async def write_all(ui: Cockpit, hands: Hands) -> None:
     """Type on four consoles."""
     before = ui.dialog
-    ui.main.view.mark(("node01", "node02", "node03", "node04"))
+    ui.main.view.set_marked_nodes(("node01", "node02", "node03", "node04"))
     await ui.press("2", "a")
     await ui.settle(lambda: ui.dialog is not before)
     assert "Every key will go to all 4 machines" in ui.text()

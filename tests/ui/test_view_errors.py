@@ -27,11 +27,11 @@ async def broken_later(self, *_):
     ("owner", "method", "fault", "key"),
     [
         (HealthView, "action_column", broken, "right"),
-        (HealthView, "crumbs", broken, "x"),
+        (HealthView, "status_line_parts", broken, "x"),
         (HealthView, "on_node_grid_cursor_moved", broken, "down"),
-        (HealthView, "_look", broken_later, "ctrl+r"),
+        (HealthView, "_poll_services", broken_later, "ctrl+r"),
         (HealthView, "update_view", broken, ""),
-        (NodeGrid, "_build", broken, "down"),
+        (NodeGrid, "_build_row_strip", broken, "down"),
     ],
     ids=["action", "bars", "message", "worker", "timer", "drawing"],
 )

@@ -134,7 +134,7 @@ async def test_one_typed_character_refreshes_its_cell_only() -> None:
 
 
 async def test_a_hidden_pane_neither_emulates_nor_draws_and_catches_up() -> None:
-    view, other = Watched("n1", emulator=TerminalEmulator(40, 10)), Watched("n2", vt=TerminalEmulator(40, 10))
+    view, other = Watched("n1", emulator=TerminalEmulator(40, 10)), Watched("n2", emulator=TerminalEmulator(40, 10))
     app = ConsoleApp(view, other)
     async with app.run_test(size=(80, 10)) as pilot:
         view.display = False

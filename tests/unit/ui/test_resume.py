@@ -36,7 +36,9 @@ async def test_a_stop_in_the_middle_of_a_write_does_not_lock_the_screen() -> Non
     signal.signal(signal.SIGCONT, lambda *_: done.append("entered"))
     screen = SimpleNamespace(refresh=lambda layout: done.append("drawn"))
     frames = SimpleNamespace(invalidate=lambda: done.append("forgotten"))
-    app = SimpleNamespace(_driver=Driver(), is_exiting=False, is_terminal_lent=False, screen=screen, frame_differ=frames)
+    app = SimpleNamespace(
+        _driver=Driver(), is_exiting=False, is_terminal_lent=False, screen=screen, frame_differ=frames
+    )
     install_sigcont_handler(cast(Any, app))
     with writing:
         signal.raise_signal(signal.SIGCONT)
