@@ -292,10 +292,14 @@ class ConnectionOpener:
         return await self._open_via_jump(target, via, may_retry=False)  # the master connection may just have broken
 
     async def _fetch_host_key(self, target: SshTarget) -> asyncssh.SSHKey:
+        # A server has several keys. asyncssh would ask for the RSA key, which is not the one that a login meets.
+        algorithms = tuple(HostKeyChecker(target, KnownKeysOnly(), ()).algorithms)
         transport, _ = await self._open_transport(target)
         try:
             async with asyncio.timeout(self._connect_timeout):
-                key = await asyncssh.get_server_host_key(target.address, target.port, config=None, sock=transport.sock)
+                key = await asyncssh.get_server_host_key(
+                    target.address, target.port, config=None, sock=transport.sock, server_host_key_algs=algorithms
+                )
         except (asyncssh.Error, OSError, TimeoutError) as error:
             raise explain_connect_error(error, str(target), "", self._connect_timeout) from error
         finally:

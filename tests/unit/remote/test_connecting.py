@@ -311,3 +311,18 @@ def test_which_address() -> None:
     assert not target_of(
         replace(found, ssh=Ssh("root", sudo=True, given=frozenset(("user",)))), "a", TargetRole.SYSTEM
     ).sudo
+
+
+@pytest.mark.needs(SSHD)
+async def test_the_fingerprint_that_is_shown_is_of_the_key_that_a_login_meets(tmp_path: Path) -> None:
+    rsa = tmp_path / "rsa"
+    rsa.touch(0o600)
+    rsa.write_bytes(asyncssh.generate_private_key("ssh-rsa").export_private_key())
+    server = OpenSshd(tmp_path, [f"HostKey {rsa}"])
+    await server.start()
+    hosts = Rig(server, tmp_path, Ssh(server.user, str(server.key_file))).hosts
+    try:
+        assert await hosts.read_host_fingerprint("node01", TargetRole.SYSTEM) == fingerprint_of(server.public_key)
+    finally:
+        await hosts.close()
+        await server.close()
