@@ -6,6 +6,7 @@ import os
 import shlex
 from collections.abc import Sequence
 from pathlib import Path
+from typing import Any
 
 import asyncssh
 
@@ -45,6 +46,17 @@ def removal_command(files: Sequence[Path], hosts: Sequence[str], port: int | Non
     return ""
 
 
+class _KnownKeys(asyncssh.SSHKnownHosts):
+    """Also finds a host under its name in lower case, which is how ssh(1) writes and hashes it."""
+
+    def match(self, host: str, addr: str, port: int | None) -> Any:
+        found = super().match(host, addr, port)
+        if host == host.lower():
+            return found
+        in_lower_case = super().match(host.lower(), addr, port)
+        return tuple([*some, *more] for some, more in zip(found, in_lower_case, strict=True))
+
+
 class KnownHosts:
     """The system's host-key files, parsed on first use and again only after one has changed.
 
@@ -66,7 +78,7 @@ class KnownHosts:
         """
         stamp = tuple(change_stamp_of(path) for path in self._files)
         if self._file_stamps != stamp:
-            keys = asyncssh.SSHKnownHosts()
+            keys = _KnownKeys()
             skipped: list[str] = []
             for path in (path for path, seen in zip(self._files, stamp, strict=True) if seen is not None):
                 try:

@@ -326,3 +326,14 @@ async def test_the_fingerprint_that_is_shown_is_of_the_key_that_a_login_meets(tm
     finally:
         await hosts.close()
         await server.close()
+
+
+@pytest.mark.parametrize("listed", ["localhost", "LocalHost"])
+async def test_a_name_with_capitals_is_found_as_ssh_writes_it(inprocess: Rig, listed: str) -> None:
+    port = inprocess.server.port
+    inprocess.known_hosts.write_text(f"[{listed}]:{port} {public_key(inprocess.server)}\n")
+    hosts = inprocess.made(inventory({"node01": SshEntry("LocalHost", port)}, inprocess.ssh))
+    try:
+        await works(hosts)
+    finally:
+        await hosts.close()
