@@ -181,7 +181,10 @@ def _read_cached(reader: Callable[[str], T], path: str) -> T | str:
 
     The result is cached until the file changes.
     """
-    found: T | str = _parse_key_file(reader, path, change_stamp_of(Path(path)))  # type: ignore[assignment]
+    try:
+        found: T | str = _parse_key_file(reader, path, change_stamp_of(Path(path)))  # type: ignore[assignment]
+    except OSError as error:  # not cached: chown and chmod do not change the stamp
+        return clean_line(str(error), 200)
     return found
 
 
@@ -189,7 +192,7 @@ def _read_cached(reader: Callable[[str], T], path: str) -> T | str:
 def _parse_key_file(reader: Callable[[str], object], path: str, _stamp: object) -> object:
     try:
         return reader(path)
-    except (OSError, ValueError) as error:
+    except ValueError as error:
         return clean_line(str(error), 200)
 
 

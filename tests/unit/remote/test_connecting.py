@@ -337,3 +337,18 @@ async def test_a_name_with_capitals_is_found_as_ssh_writes_it(inprocess: Rig, li
         await works(hosts)
     finally:
         await hosts.close()
+
+
+async def test_a_key_file_is_used_once_it_has_become_readable(inprocess: Rig, monkeypatch: pytest.MonkeyPatch) -> None:
+    read_private_key, is_readable = asyncssh.read_private_key, False
+
+    def read(path: str) -> asyncssh.SSHKey:  # chmod does not stop root
+        if not is_readable:
+            raise PermissionError(13, "Permission denied")
+        return read_private_key(path)
+
+    monkeypatch.setattr(asyncssh, "read_private_key", read)
+    inprocess.know()
+    assert "cannot be used: [Errno 13] Permission denied" in (await refused(inprocess.hosts)).message
+    is_readable = True
+    await works(inprocess.hosts)
