@@ -12,6 +12,7 @@ import asyncssh
 from plasmatui.inventory.catalogue import DEFAULT_SSH_PORT
 from plasmatui.inventory.inventory import Ssh
 from plasmatui.model.command import CommandError
+from plasmatui.remote import login_keys
 from plasmatui.remote.connection_errors import explain_connect_error
 from plasmatui.remote.known_hosts import KnownHosts, default_known_hosts
 from plasmatui.text import clean_line
@@ -131,7 +132,9 @@ async def open_shell(
 
 
 def _client_key_files(ssh: Ssh) -> list[str]:
-    return [os.path.expanduser(ssh.key)]
+    """Return the inventory's key file, or none if only the agent can sign with that key, as with a passphrase."""
+    file = os.path.expanduser(ssh.key)
+    return [] if login_keys.is_left_to_agent(file) else [file]
 
 
 def _explain_login_error(

@@ -10,11 +10,13 @@ import subprocess
 import asyncssh
 import pytest
 
+from plasmatui.inventory.inventory import Ssh
 from plasmatui.inventory.loader import load
 from plasmatui.model.command import CommandError
 from plasmatui.paths import agents
 from plasmatui.remote import ssh_config, waiting
 from plasmatui.remote.connection_errors import ConnectError, ConnectFailure
+from plasmatui.remote.console_device_shells import DeviceLogin, open_shell
 from plasmatui.remote.hosts import Hosts
 from plasmatui.remote.ssh_command import build_ssh_argv
 from plasmatui.remote.target import TargetRole
@@ -241,3 +243,21 @@ async def test_only_a_login_without_a_key_file_needs_the_agent(site, servers, ag
     assert await site(block).needs_agent("n1")
     assert not await site(block, ssh=f"{{key: {key}}}").needs_agent("n1")
     assert not await site(f"{block} IdentityFile {key}\n").needs_agent("n1")
+
+
+@pytest.mark.needs("ssh-agent")
+@pytest.mark.parametrize("form", ["plain", "passphrase", "public"])
+async def test_console_logs_in_with_a_key_that_the_agent_holds(servers, agent, tmp_path, monkeypatch, form):
+    node, file = servers[1], tmp_path / "key"
+    contents = {
+        "plain": node.user_key.export_private_key(),
+        "passphrase": node.user_key.export_private_key("pkcs8-pem", "secret"),
+        "public": node.user_key.export_public_key(),
+    }
+    file.write_bytes(contents[form])
+    file.with_suffix(".pub").write_bytes(contents["public"])
+    login = DeviceLogin("127.0.0.1", node.port, ME, host_key=False)
+    monkeypatch.setenv("SSH_AUTH_SOCK", (await agent())[1])
+    shell = await open_shell(login, Ssh(key=str(file)), "", lambda _: None, lambda _: None)
+    await shell.close()
+    await shell.connection.wait_closed()
