@@ -16,7 +16,7 @@ from plasmatui.inventory.inventory import Ssh
 from plasmatui.model.command import CommandError
 from plasmatui.remote.connection_opener import ConnectionOpener
 from plasmatui.remote.jump_hosts import JumpHost
-from plasmatui.remote.target import other_host_target
+from plasmatui.remote.target import jump_host_target
 
 _TunnelKey = tuple[str, str, int]
 
@@ -43,7 +43,7 @@ class Tunnels:
         Raises:
             CommandError: the jump host cannot be used.
         """
-        target = await self._opener.resolve(other_host_target(jump, self._ssh.user, self._ssh.key))
+        target = await self._opener.resolve(jump_host_target(jump, self._ssh.user, self._ssh.key))
         self._jump_hosts[jump] = await self._opener.open_jump_host(target)
         key = jump, host, port
         if key not in self._listeners:

@@ -12,7 +12,7 @@ from typing import Final
 
 from plasmatui.remote.connection_errors import ConnectError, ConnectFailure
 from plasmatui.remote.ssh_config import HostSettings, SshConfig, expand_path, expand_tokens, local_user
-from plasmatui.remote.target import SshTarget, TargetRole, other_host_target
+from plasmatui.remote.target import SshTarget, TargetRole, jump_host_target
 from plasmatui.remote.target_settings import find_settings, jump_hosts_of
 
 MAX_JUMPS: Final = 8
@@ -78,18 +78,13 @@ class TargetResolver:
 
 
 def _last_jump_target(target: SshTarget, jump: str) -> SshTarget:
-    """Return the target for the last hop in `jump` (`[user@]host[:port],...`).
-
-    The earlier hops become its own jump hosts.
-    """
-    before, _, last = jump.rpartition(",")
-    gate = other_host_target(last.removeprefix("ssh://"), target.jump_user, target.key, prefer_config_user=True)
-    unset = gate.defaulted_fields - {"jump"} if before else gate.defaulted_fields
+    """Return the target for the last hop in `jump`, through which `target` is reached."""
+    gate = jump_host_target(jump, target.jump_user, target.key)
     # A jump host of ssh's settings is exactly `ssh NAME`, and so are those before it.
     from_ssh = "jump" in target.defaulted_fields or (
         target.role is TargetRole.OTHER and "address" in target.defaulted_fields
     )
-    return replace(gate, jump=before, defaulted_fields=unset | {"address"} if from_ssh else unset)
+    return replace(gate, defaulted_fields=gate.defaulted_fields | {"address"}) if from_ssh else gate
 
 
 def _expand_settings(target: SshTarget, *, has_inventory_route: bool) -> HostSettings:

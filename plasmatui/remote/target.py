@@ -175,6 +175,16 @@ def other_host_target(host: str, user: str, key: str, *, prefer_config_user: boo
     )  # fmt: skip
 
 
+def jump_host_target(jump: str, user: str, key: str) -> SshTarget:
+    """Build the SSH target for the last hop in `jump` (`[user@]host[:port],...`).
+
+    The earlier hops become its own jump hosts.
+    """
+    before, _, last = jump.rpartition(",")
+    gate = other_host_target(last.removeprefix("ssh://"), user, key, prefer_config_user=True)
+    return replace(gate, jump=before, defaulted_fields=gate.defaulted_fields - {"jump"}) if before else gate
+
+
 def split_host(host: str, user: str) -> tuple[str, str, int | None]:
     """Split `[user@]host[:port]` or `[user@][ipv6]:port` into user, host and port (None: from ssh_config, or 22)."""
     name, _, rest = host.rpartition("@")

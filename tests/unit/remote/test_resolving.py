@@ -18,6 +18,7 @@ from plasmatui.remote import ssh_config, waiting
 from plasmatui.remote.connection_errors import ConnectError, ConnectFailure
 from plasmatui.remote.console_device_shells import DeviceLogin, open_shell
 from plasmatui.remote.hosts import Hosts
+from plasmatui.remote.jump_host_tunnels import Tunnels
 from plasmatui.remote.ssh_command import build_ssh_argv
 from plasmatui.remote.target import TargetRole
 from tests.unit.remote.opensshd import SSHD, OpenSshd
@@ -261,3 +262,33 @@ async def test_console_logs_in_with_a_key_that_the_agent_holds(servers, agent, t
     shell = await open_shell(login, Ssh(key=str(file)), "", lambda _: None, lambda _: None)
     await shell.close()
     await shell.connection.wait_closed()
+
+
+@pytest.mark.parametrize("route", ["gate", "gate,inner"])
+async def test_tunnel_to_a_bmc_takes_the_jump_hosts_as_a_node_does(servers, tmp_path, route):
+    config = tmp_path / "config"
+    config.write_text(
+        "".join(
+            f"Host {name}\n HostName 127.0.0.1\n Port {each.port}\n IdentityFile {each.key_file}\n"
+            for name, each in zip(("gate", "inner"), servers, strict=True)
+        )
+    )
+    tunnels = Tunnels(Ssh(ME, known_hosts=str(tmp_path / "known"), config=str(config)))
+    try:
+        reader, writer = await asyncio.open_unix_connection(
+            await tunnels.socket_path(route, "127.0.0.1", servers[0].port)
+        )
+        assert (await reader.readline()).startswith(b"SSH-2.0")
+        writer.close()
+    finally:
+        await tunnels.close()
+    assert servers[1].connections == route.count("inner")
+
+
+async def test_tunnel_to_a_bmc_logs_in_as_the_user_of_the_jump_host(servers, tmp_path):
+    config = tmp_path / "config"
+    config.write_text(f"Host gate\n HostName 127.0.0.1\n Port {servers[0].port}\n User gatekeeper\n")
+    tunnels = Tunnels(Ssh(known_hosts=str(tmp_path / "known"), config=str(config)))
+    with pytest.raises(ConnectError, match="gatekeeper@"):
+        await tunnels.socket_path("gate", "127.0.0.1", servers[1].port)
+    await tunnels.close()
