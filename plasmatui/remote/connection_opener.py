@@ -148,6 +148,8 @@ class ConnectionOpener:
         """
         try:
             return await self._open(target, trust, remembered)
+        except AgentGoneError:
+            raise  # its type tells callers that the node is not at fault
         except ConnectError as error:
             if target.settings.problem:
                 note = f"the settings of ssh were not used: {target.settings.problem}"
@@ -365,7 +367,6 @@ class ConnectionOpener:
         """
         if (
             error.why not in (ConnectFailure.DENIED, ConnectFailure.UNKNOWN_KEY, ConnectFailure.PROTOCOL)
-            or isinstance(error, AgentGoneError)
             or target.role is TargetRole.INSTALLER
             or target.exclusive_key
             or not target.settings.user  # ssh was not asked for its settings, because there are none

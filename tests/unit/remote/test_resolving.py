@@ -15,7 +15,7 @@ from plasmatui.inventory.loader import load
 from plasmatui.model.command import CommandError
 from plasmatui.paths import agents
 from plasmatui.remote import ssh_config, waiting
-from plasmatui.remote.connection_errors import ConnectError, ConnectFailure
+from plasmatui.remote.connection_errors import ConnectError, ConnectFailure, login_defect
 from plasmatui.remote.console_device_shells import DeviceLogin, open_shell
 from plasmatui.remote.hosts import Hosts
 from plasmatui.remote.jump_host_tunnels import Tunnels
@@ -292,3 +292,12 @@ async def test_tunnel_to_a_bmc_logs_in_as_the_user_of_the_jump_host(servers, tmp
     with pytest.raises(ConnectError, match="gatekeeper@"):
         await tunnels.socket_path("gate", "127.0.0.1", servers[1].port)
     await tunnels.close()
+
+
+@pytest.mark.parametrize("config", ["", "Port what\n"])
+async def test_agent_that_is_gone_is_no_defect_of_the_node(site, servers, tmp_path, monkeypatch, config):
+    monkeypatch.setenv("SSH_AUTH_SOCK", str(tmp_path / "gone"))
+    hosts = site(config, f"{{ssh: {{address: 127.0.0.1, port: {servers[1].port}}}}}")
+    with pytest.raises(ConnectError, match="is gone") as caught:
+        await hosts.system("n1").read_boot_id()
+    assert login_defect(caught.value) is None
