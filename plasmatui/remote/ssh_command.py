@@ -73,11 +73,16 @@ def _route_arguments(target: SshTarget, config: str) -> list[str]:
         )
         return [*argv, "-o", f"ProxyCommand={gate.replace('%', '%%')}"]
     if target.jump and not target.settings.proxy_jump:
-        gate = (
-            target.jump if target.last_jump is None or "@" in target.jump else f"{target.last_jump.user}@{target.jump}"
-        )
-        argv += ["-J", gate]
+        argv += ["-J", _jump_hosts_with_users(target)]
     return argv
+
+
+def _jump_hosts_with_users(target: SshTarget) -> str:
+    if target.last_jump is None:
+        return target.jump
+    earlier, _, last = target.jump.rpartition(",")
+    login = last if "@" in last else f"{target.last_jump.user}@{last}"
+    return f"{_jump_hosts_with_users(target.last_jump)},{login}" if earlier else login
 
 
 def _destination(target: SshTarget) -> str:

@@ -301,3 +301,15 @@ async def test_agent_that_is_gone_is_no_defect_of_the_node(site, servers, tmp_pa
     with pytest.raises(ConnectError, match="is gone") as caught:
         await hosts.system("n1").read_boot_id()
     assert login_defect(caught.value) is None
+async def settings_of_shell(hosts, tmp_path):
+    target = await hosts.resolve_target("n1", TargetRole.SYSTEM)
+    ssh, *arguments = build_ssh_argv(target, config=f"{tmp_path}/.ssh/config")
+    return ssh_config.parse_settings(await run(ssh, "-G", *arguments))
+
+
+@pytest.mark.parametrize(
+    ("jump", "expected"),
+    [("a", "root@a"), ("a,b", "root@a,root@b"), ("x@a,b:2", "x@a,root@b:2"), ("a,y@b", "root@a,y@b")],
+)
+async def test_shell_logs_in_on_each_jump_host_as_the_engine_does(site, tmp_path, jump, expected):
+    assert (await settings_of_shell(site("", IP, f"{{jump: '{jump}'}}"), tmp_path)).proxy_jump == expected
