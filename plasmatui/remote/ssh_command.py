@@ -59,8 +59,10 @@ def build_ssh_argv(
 
 def _route_arguments(target: SshTarget, config: str) -> list[str]:
     argv = [*(("-F", config) if config else ()), *(("-i", target.key) if target.key else ())]
-    if {target.port, target.settings.port} - {DEFAULT_SSH_PORT, None}:
+    if {target.port, target.settings.port} - {DEFAULT_SSH_PORT, None} or "port" in target.overridden_settings:
         argv += ["-p", str(target.port)]
+    if "jump" in target.overridden_settings and not target.jump:
+        argv += ["-o", "ProxyCommand=none"]  # it also overrides ProxyJump
     if target.last_jump is not None and target.key:  # -J would not pass the key on
         gate = shlex.join(
             [

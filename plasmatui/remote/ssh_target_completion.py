@@ -40,6 +40,7 @@ class TargetResolver:
             address=settings.hostname or target.address,
             settings=settings,
             defaulted_fields=frozenset(),
+            overridden_settings=frozenset({"port", "jump"}) - target.defaulted_fields,
         )
         if target.role is not TargetRole.INSTALLER:  # the settings describe the installed system
             user = await self._resolve_user(target, settings)

@@ -37,6 +37,7 @@ class SshTarget:
         exclusive_key: the only key to log in with; the agent is not used. Jump hosts still get the usual keys.
         config_host: the name that is looked up in ssh_config. settings: the result, with tokens expanded. last_jump:
             the last jump host.
+        overridden_settings: which of port and jump the inventory sets, whatever ssh_config says.
     """
 
     node: str
@@ -54,6 +55,7 @@ class SshTarget:
     settings: HostSettings = field(default_factory=HostSettings)
     last_jump: SshTarget | None = None
     sudo_optional: bool = False
+    overridden_settings: frozenset[str] = frozenset()
 
     @property
     def host_key_name(self) -> str:

@@ -313,3 +313,11 @@ async def settings_of_shell(hosts, tmp_path):
 )
 async def test_shell_logs_in_on_each_jump_host_as_the_engine_does(site, tmp_path, jump, expected):
     assert (await settings_of_shell(site("", IP, f"{{jump: '{jump}'}}"), tmp_path)).proxy_jump == expected
+
+
+@pytest.mark.parametrize(
+    ("ssh", "port", "jump"), [("{}", 2222, "ops@gate"), ("{port: 22}", 22, "ops@gate"), ("{jump: none}", 2222, "")]
+)
+async def test_inventory_overrides_the_settings_of_a_shell_too(site, tmp_path, ssh, port, jump):
+    settings = await settings_of_shell(site(BLOCK, IP, ssh), tmp_path)
+    assert (settings.port, settings.proxy_jump) == (port, jump)
