@@ -40,7 +40,7 @@ _UNCLEAN_STOP_RESULTS: Final = ("exit-code", "signal", "core-dump", "timeout")
 """The failure results that a deliberate `systemctl stop` can leave. "watchdog" and "oom-kill" are omitted, because they
 mean that the unit was faulty."""
 _UPTIME_RE: Final = re.compile(rb"\d{1,12}\.\d{1,9}")
-_UNIT_SUFFIX_RE: Final = re.compile(r"\.(service|socket|target|mount|timer|path|slice|scope)$")
+_UNIT_SUFFIX_RE: Final = re.compile(r"\.(service|socket|target|mount|automount|swap|device|timer|path|slice|scope)$")
 _SESSION_UNIT_RE: Final = re.compile(
     r"""
     .*\.scope

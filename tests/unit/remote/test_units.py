@@ -85,3 +85,8 @@ def test_single_connections_and_probes_are_ignored_but_other_instances_are_not()
 def test_output_without_systemd_says_nothing():
     units = parse_units(b"")
     assert (units.is_booting, units.failed, units.loaded) == (False, (), {})
+
+
+def test_units_of_every_type_are_found():
+    for name in ("data.mount", "data.automount", "dev-zram0.swap", "dev-sda.device"):
+        assert parse_units(f"running\n--\n[]\n--\nId={name}\nActiveState=active\n".encode()).get_or_inactive(name).is_up
