@@ -301,6 +301,8 @@ async def test_agent_that_is_gone_is_no_defect_of_the_node(site, servers, tmp_pa
     with pytest.raises(ConnectError, match="is gone") as caught:
         await hosts.system("n1").read_boot_id()
     assert login_defect(caught.value) is None
+
+
 async def settings_of_shell(hosts, tmp_path):
     target = await hosts.resolve_target("n1", TargetRole.SYSTEM)
     ssh, *arguments = build_ssh_argv(target, config=f"{tmp_path}/.ssh/config")

@@ -11,7 +11,7 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from plasmatui import units
-from plasmatui.base.times import parse_user_time
+from plasmatui.base.times import ACCEPTED_TIME_EXAMPLES, parse_user_time
 from plasmatui.paths import zone
 from plasmatui.units import Zone
 
@@ -90,3 +90,8 @@ def test_the_zone_is_kept(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> No
     zone.path().write_bytes(b"\xff")
     zone.use_kept()
     assert units.zone() is Zone.LOCAL
+
+
+def test_suggested_times_are_accepted() -> None:
+    for example in ACCEPTED_TIME_EXAMPLES.replace(" or ", ", ").split(", "):
+        parse_user_time(example.partition(" (")[0], WALL)
