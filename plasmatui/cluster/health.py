@@ -252,7 +252,7 @@ def parse_health_answer(answer: ServiceResponse, *, trust_http_status: bool = Fa
     abnormal_fields = [
         f"{key} {details[key]}"
         for key, sound in _NORMAL_VALUES_BY_FIELD.items()
-        if key in details and details[key].lower() not in sound
+        if key in details and (_names_a_fault(details[key]) if trust_http_status else details[key].lower() not in sound)
     ]
     if abnormal_fields and status is Health.OK:
         status = Health.DEGRADED
@@ -267,6 +267,12 @@ def parse_health_answer(answer: ServiceResponse, *, trust_http_status: bool = Fa
         certificate_expires_at=answer.certificate_expires_at,
         clock_skew_seconds=answer.clock_skew_seconds,
     )
+
+
+def _names_a_fault(value: str) -> bool:
+    """Whether a field of a site's own service shows a fault. Its normal values are unknown: Grafana's is "ok"."""
+    word = value.lower()
+    return word in ("disconnected", "failing", "no") or _HEALTH_BY_STATUS_WORD.get(word, Health.OK) is not Health.OK
 
 
 def _describe_health(

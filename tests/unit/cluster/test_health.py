@@ -218,3 +218,10 @@ async def test_a_dns_service_must_be_well_and_answer(issuer: Issuer, monkeypatch
     assert found[1].message == "DNS answers NXDOMAIN without an address for example.com; healthy"
     assert "does not answer" in found[2].message
     assert "Connection refused" in found[3].message
+
+
+@pytest.mark.parametrize(
+    ("database", "expected"), [("ok", OK), ("UP", OK), ("postgres", OK), ("disconnected", DEGRADED), ("down", DEGRADED)]
+)
+def test_a_field_of_a_foreign_service_counts_only_if_it_names_a_fault(database: str, expected: Health) -> None:
+    assert parse_health_answer(answer({"database": database}), trust_http_status=True).status is expected
