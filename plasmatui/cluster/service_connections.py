@@ -33,7 +33,8 @@ changed. With the time until the next check, this is within 15 minutes."""
 MAX_KEEPALIVE_CONNECTIONS: Final = 2
 """Most connections of our own to a service: its health and its API may have different ports, and are read at once."""
 _HTTPX_POOL_LIMITS: Final = httpx.Limits(max_connections=16, max_keepalive_connections=16, keepalive_expiry=600.0)
-_HTTPX_TIMEOUT: Final = httpx.Timeout(REQUEST_TIMEOUT, connect=CONNECT_TIMEOUT, pool=CONNECT_TIMEOUT)
+_HTTPX_TIMEOUT: Final = httpx.Timeout(None, connect=CONNECT_TIMEOUT, pool=CONNECT_TIMEOUT)
+"""Reading and writing have no limit here, because each caller limits its whole request."""
 _HEADERS: Final = {"Accept": "application/json", "Accept-Encoding": "identity", "User-Agent": "plasmatui"}
 _HEADER_LINES: Final = "".join(f"{name}: {value}\r\n" for name, value in _HEADERS.items())
 

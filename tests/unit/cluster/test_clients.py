@@ -375,3 +375,11 @@ async def test_reconnect_gives_up_tunnels_and_established_connections(issuer: Is
         it.clients.reconnect("node01")
         await it.clients.get("node01", "iam", "/health")
         assert it.servers["node01", "iam"].connections == 2
+
+
+async def test_a_request_may_wait_longer_than_the_usual_limit(issuer: Issuer) -> None:
+    async with rig(issuer, ("iam",), ("node01",)) as it:
+        ready = asyncio.Event()
+        it.answer("iam", "POST /slow", Reply(wait=ready))
+        asyncio.get_running_loop().call_later(10, ready.set)
+        assert (await it.clients.request("POST", "node01", "iam", "/slow", timeout=30)).status == 200
