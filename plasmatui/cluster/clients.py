@@ -17,7 +17,6 @@ from contextlib import asynccontextmanager
 from dataclasses import dataclass
 from email.utils import parsedate_to_datetime
 from functools import lru_cache
-from pathlib import Path
 from typing import Final
 
 import httpx
@@ -31,7 +30,7 @@ from plasmatui.cluster.errors import CERTIFICATE_UNTRUSTED, REQUEST_REJECTED, Se
 from plasmatui.cluster.etcd.client import EtcdClient
 from plasmatui.cluster.keepalive_connection import HttpReply
 from plasmatui.cluster.service_connections import REQUEST_TIMEOUT, ServiceConnections, UnreadableBodyError
-from plasmatui.cluster.tls_contexts import TlsConfigError, TlsContextCache
+from plasmatui.cluster.tls_contexts import TlsConfigError, TlsContextCache, modification_time_ns
 from plasmatui.cluster.untrusted_json import Json, as_object, clean_json, text_field
 from plasmatui.inventory.inventory import Inventory, Service
 from plasmatui.inventory.secrets import SecretError
@@ -350,7 +349,7 @@ class ClusterClients:
             self.inventory.ca,
             nodes,
             tuple(map(self.address_of, nodes)),
-            _modification_times(service_entry.certificate, service_entry.key),
+            tuple(map(modification_time_ns, (service_entry.certificate, service_entry.key))),
         )
         if cached is not None and cached[0] == key:
             return cached[1]
@@ -470,11 +469,6 @@ def _parse_http_date(date: str) -> float | None:
         return parsedate_to_datetime(date).timestamp()
     except (ValueError, TypeError, OverflowError, IndexError):
         return None
-
-
-def _modification_times(*files: str) -> tuple[int, ...]:
-    """Return when the files were last modified."""
-    return tuple(Path(file).stat().st_mtime_ns if file and Path(file).exists() else 0 for file in files)
 
 
 def _decode_json_body(data: bytes, node: str, service: str, status: int, *, strict: bool) -> Json:

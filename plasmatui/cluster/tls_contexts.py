@@ -70,7 +70,7 @@ class TlsContextCache:
         """
         if not certificate:
             return await self.get_context(verify_tls)
-        plain, modified_ns = await self.get_context(verify_tls), _modification_time_ns(certificate)
+        plain, modified_ns = await self.get_context(verify_tls), modification_time_ns(certificate)
         cached = self._client_contexts.get((verify_tls, certificate, key))
         if cached is None or cached[:2] != (plain, modified_ns):
             cached = plain, modified_ns, await self.build_client_context(verify_tls, certificate, key)
@@ -85,7 +85,7 @@ class TlsContextCache:
         cached = self._contexts.get(verify_tls)
         if (
             cached is not None
-            and await asyncio.to_thread(_modification_time_ns, self._ca_file_for(verify_tls)) != cached[0]
+            and await asyncio.to_thread(modification_time_ns, self._ca_file_for(verify_tls)) != cached[0]
         ):
             self._contexts.pop(verify_tls, None)
 
@@ -96,7 +96,7 @@ class TlsContextCache:
 
     def _build_context(self, verify_tls: bool | str) -> tuple[int, ssl.SSLContext]:
         file = self._ca_file_for(verify_tls)
-        modified_ns = _modification_time_ns(file)
+        modified_ns = modification_time_ns(file)
         try:
             if verify_tls is False:
                 return modified_ns, unverified_context()
@@ -116,7 +116,7 @@ class TlsContextCache:
         return modified_ns, context
 
 
-def _modification_time_ns(file: str) -> int:
+def modification_time_ns(file: str) -> int:
     try:
         return Path(file).stat().st_mtime_ns if file else 0
     except OSError:

@@ -383,3 +383,15 @@ async def test_a_request_may_wait_longer_than_the_usual_limit(issuer: Issuer) ->
         it.answer("iam", "POST /slow", Reply(wait=ready))
         asyncio.get_running_loop().call_later(10, ready.set)
         assert (await it.clients.request("POST", "node01", "iam", "/slow", timeout=30)).status == 200
+
+
+async def test_an_etcd_certificate_in_a_closed_directory_is_an_error_of_the_service(
+    issuer: Issuer, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    found = inventory({"node01": "127.0.0.1"}, {"etcd": 1}, issuer.file, profile=("etcd",))
+    service = replace(found.services["etcd"], certificate=str(tmp_path / "closed" / "client.crt"))
+    clients = ClusterClients(replace(found, services={"etcd": service}))
+    with monkeypatch.context() as patch:
+        patch.setattr(Path, "stat", Mock(side_effect=PermissionError(13, "Permission denied")))
+        with pytest.raises(ServiceError, match=r"client\.crt"):
+            await clients.etcd_client("etcd")
