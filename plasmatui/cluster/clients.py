@@ -10,6 +10,7 @@ are refused, redirects are not followed, and texts are cleaned.
 from __future__ import annotations
 
 import asyncio
+import os
 import ssl
 import time
 from collections.abc import AsyncIterator, Mapping
@@ -344,12 +345,19 @@ class ClusterClients:
         service_entry = self.inventory.services[service]
         nodes = self.nodes_of(service)
         cached = self._etcd_clients.get(service)
+        files = (
+            service_entry.certificate,
+            service_entry.key,
+            self._trust.ca_file_for(service_entry.verify_tls),
+            os.path.expanduser(service_entry.password.file),  # noqa: ASYNC240 - it reads no file
+        )
         key = (
             service_entry,
             self.inventory.ca,
+            self.inventory.domain,
             nodes,
             tuple(map(self.address_of, nodes)),
-            tuple(map(modification_time_ns, (service_entry.certificate, service_entry.key))),
+            tuple(map(modification_time_ns, files)),
         )
         if cached is not None and cached[0] == key:
             return cached[1]
@@ -360,6 +368,7 @@ class ClusterClients:
                     service_entry.verify_tls, service_entry.certificate, service_entry.key
                 )
             elif service_entry.tls:
+                await self._trust.forget_if_ca_changed(service_entry.verify_tls)
                 context = await self._trust.get_context(service_entry.verify_tls)
             login = None
             if service_entry.username:

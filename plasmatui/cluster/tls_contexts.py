@@ -85,17 +85,17 @@ class TlsContextCache:
         cached = self._contexts.get(verify_tls)
         if (
             cached is not None
-            and await asyncio.to_thread(modification_time_ns, self._ca_file_for(verify_tls)) != cached[0]
+            and await asyncio.to_thread(modification_time_ns, self.ca_file_for(verify_tls)) != cached[0]
         ):
             self._contexts.pop(verify_tls, None)
 
-    def _ca_file_for(self, verify_tls: bool | str) -> str:
+    def ca_file_for(self, verify_tls: bool | str) -> str:
         if isinstance(verify_tls, str):
             return "" if is_pinned_fingerprint(verify_tls) else verify_tls
         return self.ca_path if verify_tls else ""
 
     def _build_context(self, verify_tls: bool | str) -> tuple[int, ssl.SSLContext]:
-        file = self._ca_file_for(verify_tls)
+        file = self.ca_file_for(verify_tls)
         modified_ns = modification_time_ns(file)
         try:
             if verify_tls is False:

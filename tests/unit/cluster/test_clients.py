@@ -5,6 +5,7 @@ from __future__ import annotations
 import asyncio
 import gzip
 import json
+import os
 import socket
 from dataclasses import replace
 from pathlib import Path
@@ -395,3 +396,23 @@ async def test_an_etcd_certificate_in_a_closed_directory_is_an_error_of_the_serv
         patch.setattr(Path, "stat", Mock(side_effect=PermissionError(13, "Permission denied")))
         with pytest.raises(ServiceError, match=r"client\.crt"):
             await clients.etcd_client("etcd")
+
+
+async def test_etcd_follows_a_new_ca_and_a_new_password(issuer: Issuer, tmp_path: Path) -> None:
+    other, password = Issuer.make(tmp_path, "other"), tmp_path / "password"
+    password.touch(0o600)
+    password.write_text("old-password")
+    server = Server(
+        answers={f"POST /v3/{path}": Reply(200, {"token": "t"}) for path in ("auth/authenticate", "kv/range")}
+    )
+    async with serving(server, issuer.context(f"node01.{DOMAIN}")):
+        found = inventory({"node01": "127.0.0.1"}, {"etcd": server.port}, other.file, profile=("etcd",))
+        service = replace(found.services["etcd"], username="root", password=Secret(file=str(password)))
+        clients = ClusterClients(replace(found, services={"etcd": service}))
+        assert await clients.etcd_client("etcd") is await clients.etcd_client("etcd")
+        for file, text in ((other.file, issuer.file.read_text()), (password, "new-password")):
+            file.write_text(text)
+            os.utime(file, (1, 1))
+            await (await clients.etcd_client("etcd")).call("kv/range")
+        await clients.close()
+    assert [each.body["password"] for each in server.asked if each.body] == ["old-password", "new-password"]
