@@ -213,12 +213,15 @@ class PlasmaVmcDrain:
         return signs
 
     async def _is_stopped_without_vms(self, node: str) -> bool:
-        """Whether the node's VM service is stopped, and no other node lists a VM on it."""
+        """Whether the node's VM service is stopped, no unit of a VM runs there, and no other node lists one on it."""
         unit = self._clients.inventory.services[VM_SERVICE].unit_name
         try:
             if (await read_unit(self._hosts().system(node), unit, SSH_TIMEOUT)).is_running:
                 return False
         except CommandError:
+            return False
+        vm_units = await self._try_ssh_output(node, _LIST_VM_UNITS_ARGV)
+        if vm_units is None or _VM_UNIT_RE.search(vm_units):
             return False
         return (await confirm_service_stopped(self._clients, node, VM_SERVICE)).is_confirmed is not False
 

@@ -40,7 +40,7 @@ async def test_operations_agree_on_a_unit(monkeypatch, unit, meaning):
     monkeypatch.setattr(node_data, "real_path", AsyncMock(return_value=APP.data))
     monkeypatch.setattr(node_data, "directory_bytes", AsyncMock(return_value=1))
     monkeypatch.setattr(plasmavmc, "confirm_service_stopped", AsyncMock(return_value=ClusterConfirmation(True, "")))
-    site, vms = MagicMock(), Mock()
+    site, vms = MagicMock(), Mock(_try_ssh_output=AsyncMock(return_value=""))
     site.inventory().services = {"app": APP}
     vms._clients.inventory.services = {plasmavmc.VM_SERVICE: APP}
 

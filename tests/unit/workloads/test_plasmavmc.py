@@ -4,10 +4,12 @@ from __future__ import annotations
 
 import asyncio
 from types import SimpleNamespace
+from unittest.mock import AsyncMock
 
 import pytest
 
 from plasmatui.cluster.clients import ClusterClients, ServiceResponse
+from plasmatui.cluster.errors import SERVICE_NOT_RESPONDING, ServiceError
 from plasmatui.model.command import Completed
 from plasmatui.workloads import plasmavmc
 from plasmatui.workloads.workload import WorkloadError
@@ -19,6 +21,8 @@ STRANGE = [{"id": "vm-1", "status": "running", "nodeId": "n1"}]
 def status_of(workloads_of, monkeypatch):
     async def status(vms, health, units=b""):
         async def ask(_, method, node, service, path, *__, **___):
+            if health is None and node == "n1":
+                raise ServiceError(SERVICE_NOT_RESPONDING, node, service, "Connection refused")
             body = {"status": "healthy", **health} if path == "/health" else {"vms": vms}
             return ServiceResponse(node, service, 200, body, True, 0.0)
 
@@ -51,3 +55,10 @@ async def test_the_unit_of_a_vm_that_no_list_has_is_waited_for_and_then_refused(
     monkeypatch.setattr(plasmavmc, "VM_COUNT_LAG_SECONDS", 0.0)
     with pytest.raises(WorkloadError, match="no VM is listed on the node"):
         await status_of([], {"vms_running": 0}, unit)
+
+
+async def test_vms_that_outlive_a_stopped_service_stop_the_drain(status_of, monkeypatch):
+    monkeypatch.setattr(plasmavmc, "read_unit", AsyncMock(return_value=SimpleNamespace(is_running=False)))
+    assert (await status_of([], None)).count == 0
+    with pytest.raises(WorkloadError, match="does not list its VMs"):
+        await status_of([], None, b"plasmavmc-vm@vm-7.service loaded active running\n")
