@@ -238,9 +238,15 @@ class PlasmaVmcDrain:
     ) -> VmPlacement:
         unavailable = self._get_unavailable_nodes() | drained_together | {node}
         candidates = [each for each in self._clients.nodes_of(VM_SERVICE) if each not in unavailable]
-        return vms.choose_migration_targets(
-            vm_list.running_on(node), await vms.read_capacities(self._clients, candidates), vm_list.vms, unavailable
-        )
+        capacities = await vms.read_capacities(self._clients, candidates)
+        # A node may list only its own VMs, so one that was not asked would seem to be empty.
+        unasked = {
+            each.node
+            for each in capacities
+            if each.node not in vm_list.answering_nodes and each.running_vm_count != len(vm_list.running_on(each.node))
+        }
+        known = await vms.list_vms(self._clients, {*vm_list.answering_nodes, *unasked}) if unasked else vm_list
+        return vms.choose_migration_targets(vm_list.running_on(node), capacities, known.vms, unavailable)
 
     async def _choose_next_move(self, node: str, vm_list: VmList) -> VmMove:
         placement = await self._plan_placement(node, vm_list)

@@ -62,3 +62,19 @@ async def test_vms_that_outlive_a_stopped_service_stop_the_drain(status_of, monk
     assert (await status_of([], None)).count == 0
     with pytest.raises(WorkloadError, match="does not list its VMs"):
         await status_of([], None, b"plasmavmc-vm@vm-7.service loaded active running\n")
+
+
+async def test_a_full_node_gets_no_vm_if_each_node_lists_only_its_own(workloads_of, monkeypatch):
+    used_mib = {"n1": 4000, "n2": 1000, "n3": 2000, "n4": 2000, "n5": 8000}
+
+    async def ask(_, method, node, service, path, *__, **___):
+        health = {"status": "healthy", "vms_running": 1, "memory": 8000}
+        own = [{"id": f"vm-{node}", "status": "running", "memory": used_mib[node]}]
+        return ServiceResponse(node, service, 200, health if path == "/health" else {"vms": own}, True, 0.0)
+
+    monkeypatch.setattr(ClusterClients, "request", ask)
+    monkeypatch.setattr(ClusterClients, "nodes_of", lambda *_: tuple(used_mib))
+    drain = plasmavmc.PlasmaVmcDrain(
+        ClusterClients(workloads_of("plasmavmc")._inventory()), None, frozenset, asyncio.Lock()
+    )
+    assert await drain.cordon("n1") == ("VM vm-n1 moves to n2",)
