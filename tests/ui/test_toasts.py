@@ -12,11 +12,11 @@ def said(ui: Cockpit, text: str) -> bool:
 
 async def test_a_toast_waits_until_the_dialog_is_closed(cockpit) -> None:
     async with cockpit() as ui:
-        ui.main.tell("before the dialog")
+        ui.main.show_toast("before the dialog")
         await ui.settle(lambda: said(ui, "before the dialog"))
         await ui.press("P")
         for number in range(3):
-            ui.main.tell(f"node0{number}: stopped", "error")
+            ui.main.show_toast(f"node0{number}: stopped", "error")
         await ui.settle()
         assert not ui.toasts()
         assert "node00: stopped" not in ui.text()
@@ -30,14 +30,14 @@ async def test_every_dialog_is_free_of_toasts(cockpit) -> None:
         for key in ("question_mark", "exclamation_mark", "at", "ctrl+p", "A", "B", "y"):
             await ui.press(key)
             assert isinstance(ui.dialog, Dialog), key
-            ui.main.tell("x" * 300, "error")
+            ui.main.show_toast("x" * 300, "error")
             await ui.settle()
             assert "xxx" not in ui.text(), key
             await ui.press("escape")
             await ui.settle(lambda: "xxx" in ui.text())
             ui.app.clear_notifications()
         ui.main.action_docs()
-        ui.main.tell("x" * 300, "error")
+        ui.main.show_toast("x" * 300, "error")
         await ui.settle()
         assert "xxx" not in ui.text()
 
@@ -47,8 +47,8 @@ async def test_what_toasts_said_can_be_read_later(cockpit) -> None:
         await ui.press("ctrl+n")
         assert "No notices yet" in ui.text()
         await ui.press("escape")
-        ui.main.tell("node04: stopped at dhcp [/]\nand 3 more", "error")
-        ui.main.tell("node05: healthy")
+        ui.main.show_toast("node04: stopped at dhcp [/]\nand 3 more", "error")
+        ui.main.show_toast("node05: healthy")
         await ui.settle(lambda: ui.toasts())
         ui.app.clear_notifications()
         await ui.press("ctrl+n")

@@ -26,7 +26,7 @@ def _stage(stage: Stage, outcome: str = "running") -> StageState:
 
 
 def _line(ui: Any) -> str:
-    return ui.main.tour.line.plain if ui.main.tour.line.has_class("on") else ""
+    return ui.main.tour.hint_line.plain_text if ui.main.tour.hint_line.has_class("on") else ""
 
 
 async def test_a_boot_that_stops_is_in_sight_and_the_line_says_what_to_press(cockpit) -> None:
@@ -50,7 +50,7 @@ async def test_a_boot_that_stops_is_in_sight_and_the_line_says_what_to_press(coc
         await ui.settle(lambda: "F retry (kernel" in _line(ui))
         assert "< rewind" in _line(ui)
         assert len(_line(ui).rstrip()) < 80
-        assert ui.main.view.detail.tab == "status"
+        assert ui.main.view.detail_pane.tab == "status"
         assert not any("node08: stopped at" in toast for toast in ui.toasts()), "it is explained below the list"
         await ui.press("F")
         await ui.settle(lambda: "Retry operation 1" in ui.text())
@@ -76,7 +76,7 @@ async def test_the_bottom_line_alone_leads_through_install_drain_and_rollback(
                 await ui.press(_line(ui).partition(f" {words}")[0][-1], *choices)
                 await ui.settle(lambda: getattr(ui.dialog, "plan", None) is not None, 120)
                 await ui.pilot.pause(1)
-                await (ui.type(f"{ui.dialog.phrase}") if ui.dialog.level == 3 else ui.press("y"))
+                await (ui.type(f"{ui.dialog.confirm_phrase}") if ui.dialog.confirm_level == 3 else ui.press("y"))
                 if ui.dialog is not ui.main:
                     await ui.press("enter")
 

@@ -364,7 +364,7 @@ async def test_one_lost_console_ends_it_for_all(cockpit, hands: Hands, monkeypat
         await write_all(ui, hands)
         taken(ui.world, "node03")
         await ui.settle(lambda: "Esc: keep watching" in ui.text())
-        assert ui.main.view.writer._stopped.stop.why.startswith("node03: bert")
+        assert ui.main.view.writer._interruption_guard.interruption.reason.startswith("node03: bert")
         await ui.type("Perl by")
         assert not ui.world.of(wire.ConsoleWrite)
         assert not [body for body in ui.world.asked if isinstance(body, ORDERS)]
