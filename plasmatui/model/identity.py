@@ -461,7 +461,11 @@ def _find_host_name_change(evidence: Evidence, system: str) -> Iterator[Contradi
     ):
         return
     named = f"-nixos-system-{host}-"
-    if named in running.running.lower() and named not in system.lower():
+    old, new = running.running.lower(), system.lower()
+    # Tags may follow the host's name, so only the node's name tells the host web-2 from web with a tag.
+    named_for_node = f"-nixos-system-{short_host_name(evidence.node.name)}-"
+    gets_name_of_node = named_for_node in new and named_for_node not in old
+    if named in old and (named not in new or gets_name_of_node):
         text = f"the system at its address calls itself {host}, and would become {system.partition('-')[2]}"
         yield Contradiction(
             f"name:{host}", f"{text}. Either the address belongs to another machine, or the host is being renamed"

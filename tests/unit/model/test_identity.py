@@ -291,6 +291,16 @@ def test_new_system_renames_only_a_host_that_has_its_name_from_the_old_one(hostn
     assert kinds(node("n1", ssh={"hostname": hostname}, system=running), system=f"/nix/store/b-{gets}-26.05") == []
 
 
+@pytest.mark.parametrize(
+    ("runs", "gets", "found"),
+    [("web", "web-2", ["name"]), ("web", "web", []), ("web", "web-tag", []), ("web-2", "web-2", [])],
+)
+def test_host_whose_name_begins_the_nodes_name_is_another_host(runs, gets, found):
+    running = SystemFacts(1.0, SystemKind.NIXOS, running=f"/nix/store/a-nixos-system-{runs}-25.11")
+    own = node("web-2", ssh={"hostname": "web"}, system=running)
+    assert kinds(own, system=f"/nix/store/b-nixos-system-{gets}-26.05") == found
+
+
 def test_name_that_a_person_has_accepted_may_change():
     renamed = after(node("n1", ssh={"hostname": "web"}), node("n1", ssh={"hostname": "db"}))
     accepted = identity.Accepted(renamed.accepted.identities, renamed.accepted.routes, waived=("name:web",))
