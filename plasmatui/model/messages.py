@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import re
 import shlex
+from collections import Counter
 from collections.abc import Callable, Iterable
 from dataclasses import dataclass
 from typing import Final
@@ -66,11 +67,17 @@ def _merge_groups(groups: list[Group], generalise: Callable[[str, str], str]) ->
     """Merge the groups whose patterns are equal after `generalise`.
 
     Only a message that no other node shares is generalised. A name or an address that several nodes mention is not
-    their own, but that of a server or of the node that failed first.
+    their own, but that of a server or of the node that failed first. Messages of one node keep what tells them apart.
     """
+    owners = [group.messages[0][0] for group in groups]
+    patterns = [
+        group.pattern if group.messages[1:] else generalise(node, group.pattern)
+        for node, group in zip(owners, groups, strict=True)
+    ]
+    counts = Counter(zip(owners, patterns, strict=True))
     merged: dict[str, list[tuple[str, str]]] = {}
-    for group in groups:
-        pattern = group.pattern if group.messages[1:] else generalise(group.messages[0][0], group.pattern)
+    for node, group, general in zip(owners, groups, patterns, strict=True):
+        pattern = general if counts[node, general] == 1 else group.pattern
         merged.setdefault(pattern, []).extend(group.messages)
     return [Group(messages, pattern) for pattern, messages in merged.items()]
 

@@ -49,6 +49,12 @@ def test_own_addresses_are_merged_on_request_and_a_servers_address_stays():
     ]
 
 
+def test_lines_of_one_node_keep_their_addresses():
+    offers = [("n1", "offer from 10.0.0.1"), ("n1", "offer from 10.0.0.66")]
+    own = [("n1", "BMC 10.0.1.1 is silent"), ("n2", "BMC 10.0.1.2 is silent")]
+    assert shown([*offers, *own], addresses=True) == [*offers, ("n1,n2", "BMC ADDRESS is silent")]
+
+
 def test_files_are_not_called_nodes():
     (group,) = group_messages((path, f"{path} does not exist yet") for path in ("/var/log/a.log", "/var/log/b.log"))
     assert group.text == "the file does not exist yet"
