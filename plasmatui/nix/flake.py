@@ -50,6 +50,9 @@ def flake_reference(inventory: Inventory) -> str:
         raise ValueError("the inventory names no flake: add `flake: /srv/provisioning`")
     uri = inventory.flake.partition("#")[0]
     path, mark, query = uri.partition("?")
+    if relative := re.match(r"(path|git\+file):(?://)?(?:[^/]|$)", path):
+        scheme = "path:" if relative[1] == "path" else "git+file://"
+        return f"{scheme}{quote(str(inventory.flake_directory))}{mark}{query}"
     return f"{inventory.flake_directory}{mark}{query}" if path.startswith((".", "~")) else uri
 
 
