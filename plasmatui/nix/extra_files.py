@@ -343,7 +343,7 @@ def ensure_initrd_host_key(directory: Path) -> bytes:
         raise SecretsError(
             (f"{_display_path(directory / initrd.HOST_KEY)} is not an SSH private key without a passphrase",)
         )
-    return private
+    return install_key_files.with_unix_line_ends(private)
 
 
 def _generate_private_key() -> bytes:

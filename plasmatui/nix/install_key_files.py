@@ -45,9 +45,16 @@ def place_keys(files: Mapping[str, PlacedFile], secrets: Mapping[str, bytes], lo
         if stored not in placed and (name := next((name for name in names if name in secrets), "")):
             placed[stored] = PlacedFile(0o600, secrets[name])
     for path in locations.host_key_type_by_path:
-        if public := ssh_public_key_of(_content_at(placed, path, locations)):
-            placed[f"{locations.storage_path_of(path)}.pub"] = PlacedFile(0o644, f"{public}\n".encode())
+        stored, private = locations.storage_path_of(path), _content_at(placed, path, locations)
+        if public := ssh_public_key_of(private):
+            placed[stored] = PlacedFile(placed[stored].mode, with_unix_line_ends(private))
+            placed[f"{stored}.pub"] = PlacedFile(0o644, f"{public}\n".encode())
     return placed
+
+
+def with_unix_line_ends(private: bytes) -> bytes:
+    """Return a private key as OpenSSH demands it. Password managers may drop the last newline, or write CRLF."""
+    return private.replace(b"\r\n", b"\n").strip() + b"\n"
 
 
 def public_host_key_of(files: Mapping[str, PlacedFile], locations: KeyLocations) -> str:

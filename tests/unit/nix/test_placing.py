@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import base64
 import stat
+import subprocess
 from dataclasses import replace
 from pathlib import Path
 
@@ -12,6 +13,7 @@ import pytest
 from cryptography.hazmat.primitives.asymmetric.ed25519 import Ed25519PrivateKey
 from cryptography.hazmat.primitives.serialization import Encoding, NoEncryption, PrivateFormat
 
+from plasmatui.inventory import initrd
 from plasmatui.inventory.loader import load
 from plasmatui.nix.age_recipients import can_decrypt, recipients_of
 from plasmatui.nix.extra_files import SecretsError, build_extra_files_tree, inspect_secrets, with_host_key
@@ -100,6 +102,22 @@ def test_host_key_goes_where_it_is_read(site, tmp_path, options, name):
     assert asyncssh.read_private_key(root / f"persist{KEY}").export_public_key().decode().strip() == source.host_key
     assert [mode(root / path) for path in ("persist", "persist/etc/ssh", f"persist{KEY}")] == [0o755, 0o755, 0o600]
     assert not (root / "etc/ssh").exists()
+
+
+@pytest.mark.needs("ssh-keygen")
+@pytest.mark.parametrize(
+    "key",
+    [OTHER, OTHER.rstrip(), OTHER.replace(b"\n", b"\r\n"), b"\n" + OTHER],
+    ids=["intact", "no last newline", "CRLF", "blank first line"],
+)
+def test_openssh_can_load_host_keys_from_a_password_manager(site, tmp_path, key):
+    put(tmp_path, "ssh_host_ed25519_key", key)
+    put(tmp_path, initrd.HOST_KEY, key)
+    places = parse_key_locations({"boot.initrd.network.ssh.hostKeys": [initrd.HOST_KEY_PATH]})
+    tree = build_extra_files_tree(with_host_key(inspect_secrets("n1", site(), locations=places), places), tmp_path)
+    for path in (KEY, initrd.HOST_KEY_PATH):
+        public = subprocess.check_output(["ssh-keygen", "-y", "-f", tree.path + path], text=True)
+        assert public.strip() == tree.host_key
 
 
 def test_new_host_key_goes_there_too_and_is_kept(site):
