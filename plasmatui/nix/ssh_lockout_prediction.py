@@ -16,6 +16,7 @@ import msgspec
 from plasmatui.base.macs import parse_mac
 from plasmatui.inventory.interfaces import IpAddress
 from plasmatui.nix import scripted_network
+from plasmatui.nix.configured_nics import RENAMES_NIX_FUNCTION
 from plasmatui.nix.network_units import (
     DEFAULT_ROUTE_BY_IP_VERSION,
     TRUE_WORDS,
@@ -49,8 +50,7 @@ ACCESS_NIX_FUNCTION: Final = r"""(config: let
       || !net.useNetworkd && is_layered;
     is_scripted = !net.useNetworkd && (net.useDHCP || net.interfaces != { });
     has_routing_daemon = b.any (name: config.systemd.services ? ${name}) [ "bird" "bird2" "frr" "babeld" ];
-    renames = !net.usePredictableInterfaceNames || has "NAME *=" config.services.udev.extraRules
-      || b.any (has "^net[.](ifnames|naming.scheme)=") config.boot.kernelParams;
+    renames = RENAMES config;
     name_servers = net.nameservers;
     sshd = sshd.enable;
     ports = sshd.ports ++ b.filter (port: port != null) (map (each: each.port) sshd.listenAddresses);
@@ -59,7 +59,7 @@ ACCESS_NIX_FUNCTION: Final = r"""(config: let
     passwords = (sshd.settings.PasswordAuthentication or false) != false;
     firewall = firewall.enable;
     open_ports = b.concatMap opened ([ firewall ] ++ b.attrValues firewall.interfaces);
-  })""".replace("SCRIPTED", scripted_network.SCRIPTED_NIX_FUNCTION)
+  })""".replace("SCRIPTED", scripted_network.SCRIPTED_NIX_FUNCTION).replace("RENAMES", RENAMES_NIX_FUNCTION)
 """A nix function that returns `AccessSettings` for a configuration of NixOS, or else null. `b` stands for nix's
 builtins."""
 

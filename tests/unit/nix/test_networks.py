@@ -53,3 +53,24 @@ def test_login_through_an_unknown_interface_is_not_refused():
 def test_configuration_without_the_options_of_nixos_is_unknown():
     argv = ["nix-instantiate", "--store", "dummy://", "--eval", "--strict", "--json", "-E"]
     assert json.loads(subprocess.check_output([*argv, f"let b = builtins; in {NETWORKS_NIX_FUNCTION} {{ }}"])) is None
+
+
+@pytest.mark.needs("nix-instantiate")
+@pytest.mark.parametrize(
+    ("boot", "renames"),
+    [
+        ('kernelParams = [ "quiet" ];', False),
+        ('kernelParams = [ "net.ifnames=0" ];', True),
+        ("""kernelParams = [ ]; initrd.services.udev.rules = ''SUBSYSTEM=="net", NAME="eth0"'';""", True),
+    ],
+)
+def test_card_may_be_renamed_by_the_kernel_command_line_or_the_initrd(boot, renames):
+    config = f"""{{
+      networking = {{ useDHCP = false; localCommands = ""; usePredictableInterfaceNames = true; interfaces.eth0 = 1; }};
+      systemd.network = {{ enable = false; networks = {{ }}; units = {{ }}; links = {{ }}; }};
+      services.udev.extraRules = "";
+      boot = {{ {boot} }};
+    }}"""
+    argv = ["nix-instantiate", "--store", "dummy://", "--eval", "--strict", "--json", "-E"]
+    output = subprocess.check_output([*argv, f"let b = builtins; in {NETWORKS_NIX_FUNCTION} {config}"])
+    assert msgspec.json.decode(output, type=ConfiguredNetworks).may_configure_nic(B, ["eno2"]) is renames
