@@ -473,7 +473,9 @@ def _make_directories(root: Path, node_secrets: NodeSecrets) -> None:
     """
     given = {root / path[1:]: file.mode for path, file in node_secrets.placed.items() if file.content is None}
     secrets = root / node_secrets.secrets_at
-    for path in (*given, *([secrets] if node_secrets.directory else [])):
+    if node_secrets.directory:
+        given[secrets] = 0o700  # also if `install.files` has it: only this mode protects some of the secrets
+    for path in given:
         path.mkdir(parents=True, exist_ok=True)
     for path in root.rglob("*"):
         if path.is_dir():

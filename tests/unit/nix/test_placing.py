@@ -208,3 +208,11 @@ async def test_unusable_files_are_refused(site, script, why):
     inventory = site(f"install: {{files: {{command: [sh, -c, '{script}']}}}}")
     with pytest.raises(SecretsError, match=why):
         inspect_secrets("n1", inventory, extra=await read_install_files("n1", inventory))
+
+
+async def test_files_below_the_secrets_directory_do_not_open_it(site, tmp_path):
+    put(tmp_path, "token", b"hunter2")
+    inventory = site("install: {files: {command: [mkdir, -p, etc/nixos/secrets/more, srv]}}")
+    source = inspect_secrets("n1", inventory, extra=await read_install_files("n1", inventory))
+    root = Path(build_extra_files_tree(source, tmp_path).path)
+    assert [mode(root / path) for path in ("etc/nixos/secrets", "srv")] == [0o700, 0o755]
