@@ -254,7 +254,10 @@ def _read_secrets_directory(
         )
     names = {str(path.relative_to(directory)): info for path, info in files}
     wanted = {key: _secret_name_for_disk_key(key) for key in keys}
-    problems += [problem for key, name in wanted.items() for problem in _disk_key_problems(key, directory / name)]
+    try:
+        problems += [problem for key, name in wanted.items() for problem in _disk_key_problems(key, directory / name)]
+    except OSError as error:
+        problems.append(f"{clean_line(str(error.filename), 200)}: {error.strerror or error}")
     missing = [name for name in reads if name not in names]
     if missing:
         certificates = all(name.endswith(".pem") for name in missing)

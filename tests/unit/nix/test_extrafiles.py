@@ -193,3 +193,13 @@ def test_disk_passphrase_that_others_can_read_is_refused(site: Inventory, tmp_pa
         inspect_secrets("node01", site, ("/tmp/passphrase",))
     key.chmod(0o600)
     assert inspect_secrets("node01", site, ("/tmp/passphrase",)).keys
+
+
+def test_unreadable_disk_key_is_named(site: Inventory, monkeypatch: pytest.MonkeyPatch) -> None:
+    def deny(path: Path) -> bytes:
+        raise PermissionError(13, "Permission denied", str(path))
+
+    put(Path(site.secrets) / "node01/disk.key", "hunter2", 0o600)
+    monkeypatch.setattr(Path, "read_bytes", deny)  # root may read any file
+    with pytest.raises(SecretsError, match=r"disk\.key: Permission denied"):
+        inspect_secrets("node01", site, ["/tmp/disk.key"])
