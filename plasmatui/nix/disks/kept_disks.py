@@ -10,6 +10,7 @@ from typing import Final
 
 from plasmatui.nix.disks.disks import BlockDevice, Disk
 from plasmatui.nix.disks.layout import LayoutPart
+from plasmatui.nix.disks.layout_fit import sorted_by_priority
 
 _SIGNATURE_BY_DISKO_TYPE: Final = {
     "luks": "crypto_LUKS",
@@ -69,10 +70,14 @@ def _why_partitions_differ(name: str, partitions: dict[str, LayoutPart], disk: D
     if disk.table != "gpt":
         return f"it holds {disk.contents}, where the layout has partitions"
     there = dict(disk.parts)
-    for key, partition in partitions.items():
+    numbers = {each.label: each.path.removeprefix(disk.path).lstrip("p") for each in disk.partitions}
+    for number, (key, partition) in enumerate(sorted_by_priority(partitions), start=1):
         label = _partition_label(name, key, partition)
         if label not in there:
             return f"it has no partition {label}, but: {', '.join(filter(None, there)) or 'some without a name'}"
+        # disko labels existing partitions by their numbers, and then formats and mounts by label (lib/types/gpt.nix).
+        if label in numbers and numbers[label] != str(number):
+            return f"its partition {label} has the number {numbers[label]}, where the layout has {number} (by priority)"
         wanted = _expected_signature(partition.content)
         if wanted and there[label] and there[label] != wanted:
             return f"its partition {label} holds {there[label]}, where the layout has {wanted}"

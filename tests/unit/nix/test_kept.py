@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from plasmatui.nix.disks.disks import Disk
+from plasmatui.nix.disks.disks import BlockDevice, Disk
 from plasmatui.nix.disks.kept_disks import why_data_at_risk
 from plasmatui.nix.disks.layout import LayoutPart
 
@@ -37,5 +37,26 @@ RAW = LayoutPart("disk", content=LayoutPart("gpt", partitions={"osd": LayoutPart
 )
 def test_what_might_not_survive_is_told(layout: LayoutPart, disk: dict[str, object], says: str) -> None:
     found = why_data_at_risk("data", layout, Disk("sdb", "/dev/sdb", **disk))  # type: ignore[arg-type]
+    assert bool(found) == bool(says)
+    assert says in found
+
+
+@pytest.mark.parametrize("prefix", ["/dev/sdb", "/dev/nvme0n1p"])
+@pytest.mark.parametrize(
+    ("numbers", "priorities", "says"),
+    [
+        ({"db": 1, "srv": 2}, {"srv": 1000, "db": 1000}, ""),
+        ({"srv": 1, "db": 2}, {"srv": 1000, "db": 9001}, ""),
+        ({"db": 1, "other": 2}, {"db": 1000}, ""),
+        ({"srv": 1, "db": 2}, {"srv": 1000, "db": 1000}, "disk-data-db has the number 2, where the layout has 1"),
+        ({"other": 1, "db": 2}, {"db": 1000}, "disk-data-db has the number 2, where the layout has 1"),
+    ],
+)
+def test_partitions_must_have_the_numbers_by_which_disko_labels_them(prefix, numbers, priorities, says):
+    partitions = tuple(BlockDevice(f"{prefix}{n}", 1 << 30, True, f"disk-data-{key}") for key, n in numbers.items())
+    parts = tuple((each.label, "xfs") for each in partitions)
+    disk = Disk("data", prefix.removesuffix("p"), table="gpt", parts=parts, partitions=partitions)
+    table = LayoutPart("gpt", partitions={key: LayoutPart(priority=each) for key, each in priorities.items()})
+    found = why_data_at_risk("data", LayoutPart("disk", content=table), disk)
     assert bool(found) == bool(says)
     assert says in found
