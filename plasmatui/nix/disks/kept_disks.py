@@ -39,7 +39,9 @@ def why_data_at_risk(name: str, layout: LayoutPart, disk: Disk) -> str:
     wanted = _expected_signature(content)
     if not wanted:
         return f"its layout cannot be compared with the disk's present contents ({disk.contents})"
-    if disk.table or disk.parts or disk.signature != wanted:
+    # `parts` also has open LVM and LUKS volumes. They are safe, but disko creates an array anew if it has another name.
+    has_array = content.type == "mdraid" and bool(disk.parts)
+    if disk.table or disk.partitions or has_array or disk.signature != wanted:
         return f"it holds {disk.contents}, where the layout has {wanted} on the whole disk"
     return ""
 

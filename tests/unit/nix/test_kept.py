@@ -10,6 +10,8 @@ from plasmatui.nix.disks.layout import LayoutPart
 
 WHOLE = LayoutPart("disk", content=LayoutPart("filesystem", format="xfs"))
 DIVIDED = LayoutPart("disk", content=LayoutPart("gpt", partitions={"srv": LayoutPart(content=LayoutPart("luks"))}))
+VOLUMES = LayoutPart("disk", content=LayoutPart("lvm_pv"))
+ARRAY = LayoutPart("disk", content=LayoutPart("mdraid"))
 RAW = LayoutPart("disk", content=LayoutPart("gpt", partitions={"osd": LayoutPart()}))
 
 
@@ -20,6 +22,9 @@ RAW = LayoutPart("disk", content=LayoutPart("gpt", partitions={"osd": LayoutPart
         (WHOLE, {"signature": "xfs"}, ""),
         (WHOLE, {"signature": "ext4", "contents": "ext4"}, "it holds ext4, where the layout has xfs on the whole disk"),
         (WHOLE, {"table": "gpt", "parts": (("data", "xfs"),)}, "on the whole disk"),
+        (VOLUMES, {"signature": "LVM2_member", "parts": (("", "xfs"),)}, ""),
+        (VOLUMES, {"signature": "LVM2_member", "partitions": (BlockDevice("/dev/sdb1", 1, True),)}, "the whole disk"),
+        (ARRAY, {"signature": "linux_raid_member", "parts": (("", "xfs"),)}, "on the whole disk"),
         (DIVIDED, {}, ""),
         (RAW, {"table": "gpt", "parts": (("disk-data-osd", "ceph_bluestore"),)}, ""),
         (DIVIDED, {"table": "gpt", "parts": (("disk-data-srv", "crypto_LUKS"),)}, ""),
