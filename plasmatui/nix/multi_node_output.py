@@ -111,8 +111,9 @@ class LineAttributor:
             return ()
         named = _REPEATED_LOG_HEADER_RE.match(line) or _NODE_MENTION_RE.search(line)
         if named is not None:
-            self._current_nodes = self._find_named_nodes(" ".join(text for text in named.groups() if text))
-            return self._current_nodes
+            found = self._find_named_nodes(" ".join(text for text in named.groups() if text))
+            self._current_nodes = found or None
+            return found
         return () if self._current_nodes is None else self._current_nodes or self._nodes
 
     def _find_named_nodes(self, text: str) -> tuple[str, ...]:

@@ -139,6 +139,14 @@ def test_of_many_nodes_the_one_that_failed(tmp_path: Path, format_: str, lines: 
     assert re.match(r"out:[45]: warning", boots["b"][0].findings[0].evidence[0])
 
 
+@pytest.mark.parametrize(("format_", "lines"), [("colmena", COLMENA), ("deploy-rs", DEPLOY_RS)])
+def test_failure_of_a_node_outside_the_bundle_is_not_blamed_on_others(
+    tmp_path: Path, format_: str, lines: tuple[str, ...]
+) -> None:
+    boots = replay_all(bundle(tmp_path, *lines, node="", nodes=("a", "c"), tty=False, format_=format_), print)
+    assert boots["a"][0].findings == ()
+
+
 def test_an_update_of_one_node(tmp_path: Path) -> None:
     lines = ("building the system configuration...", "error: attribute 'nginxx' missing", "       at /x/flake.nix:3:5:")
     (boot,) = replay_all(bundle(tmp_path, *lines, tty=False, format_="nixos-rebuild"), print)["a"]
