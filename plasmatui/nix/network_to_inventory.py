@@ -132,7 +132,7 @@ class _NetworkConverter:
         if link.kind == "bond":
             return replace(self._bond_interface(link), mtu=mtu)
         if link.kind == "vlan":
-            return replace(self._vlan_interface(link), mtu=mtu)
+            return self._vlan_interface(link, mtu)
         if link.kind == "bridge":
             return self._bridge_uplink(link)
         raise _UnsupportedError(f"an interface of the kind {link.kind or link.link_type}")
@@ -154,7 +154,7 @@ class _NetworkConverter:
             self._omissions.append(text)
         return Interface(macs=tuple(member.permanent_mac for member in members), bond=settings["mode"])
 
-    def _vlan_interface(self, link: Link) -> Interface:
+    def _vlan_interface(self, link: Link, mtu: int | None) -> Interface:
         parent, settings = self._network.link_named(link.link), link.linkinfo.info_data
         tag = settings.get("id")
         is_usual = settings.get("protocol") == "802.1Q" and isinstance(tag, int)
@@ -163,7 +163,9 @@ class _NetworkConverter:
         below = self._base_interface(parent)
         if below.bond or below.mtu:
             self._interfaces.setdefault(parent.ifname, below)
-        return Interface(macs=below.macs[:1], vlan=tag)
+        if below.mtu and link.mtu == _ETHERNET_MTU:  # a VLAN would inherit the larger one
+            mtu = _ETHERNET_MTU
+        return Interface(macs=below.macs[:1], vlan=tag, mtu=mtu)
 
     def _bridge_uplink(self, bridge: Link) -> Interface:
         """Return the inventory interface for a bridge's only uplink, which takes over the bridge's addresses.

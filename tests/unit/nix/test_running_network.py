@@ -153,6 +153,13 @@ NETWORKS = {
             {"mac": A, "vlan": 4000, "addresses": [f"{V4}/24"], "gateways": [GATEWAY], **DNS, "mtu": 1400},
         ],
     ),
+    "a VLAN without the jumbo frames of its NIC": (
+        running([link("eth0", mtu=9000), link("v", address(f"{V4}/24"), link="eth0", **VLAN)], [default(GATEWAY, "v")]),
+        [
+            {"mac": A, "mtu": 9000},
+            {"mac": A, "vlan": 4000, "addresses": [f"{V4}/24"], "gateways": [GATEWAY], **DNS, "mtu": 1500},
+        ],
+    ),
     "two default routes": (
         running(
             [link("eth0", address(f"{V4}/32")), link("eth1", address("10.0.0.2/24"), mac=B)],
