@@ -39,9 +39,10 @@ def unit_changes(running: str, new: Mapping[str, bytes]) -> dict[str, list[str]]
 
     `running` is the output of `READ_RUNNING_UNITS_ARGV`, and `new` is the result of `read_unit_files`.
     """
+    # sha256sum doubles a backslash in a name, and then begins the line with one.
     old = {
-        path: digest
-        for digest, path in re.findall(rf"^([0-9a-f]{{64}})  {_RUNNING_UNIT_DIR}/(\S+)$", running, re.MULTILINE)
+        path.replace("\\\\", "\\"): digest
+        for digest, path in re.findall(rf"^\\?([0-9a-f]{{64}})  {_RUNNING_UNIT_DIR}/(\S+)$", running, re.MULTILINE)
     }
     found: dict[str, list[str]] = {}
     for unit in sorted(re.findall(r"^\s*(\S+\.service) +loaded ", running, re.MULTILINE)) if old and new else ():

@@ -5,7 +5,7 @@ from plasmatui.model.operation import UpdateOrder
 from plasmatui.nix import unit_changes
 from plasmatui.operations.update.consequences import configuration_warnings, reboot_warnings
 
-ACTIVE = ("same", "changed", "dropin", "gone", "reloads", "stays", "getty@tty1", "transient")
+ACTIVE = ("same", "changed", "dropin", "gone", "reloads", "stays", "getty@tty1", "transient", r"a\x2db")
 
 
 def system(path, units):
@@ -17,9 +17,9 @@ def system(path, units):
 
 
 def test_only_running_services_whose_files_differ_are_named(tmp_path):
-    names = ("same", "changed", "dropin", "gone", "reloads", "stays", "getty@", "idle")
+    names = ("same", "changed", "dropin", "gone", "reloads", "stays", "getty@", "idle", r"a\x2db")
     old = {f"{name}.service": "1" for name in names}
-    new = old | {f"{name}.service": "2" for name in ("changed", "getty@", "idle")}
+    new = old | {f"{name}.service": "2" for name in ("changed", "getty@", "idle", r"a\x2db")}
     new |= {"dropin.service.d/overrides.conf": "2", "reloads.service": "X-ReloadIfChanged=true\n"}
     new |= {"stays.service": "X-RestartIfChanged=false\n"}
     del new["gone.service"]
@@ -29,7 +29,7 @@ def test_only_running_services_whose_files_differ_are_named(tmp_path):
     listed = "".join(f"{name}.service loaded active running A service\n" for name in ACTIVE)
     output = digests.replace(running, "/run/current-system") + listed
     assert unit_changes.unit_changes(output, unit_changes.read_unit_files(system(tmp_path / "new", new))) == {
-        "restart": ["changed.service", "dropin.service", "getty@tty1.service"],
+        "restart": [r"a\x2db.service", "changed.service", "dropin.service", "getty@tty1.service"],
         "stop": ["gone.service"],
         "reload": ["reloads.service"],
     }
