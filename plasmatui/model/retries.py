@@ -7,6 +7,7 @@ from collections.abc import Mapping, Sequence
 from msgspec.structs import replace
 
 from plasmatui.model.operation import (
+    BackupOrder,
     Basis,
     DecommissionOrder,
     DrainOrder,
@@ -22,6 +23,7 @@ from plasmatui.model.operation import (
     ServiceHistory,
     UndrainOrder,
     UnknownOrder,
+    UpdateOrder,
 )
 from plasmatui.model.order import traits_of
 from plasmatui.model.step import Effect, Phase, PhaseState, Step, StepRecord
@@ -146,9 +148,13 @@ def _retry_plan_of_node(plan: NodePlan, row: NodeRecord) -> NodePlan:
 def order_of_retry(order: Order, planned: Order | None, bases: Mapping[str, Basis]) -> Order:
     """Return the order of the earlier try, updated with what the retry's plan has found.
 
-    That is the disks, and which nodes are off, unhealthy or need no reboot. What only the earlier plan could read of a
-    disk still counts.
+    That is the disks, and which nodes are off, unhealthy, busy, leaders or need no reboot. What only the earlier plan
+    could read of a disk still counts.
     """
+    if isinstance(order, UpdateOrder | RebootOrder | RollbackOrder) and isinstance(planned, type(order)):
+        order = replace(order, leaders=planned.leaders, busy=planned.busy)
+    if isinstance(order, BackupOrder) and isinstance(planned, BackupOrder):
+        return replace(order, leaders=planned.leaders)
     if isinstance(order, RebootOrder) and isinstance(planned, RebootOrder):
         return replace(order, unneeded=planned.unneeded)
     if isinstance(order, DrainOrder | UndrainOrder) and isinstance(planned, DrainOrder | UndrainOrder):

@@ -4,6 +4,7 @@ import pytest
 from msgspec.structs import replace
 
 from plasmatui.model.operation import (
+    BackupOrder,
     Basis,
     DecommissionOrder,
     DrainOrder,
@@ -13,9 +14,11 @@ from plasmatui.model.operation import (
     NodeRecord,
     Pace,
     Plan,
+    RebootOrder,
     RollbackOrder,
     ServiceHistory,
     UndrainOrder,
+    UpdateOrder,
 )
 from plasmatui.model.retries import kept_steps, order_of_retry, plan_of_retry
 from plasmatui.model.step import Effect, Step, record_of
@@ -121,6 +124,16 @@ def test_a_retry_takes_the_disks_that_its_plan_has_shown():
     assert order_of_retry(DrainOrder(), DrainOrder(), {}) == DrainOrder()
 
 
-@pytest.mark.parametrize(("kind", "found"), [(DrainOrder, "off"), (UndrainOrder, "off"), (RollbackOrder, "unhealthy")])
+@pytest.mark.parametrize(
+    ("kind", "found"),
+    [
+        (DrainOrder, "off"),
+        (UndrainOrder, "off"),
+        (RollbackOrder, "unhealthy"),
+        (RebootOrder, "unneeded"),
+        (BackupOrder, "leaders"),
+        *((kind, found) for kind in (UpdateOrder, RebootOrder, RollbackOrder) for found in ("leaders", "busy")),
+    ],
+)
 def test_a_retry_takes_the_state_of_the_nodes_from_its_own_plan(kind, found):
     assert order_of_retry(kind(**{found: ("n1",)}), kind(**{found: ("n2",)}), {}) == kind(**{found: ("n2",)})
