@@ -167,6 +167,9 @@ async def complete_plans(
     }
     refusals = {each: await consul_snapshots.why_no_snapshot(site, each) for each in sorted(consuls)}
     snapshots = tuple(each for each, why in refusals.items() if not why)
+    if order.name:  # a retry adds to its backup, and a group cannot be recovered from a mix of snapshots and files
+        snapshots = order.snapshots
+        refusals = {each: why for each, why in refusals.items() if each not in snapshots}
     order = msgspec.structs.replace(order, name=name, leaders=tuple(sorted(leads)), snapshots=snapshots)
     leads = {node: group for node, group in leads.items() if group not in snapshots}
     notes = tuple(

@@ -1,0 +1,25 @@
+"""What the plan of a backup decides for all of its nodes."""
+
+from types import SimpleNamespace
+from unittest.mock import AsyncMock, Mock
+
+import pytest
+
+from plasmatui.model.operation import BackupOrder, NodePlan
+from plasmatui.model.retries import order_of_retry
+from plasmatui.operations.backup import backup_plan
+
+
+@pytest.mark.parametrize(("at_first", "at_retry"), [("", ""), ("no leader", ""), ("", "no leader")])
+async def test_a_retry_saves_consul_as_the_earlier_try_did(monkeypatch, at_first, at_retry):
+    monkeypatch.setattr("plasmatui.cluster.members.read_all_raft_groups", AsyncMock(return_value=()))
+    monkeypatch.setattr(backup_plan, "services_to_back_up", lambda *_: (SimpleNamespace(name="kv", kind="consul"),))
+    monkeypatch.setattr(backup_plan.consul_snapshots, "why_no_snapshot", AsyncMock(side_effect=(at_first, at_retry)))
+    plans = (NodePlan("n1", skipped="its data is not read"),)
+
+    first, _ = await backup_plan.complete_plans(BackupOrder("/backups"), plans, Mock())
+    planned, (node,) = await backup_plan.complete_plans(first, plans, Mock())
+
+    assert first.snapshots == (() if at_first else ("kv",))
+    assert order_of_retry(first, planned, {}) == planned
+    assert not node.notes
