@@ -33,14 +33,14 @@ _READ_BLOCK_BYTES: Final = 1 << 15
 """Bytes that are read at once. Their lines stay in the processor's cache, and their memory is used again."""
 
 
-class DecompressionError(OSError):
+class PackedError(OSError):
     """A compressed file cannot be unpacked. `strerror` says why, without the file's name."""
 
     def __init__(self, reason: str) -> None:
         super().__init__(0, reason)
 
 
-class _TooLargeError(DecompressionError):
+class _TooLargeError(PackedError):
     def __init__(self) -> None:
         super().__init__(
             f"it unpacks to more than {MAX_COMPRESSION_RATIO} times its size; unpack it yourself if it is right"
@@ -53,7 +53,7 @@ def open_bytes(path: Path) -> Iterator[IO[bytes]]:
 
     Raises:
         OSError: it cannot be read.
-        DecompressionError: it is compressed and damaged or too large, or the program for it is missing.
+        PackedError: it is compressed and damaged or too large, or the program for it is missing.
     """
     with path.open("rb") as raw, _open_decompressed(raw, path) as data:
         yield data
@@ -77,7 +77,7 @@ def _open_decompressed(raw: IO[bytes], path: Path) -> Iterator[IO[bytes]]:
 
 
 def check_compression_ratio(path: Path) -> None:
-    """Raise `DecompressionError` now for a file that unpacks to too much.
+    """Raise `PackedError` now for a file that unpacks to too much.
 
     Parsing its lines up to the limit takes a hundred times longer than unpacking them. An ordinary file is left after
     its first megabytes.
@@ -94,7 +94,7 @@ def check_compression_ratio(path: Path) -> None:
                     and _declared_gzip_size(raw) > path.stat().st_size * MAX_COMPRESSION_RATIO
                 ):
                     raise _TooLargeError
-        except DecompressionError as error:
+        except PackedError as error:
             if isinstance(error, _TooLargeError):  # of a damaged file, the lines before the damage still count
                 raise
 
@@ -121,26 +121,26 @@ def open_lines(path: Path) -> Iterator[Iterator[str]]:
 
 
 @contextmanager
-def open_line_batches(path: Path, start_offset: int = 0) -> Iterator[Iterator[tuple[list[str], int]]]:
+def open_pieces(path: Path, begin: int = 0) -> Iterator[Iterator[tuple[list[str], int]]]:
     """Yield the lines of a text file in batches, each with the offset at which the next line begins.
 
     After the last line this offset does not change if the line has no end yet. It is 0 if reading cannot begin there,
     because the file is packed or not UTF-8.
 
     Args:
-        start_offset: such an offset, to go on reading there.
+        begin: such an offset, to go on reading there.
     """
     with open_bytes(path) as data:
         plain = isinstance(data, io.BufferedReader) and isinstance(data.raw, io.FileIO)
-        if start_offset:
-            data.seek(start_offset)
-        pieces = _read_line_batches(data, start_offset)
+        if begin:
+            data.seek(begin)
+        pieces = _read_line_batches(data, begin)
         yield pieces if plain else ((lines, 0) for lines, _ in pieces)
 
 
 def _read_line_batches(data: IO[bytes], offset: int) -> Iterator[tuple[list[str], int]]:
     block = data.read(_READ_BLOCK_BYTES)
-    encoding = detect_encoding(block[:64])
+    encoding = encoding_of(block[:64])
     has_byte_offsets = encoding == "utf-8-sig"
     decode = codecs.getincrementaldecoder(encoding)("replace").decode
     rest = ""  # of a line whose end has not been read yet
@@ -161,7 +161,7 @@ def _read_line_batches(data: IO[bytes], offset: int) -> Iterator[tuple[list[str]
         yield [rest.rstrip("\r")], end
 
 
-def detect_encoding(start: bytes) -> str:
+def encoding_of(start: bytes) -> str:
     """Detect the encoding from the first bytes.
 
     PowerShell's `>` writes UTF-16 with a byte order mark, some editors without.
@@ -194,9 +194,9 @@ class _SizeLimitedReader(io.RawIOBase):
         try:
             piece = self._source.read(len(view))
         except EOFError as error:
-            raise DecompressionError("it is packed, and its end is missing") from error
+            raise PackedError("it is packed, and its end is missing") from error
         except (OSError, zlib.error, lzma.LZMAError) as error:
-            raise DecompressionError(f"it is packed, and damaged ({error})") from error
+            raise PackedError(f"it is packed, and damaged ({error})") from error
         self._bytes_left -= len(piece)
         if self._bytes_left < 0:
             raise _TooLargeError
@@ -214,7 +214,7 @@ def _decompress_with_program(program: str, raw: IO[bytes]) -> Iterator[IO[bytes]
     try:
         process = subprocess.Popen([program, "-dcq"], stdin=raw, stdout=subprocess.PIPE, stderr=subprocess.DEVNULL)
     except FileNotFoundError as error:
-        raise DecompressionError(f"it is packed with {program}, which is not installed here") from error
+        raise PackedError(f"it is packed with {program}, which is not installed here") from error
     assert process.stdout is not None
     try:
         yield cast("IO[bytes]", _DecompressorOutput(process))

@@ -9,7 +9,7 @@ from functools import cached_property
 from pathlib import Path
 from typing import Final
 
-from plasmatui.base.textfile import detect_encoding, open_bytes
+from plasmatui.base.textfile import encoding_of, open_bytes
 from plasmatui.importing.documents import DocumentValue, read_documents
 from plasmatui.importing.machine import UnreadableListError
 from plasmatui.importing.size_limits import check_size
@@ -87,7 +87,7 @@ def _decode_text(name: str, data: bytes) -> str:
         raise UnreadableListError(
             f"{name}: is a spreadsheet of Excel 2003 or older, or an encrypted one, expected .xlsx or .csv"
         )
-    encoding = detect_encoding(data)
+    encoding = encoding_of(data)
     try:
         text = data.decode(encoding)
     except UnicodeDecodeError:

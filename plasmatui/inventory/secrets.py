@@ -148,10 +148,10 @@ def _read_command_output(command: tuple[str, ...]) -> str:
 
 
 def _decode_secret(data: bytes, origin: str) -> str:
-    from plasmatui.base.textfile import detect_encoding  # imports decompressors, which most commands do not need
+    from plasmatui.base.textfile import encoding_of  # imports decompressors, which most commands do not need
 
     try:
-        return data.decode(detect_encoding(data))
+        return data.decode(encoding_of(data))
     except UnicodeDecodeError:
         raise SecretError(f"{origin} is not UTF-8 text") from None  # the error holds the bytes
 

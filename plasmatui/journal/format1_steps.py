@@ -158,14 +158,14 @@ _READ_ONLY_STEP_PREFIXES: Final = ("read-", "wait-", "verify-", "check-", "see-"
 """Prefixes of steps that do not change the node."""
 
 
-def is_changing_step(step_id: str) -> bool:
+def changes_node(id_: str) -> bool:
     """Whether a step changes something on the node."""
-    return not step_id.startswith(_READ_ONLY_STEP_PREFIXES)
+    return not id_.startswith(_READ_ONLY_STEP_PREFIXES)
 
 
-def is_drain_step(step_id: str) -> bool:
+def drains(id_: str) -> bool:
     """Whether a step takes work off the node."""
-    return step_id == "move-vms" or step_id.startswith("drain-") or step_id.endswith("-drain")
+    return id_ == "move-vms" or id_.startswith("drain-") or id_.endswith("-drain")
 
 
 _CURRENT_NAME_BY_STEP: Final = {each: now for now, former in STEPS.items() for each in (now, *former)}
@@ -174,13 +174,13 @@ _WILDCARD_PREFIXES: Final = sorted(
 )
 
 
-def current_step_name(step_id: str) -> str:
+def known_step(id_: str) -> str:
     """Return the present name of a step, or "" if this program does not know it."""
-    if (current_name := _CURRENT_NAME_BY_STEP.get(step_id)) is not None:
+    if (current_name := _CURRENT_NAME_BY_STEP.get(id_)) is not None:
         return current_name
     for prefix in _WILDCARD_PREFIXES:
-        if step_id.startswith(prefix):
-            return _CURRENT_NAME_BY_STEP[f"{prefix}*"][:-1] + step_id.removeprefix(prefix)
+        if id_.startswith(prefix):
+            return _CURRENT_NAME_BY_STEP[f"{prefix}*"][:-1] + id_.removeprefix(prefix)
     return ""
 
 
@@ -236,11 +236,7 @@ def upgrade_node_record(node: NodeRecord) -> NodeRecord:
     for step in node.steps:
         pattern, service = _split_step_id(step.id)
         default_effect = (
-            Effect.MOVES_WORK
-            if is_drain_step(step.id)
-            else Effect.HARMLESS
-            if is_changing_step(step.id)
-            else Effect.LOOKS
+            Effect.MOVES_WORK if drains(step.id) else Effect.HARMLESS if changes_node(step.id) else Effect.LOOKS
         )
         effect = _EFFECT_BY_STEP.get(pattern, default_effect)
         phase = _PHASE_BY_FIRST_STEP.get(pattern, steps[-1].phase if steps else Phase.PREPARE)

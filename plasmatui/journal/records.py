@@ -14,7 +14,7 @@ import msgspec
 from msgspec.structs import replace
 
 from plasmatui import __version__
-from plasmatui.journal.format1_steps import current_step_name, upgrade_node_record
+from plasmatui.journal.format1_steps import known_step, upgrade_node_record
 from plasmatui.model.operation import (
     RECORD_FORMAT,
     NodeRecord,
@@ -133,12 +133,12 @@ def _why_cannot_continue(record: OperationRecord) -> str:
         return f"its record has format {record.format}, and this version knows {RECORD_FORMAT}"
     if isinstance(record.order, UnknownOrder):
         return f"it does not know the operation {record.order.word}"
-    # `current_step_name` has only the steps of format 1. Later ones declare what they do.
+    # `known_step` has only the steps of format 1. Later ones declare what they do.
     if record.format >= 2 and _parse_version(record.program) <= _parse_version(__version__):
         return ""
     for node in record.nodes:
         for step in node.steps:
-            if not current_step_name(step.id):
+            if not known_step(step.id):
                 return f"it does not know the step {step.id} of {node.node}"
     return ""
 
@@ -149,10 +149,10 @@ def _parse_version(program: str) -> list[int]:
 
 def _with_current_step_names(record: OperationRecord) -> OperationRecord:
     """Return the record with the current names of its steps."""
-    if all(current_step_name(step.id) in (step.id, "") for node in record.nodes for step in node.steps):
+    if all(known_step(step.id) in (step.id, "") for node in record.nodes for step in node.steps):
         return record
     nodes = tuple(
-        replace(node, steps=tuple(replace(step, id=current_step_name(step.id) or step.id) for step in node.steps))
+        replace(node, steps=tuple(replace(step, id=known_step(step.id) or step.id) for step in node.steps))
         for node in record.nodes
     )
     return replace(record, nodes=nodes)

@@ -16,7 +16,7 @@ from typing import Final
 
 import msgspec
 
-from plasmatui.base.textfile import detect_encoding, open_bytes, open_lines
+from plasmatui.base.textfile import encoding_of, open_bytes, open_lines
 from plasmatui.watch.parsers.prefix import JournalExportReader
 
 NumberedEntries = list[tuple[int, str]]
@@ -73,7 +73,7 @@ def _entries_from_json(path: Path) -> NumberedEntries | None:
         raw = data.read(MAX_JSON_BYTES + 1)
     if len(raw) > MAX_JSON_BYTES:
         return None
-    text = raw.decode(detect_encoding(raw[:64]), "replace")
+    text = raw.decode(encoding_of(raw[:64]), "replace")
     decode = json.JSONDecoder().raw_decode
     entries: NumberedEntries = []
     position, line, last_line_number = 0, 1, 0

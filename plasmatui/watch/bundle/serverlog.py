@@ -16,7 +16,7 @@ from typing import Final
 import msgspec
 from msgspec.structs import force_setattr
 
-from plasmatui.base.textfile import open_line_batches, open_lines
+from plasmatui.base.textfile import open_lines, open_pieces
 from plasmatui.knowledge import log_formats
 from plasmatui.model.boot import Signal, SignalKind
 from plasmatui.watch.bundle.bundle import MANIFEST_FILE, BundleFile
@@ -245,7 +245,7 @@ class _LogReader:
         if position.lines and not position.offset:
             return self.latest_signals.signals()
         begin, unfinished = position.offset, None
-        with open_line_batches(self._file.path, begin) as pieces:
+        with open_pieces(self._file.path, begin) as pieces:
             for lines, end in pieces:
                 if end and end == position.offset:
                     unfinished = lines

@@ -11,7 +11,7 @@ import pytest
 
 import plasmatui
 from plasmatui.journal import format1_steps as stepids
-from plasmatui.journal.format1_steps import STEPS, current_step_name
+from plasmatui.journal.format1_steps import STEPS, known_step
 
 SOURCES = [
     path for name in ("operations", "workloads") for path in (Path(plasmatui.__file__).parent / name).rglob("*.py")
@@ -57,7 +57,7 @@ def test_every_released_step_still_has_its_id() -> None:
     [("disko", "disko"), ("stop-flaredb", "stop-flaredb"), ("format", ""), ("", "")],
 )
 def test_a_step_is_known_or_not(id_: str, now: str) -> None:
-    assert current_step_name(id_) == now
+    assert known_step(id_) == now
 
 
 def test_no_name_is_used_twice() -> None:
@@ -68,4 +68,4 @@ def test_no_name_is_used_twice() -> None:
 def test_a_renamed_step_is_known_by_its_old_name(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setitem(stepids._CURRENT_NAME_BY_STEP, "disko", "format")
     monkeypatch.setitem(stepids._CURRENT_NAME_BY_STEP, "stop-*", "halt-*")
-    assert (current_step_name("disko"), current_step_name("stop-flaredb")) == ("format", "halt-flaredb")
+    assert (known_step("disko"), known_step("stop-flaredb")) == ("format", "halt-flaredb")

@@ -38,3 +38,15 @@ def test_names_of_a_module_whose_name_a_folder_has() -> None:
 def test_a_name_that_never_was() -> None:
     with pytest.raises(ModuleNotFoundError):
         importlib.import_module("plasmatui.ui.nothing")
+
+
+@pytest.mark.parametrize(
+    ("old", "names"),
+    [
+        ("plasmatui.textfile", "PackedError encoding_of open_bytes open_lines open_pieces"),
+        ("plasmatui.model.stepids", "changes_node drains known_step"),
+    ],
+)
+def test_public_module_that_moved_into_a_private_package_keeps_its_names(old, names) -> None:
+    module = importlib.import_module(MOVED[old])
+    assert [name for name in names.split() if not hasattr(module, name)] == []

@@ -13,7 +13,7 @@ import pytest
 from plasmatui.base.textfile import (
     ALWAYS_ALLOWED_UNPACKED_BYTES,
     MAX_LINE_CHARS,
-    DecompressionError,
+    PackedError,
     open_bytes,
     open_lines,
 )
@@ -54,17 +54,17 @@ def test_every_form_gives_the_same_lines(form: str, tmp_path: Path) -> None:
 def test_a_packed_file_that_was_cut_or_changed_says_so(tmp_path: Path) -> None:
     whole = gzip.compress(bytes(range(256)) * 40)
     (tmp_path / "log").write_bytes(whole[:-9])
-    with open_bytes(tmp_path / "log") as data, pytest.raises(DecompressionError, match="its end is missing"):
+    with open_bytes(tmp_path / "log") as data, pytest.raises(PackedError, match="its end is missing"):
         data.read()
     (tmp_path / "log").write_bytes(whole[:40] + b"xx" + whole[42:])
-    with open_bytes(tmp_path / "log") as data, pytest.raises(DecompressionError, match="damaged"):
+    with open_bytes(tmp_path / "log") as data, pytest.raises(PackedError, match="damaged"):
         data.read()
 
 
 @pytest.mark.slow
 def test_a_file_made_to_fill_the_memory_is_refused(tmp_path: Path) -> None:
     (tmp_path / "log").write_bytes(gzip.compress(bytes(ALWAYS_ALLOWED_UNPACKED_BYTES * 2), 9))
-    with open_lines(tmp_path / "log") as lines, pytest.raises(DecompressionError, match="unpacks to more than"):
+    with open_lines(tmp_path / "log") as lines, pytest.raises(PackedError, match="unpacks to more than"):
         sum(map(len, lines))
 
 
