@@ -522,8 +522,10 @@ def installed(store: ServeLocations, data: Path | None, machines: tuple[str, ...
 
 
 def _set_install_state(locations: ServeLocations, machines: tuple[str, ...], state: str) -> int:
+    from plasmatui.cli.engine_link import require_writable
     from plasmatui.pxe.service.install_once import StateFileError
 
+    require_writable(locations.settings)
     macs = list(dict.fromkeys(mac for machine in machines for mac in _macs_of_argument(locations, machine)))
     try:
         changed = set(_open_boot_states(locations).set_state(macs, state, user_name()))

@@ -163,3 +163,10 @@ def test_assets_of_a_data_directory_are_served_without_an_option(cli, store, mon
     cli("serve", "--data-path", str(store / "data"))
     cli("serve", "--data-path", str(store / "data"), "--assets-path", str(store / "images"))
     assert served == [store / "data/assets", store / "images"]
+
+
+@pytest.mark.parametrize("state", ["pending", "installed"])
+def test_read_only_changes_no_state(cli: Cli, store: Path, state: str) -> None:
+    data = ("--data-path", str(store / "data"))
+    assert cli("--read-only", "serve", state, *data, MAC).code == 4
+    assert cli("--read-only", "serve", "states", *data, "--json").json["machines"] == {}
