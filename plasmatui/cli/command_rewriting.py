@@ -39,6 +39,7 @@ def normalise_arguments(root: click.Group, context: click.Context, arguments: Se
     """Return the arguments with the program's options first, a number for `--sim`, and no `help COMMAND` or alias."""
     command: click.Command = root
     global_options: list[str] = []
+    command_words: list[str] = []
     rest: list[str] = []
     words = list(arguments)
     positionals, wants_help = 0, False
@@ -87,11 +88,15 @@ def normalise_arguments(root: click.Group, context: click.Context, arguments: Se
                 positionals += 1
             elif (subcommand := command.get_command(context, word)) is not None:
                 command = subcommand
+                command_words.append(word)
             elif command is root:
                 break
-    if wants_help and command is root and context.resilient_parsing:
+    if wants_help and not context.resilient_parsing:
+        # After other words, `--help` could be the value of an option or a part of ssh's command, which would then run.
+        return [*global_options, *command_words, "--help"]
+    if wants_help and command is root:
         rest.append("help")  # it completes both commands and pages
-    return [*global_options, *rest, *(["--help"] if wants_help and not context.resilient_parsing else []), *words]
+    return [*global_options, *rest, *words]
 
 
 def _is_for_manual(root: click.Group, context: click.Context, words: Sequence[str]) -> bool:

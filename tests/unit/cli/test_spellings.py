@@ -44,6 +44,10 @@ ROOT = Path(__file__).parents[3]
         ("ops 7 --json", "ops show 7 --json"),
         ("help", "--help"),
         ("help power on", "power on --help"),
+        ("help lock n1 --reason", "lock --help"),
+        ("help render -o", "render --help"),
+        ("help ssh n1 uptime", "ssh --help"),
+        ("help ops 7 -i a", "-i a ops show --help"),
         ("-i help status n1", "-i help nodes n1"),
         *(
             (same, same)
