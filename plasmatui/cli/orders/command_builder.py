@@ -95,7 +95,7 @@ def build_order_command(
     def start_order(settings: Settings, /, options: OrderOptions, **given: Any) -> int:
         node_set = given.pop(SET)
         order = made(kind, given | fixed)
-        if default_node_set is not None and not node_set:
+        if default_node_set is not None and node_set is None:
             node_set = default_node_set(order)
         return run_order(settings, order, node_set, options, to_json(order))
 
@@ -105,7 +105,7 @@ def build_order_command(
         node_set_argument = click.Argument(
             [SET],
             metavar="[SET]",
-            default=ALL_NODES if default_node_set is None else "",
+            default=ALL_NODES if default_node_set is None else None,
             required=False,
             shell_complete=complete_node_set,
         )

@@ -37,10 +37,10 @@ _NUMBER_ARGUMENT = click.argument("number", type=click.IntRange(1))
 
 @click.command()
 @_NUMBER_ARGUMENT
-@click.argument("node_set", metavar="[SET]", required=False, default="", shell_complete=complete_node_set)
+@click.argument("node_set", metavar="[SET]", required=False, shell_complete=complete_node_set)
 @_JSON_OPTION
 @click.pass_obj
-def cancel(settings: Settings, number: int, node_set: str, as_json: bool) -> int:
+def cancel(settings: Settings, number: int, node_set: str | None, as_json: bool) -> int:
     """Cancel operation NUMBER, as far as that is safe.
 
     Cancels work that has not started or can stop safely. With SET, only these nodes are cancelled.
@@ -63,11 +63,13 @@ def cancel(settings: Settings, number: int, node_set: str, as_json: bool) -> int
     return EXIT_OK
 
 
-async def _cancel_operation(settings: Settings, number: int, node_set: str) -> tuple[OperationRecord, tuple[str, ...]]:
+async def _cancel_operation(
+    settings: Settings, number: int, node_set: str | None
+) -> tuple[OperationRecord, tuple[str, ...]]:
     require_writable(settings)
     async with engine_connection(settings) as client:
         await fetch_operation(client, number)
-        nodes = select_nodes(node_set, client.welcome.nodes) if node_set else ()
+        nodes = select_nodes(node_set, client.welcome.nodes) if node_set is not None else ()
         return expect_reply(await client.ask(wire.CancelOperation(number, nodes)), wire.OperationReply).operation, nodes
 
 

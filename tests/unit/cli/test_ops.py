@@ -125,6 +125,12 @@ def test_cancel(cli: Cli, engine: Served) -> None:
     assert "node01: cancelled" in cli("ops", "show", "1").out
 
 
+def test_empty_set_cancels_nothing(cli: Cli, engine: Served) -> None:
+    begin(cli, engine)
+    assert cli("ops", "cancel", "1", "").code == 2
+    assert engine.of(wire.CancelOperation) == []
+
+
 def test_read_only_changes_no_operation(cli: Cli, engine: Served) -> None:
     for word in ("cancel", "hold", "release", "resume", "retry"):
         assert cli("--read-only", "ops", word, "1").code == 4
