@@ -168,7 +168,9 @@ def _command_prefix(path: Path, settings: Settings) -> tuple[str, ...]:
     """Return the beginning of a command line for this rack that works in any directory."""
     if settings.sim is not None:
         return ("plasmatui", "--sim", str(settings.sim))
-    return ("plasmatui",) if path in global_inventory_paths() else ("plasmatui", "-i", str(settings.remote or path))
+    if path in global_inventory_paths() and settings.is_default_inventory:
+        return ("plasmatui",)
+    return ("plasmatui", "-i", str(settings.remote or path))
 
 
 def _check_before_start(path: Path) -> None:

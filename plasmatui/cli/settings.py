@@ -54,7 +54,7 @@ class Settings:
         words = ["--read-only"] if self.read_only else []
         if self.sim is not None:
             words += ["--sim"] if self.sim == DEFAULT_SIM_NODE_COUNT else ["--sim", str(self.sim)]
-        elif self.inventory is not None and not self._is_default_inventory:
+        elif self.inventory is not None and not self.is_default_inventory:
             words += ["-i", re.sub("^ssh:/", "ssh://", str(self.inventory))]
         return shlex.join(words)
 
@@ -68,7 +68,7 @@ class Settings:
         return None if self.sim is not None else _parse_remote(self.inventory)
 
     @property
-    def _is_default_inventory(self) -> bool:
+    def is_default_inventory(self) -> bool:
         """Return whether the inventory is the one that is used without options."""
         try:
             return self.sim is None and find_inventory(None) == find_inventory(self.inventory)

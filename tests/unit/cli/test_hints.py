@@ -7,7 +7,9 @@ from pathlib import Path
 import pytest
 
 from plasmatui.cli import global_option_hints
+from plasmatui.cli.open_tui import _command_prefix
 from plasmatui.cli.settings import Settings
+from plasmatui.paths import config_dir
 from tests.unit.cli.conftest import Cli
 from tests.unit.cli.served import Served
 
@@ -54,3 +56,17 @@ def test_options_in_commands(settings: Settings, options: str, monkeypatch: pyte
 def test_other_texts_stay(text: str, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(global_option_hints, "_get_global_options", Settings(sim=12).engine_options_text)
     assert global_option_hints.with_global_options(text) == text
+
+
+def test_tui_names_a_global_inventory_that_is_not_the_default(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    own, system = config_dir() / "inventory.yaml", tmp_path / "system.yaml"
+    monkeypatch.setattr("plasmatui.cli.settings.SYSTEM_INVENTORY", system)
+    monkeypatch.chdir(tmp_path)
+    system.touch()
+    assert _command_prefix(system, Settings(system)) == ("plasmatui",)
+    own.parent.mkdir(parents=True)
+    own.touch()
+    assert _command_prefix(system, Settings(system)) == ("plasmatui", "-i", str(system))
+    assert _command_prefix(own, Settings(own)) == ("plasmatui",)
+    monkeypatch.setenv("PLASMATUI_INVENTORY", str(system))
+    assert _command_prefix(own, Settings(own)) == ("plasmatui", "-i", str(own))
