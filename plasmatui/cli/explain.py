@@ -26,6 +26,11 @@ def load_site_findings(settings: Settings) -> tuple[Entry, ...]:
         site_findings = read_own_findings(find_inventory(settings.inventory))
     except NoInventoryError:
         return ()
+    except PermissionError as error:
+        print_note(
+            sanitise(f"plasmatui: warning: the site's findings are not used: {error.filename}: {error.strerror}")
+        )
+        return ()
     for problem in site_findings.problems:
         print_note(f"plasmatui: warning: {sanitise(problem)}")
     return site_findings.entries

@@ -7,6 +7,7 @@ from pathlib import Path
 import pytest
 
 from plasmatui.cli import global_option_hints
+from plasmatui.cli.main import run
 from plasmatui.cli.open_tui import _command_prefix
 from plasmatui.cli.settings import Settings
 from plasmatui.paths import config_dir
@@ -70,3 +71,22 @@ def test_tui_names_a_global_inventory_that_is_not_the_default(tmp_path: Path, mo
     assert _command_prefix(own, Settings(own)) == ("plasmatui",)
     monkeypatch.setenv("PLASMATUI_INVENTORY", str(system))
     assert _command_prefix(own, Settings(own)) == ("plasmatui", "-i", str(own))
+
+
+def test_forbidden_working_directory_does_not_matter_to_who_needs_no_default_inventory(
+    cli: Cli, inventory: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    """As after `sudo -u USER` in /root."""
+    real_exists = Path.exists
+
+    def exists(path: Path) -> bool:
+        if not path.is_absolute():
+            raise PermissionError(13, "Permission denied", str(path))
+        return real_exists(path)
+
+    monkeypatch.delenv("PLASMATUI_INVENTORY")
+    monkeypatch.setattr(Path, "exists", exists)
+    assert f"next: plasmatui -i {inventory} ops list\n" in cli("ops", "show", "7").err
+    console = inventory.with_name("console.log")
+    console.write_text("[    1.000000] Kernel panic - not syncing: Attempted to kill init!\n")
+    assert run(["replay", str(console)]) == 0
