@@ -315,9 +315,9 @@ class EngineStateWatcher:
         with contextlib.suppress(TimeoutError):
             async with asyncio.timeout(timeout):
                 await self.changed.wait()
-        self.changed.clear()
         if self.client.lost is not None:
             raise EngineUnreachableError(f"the connection to the engine ended: {self.client.lost}")
+        self.changed.clear()
 
     def _apply_changes(self, changes: wire.Changes) -> None:
         self.states.update((state.name, state) for state in changes.states)

@@ -2,15 +2,19 @@
 
 from __future__ import annotations
 
+import asyncio
 import re
 import signal
 import socket
 import subprocess
 from pathlib import Path
+from unittest.mock import Mock
 
 import pytest
 
+from plasmatui.cli.engine_link import EngineStateWatcher
 from plasmatui.cli.output import collate_results
+from plasmatui.client.errors import EngineUnreachableError
 from plasmatui.model import wire
 from plasmatui.model.bmc import BootDevice, Device, FruField, SelEntry, SensorReading
 from plasmatui.model.findings import FINDINGS
@@ -381,3 +385,11 @@ def test_reset_terminal(cli: Cli) -> None:
 
 def test_read_only_stops_no_engine(cli) -> None:
     assert cli("--read-only", "engine", "stop").code == 4
+
+
+async def test_every_wait_ends_after_the_connection_is_lost() -> None:
+    watcher = EngineStateWatcher(Mock(lost="the engine stopped"))
+    watcher.changed.set()
+    for _ in range(2):
+        with pytest.raises(EngineUnreachableError):
+            await asyncio.wait_for(watcher.wait_for_change(), 1)
