@@ -107,6 +107,14 @@ def parse(kind: type[BaseOrder], words: Sequence[str], *, screen: object = None)
     Raises:
         ValueError: the words are not valid.
     """
+    order, node_sets = parse_with_separate_sets(kind, words, screen=screen)
+    return order, ",".join(node_sets)
+
+
+def parse_with_separate_sets(
+    kind: type[BaseOrder], words: Sequence[str], *, screen: object = None
+) -> tuple[BaseOrder, tuple[str, ...]]:
+    """Like `parse`, but do not join the sets. After a comma, the `!` and `&` of one also apply to those before it."""
     for option in (option for setting in settings(kind) for option in setting.options):
         if "/" in option.flags and set(option.flags.split("/")) <= set(words):
             raise ValueError(f"{option.flags.replace('/', ' and ')} cannot be used together")
@@ -116,7 +124,7 @@ def parse(kind: type[BaseOrder], words: Sequence[str], *, screen: object = None)
     command = click.Command(about.words, params=[*before, nodes, *options], add_help_option=False)
     try:
         given = command.make_context(about.words, list(words), obj=screen).params
-        return made(kind, given), ",".join(given[SET] or ("@all",))
+        return made(kind, given), given[SET] or ("@all",)
     except click.UsageError as error:
         raise ValueError(error.format_message()) from None
 

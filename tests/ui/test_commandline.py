@@ -32,6 +32,12 @@ async def test_power_opens_the_dialog_with_the_set(cockpit) -> None:
         assert not ui.world.of(wire.StartOrder)
 
 
+async def test_operators_of_one_set_do_not_reach_the_sets_before_it(cockpit) -> None:
+    async with cockpit() as ui:
+        await command(ui, "power cycle node02 node0*&node07")
+        assert ui.dialog.targets == ("node02", "node07")
+
+
 WRONG = [
     ("power on nothing01", "no node nothing01"),
     ("power off node01 -y", "Omit -y"),

@@ -10,7 +10,7 @@ from functools import partial
 from typing import TYPE_CHECKING
 
 from plasmatui.base.manual_pages import TROUBLESHOOTING_FILE
-from plasmatui.client.orders import kind_named, parameters, parse
+from plasmatui.client.orders import kind_named, parameters, parse_with_separate_sets
 from plasmatui.inventory.nodesets import resolve
 from plasmatui.model.findings import FAILURES, FINDINGS
 from plasmatui.model.orders import ORDERS
@@ -28,7 +28,9 @@ LOG_KINDS = ("dhcp", "tftp", "http", "console")
 
 def resolve_node_sets(context: Context, words: Sequence[str]) -> tuple[str, ...]:
     """Return the nodes of these sets. Raises `ValueError` if there is none."""
-    return resolve(",".join(words), tuple(context.store.nodes.values()))
+    nodes = tuple(context.store.nodes.values())
+    chosen = {name for word in words or ("",) for name in resolve(word, nodes)}
+    return tuple(node.name for node in nodes if node.name in chosen)
 
 
 def require_single_node(names: Sequence[str]) -> str:
@@ -107,10 +109,10 @@ class CommandsWithViews:
             return False
         require_action_enabled(self._context, f"nodes.{declaration.act.id}")
         rest = words[len(declaration.words.split()) :] or marked.split()
-        order, node_set = parse(kind, rest, screen=self._context.options)
+        order, node_sets = parse_with_separate_sets(kind, rest, screen=self._context.options)
         preset = None if declaration.act.id == "rollback" and order == kind() else order
         self._main.operation_dialogs.open_dialog(
-            declaration.act.id, resolve_node_sets(self._context, [node_set]), preset
+            declaration.act.id, resolve_node_sets(self._context, node_sets), preset
         )
         return True
 
