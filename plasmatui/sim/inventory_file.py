@@ -17,6 +17,8 @@ from plasmatui.sim.servers.dhcp_logs import INTERFACE
 from plasmatui.sim.servers.services import BootServices
 from plasmatui.sim.servers.tftp_logs import ROOT
 
+HEADER = "# A simulated rack. Written by `plasmatui sim`; valid while it runs."
+
 _UNITS_PER_RACK = 40
 
 
@@ -102,7 +104,7 @@ def render(
     management, production = networks(entries[0].address)
     count = len(entries)
     lines = [
-        "# A simulated rack. Written by `plasmatui sim`; valid while it runs.",
+        HEADER,
         "version: 1",
         "cluster:",
         f"  name: {CLUSTER}",

@@ -173,12 +173,18 @@ def _make_drill_runner() -> Work:
 
 
 def _prepare_directory(path: Path) -> Path:
+    from plasmatui.sim.inventory_file import HEADER
+
     try:
         path.mkdir(mode=0o700, parents=True, exist_ok=True)
     except OSError as error:
         raise Failure(EXIT_USAGE, f"{path} cannot be created: {error.strerror or error}") from error
     if not os.access(path, os.W_OK | os.X_OK):
         raise Failure(EXIT_USAGE, f"{path} cannot be written")
+    inventory = path / "inventory.yaml"
+    if inventory.is_file() and (content := inventory.read_bytes()) and HEADER.encode() not in content:
+        message = f"{inventory} would be overwritten, and it is not the inventory of a simulated rack"
+        raise Failure(EXIT_USAGE, message, "name another directory with -o")
     return path.resolve()
 
 
