@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import contextlib
+import os
 from collections.abc import Callable
 from dataclasses import dataclass, replace
 from pathlib import Path
@@ -13,7 +14,7 @@ import click
 from plasmatui import units
 from plasmatui.base.users import user_name
 from plasmatui.cli.completion import complete_node_set
-from plasmatui.cli.failure import EXIT_FAILED, EXIT_OK, EXIT_USAGE, Failure
+from plasmatui.cli.failure import EXIT_FAILED, EXIT_OK, EXIT_REFUSED, EXIT_USAGE, Failure
 from plasmatui.cli.images.serve_rpc import RpcOptions, RpcService, why_rpc_unavailable
 from plasmatui.cli.images.serve_tls import https_context
 from plasmatui.cli.output import format_table, print_json, print_note, print_result, print_verbatim, sanitise
@@ -347,6 +348,18 @@ def _boot_states_path(locations: ServeLocations) -> Path:
     return boot_states(locations.data_path or locations.settings.inventory_path())
 
 
+def _require_own_boot_states(locations: ServeLocations) -> None:
+    """Refuse to start a state file that no boot service reads, because another user runs the site's."""
+    from plasmatui.paths import engine_paths
+
+    if locations.data_path is not None or _boot_states_path(locations).exists():
+        return
+    with contextlib.suppress(OSError):  # no engine is shared
+        if (owner := engine_paths(locations.settings.inventory_path()).shared.stat().st_uid) != os.getuid():
+            message = f"the states of machines are in the home of user {owner}, who runs the engine"
+            raise Failure(EXIT_REFUSED, message, "run this command as that user")
+
+
 def _open_boot_states(locations: ServeLocations) -> InstallStateStore:
     from plasmatui.paths import UnsafeDirectoryError, make_private
     from plasmatui.pxe.service.install_once import InstallStateStore, StateFileError
@@ -473,6 +486,7 @@ def _boots_from_disk_since(locations: ServeLocations, source: BootConfigSource, 
         locations.data_path is not None and not (locations.installs_once and _boot_states_path(locations).exists())
     ):
         return None
+    _require_own_boot_states(locations)
     try:
         return boots_from_disk_since(source, _open_boot_states(locations), mac)
     except StateFileError as error:
@@ -487,15 +501,17 @@ def states(store: ServeLocations, data: Path | None, as_json: bool) -> int:
     """List the machines whose installation state is known."""
     from plasmatui.pxe.service.install_once import StateFileError
 
+    store = store.with_overrides(data, None)
+    _require_own_boot_states(store)
     try:
-        known = _open_boot_states(store.with_overrides(data, None)).read_all()
+        known = _open_boot_states(store).read_all()
     except StateFileError as error:
         raise Failure(EXIT_FAILED, str(error)) from error
     if as_json:
         machines = {mac: {"state": m.state, "since": m.since, "by": m.by} for mac, m in sorted(known.items())}
         print_json({"machines": machines})
     else:
-        names = {} if store.data_path or data else _node_names_by_mac(store.settings)
+        names = {} if store.data_path else _node_names_by_mac(store.settings)
         rows = [
             (mac, m.state, units.time_or_date(m.since), m.by, names.get(mac, "-")) for mac, m in sorted(known.items())
         ]
@@ -526,6 +542,7 @@ def _set_install_state(locations: ServeLocations, machines: tuple[str, ...], sta
     from plasmatui.pxe.service.install_once import StateFileError
 
     require_writable(locations.settings)
+    _require_own_boot_states(locations)
     macs = list(dict.fromkeys(mac for machine in machines for mac in _macs_of_argument(locations, machine)))
     try:
         changed = set(_open_boot_states(locations).set_state(macs, state, user_name()))

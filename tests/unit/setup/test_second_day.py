@@ -182,6 +182,19 @@ def test_a_colleague_is_told_that_the_boot_files_are_another_user_s(host, monkey
     assert "who runs the engine" in capfd.readouterr().err
 
 
+@pytest.mark.parametrize("line", ["installed 52:54:00:00:00:01", "pending 52:54:00:00:00:01", "states"])
+def test_a_colleague_is_told_that_the_boot_states_are_another_user_s(host, monkeypatch, capfd, line):
+    assert host.setup(*FIRST) == 0
+    monkeypatch.setenv("PLASMATUI_SHARED", str(host.root))
+    engine_paths(host.inventory).shared.touch()
+    with monkeypatch.context() as colleague:
+        colleague.setattr("os.getuid", lambda: 4243)
+        colleague.setattr("plasmatui.paths.make_private", lambda path: path.mkdir(parents=True, exist_ok=True))
+        assert run(["serve", *line.split()]) == 4
+    assert "who runs the engine" in capfd.readouterr().err
+    assert run(["serve", *line.split()]) == 0
+
+
 def test_info_names_the_boot_files_and_engine_stop_the_unit(host, capfd):
     assert host.setup(*FIRST) == 0
     assert run(["info"]) == run(["engine", "stop"]) == 0
