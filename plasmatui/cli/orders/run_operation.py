@@ -22,7 +22,7 @@ from plasmatui.cli.failure import EXIT_INTERRUPTED, EXIT_OK, EXIT_REFUSED, EXIT_
 from plasmatui.cli.node_sets import fold, select_nodes
 from plasmatui.cli.orders.follow_operation import follow_operation, interruption_failure, waiting_lines
 from plasmatui.cli.orders.new_packages import wants_new_packages
-from plasmatui.cli.orders.operation_output import NodeJsonBuilder, print_outcome
+from plasmatui.cli.orders.operation_output import NodeJsonBuilder, node_error_json, print_outcome
 from plasmatui.cli.orders.options import OrderOptions
 from plasmatui.cli.orders.plans import confirm_plan, print_plan, warn_about_skipped_nodes
 from plasmatui.cli.output import LiveLine, print_json, print_note, print_result, sanitise
@@ -323,7 +323,11 @@ async def follow_across_restarts(
 
 def _print_detached(record: OperationRecord, as_json: bool) -> int:
     if as_json:
-        nodes = {node.node: {"ok": True, "state": node.state, "error": None} for node in record.nodes}
+        errors = {node.node: node_error_json(node) for node in record.nodes if node.state is OperationState.FAILED}
+        nodes = {
+            node.node: {"ok": node.node not in errors, "state": node.state, "error": errors.get(node.node)}
+            for node in record.nodes
+        }
         print_json({"operation": record.number, "nodes": nodes})
     else:
         print_result(f"operation {record.number} started")

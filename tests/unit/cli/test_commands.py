@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import asyncio
+import json
 import re
 import signal
 import socket
@@ -13,6 +14,11 @@ from unittest.mock import Mock
 import pytest
 
 from plasmatui.cli.engine_link import EngineStateWatcher
+from types import SimpleNamespace
+
+import pytest
+
+from plasmatui.cli.orders.run_operation import _print_detached
 from plasmatui.cli.output import collate_results
 from plasmatui.client.errors import EngineUnreachableError
 from plasmatui.model import wire
@@ -20,9 +26,9 @@ from plasmatui.model.bmc import BootDevice, Device, FruField, SelEntry, SensorRe
 from plasmatui.model.findings import FINDINGS
 from plasmatui.model.health import NodeServices, ServiceState
 from plasmatui.model.node import Finding, NodeState, PowerState, StageState
-from plasmatui.model.operation import BootDeviceOrder, PowerOrder
+from plasmatui.model.operation import BootDeviceOrder, NodeRecord, PowerOrder
 from plasmatui.model.system import Generation
-from plasmatui.model.words import Power, PowerAction, Stage
+from plasmatui.model.words import OperationState, Power, PowerAction, Stage
 from plasmatui.paths import engine_paths
 from tests.unit.cli.conftest import Cli
 from tests.unit.cli.program import command, environment
@@ -195,6 +201,15 @@ def test_detach(cli: Cli, engine: Served) -> None:
     value = cli("power", "on", "node01", "--yes", "--detach", "--json").json
     assert value["nodes"]["node01"].pop("state") in ("waiting", "running")
     assert value == {"schema": 1, "operation": 1, "nodes": {"node01": {"ok": True, "error": None}}}
+
+
+def test_detach_does_not_call_a_refused_node_ok(capsys: pytest.CaptureFixture[str]) -> None:
+    refused = NodeRecord("b", OperationState.FAILED, error="no-bmc", message="b has no BMC")
+    _print_detached(SimpleNamespace(number=1, nodes=(NodeRecord("a", OperationState.WAITING), refused)), True)
+    assert json.loads(capsys.readouterr().out)["nodes"] == {
+        "a": {"ok": True, "state": "waiting", "error": None},
+        "b": {"ok": False, "state": "failed", "error": {"id": "no-bmc", "message": "b has no BMC"}},
+    }
 
 
 def test_read_only_refuses_early(cli: Cli, engine: Served) -> None:
