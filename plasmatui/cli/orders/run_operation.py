@@ -102,7 +102,7 @@ def confirm_and_start(
     Raises:
         Failure: refused, not confirmed, or interrupted; a started operation goes on.
     """
-    started_records: list[OperationRecord] = []
+    interruptions: list[Failure] = []
     while True:
         try:
             check_locks_and_guards(plan, options)
@@ -114,11 +114,11 @@ def confirm_and_start(
         refuse_unanswerable_questions(plan, options)
         try:
             outcome = run_async(
-                _start_and_follow(settings, make_request(plan), plan, options, node_json, started_records)
+                _start_and_follow(settings, make_request(plan), plan, options, node_json, interruptions)
             )
         except KeyboardInterrupt:
-            if started_records:
-                raise interruption_failure(started_records[-1].number, taken_back(started_records[-1])) from None
+            if interruptions:
+                raise interruptions[-1] from None
             text = "interrupted before the engine had confirmed the start"
             raise Failure(
                 EXIT_INTERRUPTED, text, "run `plasmatui ops list` to see whether the operation has started"
@@ -260,9 +260,9 @@ async def _start_and_follow(
     plan: Plan,
     options: OrderOptions,
     node_json: NodeJsonBuilder,
-    started_records: list[OperationRecord],
+    interruptions: list[Failure],
 ) -> int | wire.PlanChanged:
-    """Start and follow the operation, and keep its last record in `started_records`.
+    """Start and follow the operation, and add to `interruptions` what to report after ctrl-c.
 
     Return the exit code, or the new plan.
     """
@@ -280,7 +280,9 @@ async def _start_and_follow(
         try:
             record, advisor = await follow_across_restarts(settings, watcher, record, unattended=options.is_unattended)
         finally:
-            started_records.append(watcher.operations.get(record.number, record))
+            # Only the connection that has started an operation withdraws it.
+            cancelled = () if watcher.client.lost else taken_back(watcher.operations.get(record.number, record))
+            interruptions.append(interruption_failure(record.number, cancelled))
     return print_outcome(record, plan, advisor, node_json, options.as_json)
 
 

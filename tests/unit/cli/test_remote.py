@@ -5,10 +5,12 @@ from pathlib import Path
 from types import SimpleNamespace
 
 import pytest
+from msgspec.structs import replace
 
 from plasmatui.cli.main import run
 from plasmatui.cli.orders import run_operation
 from plasmatui.client import EngineUnreachableError
+from plasmatui.model.words import OperationState
 from plasmatui.paths import config_dir
 from plasmatui.paths.remote import Remote
 
@@ -66,6 +68,19 @@ def test_the_variable_names_another_host_and_hints_keep_the_address(cli, monkeyp
     assert f"plasmatui -i {ADDRESS} engine status" in cli("-i", ADDRESS, "nodes").err
     monkeypatch.setenv("PLASMATUI_INVENTORY", ADDRESS)
     assert (run(["nodes"]), "ssh cannot be started" in capfd.readouterr().err) == (5, True)
+
+
+@pytest.mark.parametrize(("lost", "text"), [(None, "was cancelled on node01"), ("gone", "continues in the background")])
+def test_ctrl_c_withdraws_an_operation_only_on_its_first_connection(cli, engine, monkeypatch, lost, text):
+    async def follow(_settings, watcher, record, **_):
+        queued = replace(record.nodes[0], state=OperationState.WAITING, behind=7)
+        watcher.operations = {record.number: replace(record, nodes=(queued,))}
+        watcher.client = SimpleNamespace(lost=lost)
+        raise KeyboardInterrupt
+
+    monkeypatch.setattr(run_operation, "follow_across_restarts", follow)
+    done = cli("power", "on", "node01", "--yes")
+    assert (done.code, text in done.err) == (130, True), done.err
 
 
 def test_a_mistake_in_the_list_of_clusters_has_its_place_and_hides_no_other_line(cli):
