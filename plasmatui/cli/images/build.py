@@ -43,7 +43,8 @@ async def _build_profiles(
     task, loop = asyncio.current_task(), asyncio.get_running_loop()
     assert task is not None
     for number in (signal.SIGTERM, signal.SIGHUP):  # as ctrl-c: nix is in a session of its own
-        loop.add_signal_handler(number, task.cancel)
+        if signal.getsignal(number) is not signal.SIG_IGN:  # nohup
+            loop.add_signal_handler(number, task.cancel)
     line = LiveLine()
     builds: list[ProfileBuild] = []
     try:

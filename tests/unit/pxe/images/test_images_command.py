@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import asyncio
 import contextlib
 import json
 import os
@@ -17,6 +18,7 @@ from typing import Any
 import msgspec
 import pytest
 
+from plasmatui.cli.failure import Failure
 from plasmatui.cli.main import run
 from plasmatui.model.boot import BootTimeline, Evidence, StageSpan
 from plasmatui.model.words import Stage
@@ -160,6 +162,21 @@ def test_ctrl_c_ends_nix(place: Place) -> None:
     assert process.returncode == 130
     assert not nix_processes(place.root)
     assert not (place.root / "out/worker/netboot.ipxe").exists()
+
+
+@pytest.mark.parametrize(("handler", "code"), [(signal.SIG_IGN, 1), (signal.SIG_DFL, 130)], ids=["nohup", "plain"])
+def test_a_hangup_ends_a_build_unless_it_is_ignored(place: Place, monkeypatch, handler, code) -> None:
+    async def hang_up(_):
+        signal.raise_signal(signal.SIGHUP)
+        await asyncio.sleep(0.05)
+        raise Failure(1, "the build went on")
+
+    monkeypatch.setattr("plasmatui.offline.images.open_builder", hang_up)
+    before = signal.signal(signal.SIGHUP, handler)
+    try:
+        assert place.images("build") == code
+    finally:
+        signal.signal(signal.SIGHUP, before)
 
 
 def nix_processes(root: Path) -> list[str]:
