@@ -46,8 +46,11 @@ class ServeLocations:
     installs_once: bool = False
 
     def with_overrides(self, data: Path | None, images: Path | None) -> ServeLocations:
-        """Return the locations with the options of the subcommand applied."""
-        return replace(self, data_path=data or self.data_path, images_path=images or self.images_path)
+        """Return the locations with the options of a command applied."""
+        images = images or self.images_path
+        if images is None and data is not None and (data / "assets").is_dir():  # matchbox's examples boot from there
+            images = data / "assets"
+        return replace(self, data_path=data or self.data_path, images_path=images)
 
 
 _DIRECTORY_TYPE = click.Path(path_type=Path, file_okay=False)
@@ -129,9 +132,7 @@ def serve(
     output unless a file is named.
     """
     settings = context.obj if isinstance(context.obj, Settings) else Settings()
-    if images is None and data is not None and (data / "assets").is_dir():  # matchbox's examples boot from there
-        images = data / "assets"
-    context.obj = ServeLocations(settings, data, images, once)
+    context.obj = ServeLocations(settings, installs_once=once).with_overrides(data, images)
     if context.invoked_subcommand is not None:
         return EXIT_OK
     rpc = None

@@ -73,6 +73,13 @@ def test_explain_of_a_machine_that_gets_nothing(cli: Cli, store: Path) -> None:
     assert "/ipxe answers 404" in cli("serve", *paths(store), "explain", "--mac", MAC).out
 
 
+def test_explain_finds_the_assets_wherever_the_data_path_stands(cli: Cli, store: Path) -> None:
+    (store / "images").rename(store / "data" / "assets")
+    data = ("--data-path", str(store / "data"))
+    assert "/images/k: 6 bytes" in cli("serve", *data, "explain").out
+    assert "/images/k: 6 bytes" in cli("serve", "explain", *data).out
+
+
 def test_explain_from_the_inventory(cli: Cli, inventory: Path) -> None:
     inventory.write_text(
         "version: 1\ncluster: {name: lab}\npxe: {assets: " + str(inventory.parent / "none") + "}\n"
