@@ -295,7 +295,8 @@ def _open_source_and_images(locations: ServeLocations) -> tuple[BootConfigSource
             ) from error
     else:
         source, assets, default_address = _open_inventory_source(locations)
-        images = images or (assets if assets.is_dir() else None)
+        if images is None:  # the first image may be published later
+            return source, ServedDirectory(assets, must_exist=False), default_address
     try:
         files = ServedDirectory(images) if images is not None else None
     except OSError as error:

@@ -53,10 +53,10 @@ class ServedDirectory:
     switched to another directory.
     """
 
-    def __init__(self, root: Path) -> None:
-        """Open the directory. Raises OSError if it does not exist."""
+    def __init__(self, root: Path, *, must_exist: bool = True) -> None:
+        """Open the directory. Raises OSError if it must exist and does not."""
         self._root = root.absolute()
-        if not root.resolve(strict=True).is_dir():
+        if must_exist and not root.resolve(strict=True).is_dir():
             raise NotADirectoryError(errno.ENOTDIR, os.strerror(errno.ENOTDIR), str(root))
 
     def open(self, path: str) -> OpenFile:

@@ -12,6 +12,8 @@ from pathlib import Path
 
 import pytest
 
+from plasmatui.cli.images.serve import ServeLocations, _open_source_and_images
+from plasmatui.cli.settings import Settings
 from tests.support.processes import Program
 from tests.unit.cli.conftest import Cli
 from tests.unit.cli.program import command, environment
@@ -94,6 +96,20 @@ def test_explain_from_the_inventory(cli: Cli, inventory: Path) -> None:
     assert "names no MAC" in cli("serve", "explain").out
     assert cli("serve", "installed", "node01").out == f"{MAC}: installed\n"
     assert "has been installed since" in cli("serve", "explain", "--mac", MAC).out
+
+
+def test_images_are_served_from_an_http_root_that_is_made_later(inventory: Path) -> None:
+    root = inventory.parent / "later"
+    inventory.write_text(
+        f"version: 1\ncluster: {{name: lab}}\npxe: {{assets: {root}}}\n"
+        f"profiles: {{worker: {{}}}}\nnodes: {{node01: {{profile: worker, mac: '{MAC}'}}}}\n"
+    )
+    source, files, _ = _open_source_and_images(ServeLocations(Settings(inventory=inventory)))
+    source.close()
+    root.mkdir()
+    (root / "k").write_text("kernel")
+    assert files is not None
+    files.open("k").close()
 
 
 def test_states_are_said_and_listed(cli: Cli, store: Path) -> None:
