@@ -44,10 +44,12 @@ def set_up_flake(
     nodes = [
         name for name in select_nodes(node_set, tuple(inventory.nodes.values())) if not inventory.installer_of(name)
     ]
-    if inventory.flake and user_flake is not None and _parse_flake_answer(user_flake) != inventory.flake:
-        raise Failure(
-            EXIT_USAGE, sanitise(f"the inventory already has the flake {inventory.flake}"), "edit `flake` there"
-        )
+    if inventory.flake and user_flake is not None:
+        given = questions.ask("Your own flake", "--use", user_flake, _parse_flake_answer)
+        if given not in (inventory.flake, str(inventory.flake_directory)):
+            raise Failure(
+                EXIT_USAGE, sanitise(f"the inventory already has the flake {inventory.flake}"), "edit `flake` there"
+            )
     flake = inventory.flake or questions.ask(
         "Your own flake, or press enter to generate one", "--use", user_flake, _parse_flake_answer, ""
     )

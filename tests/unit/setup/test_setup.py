@@ -222,6 +222,15 @@ def test_a_flake_of_the_user_is_never_written_to(host):
     assert contents(own) == {Path("flake.nix"): b"{ }"}
 
 
+@pytest.mark.parametrize(("name", "code"), [("own", 0), ("typo", 2)])
+def test_use_is_compared_with_the_flake_of_the_inventory(host, name, code):
+    assert host.setup(*OPTIONS) == 0
+    host.inventory.with_name("own").mkdir()
+    (host.inventory.with_name("own") / "flake.nix").write_text("{ }")
+    host.inventory.write_text(host.inventory.read_text() + "flake: ./own\n")
+    assert host.setup("flake", "--use", str(host.inventory.with_name(name)), "--disk", "/dev/vda") == code
+
+
 def test_a_site_with_servers_of_its_own_lacks_only_a_flake(host):
     write_own(host)
     assert find_missing_prerequisites(load(host.inventory)) == MissingPrerequisites(nodes_without_flake=frozenset("a"))
