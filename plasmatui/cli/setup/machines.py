@@ -305,7 +305,8 @@ def _log_in_to_bmcs(
 ) -> tuple[Sequence[DiscoveredBmc], str, Secret]:
     """Try the login once on each BMC. Wrong passwords lock accounts, so only a person can ask for another try."""
     while True:
-        user, password = _ask_bmc_user(answers, questions, login), _ask_bmc_password(answers, questions, login)
+        user = _ask_bmc_user(answers, questions, login)
+        password = _ask_bmc_password(user, answers, questions, login)
         line = LiveLine()
         reasons: list[str] = []
         try:
@@ -339,7 +340,7 @@ def _ask_bmc_user(answers: Answers, questions: Questions, login: SharedBmcLogin)
     return questions.ask("BMC user", "--user", answers.user, parse, login.username or "admin")
 
 
-def _ask_bmc_password(answers: Answers, questions: Questions, login: SharedBmcLogin) -> Secret:
+def _ask_bmc_password(user: str, answers: Answers, questions: Questions, login: SharedBmcLogin) -> Secret:
     questions.used_options.add("--password")
     if answers.password == NONE_ANSWER:
         return Secret(literal="")
@@ -352,7 +353,7 @@ def _ask_bmc_password(answers: Answers, questions: Questions, login: SharedBmcLo
         source = source or reference(answers.password or "")
         if source.given:
             return Secret(literal=source.reveal())
-        if answers.password is None and login.password is not None and answers.user in (None, login.username):
+        if answers.password is None and login.password is not None and user in ("", login.username or "admin"):
             return Secret(literal=login.password)
         return Secret(literal=questions.ask_secret("BMC password", "--password", may_be_empty=True))
     except (ValueError, SecretError) as error:
@@ -365,7 +366,8 @@ def _ask_missing_logins(
     """Ask for the BMC user and password where an imported list lacks them."""
     bmcs = [machine.bmc for machine in machines if machine.bmc and machine.bmc.address]
     user = "" if all(bmc.username for bmc in bmcs) else _ask_bmc_user(answers, questions, login)
-    password = Secret() if all(bmc.password.given for bmc in bmcs) else _ask_bmc_password(answers, questions, login)
+    has_passwords = all(bmc.password.given for bmc in bmcs)
+    password = Secret() if has_passwords else _ask_bmc_password(user or answers.user or "", answers, questions, login)
     return [_machine_with_login(machine, user, password) for machine in machines]
 
 

@@ -9,6 +9,10 @@ from pathlib import Path
 import pytest
 
 from plasmatui.cli.main import run
+from plasmatui.cli.setup.machines import _ask_missing_logins
+from plasmatui.cli.setup.questions import Answers, Questions
+from plasmatui.importing.machine import ListedBmc, ListedMachine
+from plasmatui.importing.write import SharedBmcLogin
 from plasmatui.inventory.loader import load
 from plasmatui.paths import engine_paths
 from plasmatui.pxe.builtin.status import NOT_RUNNING_FAULT, BootServerStatus
@@ -66,6 +70,14 @@ def test_what_adds_no_machine_says_so_and_changes_nothing(host, words, code, mes
     assert host.setup(*words) == code
     assert message in host.output
     assert host.inventory.read_text() == before
+
+
+@pytest.mark.parametrize(("user", "password"), [("root", "typed"), ("admin", PASSWORD)])
+def test_the_site_s_password_is_only_for_the_site_s_user(host, user, password):
+    host.answer(user, "typed")
+    login = SharedBmcLogin(username="admin", password=PASSWORD)
+    [machine] = _ask_missing_logins([ListedMachine("a", "", bmc=ListedBmc("bmc-a"))], Answers(), Questions(), login)
+    assert (machine.bmc.username, machine.bmc.password.reveal()) == (user, password)
 
 
 def test_virtual_machines_are_added_to_a_rack_and_to_each_other(host):
