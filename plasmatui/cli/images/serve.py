@@ -215,15 +215,15 @@ def _run_boot_servers(
         async with rpc.running(source, log) if rpc is not None else contextlib.nullcontext():
             await service.run(lambda: log(ready_message))
 
+    error: OSError | ExceptionGroup[OSError] | None = None
     try:
         asyncio.run(run())
     except* OSError as errors:
-        error = errors.exceptions[0]
-        while isinstance(error, ExceptionGroup):
-            error = error.exceptions[0]
-        raise Failure(
-            EXIT_FAILED, f"{error.filename or log_file or 'standard output'}: {error.strerror or error}"
-        ) from None
+        error = errors  # before 3.11.4, Python wraps what is raised here in a group
+    while isinstance(error, ExceptionGroup):
+        error = error.exceptions[0]
+    if error is not None:
+        raise Failure(EXIT_FAILED, f"{error.filename or log_file or 'standard output'}: {error.strerror or error}")
     return EXIT_OK
 
 

@@ -148,6 +148,18 @@ def test_missing_directories_are_refused(cli: Cli, store: Path) -> None:
     assert (outcome.code, "No such file or directory" in outcome.err) == (2, True)
 
 
+def test_an_error_in_a_task_of_the_service_is_named(cli: Cli, store: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    async def fail(*_: object) -> None:
+        raise ExceptionGroup("", [PermissionError(13, "Permission denied", "dhcp.log")])
+
+    monkeypatch.setattr("plasmatui.pxe.service.server.BootService.run", fail)
+    monkeypatch.setattr("plasmatui.pxe.service.server.adjust_process_limits", lambda: None)
+    monkeypatch.setattr("plasmatui.cli.images.serve._listen", lambda *_: listener)
+    with socket.create_server(("127.0.0.1", 0)) as listener:
+        outcome = cli("serve", *paths(store))
+    assert (outcome.code, outcome.err) == (1, "plasmatui: dhcp.log: Permission denied\n")
+
+
 def test_an_address_that_is_taken_is_said(cli: Cli, store: Path) -> None:
     with socket.create_server(("127.0.0.1", 0)) as taken:
         port = taken.getsockname()[1]
