@@ -99,11 +99,14 @@ async def _probe_dhcp_servers(settings: Settings, interface: str) -> CheckAnswer
             for offer in offers
         ]
         reason = "; ".join(texts) or f"no server answered on {interface}"
+        # Root has another state directory, and so may not find the status of the built-in servers.
+        gives_addresses = any(offer.server == our_address and int(offer.address) for offer in offers)
         is_proxy = inventory.pxe.dhcp == "dnsmasq-proxy" or (
-            inventory.pxe.builtin and last_status(inventory.pxe).mode is not DhcpMode.DHCP
+            inventory.pxe.builtin and not gives_addresses and last_status(inventory.pxe).mode is not DhcpMode.DHCP
         )
         others = [offer for offer in offers if our_address is not None and offer.server != our_address]
-        unexpected = others[1:] if is_proxy else others  # a proxy needs one server beside it
+        others.sort(key=lambda offer: not int(offer.address))
+        unexpected = others[1:] if is_proxy else others  # a proxy needs one server beside it that gives addresses
         if not offers:
             state, fix = (
                 CheckState.FAILED,
@@ -115,7 +118,7 @@ async def _probe_dhcp_servers(settings: Settings, interface: str) -> CheckAnswer
             fix = f"switch off the DHCP server at {other}. `ip neigh show {other}` shows its MAC address"
             if not is_proxy:
                 fix = f"if {other} is the network's router, leave it on, and use the proxy: set {key}. Otherwise {fix}"
-        elif is_proxy and not others:
+        elif is_proxy and not any(int(offer.address) for offer in others):
             state, fix = CheckState.WARNING, "a DHCP proxy gives out no addresses. Check the network's own DHCP server"
         elif len(offers) > 1 and not is_proxy:
             state, fix = CheckState.WARNING, "only one DHCP server should answer where machines boot"

@@ -101,6 +101,33 @@ def test_dhcp_servers_are_named_without_an_engine(
     assert ("switch off the DHCP server at 10.0.100.66" in (found[0]["fix"] or "")) is (len(offers) == 2)
 
 
+@pytest.mark.parametrize(
+    ("kind", "offers", "state", "blamed"),
+    [
+        ("builtin", {10: 120}, "ok", 0),
+        ("builtin", {10: 120, 66: 121}, "failed", 66),
+        ("builtin", {10: 0, 1: 121}, "ok", 0),
+        ("dnsmasq-proxy", {10: 0, 66: 0, 1: 121}, "failed", 66),
+        ("dnsmasq-proxy", {10: 0, 66: 0}, "warning", 0),
+    ],
+)
+def test_the_offers_show_which_server_is_a_proxy(inventory, capsys, monkeypatch, kind, offers, state, blamed) -> None:
+    """Root has another state directory, and so does not find the status of the built-in servers."""
+
+    def address(number: int) -> IPv4Address:
+        return IPv4Address(f"10.0.100.{number}" if number else 0)
+
+    async def probe(_: str) -> tuple[DhcpOffer, ...]:
+        return tuple(DhcpOffer(address(server), address(given), address(0), "") for server, given in offers.items())
+
+    Path(inventory[1]).write_text(TEXT.replace("pxe: {", f"pxe: {{dhcp: {kind}, "))
+    monkeypatch.setattr(dhcp, "probe_dhcp_servers", probe)
+    run([*inventory, "--online", "--only", "dhcp-servers", "--dhcp-probe", "eth0", "--json"])
+    (found,) = json.loads(capsys.readouterr().out)["results"]
+    assert found["state"] == state
+    assert (f"switch off the DHCP server at {address(blamed)}." in (found["fix"] or "")) is bool(blamed)
+
+
 def test_without_root_it_says_so(
     inventory: list[str], capsys: pytest.CaptureFixture[str], monkeypatch: pytest.MonkeyPatch
 ) -> None:
