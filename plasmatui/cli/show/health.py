@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import contextlib
 import time
 from collections.abc import Iterable, Sequence
 from dataclasses import dataclass
@@ -177,9 +176,12 @@ class _HealthWatcher(EngineStateWatcher):
         await self.start()
         live = LiveLine()
         live.show(f"querying the services of {len(names)} nodes")
-        with contextlib.suppress(TimeoutError):
+        try:
             async with asyncio.timeout(SERVICES_CHECK_TIMEOUT):
                 expect_reply(await self.client.ask(wire.LookHealth(names)), wire.Done)
+        except TimeoutError:
+            self.has_timed_out = True
+            print_note("Some services were not checked in time. Their results may be old.")
         snapshot = expect_reply(await self.client.ask(wire.Watch(summaries=True)), wire.Snapshot)
         self.counts_machines = options.checks_systems or not any(each.services for each in snapshot.services)
         if self.counts_machines:
@@ -265,8 +267,10 @@ def _exit_code(watcher: _HealthWatcher, names: Sequence[str]) -> int:
     states = [Health.OK if watcher.is_node_excused(state) else state.health for state in nodes]
     states += [group.health for group in watcher.groups]
     states += [Health.OK if each.ok else Health.FAILED for each in watcher.replications]
+    if watcher.has_timed_out:
+        states.append(Health.UNKNOWN)
     if watcher.counts_machines:
-        states.append(Health.UNKNOWN if watcher.has_timed_out else Health.OK)
+        states.append(Health.OK)  # a site may have no services
         states += [problem.health for problem in map(watcher.machine_problem, names) if problem is not None]
     if Health.FAILED in states:
         return EXIT_FAILED

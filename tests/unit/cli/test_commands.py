@@ -21,6 +21,7 @@ import pytest
 from plasmatui.cli.orders.run_operation import _print_detached
 from plasmatui.cli.output import collate_results
 from plasmatui.client.errors import EngineUnreachableError
+from plasmatui.cli.show import health
 from plasmatui.model import wire
 from plasmatui.model.bmc import BootDevice, Device, FruField, SelEntry, SensorReading
 from plasmatui.model.findings import FINDINGS
@@ -29,6 +30,7 @@ from plasmatui.model.node import Finding, NodeState, PowerState, StageState
 from plasmatui.model.operation import BootDeviceOrder, NodeRecord, PowerOrder
 from plasmatui.model.system import Generation
 from plasmatui.model.words import OperationState, Power, PowerAction, Stage
+from plasmatui.model.words import Health, Power, PowerAction, Stage
 from plasmatui.paths import engine_paths
 from tests.unit.cli.conftest import Cli
 from tests.unit.cli.program import command, environment
@@ -371,6 +373,17 @@ def test_health_says_once_why_a_node_did_not_boot(cli: Cli, engine: Served) -> N
         "node02: iam: no connection to port 1 in time",
         "node02: dns: no connection to port 1 in time",
     ]
+
+
+def test_health_does_not_pass_on_old_results(cli: Cli, engine: Served, monkeypatch: pytest.MonkeyPatch) -> None:
+    state = NodeState("node03", power=PowerState(Power.ON), health=Health.OK)
+    services = (NodeServices("node03", (ServiceState("iam", status=Health.OK),)),)
+    engine.answers[wire.Watch] = wire.Snapshot(1, NODES, (state,), (), (), services=services)
+    engine.answers[wire.LookHealth] = wire.Done()
+    assert cli("health", "node03").code == 0
+    monkeypatch.setattr(health, "SERVICES_CHECK_TIMEOUT", 0)
+    outcome = cli("health", "node03")
+    assert (outcome.code, "not checked in time" in outcome.err) == (3, True)
 
 
 # --- explain, completions, reset-terminal ----------------------------------------------------------------------------
