@@ -215,6 +215,7 @@ class _HealthWatcher(EngineStateWatcher):
 
     def _on_changes(self, changes: wire.Changes) -> None:
         self.services.update((each.node, each) for each in changes.services)
+        self.systems.update((each.node, each) for each in changes.systems)
 
 
 async def _show_health(settings: Settings, node_set: str, options: _HealthOptions) -> int:

@@ -25,7 +25,7 @@ from plasmatui.cli.show import health
 from plasmatui.model import wire
 from plasmatui.model.bmc import BootDevice, Device, FruField, SelEntry, SensorReading
 from plasmatui.model.findings import FINDINGS
-from plasmatui.model.health import NodeServices, ServiceState
+from plasmatui.model.health import NodeServices, NodeSystem, ServiceState
 from plasmatui.model.node import Finding, NodeState, PowerState, StageState
 from plasmatui.model.operation import BootDeviceOrder, NodeRecord, PowerOrder
 from plasmatui.model.system import Generation
@@ -384,6 +384,14 @@ def test_health_does_not_pass_on_old_results(cli: Cli, engine: Served, monkeypat
     monkeypatch.setattr(health, "SERVICES_CHECK_TIMEOUT", 0)
     outcome = cli("health", "node03")
     assert (outcome.code, "not checked in time" in outcome.err) == (3, True)
+
+
+def test_health_watch_follows_the_readings_of_systems() -> None:
+    watcher = health._HealthWatcher(None)
+    watcher.counts_machines, watcher.states = True, {"a": NodeState("a", power=PowerState(Power.ON))}
+    for problem in ("no answer", ""):
+        watcher._apply_changes(wire.Changes(1, systems=(NodeSystem("a", 1.0, problem),)))
+        assert bool(watcher.machine_problem("a")) is bool(problem)
 
 
 # --- explain, completions, reset-terminal ----------------------------------------------------------------------------
