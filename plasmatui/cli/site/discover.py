@@ -13,7 +13,7 @@ import click
 
 from plasmatui.cli.engine_link import require_writable
 from plasmatui.cli.failure import EXIT_FAILED, EXIT_USAGE, Failure, exit_code_of_results
-from plasmatui.cli.output import LiveLine, format_table, print_note, print_verbatim
+from plasmatui.cli.output import LiveLine, format_table, print_note, print_verbatim, sanitise
 from plasmatui.cli.settings import Settings
 from plasmatui.cli.site.imports import merge_into_inventory
 from plasmatui.cli.verbose import run_traced, with_verbose_hint
@@ -100,8 +100,10 @@ def discover(
         print_verbatim(
             render_inventory(_with_unique_names(machines), "", f"a search in {' '.join(networks)}").rstrip("\n")
         )
+    elif new_machines := _machines_not_in_inventory(machines, into):
+        merge_into_inventory(into, new_machines, ImportNotes(), should_write=write_it)
     else:
-        merge_into_inventory(into, _machines_not_in_inventory(machines, into), ImportNotes(), should_write=write_it)
+        print_note(sanitise(f"{into} already contains all of these machines"))
     return exit_code_of_results(answering_count - len(found), answering_count)
 
 

@@ -128,6 +128,6 @@ def test_discover_adds_a_second_machine_at_a_known_address_once(host, capfd, fir
     Path("rack.yaml").write_text(capfd.readouterr().out)
     host.bmcs = (first, second)
     for _ in range(2):
-        run(["discover", "127.0.0.1", "--into", "rack.yaml", "--write"])
+        assert run(["discover", "127.0.0.1", "--into", "rack.yaml", "--write"]) == 0
         bmcs = load(Path("rack.yaml")).bmcs.values()
         assert [(bmc.port, bmc.system) for bmc in bmcs] == [(each.port, each.system) for each in host.bmcs]
