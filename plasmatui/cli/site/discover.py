@@ -12,7 +12,7 @@ from typing import TYPE_CHECKING
 import click
 
 from plasmatui.cli.engine_link import require_writable
-from plasmatui.cli.failure import EXIT_FAILED, EXIT_USAGE, Failure, exit_code_of_results
+from plasmatui.cli.failure import EXIT_FAILED, EXIT_SOME_FAILED, EXIT_USAGE, Failure, exit_code_of_results
 from plasmatui.cli.output import LiveLine, format_table, print_note, print_verbatim, sanitise
 from plasmatui.cli.settings import Settings
 from plasmatui.cli.site.imports import merge_into_inventory
@@ -101,7 +101,10 @@ def discover(
             render_inventory(_with_unique_names(machines), "", f"a search in {' '.join(networks)}").rstrip("\n")
         )
     elif new_machines := _machines_not_in_inventory(machines, into):
-        merge_into_inventory(into, new_machines, ImportNotes(), should_write=write_it)
+        notes = ImportNotes()
+        merge_into_inventory(into, new_machines, notes, should_write=write_it)
+        if notes.open_questions:
+            return EXIT_SOME_FAILED
     else:
         print_note(sanitise(f"{into} already contains all of these machines"))
     return exit_code_of_results(answering_count - len(found), answering_count)

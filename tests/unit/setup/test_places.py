@@ -131,3 +131,17 @@ def test_discover_adds_a_second_machine_at_a_known_address_once(host, capfd, fir
         assert run(["discover", "127.0.0.1", "--into", "rack.yaml", "--write"]) == 0
         bmcs = load(Path("rack.yaml")).bmcs.values()
         assert [(bmc.port, bmc.system) for bmc in bmcs] == [(each.port, each.system) for each in host.bmcs]
+
+
+def test_discover_does_not_succeed_if_a_machine_is_left_out(host):
+    Path("rack.yaml").write_text(
+        "version: 1\ncluster: {name: lab}\nbmc_defaults: {username: root, password: {env: SECRET}}\n"
+        "nodes:\n  minwinpc: {bmc: 198.51.100.51}\n  web: {}\n"
+    )
+    host.bmcs = tuple(
+        DiscoveredBmc(f"198.51.100.{number}", True, None, 623, host=name)
+        for number, name in ((52, "MINWINPC"), (53, "web"))
+    )
+    assert [run(["discover", each.address, "--into", "rack.yaml", "--write"]) for each in host.bmcs] == [3, 0]
+    addresses = {node: bmc.address[-2:] for node, bmc in load(Path("rack.yaml")).bmcs.items()}
+    assert addresses == {"minwinpc": "51", "web": "53"}
