@@ -56,6 +56,7 @@ def ask_more_addresses(
     if all(map(_address_of, machines)) or (network := site.networks.get("provisioning")) is None:
         return machines
     taken = {str(site.pxe.server), str(network.gateway), *(node.provisioning_ip for node in site.nodes.values())}
+    taken |= {bmc.address for bmc in site.bmcs.values()}
     machines, chosen = _assign_addresses(machines, taken, network.cidr, answers, questions)
     if chosen != network.cidr:
         raise Failure(EXIT_USAGE, f"the site's network is {network.cidr}, not {chosen}, so nothing was changed")
@@ -71,6 +72,7 @@ def _assign_addresses(
 ) -> tuple[list[ListedMachine], IPv4Network]:
     lacking = [machine.name for machine in machines if not _address_of(machine)]
     taken = taken | {_address_of(machine) for machine in machines}
+    taken |= {machine.bmc.address for machine in machines if machine.bmc}
     example = f"{default_network[min(51, default_network.num_addresses - 1)]}/{default_network.prefixlen}"
 
     def parse(text: str) -> tuple[IPv4Network, list[str]]:
@@ -85,7 +87,7 @@ def _assign_addresses(
             raise ValueError(f"{len(lacking)} addresses starting at {first.ip} do not fit into {first.network}")
         addresses = [str(IPv4Address(number)) for number in numbers]
         if used := taken.intersection(addresses):
-            raise ValueError(f"{min(used)} is the address of this host or of another machine")
+            raise ValueError(f"{min(used)} is the address of this host, of a BMC or of another machine")
         return first.network, addresses
 
     question = f"Address of {lacking[0]}, as in {example}; the others count up" if lacking else "Their network"

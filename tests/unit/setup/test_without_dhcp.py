@@ -50,6 +50,7 @@ def test_a_person_who_may_not_answer_dhcp_gives_the_addresses(host):
     [
         ("--no-dhcp", "--addresses is missing"),
         ("--no-dhcp --addresses 192.0.2.1/24", "192.0.2.2 is the address of this host"),
+        ("--no-dhcp --addresses 198.51.100.50/24 --gateway 198.51.100.1", "198.51.100.51 is the address of"),
         ("--no-dhcp --addresses 192.0.2.254/24", "do not fit into 192.0.2.0/24"),
         ("--no-dhcp --addresses 203.0.113.51/24", "--gateway is missing"),
         ("--no-dhcp --addresses 203.0.113.51/24 --gateway 203.0.113.52", "which no machine has"),
@@ -60,6 +61,15 @@ def test_a_person_who_may_not_answer_dhcp_gives_the_addresses(host):
 def test_nothing_is_written_with_addresses_that_cannot_work(host, words, message):
     assert host.setup(*OPTIONS, *words.split()) == 2
     assert (message in host.output, host.inventory.exists()) == (True, False)
+
+
+def test_an_added_machine_does_not_get_the_address_of_a_bmc(host):
+    options = (*OPTIONS, "--interface", "bmc0", "--no-dhcp", "--addresses")
+    host.setup(*options, "198.51.100.61/24")
+    more = ("--machines", "none", "--names", "new")
+    assert host.setup(*options, "198.51.100.52/24", *more) == 2
+    host.setup(*options, "198.51.100.53/24", *more)
+    assert load(host.inventory).nodes["new"].provisioning_ip == "198.51.100.53"
 
 
 def test_an_ipxe_that_is_too_old_is_named_by_the_set_up(host, monkeypatch):
