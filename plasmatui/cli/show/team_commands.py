@@ -9,6 +9,7 @@ import click
 import msgspec
 
 from plasmatui import units
+from plasmatui.base.times import parse_user_time
 from plasmatui.cli.completion import complete_node, complete_node_set
 from plasmatui.cli.engine import query_engine_status
 from plasmatui.cli.engine_link import (
@@ -213,7 +214,9 @@ def _parse_future_time(text: str) -> float:
     now, parsed = time.time(), parse_time_option("--until", text)
     if (seconds := units.parse_duration(text.strip().removeprefix("-"))) is not None:
         return now + seconds
-    return parsed if parsed > now or "-" in text else parsed + 86400.0
+    # In steps of half a day, since a day on which the clocks change has 23 or 25 hours.
+    candidates = (parse_user_time(text, now + hours * 3600) for hours in (0, 12, 24, 36))
+    return next((each for each in candidates if each > now), parsed)
 
 
 async def _send_lock_request(

@@ -6,6 +6,7 @@ import asyncio
 import errno
 import os
 import time
+from datetime import datetime
 from pathlib import Path
 
 import msgspec
@@ -20,6 +21,7 @@ from plasmatui.model.node import NodeNote
 from plasmatui.model.operation import NodeRecord, OperationRecord, Pace, PowerOrder
 from plasmatui.model.words import OperationState, PowerAction, Role
 from plasmatui.paths import engine_paths
+from plasmatui.units import Zone
 from tests.support.tap import lock_as_ben
 from tests.unit.cli.conftest import Cli
 from tests.unit.cli.served import Served
@@ -131,6 +133,22 @@ def test_lock_and_unlock(cli: Cli, engine: Served, now: float) -> None:
 def test_a_time_of_day_that_is_over_is_tomorrows(now: float) -> None:
     over = time.strftime("%H:%M:%S", time.localtime(now - 5))
     assert now + 80000 < _parse_future_time(over) < now + 90001
+
+
+@pytest.mark.parametrize(
+    ("text", "end"), [("08:00", "2026-10-25 08:00+01:00"), ("08:00-05:00", "2026-10-25 13:00Z"),
+                      ("23:00", "2026-10-24 23:00+02:00"), ("2026-10-24", "2026-10-24 00:00+02:00")],
+)  # fmt: skip
+def test_a_lock_ends_at_the_next_such_time_of_day(text: str, end: str) -> None:
+    try:
+        with pytest.MonkeyPatch.context() as patch:
+            patch.setenv("TZ", "CET-1CEST,M3.5.0,M10.5.0/3")
+            time.tzset()
+            patch.setattr("plasmatui.units.zone", lambda: Zone.LOCAL)
+            patch.setattr(time, "time", datetime.fromisoformat("2026-10-24 20:00+02:00").timestamp)
+            assert _parse_future_time(text) == datetime.fromisoformat(end).timestamp()
+    finally:
+        time.tzset()
 
 
 def test_verbose_without_the_role_still_runs_the_command(cli: Cli, engine: Served) -> None:
