@@ -51,6 +51,9 @@ class EnvironmentFile:
     def has_proxy_from_setup(self) -> bool:
         return not (self._names_from_setup & self._value_by_name.keys()).isdisjoint(PROXY_VARIABLES)
 
+    def missing_names(self, names: Collection[str]) -> list[str]:
+        return [name for name in names if name not in self._value_by_name]
+
     def remove_download_settings(self) -> list[str]:
         """Remove the variables that `setup` has copied from a shell, and return their names."""
         names = sorted(self._names_from_setup & self._value_by_name.keys())

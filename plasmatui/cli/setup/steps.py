@@ -415,6 +415,12 @@ def _save_secret_variables(inventory: Inventory, files: SetupFiles, questions: Q
         values = {name: os.environ.get(name) or questions.ask_secret(f"Value of {name}", f"${name}") for name in names}
         files.create_environment(values)
         print_note(sanitise(f"wrote {files.environment_file}, with {', '.join(names)}"))
+    elif (
+        names
+        and os.access(path := files.environment_file, os.R_OK)
+        and (missing := EnvironmentFile(path).missing_names(names))
+    ):
+        print_note(sanitise(f"warning: {path} lacks {', '.join(missing)}. Add each there, and restart the engine."))
 
 
 def _lacks_secrets(environment: Path) -> bool:

@@ -163,6 +163,18 @@ def test_an_inventory_that_exists_gets_only_what_it_lacks_and_undo_gives_it_back
     assert host.inventory.read_text() == OWN
 
 
+def test_a_secret_variable_that_the_engine_lacks_is_named(host, monkeypatch):
+    write_own(host)
+    assert host.setup("--interface", "lan0", "--proxy", "--yes") == 0
+    monkeypatch.setenv("OTHER", "another secret")
+    host.inventory.write_text(host.inventory.read_text().replace("env: SECRET", "env: OTHER"))
+    assert host.setup("--yes") == 0
+    assert "environment lacks OTHER" in host.output
+    host.inventory.with_name("environment").write_text("OTHER=mine\n")
+    assert host.setup("--yes") == 0
+    assert "lacks" not in host.output
+
+
 def test_a_site_with_servers_of_its_own_gets_no_second_dhcp_server(host):
     write_own(host, text := f"{OWN}pxe: {{server: 192.0.2.2, interface: lan0}}\n")
     assert host.setup(*OPTIONS) == 2
