@@ -107,9 +107,9 @@ async def _print_logs(
             lines = (
                 deduplicator.drop_duplicates(await _read_older_lines(client, log_filter, limit - len(lines))) + lines
             )
-        elif log_filter.include and not lines:
+        elif limit and log_filter.include and not lines:
             print_note("Nothing found in the lines that the engine keeps. Search the files further back: --since 3h")
-        elif not lines:
+        elif limit and not lines:
             print_note("No lines yet. `logs:` in the inventory names the logs of DHCP, TFTP and HTTP servers")
         if as_json:
             print_json({"lines": [msgspec.to_builtins(line) for line in lines]})

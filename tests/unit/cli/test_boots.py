@@ -89,6 +89,12 @@ def test_logs_ask_for_pages_until_there_are_enough_and_print_them_by_time(cli: C
     assert engine.of(wire.ListLogs) == [wire.ListLogs(wanted, 0, limit=4), wire.ListLogs(wanted, 8, limit=2)]
 
 
+def test_logs_do_not_miss_lines_that_nobody_asked_for(cli: Cli, engine: Served) -> None:
+    engine.answers[wire.ListLogs] = wire.LogPage((), False)
+    assert "No lines yet" in cli("logs").err
+    assert cli("logs", "-n", "0").err == cli("logs", "-n", "0", "--grep", "x").err == ""
+
+
 def test_logs_print_a_log_of_two_kinds_once(cli: Cli, engine: Served) -> None:
     texts = ("dnsmasq-dhcp[7]: DHCPDISCOVER", "dnsmasq-dhcp[7]: DHCPDISCOVER", "dnsmasq-tftp[7]: sent ipxe.efi")
     sources = (("syslog", "dhcp"), ("syslog (dnsmasq)", "tftp"))
