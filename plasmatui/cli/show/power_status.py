@@ -122,7 +122,7 @@ def print_power_status_quickly(settings: Settings, node_set: str, as_json: bool)
             while (item := _read_frame(frames)).type == "item" and item.body is not None:
                 answers[item.body.node] = item.body
                 live.show(f"{len(answers)} of {len(names)} BMCs answered")
-    except (OSError, ValueError, Failure, NoHomeError):
+    except (OSError, ValueError, msgspec.DecodeError, Failure, NoHomeError):
         return None
     finally:
         live.clear()
@@ -146,5 +146,5 @@ def _send_frame(link: socket.socket, message: Mapping[str, object]) -> None:
 
 
 def _read_frame(frames: IO[bytes]) -> _WireMessage:
-    """Read one message. Raises ValueError at the end of the connection, and for anything unexpected."""
+    """Read one message. Raises DecodeError at the end of the connection, and for anything unexpected."""
     return _decode_message(frames.read(min(int.from_bytes(frames.read(4), "big"), MAX_FRAME)))

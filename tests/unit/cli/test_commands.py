@@ -22,6 +22,8 @@ from plasmatui.cli.orders.run_operation import _print_detached
 from plasmatui.cli.output import collate_results
 from plasmatui.client.errors import EngineUnreachableError
 from plasmatui.cli.show import health
+from plasmatui.cli.settings import Settings
+from plasmatui.cli.show import health, power_status
 from plasmatui.model import wire
 from plasmatui.model.bmc import BootDevice, Device, FruField, SelEntry, SensorReading
 from plasmatui.model.findings import FINDINGS
@@ -127,6 +129,13 @@ def test_power_status_is_collated(cli: Cli, engine: Served) -> None:
         "node03: on",
         "node04: unknown: bmc-unreachable: the BMC does not answer",
     ]
+
+
+def test_quick_power_status_gives_way_if_the_engine_hangs_up(
+    inventory: Path, engine: Served, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr(power_status, "_send_frame", lambda link, _: link.shutdown(socket.SHUT_RDWR))
+    assert power_status.print_power_status_quickly(Settings(inventory=inventory), "node01", False) is None
 
 
 def test_results_that_differ_in_the_nodes_own_address_are_one_line() -> None:
