@@ -240,10 +240,21 @@ def _groups_by_host(groups: _GroupsByName) -> dict[str, list[str]]:
         for pattern in group.hosts:
             for host in _expand_host_pattern(pattern):
                 found[host] += [each for each in above if each not in found[host]]
+    precedence = {name: _group_precedence(name, group, parents) for name, group in groups.items()}
     for names in found.values():
+        names.sort(key=precedence.__getitem__, reverse=True)
         if "all" in groups:
             names[:] = [*(name for name in names if name != "all"), "all"]
     return found
+
+
+def _group_precedence(name: str, group: _AnsibleGroup, parents: dict[str, list[str]]) -> tuple[int, int, str]:
+    """Return depth, priority and name. The highest group's variables win (Ansible, `sort_groups`)."""
+    depth, level = 0, {name}
+    while level and depth < 20:  # groups may contain each other
+        depth, level = depth + 1, {parent for each in level for parent in parents[each]} - {"all"}
+    priority = scalar_at(MappingValue(group.variables), "ansible_group_priority")
+    return depth, int(priority) if re.fullmatch("-?[0-9]{1,9}", priority) else 1, name
 
 
 def _expand_host_pattern(pattern: str) -> list[str]:
