@@ -259,7 +259,8 @@ def _group_precedence(name: str, group: _AnsibleGroup, parents: dict[str, list[s
 
 def _expand_host_pattern(pattern: str) -> list[str]:
     """Expand `web[01:10]` or `db-[a:c]` to hosts, without a port."""
-    pattern = re.sub(r"(?<=[^:\]]):[0-9]+$", "", pattern) if pattern.count(":") == 1 and "[" not in pattern else pattern
+    if re.sub(r"\[[^\[\]]*\]", "", pattern).count(":") == 1:  # else it may be an IPv6 address
+        pattern = re.sub(r"(?<=.):[0-9]+$", "", pattern)
     if letters := _LETTER_RANGE_RE.fullmatch(pattern):
         return [f"{letters[1]}{chr(code)}{letters[4]}" for code in range(ord(letters[2]), ord(letters[3]) + 1)]
     try:
