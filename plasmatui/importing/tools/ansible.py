@@ -9,7 +9,6 @@ import ast
 import re
 import shlex
 from collections import defaultdict
-from collections.abc import Iterator
 from dataclasses import dataclass, field
 from ipaddress import IPv4Address
 from typing import Final
@@ -289,7 +288,7 @@ def _value_for_host_in_range(
     return ScalarValue(str(IPv4Address(first) + index), value.line)
 
 
-def _resolve_templates(host: str, host_variables: MappingValue) -> Iterator[tuple[str, int]]:
+def _resolve_templates(host: str, host_variables: MappingValue) -> list[tuple[str, int]]:
     """Resolve templates that refer to other variables, and remove Ansible's own variables.
 
     Return the addresses that cannot be resolved: key and line.
@@ -299,20 +298,31 @@ def _resolve_templates(host: str, host_variables: MappingValue) -> Iterator[tupl
         "inventory_hostname": ScalarValue(host),
         "inventory_hostname_short": ScalarValue(host.partition(".")[0]),
     }
+    unresolved: list[tuple[str, int]] = []
+
+    def resolve(key: str, value: DocumentValue) -> DocumentValue:
+        """Return a copy, since the hosts of a group share its values. What stays unknown is empty."""
+        if isinstance(value, ListValue):
+            return ListValue(filter(None, (resolve(key, each) for each in value[:50])))
+        if isinstance(value, MappingValue):
+            readable = (name for name in value if name != "__ansible_vault")
+            return MappingValue({name: resolve(f"{key} {name}", value[name]) for name in readable})
+        if "{{" not in value:
+            return value
+        text = value[:1000]
+        for _ in range(5):
+            text = _VARIABLE_REFERENCE_RE.sub(
+                lambda match: str(scalar_at(MappingValue(known), match[1])) or match[0], text
+            )[:1000]
+        if "{{" not in text:
+            return ScalarValue(text, value.line)
+        if key.startswith("ansible_") or (concepts_in(key) & {"bmc", "mac"} and "password" not in concepts_in(key)):
+            unresolved.append((key, value.line))
+        return ScalarValue()
+
     for key, value in list(host_variables.items()):
         if key.startswith("ansible_") and key not in (_HOST_ADDRESS_VARIABLE, "ansible_ssh_host"):
             del host_variables[key]
-        elif isinstance(value, ScalarValue) and "{{" in value:
-            text = value[:1000]
-            for _ in range(5):
-                text = _VARIABLE_REFERENCE_RE.sub(
-                    lambda match: str(scalar_at(MappingValue(known), match[1])) or match[0], text
-                )[:1000]
-            if "{{" in text:
-                if key.startswith("ansible_") or (
-                    concepts_in(key) & {"bmc", "mac"} and "password" not in concepts_in(key)
-                ):
-                    yield key, value.line
-                del host_variables[key]
-            else:
-                host_variables[key] = ScalarValue(text, value.line)
+        else:
+            host_variables[key] = resolve(key, value)
+    return list(dict.fromkeys(unresolved))
