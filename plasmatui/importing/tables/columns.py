@@ -439,5 +439,7 @@ def _select_login_columns(
                 f"if it is, {_column_option_hint(role, repr(title))}"
             )
         if bmc_columns:
-            columns_by_role[role] = bmc_columns[:1]
-            bmcs.add(bmc_columns[0].index)
+            # Each vendor may have a column of its own, and "Admin" beside them is the system's.
+            certain = [column for column in bmc_columns if "bmc" in column.title_concepts]
+            columns_by_role[role] = certain or bmc_columns[:1]
+            bmcs.add(columns_by_role[role][0].index)
