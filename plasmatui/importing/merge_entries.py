@@ -180,7 +180,9 @@ def _merge_bmc_entries(
     listed_entries: Sequence[ListedMachine], names: dict[str, str], notes: ImportNotes
 ) -> list[ListedMachine]:
     """Find hosts that are BMCs of other machines, and return the machines with these BMCs."""
-    known = {part.name.lower() for part in listed_entries} | {name.lower() for name in names.values()}
+    known = {part.name.lower() for part in listed_entries}
+    known |= {short.lower() for name, short in names.items() if not _is_bmc_domain(name.partition(".")[2])}
+    known |= {names[part.name.lower()].lower() for part in listed_entries if part.bmc or part.nixos}
     owners = {
         part.name: _find_bmc_owner(part.name.lower(), known)
         for part in listed_entries
