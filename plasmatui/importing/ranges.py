@@ -75,7 +75,7 @@ def expand_if_range(name: str) -> list[str]:
     try:
         if set("[{") & set(name):
             return expand_names(name)
-        compact = re.sub(r"\s*(-|–|\.\.|bis|to)\s*", "-", name)
+        compact = re.sub(r"\s*(-|–|\.\.|(?<=[0-9\s])(?:bis|to))\s*", "-", name)
         meant = meant_range(compact)
         head = meant.partition("[")[0]
         if meant and head and compact.count(head) > 1:
