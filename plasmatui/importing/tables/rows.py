@@ -208,7 +208,8 @@ def _machines_of_table(table: _Table, notes: ImportNotes) -> Iterator[ListedMach
         if rack := rack_of_heading_row(row):
             heading_rack = rack
             continue
-        if not filled or any(map(_TOTAL_ROW_RE.fullmatch, filled[:2])):
+        is_total = any(map(_TOTAL_ROW_RE.fullmatch, filled[:2])) and not any(find_addresses(" ".join(filled)))
+        if not filled or is_total:
             previous_name = ""
             continue
         machine = _as_bmc_entry_if_bmc_nic(
