@@ -94,7 +94,7 @@ def parse_bmc(text: str, base: ListedBmc | None = None) -> ListedBmc | None:
         system = _REDFISH_SYSTEM_PATH_RE.fullmatch(url[3])
         found = replace(
             found,
-            driver=parse_driver(scheme) or found.driver,
+            driver=parse_driver(scheme) or found.driver or ("redfish" if url[3].startswith("/redfish/") else ""),
             tls=found.tls and not scheme.endswith("+http"),
             system=system[1] if system else found.system,
         )
