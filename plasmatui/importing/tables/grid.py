@@ -88,7 +88,10 @@ class SheetGrid:
             if not text or not 0 <= right - left <= MAX_COLUMNS or not 0 <= bottom - top <= 1000:
                 continue
             self.count_cells((right - left + 1) * (bottom - top + 1))
+            is_struck = left in self.struck_through_cells.get(top, ())
             for row in range(top, bottom + 1):
+                if is_struck:
+                    self.struck_through_cells.setdefault(row, set()).update(range(left, right + 1))
                 for column in range(left, right + 1):
                     self.cells_by_row.setdefault(row, {}).setdefault(column, text)
 

@@ -126,7 +126,8 @@ def _rows_from_rack_drawing(
             name = row.cells[index] if index < len(row.cells) else ""
             known = found.get((name, rack))
             if name and unit is not None and (known is None or unit < int(known.cells[2])):
-                found[name, rack] = SheetRow(row.place, (name, rack, str(unit)))
+                struck = frozenset([0] if index in row.struck_through_columns else [])
+                found[name, rack] = SheetRow(row.place, (name, rack, str(unit)), struck_through_columns=struck)
     return list(found.values())
 
 
@@ -156,7 +157,11 @@ def _transpose(rows: Sequence[SheetRow]) -> list[SheetRow]:
     """Return the rows as columns. Their place is the beginning of the table."""
     width = min(max(len(row.cells) for row in rows), _MAX_INSPECTED_ROWS)
     return [
-        SheetRow(rows[0].place, tuple(row.cells[column] if column < len(row.cells) else "" for row in rows))
+        SheetRow(
+            rows[0].place,
+            tuple(row.cells[column] if column < len(row.cells) else "" for row in rows),
+            struck_through_columns=frozenset(at for at, row in enumerate(rows) if column in row.struck_through_columns),
+        )
         for column in range(width)
     ]
 
