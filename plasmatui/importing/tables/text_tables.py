@@ -177,18 +177,27 @@ def _detect_separator(text: str) -> str:
     return best if most >= 1 else ""
 
 
+def _with_empty_cells(cell_by_offset: dict[int, str], column_offsets: list[int]) -> list[str]:
+    """Return a line's cells. If each begins where a column does, the columns between them are empty."""
+    if not cell_by_offset or not cell_by_offset.keys() <= set(column_offsets):
+        return list(cell_by_offset.values())
+    last = max(cell_by_offset)
+    return [cell_by_offset.get(offset, "") for offset in column_offsets if offset <= last]
+
+
 def _read_aligned_columns(source: SourceFile) -> Sheet | None:
     """Split columns that are separated by blanks, as in the output of `column -t` and many commands."""
     lines = [line if len(line) <= _MAX_LINE_CHARS else "" for line in source.text.split("\n")[:MAX_ROWS]]
     wide = sum(bool(re.search(r"\S  +\S", line)) for line in lines)
     filled = sum(bool(line.strip()) for line in lines)
-    between = r" {2,}|\t" if wide * 2 > filled else r"\s+"
+    is_aligned = wide * 2 > filled
+    cell_pattern = r"\S+(?:[^\S\t]\S+)*" if is_aligned else r"\S+"
+    cells_by_line = [{cell.start(): cell[0] for cell in re.finditer(cell_pattern, line)} for line in lines]
+    fullest = max(cells_by_line, key=len)
+    offsets = list(fullest) if is_aligned else []
     rows = tuple(
-        SheetRow(
-            source.place_of_line(number),
-            tuple(map(clean_cell, re.split(between, line.strip()))) if line.strip() else (),
-        )
-        for number, line in enumerate(lines, 1)
+        SheetRow(source.place_of_line(number), tuple(map(clean_cell, _with_empty_cells(cells, offsets))))
+        for number, cells in enumerate(cells_by_line, 1)
     )
     return (
         Sheet("", rows, has_certain_separators=False)
