@@ -160,7 +160,8 @@ def _owner_by_address(inventory: Inventory) -> dict[str, str]:
 
 
 def _bmc_key(address: str, port: int | None, system: str) -> str:
-    return canonical_host(address) + (f":{port}" if port else "") + (f" system {system}" if system else "")
+    host = canonical_host(address) + (f":{port}" if write.has_unusual_port(port) else "")
+    return host + (f" system {system}" if system else "")
 
 
 def _without_taken_values(

@@ -337,7 +337,11 @@ def _remove_duplicate_values(machines: list[ListedMachine], notes: ImportNotes) 
     for machine in machines:
         for value in _identifying_values(machine):
             owners[value][machine.name] = machine.place
-    shared = {value: of for value, of in owners.items() if len(of) > 1}
+    systems: dict[str, set[str]] = defaultdict(set)  # the blades of a chassis have one address, and a system each
+    for bmc in (machine.bmc for machine in machines):
+        if bmc and bmc.driver == "redfish" and bmc.system:
+            systems[_bmc_identity(bmc)].add(bmc.system)
+    shared = {value: of for value, of in owners.items() if len(of) > max(1, len(systems[value]))}
     for value, of in shared.items():
         places = join_first_few([f"{name} ({place})" for name, place in of.items()], separator=" and ")
         notes.add_question(next(iter(of.values())), f"{value.partition(' ')[2]} is given to {places}: it is skipped")
@@ -369,7 +373,7 @@ def _identifying_values(machine: ListedMachine) -> set[str]:
 
 def _bmc_identity(bmc: ListedBmc) -> str:
     """Return what identifies a BMC. Several may share an address if their ports or systems differ."""
-    more = f" port {bmc.port}" if bmc.port else ""
+    more = f" port {bmc.port}" if write.has_unusual_port(bmc.port) else ""
     return f"ip {canonical_host(bmc.address)}{more}{f' system {bmc.system}' if bmc.system and more else ''}"
 
 

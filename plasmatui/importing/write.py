@@ -176,6 +176,11 @@ def render_inventory(
     return "\n".join(lines) + "\n"
 
 
+def has_unusual_port(port: int | None) -> bool:
+    """Whether a port tells a BMC from others at its address. The usual ports all lead to the same one."""
+    return bool(port) and port not in _DEFAULT_PORT_BY_DRIVER.values()
+
+
 def is_ipmi(machine: ListedMachine) -> bool:
     return machine.bmc is not None and bool(machine.bmc.address) and (machine.bmc.driver or "ipmi") == "ipmi"
 
