@@ -164,14 +164,14 @@ class _RecordGroup:
         return same and all(name for name, _ in self.named_records) and not _NON_MACHINE_KEY_RE.search(self.key)
 
     def records_with_rack(self) -> list[tuple[str, MappingValue]]:
-        """Return the records with the group's rack added, or unchanged if any record has a rack key of its own."""
-        if not self.rack or any("rack" in concepts_in(key) for _, record in self.named_records for key in record):
+        """Return the records with the group's rack added to those that have no rack key of their own."""
+        if not self.rack:
             return self.named_records
         found = []
         for name, record in self.named_records:
             copy = MappingValue(record, **{RACK_KEY: ScalarValue(self.rack, record.line)})
             copy.line = record.line
-            found.append((name, copy))
+            found.append((name, record if any(map(_is_rack_key, record)) else copy))
         return found
 
 
