@@ -203,7 +203,7 @@ def _merge_bmc_entries(
             continue
         taken[part.name] = owner
         address = part.ip or part.provisioning_ip or part.production_ip
-        bmc = ListedBmc(address=address) if address else None
+        bmc = part.bmc or (ListedBmc(address=address) if address else None)
         result.append(ListedMachine(name=owner, place=part.place, bmc=bmc, bmc_macs=part.macs + part.bmc_macs))
     if taken:
         first = next(iter(taken))

@@ -212,9 +212,7 @@ def _machines_of_table(table: _Table, notes: ImportNotes) -> Iterator[ListedMach
         if not filled or is_total:
             previous_name = ""
             continue
-        machine = _as_bmc_entry_if_bmc_nic(
-            _machine_of_row(table, row, heading_rack), table.cell(row, "interface"), table.cell(row, "kind")
-        )
+        machine = _as_bmc_entry_if_bmc_nic(_machine_of_row(table, row, heading_rack), table, row)
         if "password" in concepts_in(machine.name) and not (machine.macs or machine.bmc or machine.ip):
             continue  # a setting, whose value must not be shown
         if not machine.name:
@@ -299,14 +297,15 @@ def _may_be_a_name(text: str) -> bool:
     return values.is_host_name(expand_if_range(text)[0]) and not _EMPTY_UNIT_RE.match(text) and not is_title(text)
 
 
-def _as_bmc_entry_if_bmc_nic(machine: ListedMachine, nic_name: str, kind: str) -> ListedMachine:
+def _as_bmc_entry_if_bmc_nic(machine: ListedMachine, table: _Table, row: SheetRow) -> ListedMachine:
     """Return the row's data as the BMC's, if it describes the BMC's own NIC.
 
     Some tables have one row per NIC.
     """
+    nic_name, kind = table.cell(row, "interface"), table.cell(row, "kind")
     if machine.bmc or not (concepts_in(nic_name) & {"bmc", "management"} or "bmc" in concepts_in(kind)):
         return machine
-    bmc = values.parse_bmc(machine.ip) if machine.ip else None
+    bmc = values.parse_bmc(machine.ip, _bmc_settings_of_row(table, row)) if machine.ip else None
     return ListedMachine(machine.name, machine.place, bmc=bmc, bmc_macs=machine.macs, proves_existence=False)
 
 
