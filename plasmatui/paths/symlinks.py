@@ -103,7 +103,7 @@ def records(state: Path, shared: Path) -> Iterator[Linked]:
         found = []
         with contextlib.suppress(OSError):
             for file in (Path(entry) for entry in os.scandir(directory) if entry.name.endswith(SUFFIX)):
-                with contextlib.suppress(OSError, ValueError):
+                with contextlib.suppress(OSError, ValueError, msgspec.DecodeError):
                     info = file.stat()
                     if directory != shared or info.st_uid != os.getuid():
                         found.append((info.st_mtime_ns, msgspec.json.decode(file.read_bytes(), type=Linked)))
@@ -121,7 +121,7 @@ def _store_link_record(record: Linked, link: Path, target: Path, identity: Ident
     with open(directory / "lock", "wb") as lock:
         fcntl.flock(lock, fcntl.LOCK_EX)
         links = dict(record.links)
-        with contextlib.suppress(OSError, ValueError):  # another command may have added a link meanwhile
+        with contextlib.suppress(OSError, ValueError, msgspec.DecodeError):  # another command may have added a link
             links |= msgspec.json.decode((directory / (record.key + SUFFIX)).read_bytes(), type=Linked).links
         targets = record.targets
         if str(link) in links or str(target) not in targets:  # a new link to an old target moves nothing

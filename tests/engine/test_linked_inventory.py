@@ -137,3 +137,9 @@ async def test_plan_warns_of_a_boot_service_that_cannot_be_told(deploy, start, t
         assert await warns()
         InstallStateStore(tmp_path / boot_states(path).name).ensure_file()
         assert not await warns()
+
+
+def test_damaged_record_of_a_link_is_skipped(tmp_path):
+    (tmp_path / "links").mkdir()
+    (tmp_path / "links" / f"lab{symlinks.SUFFIX}").write_text("{")
+    assert list(symlinks.records(tmp_path, tmp_path / "shared")) == []
