@@ -123,12 +123,15 @@ class MountTable:
 
 def parse_mounts(output: str) -> MountTable:
     """Parse the output of `MOUNTS_ARGV`, and select the file systems to monitor."""
-    visible = {}
+    visible: dict[str, MountinfoEntry] = {}
     automounts = set()
     for device, root, escaped, own, kind, source, options in MOUNT_LINE_RE.findall(output):
         path = unescape(escaped)
         if kind == "autofs":
             automounts.add(f"{path}/")
+        # NixOS covers /nix/store with a read-only bind mount of itself, and nix writes to the mount below.
+        if path == "/nix/store" and path in visible and visible[path].device == device and visible[path].writable:
+            continue
         if "\ufffd" not in path:  # a name that is no UTF-8 cannot be given to df
             visible[path] = MountinfoEntry(
                 device, root, path, own.startswith("rw"), kind, source, frozenset(options.split(","))

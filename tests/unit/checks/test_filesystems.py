@@ -56,3 +56,15 @@ def test_faults(options, space, findings):
 def test_only_errors_since_the_boot_count(error_at, damaged):
     output = f"/sys/fs/ext4/dm-0/last_error_time:{error_at}\n/proc/partitions: 254   0   9999 dm-0\nbtime 1000\n"
     assert parse_ext4_errors(output) == damaged
+
+
+@pytest.mark.parametrize(
+    ("below", "above", "watched"),
+    [
+        ("8:3 / /nix/store rw - ext4 /dev/sda3 rw", "8:3 / /nix/store ro - ext4 /dev/sda3 rw", ["/", "/nix/store"]),
+        ("8:3 / /nix/store ro - ext4 /dev/sda3 ro", "8:3 / /nix/store ro - ext4 /dev/sda3 ro", ["/"]),
+        ("8:3 / /nix/store rw - ext4 /dev/sda3 rw", "8:4 / /nix/store ro - ext4 /dev/sda4 ro", ["/"]),
+    ],
+)
+def test_store_of_its_own_is_watched_under_its_read_only_bind_mount(below, above, watched):
+    assert [mount.path for mount in parse_mounts(f"{ROOT}22 21 {below}\n23 22 {above}\n").monitored] == watched
