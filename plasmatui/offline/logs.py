@@ -336,11 +336,14 @@ def _detect_installation_output(path: Path) -> RecognisedFormat | None:
 
 
 def _machine_of_console(name: str, macs: Sequence[str], known_nodes: Sequence[NodeIdentity]) -> str:
-    """Return the machine of a console file: by a MAC in its text, by the file's name, or else a new one."""
+    """Return the machine of a console file: by a MAC in its text, by the file's name or folder, or else a new one."""
     stem = _without_compression_suffix(Path(name)).name
     for node in known_nodes:
         if set(node.macs) & set(macs) or node.name == stem:
             return node.name
+    if folders := Path(name).parent.parts:  # another file has the same name, so only the folder tells them apart
+        named = (node.name for node in known_nodes if node.name in folders)
+        return next(named, str(Path(name).with_name(stem)))
     return stem if name != stem or not macs else macs[0]
 
 

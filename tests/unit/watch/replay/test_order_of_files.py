@@ -9,6 +9,7 @@ from pathlib import Path
 import pytest
 
 from plasmatui.offline.logs import read_boots_from_files
+from plasmatui.watch.identity import NodeIdentity
 
 BUNDLES = Path(__file__).parents[3] / "data" / "bundles"
 MAC, LAPTOP = "52:54:00:12:34:56", "52:54:00:00:00:99"
@@ -58,3 +59,13 @@ def test_a_server_that_started_again_in_another_file_is_not_down(tmp_path, names
     assert blames_the_failed_start(older)
     assert not blames_the_failed_start(older, newer)
     assert not blames_the_failed_start(newer, older)
+
+
+@pytest.mark.parametrize(("known", "names"), [((), ["a/logs", "b/logs"]), ("ab", ["a", "b"])])
+def test_consoles_of_the_same_name_in_different_folders_are_different_machines(tmp_path, known, names):
+    for folder, console in (("a", "kernel-panic.raw"), ("b", "uefi-installer.raw")):
+        (tmp_path / folder / "logs").mkdir(parents=True)
+        (tmp_path / folder / "logs/console.log").write_bytes((BUNDLES.parent / "consoles" / console).read_bytes())
+    boots = read_boots_from_files([tmp_path], io.BytesIO(), print, print, [NodeIdentity(name) for name in known])
+    assert [bool(each[-1].findings) for each in boots.values()] == [True, False]
+    assert [name.removesuffix("/console") for name in boots] == names
