@@ -126,7 +126,7 @@ async def _all_nodes_have_key_files(context: CheckContext) -> bool:
 
 def _check_key_file(given: str) -> SiteCheckResult:
     from cryptography.exceptions import UnsupportedAlgorithm
-    from cryptography.hazmat.primitives.serialization import load_ssh_private_key
+    from cryptography.hazmat.primitives.serialization import load_pem_private_key, load_ssh_private_key
 
     path = Path(os.path.expanduser(given))
     make = f"ssh-keygen -t ed25519 -f {path}"
@@ -138,13 +138,14 @@ def _check_key_file(given: str) -> SiteCheckResult:
     if mode & 0o077:
         return SiteCheckResult(FAILED, f"{path} is accessible to other users (mode {mode:04o})", f"chmod 600 {path}")
     try:
-        load_ssh_private_key(data, None)
+        load = load_ssh_private_key if b"OPENSSH PRIVATE KEY" in data else load_pem_private_key
+        load(data, None)
     except TypeError:
         return SiteCheckResult(
             WARNING, f"{path} has a passphrase: it works through an SSH agent only", f"ssh-add {path}"
         )
     except (ValueError, UnsupportedAlgorithm):
-        return SiteCheckResult(WARNING, f"{path} has an unknown format", make)
+        return SiteCheckResult(WARNING, f"{path} has an unknown format", "set ssh.key to the file of a private key")
     return SiteCheckResult(OK, str(path))
 
 

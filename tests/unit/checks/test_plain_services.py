@@ -9,6 +9,8 @@ from types import SimpleNamespace
 from typing import Any
 
 import pytest
+from cryptography.hazmat.primitives.asymmetric import ec
+from cryptography.hazmat.primitives.serialization import Encoding, NoEncryption, PrivateFormat
 
 from plasmatui.checks import certificates, cluster, http_boot_files, management_host, nodes_over_ssh
 from plasmatui.checks.context import CheckContext
@@ -123,3 +125,14 @@ async def test_tools_are_nix_from_2_8_and_no_local_nixos_rebuild(
         (tmp_path / "bin" / name).write_text(f"#!/bin/sh\necho 'nix (Nix) {version}'\n")
         (tmp_path / "bin" / name).chmod(0o755)
     assert (await management_host.check_tools(context)).state is state
+
+
+@pytest.mark.parametrize("form", [PrivateFormat.OpenSSH, PrivateFormat.TraditionalOpenSSL, PrivateFormat.PKCS8])
+def test_ssh_key_in_any_format_that_ssh_reads(tmp_path: Path, form: PrivateFormat) -> None:
+    key = tmp_path / "key"
+    key.touch(0o600)
+    unknown = nodes_over_ssh._check_key_file(str(key))
+    key.write_bytes(ec.generate_private_key(ec.SECP256R1()).private_bytes(Encoding.PEM, form, NoEncryption()))
+    assert nodes_over_ssh._check_key_file(str(key)).state is OK
+    assert unknown.state is WARNING
+    assert "ssh-keygen" not in unknown.fix  # it would overwrite the file
