@@ -12,6 +12,7 @@ from plasmatui.certs.read import CertificateError, is_chain_trusted, key_matches
 from plasmatui.checks.certificates import check_validity_period
 from plasmatui.checks.context import CheckContext
 from plasmatui.checks.result import FAILED, OK, WARNING, SiteCheckResult, combine_results, skipped
+from plasmatui.inventory.catalogue import SERVICES
 from plasmatui.inventory.inventory import Inventory
 
 NO_SECRETS_REASON = "the inventory names no secrets (secrets)"
@@ -51,10 +52,15 @@ async def _check_each_node(context: CheckContext, work: object) -> SiteCheckResu
 
 
 def _check_node_files_present(directory: Path, node: str, inventory: Inventory) -> SiteCheckResult:
+    has_built_in_services = not SERVICES.keys().isdisjoint(inventory.services_in_use)
+    if not (has_built_in_services or inventory.uses_tls):
+        return skipped(f"no service needs a certificate or {CLUSTER_CONFIG_FILE}")
     if not directory.is_dir():
         return SiteCheckResult(
             FAILED, f"{directory} is missing", f"plasmatui certs issue {node}; mkdir -m 700 {directory}"
         )
+    if not has_built_in_services:
+        return _check_certificate_files_present(directory, node)
     render = "plasmatui render --only first-boot -o DIR"
     config = directory / CLUSTER_CONFIG_FILE
     if not config.is_file():
@@ -66,6 +72,10 @@ def _check_node_files_present(directory: Path, node: str, inventory: Inventory) 
     node_id = read.get("node_id") if isinstance(read, dict) else None
     if node_id != node:
         return SiteCheckResult(FAILED, f"{CLUSTER_CONFIG_FILE} is another node's (node_id)", render)
+    return _check_certificate_files_present(directory, node)
+
+
+def _check_certificate_files_present(directory: Path, node: str) -> SiteCheckResult:
     missing = [
         name for name in ("ca-cert.pem", f"{node}-cert.pem", f"{node}-key.pem") if not (directory / name).is_file()
     ]

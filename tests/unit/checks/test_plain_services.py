@@ -12,7 +12,7 @@ import pytest
 from cryptography.hazmat.primitives.asymmetric import ec
 from cryptography.hazmat.primitives.serialization import Encoding, NoEncryption, PrivateFormat
 
-from plasmatui.checks import certificates, cluster, http_boot_files, management_host, nodes_over_ssh
+from plasmatui.checks import certificates, cluster, http_boot_files, management_host, nodes_over_ssh, secrets
 from plasmatui.checks.context import CheckContext
 from plasmatui.checks.result import FAILED, OK, SKIPPED, WARNING
 from plasmatui.cluster.clients import ClusterClients, ServiceResponse, error_for_response
@@ -136,3 +136,16 @@ def test_ssh_key_in_any_format_that_ssh_reads(tmp_path: Path, form: PrivateForma
     assert nodes_over_ssh._check_key_file(str(key)).state is OK
     assert unknown.state is WARNING
     assert "ssh-keygen" not in unknown.fix  # it would overwrite the file
+
+
+@pytest.mark.parametrize(
+    ("old", "new", "missing"),
+    [("", "", ""), ("1, tls: false", "1, tls: true", "ca-cert.pem"), ("[kv, app]", "[chainfire]", "cluster-config")],
+)
+async def test_secrets_need_only_the_files_that_the_services_read(context, tmp_path, old, new, missing):
+    (tmp_path / "secrets/node01").mkdir(parents=True)
+    (tmp_path / "inventory.yaml").write_text(f"{TEXT.replace(old, new)}secrets: secrets\n")
+    context.inventory = load(tmp_path / "inventory.yaml")
+    found = await secrets.check_present(context)
+    assert found.state is (FAILED if missing else SKIPPED)
+    assert missing in found.reason
