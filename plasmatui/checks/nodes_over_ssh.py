@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import asyncio
+import contextlib
 import os
 import stat
 import time
@@ -14,7 +15,9 @@ from plasmatui.checks.context import CheckContext
 from plasmatui.checks.http_boot_files import check_clock_skew
 from plasmatui.checks.result import FAILED, OK, UNKNOWN, WARNING, SiteCheckResult, combine_results, skipped
 from plasmatui.model.command import CommandError
+from plasmatui.model.facts import SystemKind
 from plasmatui.paths import agents
+from plasmatui.remote.system_facts import read_facts
 
 COMMAND_TIMEOUT = 20.0
 MIN_FREE_STORE_BYTES = 8 << 30
@@ -89,6 +92,10 @@ async def check_store_space(context: CheckContext) -> SiteCheckResult:
         if isinstance(seen, SiteCheckResult):
             return skipped("no login is possible")
         if seen.free_store_bytes is None:
+            with contextlib.suppress(CommandError):
+                _, facts = await read_facts(context.hosts().system(node))
+                if facts.kind is SystemKind.OTHER:
+                    return skipped("no node runs NixOS")
             return SiteCheckResult(UNKNOWN, "it does not report its free space", f"ssh {node} df /nix/store")
         if seen.free_store_bytes >= MIN_FREE_STORE_BYTES:
             return SiteCheckResult(OK)

@@ -7,6 +7,7 @@ from collections.abc import AsyncIterator
 from pathlib import Path
 from types import SimpleNamespace
 from typing import Any
+from unittest.mock import AsyncMock
 
 import pytest
 from cryptography.hazmat.primitives.asymmetric import ec
@@ -14,12 +15,14 @@ from cryptography.hazmat.primitives.serialization import Encoding, NoEncryption,
 
 from plasmatui.checks import certificates, cluster, http_boot_files, management_host, nodes_over_ssh, secrets
 from plasmatui.checks.context import CheckContext
-from plasmatui.checks.result import FAILED, OK, SKIPPED, WARNING
+from plasmatui.checks.result import FAILED, OK, SKIPPED, UNKNOWN, WARNING
 from plasmatui.cluster.clients import ClusterClients, ServiceResponse, error_for_response
 from plasmatui.cluster.errors import ServiceError
 from plasmatui.cluster.etcd.membership import peer_url_of
 from plasmatui.cluster.raft import RaftGroup
 from plasmatui.inventory.loader import load
+from plasmatui.model.command import Completed
+from plasmatui.model.facts import SystemKind
 from plasmatui.pxe.service.boot_source import BOOTSTRAP_SCRIPT
 from plasmatui.remote.target import NoAddressError
 from tests.unit.checks.servers import serve_files
@@ -149,3 +152,14 @@ async def test_secrets_need_only_the_files_that_the_services_read(context, tmp_p
     found = await secrets.check_present(context)
     assert found.state is (FAILED if missing else SKIPPED)
     assert missing in found.reason
+
+
+@pytest.mark.parametrize(("kind", "state"), [(SystemKind.OTHER, SKIPPED), (SystemKind.NIXOS, UNKNOWN)])
+async def test_another_distribution_has_no_store_to_check(context, monkeypatch, kind, state):
+    host = AsyncMock()
+    host.run.side_effect = [Completed(0, b"1.5"), Completed(1, b"")]
+    context.hosts = lambda: SimpleNamespace(system=lambda _: host)
+    monkeypatch.setattr(
+        nodes_over_ssh, "read_facts", AsyncMock(return_value=(None, SimpleNamespace(kind=kind))), raising=False
+    )
+    assert (await nodes_over_ssh.check_store_space(context)).state is state
