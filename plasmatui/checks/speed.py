@@ -88,7 +88,10 @@ async def check_latency(context: CheckContext) -> SiteCheckResult:
 
     async def one(source: str, target: str) -> SiteCheckResult:
         inventory = context.inventory
-        port = PeerPort(target, inventory.nodes[target].production_ip, inventory.ssh.port or DEFAULT_SSH_PORT)
+        own = inventory.ssh_entries.get(target)
+        own_port = own.port if own is not None and not own.address else None  # another address may forward its port
+        number = own_port or inventory.ssh.port or DEFAULT_SSH_PORT
+        port = PeerPort(target, inventory.nodes[target].production_ip, number)
         try:
             tries = [
                 (await probe_ports(context.hosts().system(source), (port,))).get(port) for _ in range(PROBE_ATTEMPTS)

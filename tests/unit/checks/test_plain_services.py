@@ -7,13 +7,13 @@ from collections.abc import AsyncIterator
 from pathlib import Path
 from types import SimpleNamespace
 from typing import Any
-from unittest.mock import AsyncMock
+from unittest.mock import AsyncMock, Mock
 
 import pytest
 from cryptography.hazmat.primitives.asymmetric import ec
 from cryptography.hazmat.primitives.serialization import Encoding, NoEncryption, PrivateFormat
 
-from plasmatui.checks import certificates, cluster, http_boot_files, management_host, nodes_over_ssh, secrets
+from plasmatui.checks import certificates, cluster, http_boot_files, management_host, nodes_over_ssh, secrets, speed
 from plasmatui.checks.context import CheckContext
 from plasmatui.checks.result import FAILED, OK, SKIPPED, UNKNOWN, WARNING
 from plasmatui.cluster.clients import ClusterClients, ServiceResponse, error_for_response
@@ -159,7 +159,16 @@ async def test_another_distribution_has_no_store_to_check(context, monkeypatch, 
     host = AsyncMock()
     host.run.side_effect = [Completed(0, b"1.5"), Completed(1, b"")]
     context.hosts = lambda: SimpleNamespace(system=lambda _: host)
-    monkeypatch.setattr(
-        nodes_over_ssh, "read_facts", AsyncMock(return_value=(None, SimpleNamespace(kind=kind))), raising=False
-    )
+    monkeypatch.setattr(nodes_over_ssh, "read_facts", AsyncMock(return_value=(None, SimpleNamespace(kind=kind))))
     assert (await nodes_over_ssh.check_store_space(context)).state is state
+
+
+@pytest.mark.parametrize(("ssh", "port"), [("user: me", 22), ("port: 2222", 2222), ("address: nat, port: 2222", 22)])
+async def test_latency_is_measured_at_the_ssh_port_of_the_node(tmp_path, monkeypatch, ssh, port):
+    text = f"{TEXT}  node02: {{profile: control, production_ip: 127.0.0.12, ssh: {{{ssh}}}}}\n"
+    (tmp_path / "inventory.yaml").write_text(text)
+    made: Any = SimpleNamespace(inventory=load(tmp_path / "inventory.yaml"), hosts=Mock())
+    monkeypatch.setattr(speed, "_node_pairs", lambda _: [("node01", "node02")])
+    monkeypatch.setattr(speed, "probe_ports", probe := AsyncMock(return_value={}))
+    await speed.check_latency(made)
+    assert probe.call_args.args[1][0].port == port
