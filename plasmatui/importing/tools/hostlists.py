@@ -154,10 +154,8 @@ def is_slurm(source: SourceFile) -> bool:
 def read_slurm(source: SourceFile, _: ImportNotes) -> Iterator[ListedMachine]:
     """Read the nodes with their addresses."""
     for number, line in enumerate(source.text.split("\n"), 1):
-        if match := _SLURM_NODE_LINE_RE.fullmatch(line):
-            names = [
-                name for part in _NODESET_PART_RE.findall(match[1].replace(",", " ")) for name in expand_if_range(part)
-            ]
+        if match := _SLURM_NODE_LINE_RE.fullmatch(line.partition("#")[0]):
+            names = [name for part in _NODESET_PART_RE.findall(match[1]) for name in expand_if_range(part)]
             address_match = _SLURM_NODE_ADDRESS_RE.search(match[2])
             addresses = expand_addresses(address_match[1], len(names)) if address_match else []
             for name, address in zip(names, addresses or [""] * len(names), strict=True):
