@@ -42,7 +42,7 @@ def read_nagios(source: SourceFile, notes: ImportNotes) -> list[ListedMachine]:
 # --- Prometheus -------------------------------------------------------------------------------------------------------
 
 _PROMETHEUS_TARGET_RE: Final = re.compile(r"(?:[a-z]+://)?(\[[0-9a-fA-F:]+\]|[^\s/:]+)(?::[0-9]+)?(?:/.*)?")
-_BMC_EXPORTER_RE: Final = re.compile(r"ipmi|redfish|bmc|idrac|ilo", re.I)
+_BMC_EXPORTER_RE: Final = re.compile(r"ipmi|redfish|bmc|idrac|(?<![a-z])(?:hpe?)?ilo", re.I)
 
 
 def _prometheus_target_groups(source: SourceFile) -> Iterator[MappingValue]:
