@@ -13,6 +13,9 @@ from plasmatui.importing.machine import ImportNotes, ListedBmc, ListedMachine
 from plasmatui.importing.merge_entries import machine_name_of_bmc
 from plasmatui.importing.records import machines_of_records
 
+_COMMENT_RE: Final = re.compile(r"(?m)(?:^|(?<=;))[ \t]*#.*")
+"""A comment in place of a setting. A password may contain `#`."""
+
 # --- Nagios -----------------------------------------------------------------------------------------------------------
 
 _NAGIOS_HOST_RE: Final = re.compile(r"(?m)^[ \t]*define\s+host\s*\{([^{}]*)\}")
@@ -28,7 +31,8 @@ def read_nagios(source: SourceFile, notes: ImportNotes) -> list[ListedMachine]:
     records: list[tuple[str, MappingValue]] = []
     for host in _NAGIOS_HOST_RE.finditer(source.text):
         line = source.text.count("\n", 0, host.start()) + 1
-        pairs = [part for text in host[1].split("\n") if len(part := text.partition(";")[0].split(None, 1)) == 2]
+        lines = _COMMENT_RE.sub("", host[1]).split("\n")
+        pairs = [part for text in lines if len(part := text.partition(";")[0].split(None, 1)) == 2]
         record = MappingValue({key.strip("_"): ScalarValue(value.strip(), line) for key, value in pairs})
         record.line = line
         if name := record.pop("host_name", None):
@@ -99,7 +103,7 @@ def read_conserver(source: SourceFile, notes: ImportNotes) -> Iterator[ListedMac
     defaults: dict[str, dict[str, str]] = {}
     for block in _CONSERVER_BLOCK_RE.finditer(source.text):
         given = dict(defaults.get("*", {}))
-        for key, value in _CONSERVER_SETTING_RE.findall(block[3]):
+        for key, value in _CONSERVER_SETTING_RE.findall(_COMMENT_RE.sub("", block[3])):
             given |= defaults.get(value, {}) if key == "include" else {key: value.strip('"')}
         name, place = block[2], source.place_of_line(source.text.count("\n", 0, block.start(2)) + 1)
         if block[1] == "default":
