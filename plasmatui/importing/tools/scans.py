@@ -56,7 +56,8 @@ def read_nmap(source: SourceFile, _: ImportNotes) -> Iterator[ListedMachine]:
     for number, line in enumerate(source.text.split("\n"), 1):
         if report := _NMAP_REPORT_RE.fullmatch(line):
             ip = report[2] or report[3]
-            found[ip], places[ip] = [report[1] or "", "", ""], number
+            if "[host down" not in line:
+                found[ip], places[ip] = [report[1] or "", "", ""], number
         elif host := _NMAP_GREPABLE_RE.fullmatch(line):
             ip = host[1]
             places.setdefault(ip, number)
@@ -69,8 +70,6 @@ def read_nmap(source: SourceFile, _: ImportNotes) -> Iterator[ListedMachine]:
             found[ip][1] = line.split()[2]
         elif ip in found and _NMAP_OPEN_IPMI_PORT_RE.fullmatch(line):
             found[ip][2] = _IPMI_PORT
-        elif ip in found and "[host down" in line:
-            found.pop(ip)
     for ip, (name, mac, port) in found.items():
         yield _machine_of_device(source.place_of_line(places[ip]), name, ip, mac, is_bmc=bool(port))
 
