@@ -189,6 +189,8 @@ def read_routeros(source: SourceFile, notes: ImportNotes) -> Iterator[ListedMach
         except ValueError:
             notes.add_question(place, "found a quotation mark that nothing closes; the lease is skipped")
             continue
+        if "mac-address" not in pairs:  # such as a firewall rule with `src-mac-address`
+            continue
         remark = "-".join(pairs.get("comment", "").split())
         name = remark if values.is_host_name(remark) else pairs.get("host-name", "")
         ip, macs = values.parse_ipv4(pairs.get("address", "")), values.macs_in(pairs["mac-address"])
