@@ -219,7 +219,8 @@ def read_reservations(source: SourceFile, _: ImportNotes) -> Iterator[ListedMach
                 provisioning_ip=values.parse_ipv4(found[1]),
             )
     for host in _OPENWRT_HOST_RE.finditer(source.text):
-        pairs = dict(re.findall(r"""(?m)^[ \t]*(?:option|list)\s+(\w+)\s+['"]?([^'"\n]*)""", host[1]))
+        settings = re.findall(r"""(?m)^[ \t]*(?:option|list)\s+(\w+)\s+['"]?([^'"\n]*)""", host[1])
+        pairs = dict(settings) | {"mac": " ".join(value for key, value in settings if key == "mac")}
         place = source.place_of_line(source.text.count("\n", 0, host.start()) + 1)
         macs, ip = values.macs_in(pairs.get("mac", "")), values.parse_ipv4(pairs.get("ip", ""))
         yield ListedMachine(pairs.get("name", ""), place, macs, provisioning_ip=ip)
