@@ -130,12 +130,13 @@ def read_genders(source: SourceFile, notes: ImportNotes) -> list[ListedMachine]:
         match = None if line.lstrip().startswith("#") else _GENDERS_LINE_RE.fullmatch(line)
         if match is None:
             continue
-        pairs = (part.partition("=") for part in match[2].split(","))
-        record = MappingValue(
-            {key: ScalarValue(value.replace("%n", match[1]), number) for key, equals, value in pairs if equals}
-        )
-        record.line = number
-        records.append((match[1], record))
+        pairs = [part.partition("=") for part in match[2].split(",")]
+        for name in expand_if_range(match[1]) if "%n" in match[2] else [match[1]]:
+            record = MappingValue(
+                {key: ScalarValue(value.replace("%n", name), number) for key, equals, value in pairs if equals}
+            )
+            record.line = number
+            records.append((name, record))
     return machines_of_records(source, records, notes)
 
 
