@@ -39,7 +39,8 @@ _KEY_VALUE_OPTIONS: Final = ("driver-info", "property", "extra", "i", "p")
 _NAME_OPTIONS: Final = ("name", "hostname", "host", "node", "n", "o")
 _VARIABLE_RE: Final = re.compile(r"\$(?:\{(\w+)\}|(\w+))")
 _ASSIGNMENT_RE: Final = re.compile(
-    r"\s*(?:export\s+|local\s+|readonly\s+)?([A-Za-z_]\w*)=(\"[^\"$`]*\"|'[^']*'|[^\s;$`'\"]*)\s*;?"
+    r"\s*(?:export\s+|local\s+|readonly\s+)?([A-Za-z_]\w*)="
+    r"(?:(\"[^\"$`]*\"|'[^']*'|[^\s;$`'\"]*)(?:\s*+;)?\s*+(?:(?<=\s)#.*)?|.*)"
 )
 _TRAILING_COMMENT_RE: Final = re.compile(r"\s#\s*([\w.-]+)\s*$")
 
@@ -62,7 +63,8 @@ def read_script(source: SourceFile, notes: ImportNotes) -> Iterator[ListedMachin
     records: list[tuple[str, MappingValue]] = []
     for number, line in _logical_lines(source.text):
         if assigned := _ASSIGNMENT_RE.fullmatch(line):
-            variables[assigned[1]] = assigned[2].strip("\"'")
+            # A value that the script works out stays a variable.
+            variables[assigned[1]] = f"${assigned[1]}" if assigned[2] is None else assigned[2].strip("\"'")
         command = None if line.lstrip().startswith("#") else _COMMAND_RE.search(line)
         if command is None:
             continue
