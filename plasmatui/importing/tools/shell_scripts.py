@@ -12,6 +12,7 @@ from plasmatui.importing.documents import MappingValue, ScalarValue
 from plasmatui.importing.files import SourceFile
 from plasmatui.importing.machine import ImportNotes, ListedBmc, ListedMachine
 from plasmatui.importing.merge_entries import machine_name_of_bmc
+from plasmatui.importing.ranges import expand_if_range
 from plasmatui.importing.records import machines_of_records
 from plasmatui.importing.tables.layout import UUID_RE
 from plasmatui.importing.tools.cluster_managers import confluent_node_machines
@@ -91,13 +92,13 @@ def read_script(source: SourceFile, notes: ImportNotes) -> Iterator[ListedMachin
         options.line = number
         match tool:
             case "xcat":
-                yield from xcat_node_machines(
-                    name, place, {key.lower(): str(value) for key, value in options.items()}, notes
-                )
+                attributes = {key.lower(): str(value) for key, value in options.items()}
+                for each in expand_if_range(name):
+                    yield from xcat_node_machines(each, place, attributes, notes)
             case "confluent":
-                yield from confluent_node_machines(
-                    name, place, {key: str(value) for key, value in options.items()}, notes
-                )
+                attributes = {key: str(value) for key, value in options.items()}
+                for each in expand_if_range(name):
+                    yield from confluent_node_machines(each, place, attributes, notes)
             case "ironic":
                 item = MappingValue(
                     name=ScalarValue(name, number), driver=options.get("driver", options.get("d", ScalarValue()))
