@@ -136,7 +136,9 @@ def _expand_pattern_for_node(text: str, node: str) -> str:
     mark = text[:1]
     parts = text[1:-1].split(mark) if mark in ("|", "/") and len(text) > 2 and text.endswith(mark) else []
     if len(parts) == 1:
-        parts = [r"\D*(\d+).*", parts[0]]
+        # xCAT's short form: $1, $2 and so on are the numbers in the name, without leading zeros.
+        numbers = {str(at): each.lstrip("0") or "0" for at, each in enumerate(re.findall("[0-9]+", node), 1)}
+        parts = [r"^\D*\d.*", re.sub(r"\$\{?([0-9])\}?", lambda match: numbers.get(match[1], ""), parts[0])]
     if len(parts) != 2 or len(parts[0]) > 80 or not _SAFE_SEARCH_PATTERN_RE.fullmatch(parts[0]):
         return text
     try:
