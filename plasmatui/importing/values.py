@@ -134,6 +134,11 @@ def is_ip_address(text: str) -> bool:
         return False
 
 
+def unless_masked(text: str) -> str:
+    """Return the text, or "" if a tool has printed asterisks in its place."""
+    return text if text.strip("*") else ""
+
+
 def with_password(listed_bmc: ListedBmc, password: str) -> ListedBmc:
     """Return the BMC with a password, if there is one."""
     return replace(listed_bmc, password=Secret(literal=password)) if password else listed_bmc

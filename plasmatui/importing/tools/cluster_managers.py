@@ -95,7 +95,7 @@ def confluent_node_machines(
     bmc = ListedBmc(
         driver=values.parse_driver(method), username=attributes.get("secret.hardwaremanagementuser", "").strip("*")
     )
-    password = attributes.get("secret.hardwaremanagementpassword", "").strip("*")
+    password = values.unless_masked(attributes.get("secret.hardwaremanagementpassword", ""))
     nics: dict[str, dict[str, str]] = defaultdict(dict)
     for key, value in attributes.items():
         if key.startswith("net."):

@@ -47,7 +47,7 @@ def _bmc_for_power_type(
     if any(word in power_type.lower() for word in (*_VIRTUAL_POWER_TYPES, *_POWER_TYPES_WITHOUT_BMC)):
         return None
     base = ListedBmc(driver=values.parse_driver(power_type), username=username, port=values.parse_port(port))
-    return values.parse_bmc(address, values.with_password(base, password.strip("*")))
+    return values.parse_bmc(address, values.with_password(base, values.unless_masked(password)))
 
 
 # --- MAAS -------------------------------------------------------------------------------------------------------------

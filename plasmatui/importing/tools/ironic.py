@@ -98,7 +98,7 @@ def _bmc_of_node(node: MappingValue, driver: str) -> ListedBmc | None:
         system=info.get(f"{prefix}system_id", "").rstrip("/").rpartition("/")[2],
         verify_tls=info.get(f"{prefix}verify_ca", "").lower() not in ("false", "no", "0"),
     )
-    base = values.with_password(base, info.get(f"{prefix}password", "").strip("*"))
+    base = values.with_password(base, values.unless_masked(info.get(f"{prefix}password", "")))
     address = info.get(f"{prefix}address") or info.get(f"{prefix}host", "")
     found = values.parse_bmc(address, base)
     if found and address.lower().startswith("http://"):

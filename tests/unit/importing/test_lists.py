@@ -67,3 +67,23 @@ def test_list(case: Path, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> No
         assert any(line in message for message in notes.open_questions), notes.open_questions
     for secret in wanted.get("SECRET", []):
         assert secret not in "\n".join([text, *notes.remarks, *notes.open_questions])
+
+
+def password_in(text: str, tmp_path: Path) -> str | None:
+    (tmp_path / "list").write_text(text)
+    (machine,) = read_machines_of_files([tmp_path / "list"], ImportNotes())
+    assert machine.bmc is not None
+    return machine.bmc.password.literal
+
+
+@pytest.mark.parametrize(
+    "form",
+    [
+        "n1: hardwaremanagement.manager: 192.0.2.1\nn1: secret.hardwaremanagementpassword: {}\n",
+        "name: n1\ndriver_info:\n  ipmi_address: 192.0.2.1\n  ipmi_password: '{}'\n",
+        "abc123:\n  power_address: 192.0.2.1\n  power_pass: '{}'\n",
+    ],
+)
+def test_password_keeps_its_asterisks_unless_it_is_masked(form: str, tmp_path: Path) -> None:
+    assert password_in(form.format("*Gate12*"), tmp_path) == "*Gate12*"
+    assert password_in(form.format("******"), tmp_path) is None
