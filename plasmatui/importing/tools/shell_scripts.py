@@ -43,6 +43,9 @@ _ASSIGNMENT_RE: Final = re.compile(
     r"\s*(?:export\s+|local\s+|readonly\s+)?([A-Za-z_]\w*)="
     r"(?:(\"[^\"$`]*\"|'[^']*'|[^\s;$`'\"]*)(?:\s*+;)?\s*+(?:(?<=\s)#.*)?|.*)"
 )
+_QUOTED_RE: Final = re.compile(r"""'[^']*'|"(?:\\.|[^"\\])*"|\\.""")
+_LITERAL_DOLLAR, _LITERAL_HASH = "\ue000", "\ue001"
+"""Placeholders for a quoted `$` and `#`, since shlex does not say what was quoted."""
 _TRAILING_COMMENT_RE: Final = re.compile(r"\s#\s*([\w.-]+)\s*$")
 
 
@@ -62,7 +65,8 @@ def read_script(source: SourceFile, notes: ImportNotes) -> Iterator[ListedMachin
     """Read the machines of all commands. Simple variables are replaced by their values."""
     variables: dict[str, str] = {}
     records: list[tuple[str, MappingValue]] = []
-    for number, line in _logical_lines(source.text):
+    for number, text in _logical_lines(source.text):
+        line = _QUOTED_RE.sub(_hide_literals, text)
         if assigned := _ASSIGNMENT_RE.fullmatch(line):
             # A value that the script works out stays a variable.
             variables[assigned[1]] = f"${assigned[1]}" if assigned[2] is None else assigned[2].strip("\"'")
@@ -88,7 +92,9 @@ def read_script(source: SourceFile, notes: ImportNotes) -> Iterator[ListedMachin
         if UUID_RE.fullmatch(name):
             notes.add_question(place, f"node {name} is known only by its id; the command is skipped")
             continue
-        options = MappingValue({key: value for key, value in options.items() if "$" not in str(value)})
+        options = MappingValue(
+            {key: ScalarValue(_literal(str(value)), number) for key, value in options.items() if "$" not in str(value)}
+        )
         options.line = number
         match tool:
             case "xcat":
@@ -111,6 +117,15 @@ def read_script(source: SourceFile, notes: ImportNotes) -> Iterator[ListedMachin
                 records.append((name, options))
     if records:
         yield from machines_of_records(source, records, notes)
+
+
+def _hide_literals(quoted: re.Match[str]) -> str:
+    text = quoted[0].replace("#", _LITERAL_HASH)
+    return text.replace("\\$" if text.startswith('"') else "$", _LITERAL_DOLLAR)
+
+
+def _literal(text: str) -> str:
+    return text.replace(_LITERAL_DOLLAR, "$").replace(_LITERAL_HASH, "#")
 
 
 def _logical_lines(text: str) -> Iterator[tuple[int, str]]:
@@ -185,9 +200,9 @@ def _machine_of_ipmitool_command(
         return
     user, password = (str(options.get(key, "")) for key in ("U", "P"))
     login = ListedBmc(
-        driver="ipmi", username="" if "$" in user else user, port=values.parse_port(str(options.get("p", "")))
+        driver="ipmi", username="" if "$" in user else _literal(user), port=values.parse_port(str(options.get("p", "")))
     )
-    bmc = values.parse_bmc(address, values.with_password(login, "" if "$" in password else password))
+    bmc = values.parse_bmc(address, values.with_password(login, "" if "$" in password else _literal(password)))
     if bmc is not None:
         name = (
             remark

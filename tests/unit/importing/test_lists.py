@@ -87,3 +87,11 @@ def password_in(text: str, tmp_path: Path) -> str | None:
 def test_password_keeps_its_asterisks_unless_it_is_masked(form: str, tmp_path: Path) -> None:
     assert password_in(form.format("*Gate12*"), tmp_path) == "*Gate12*"
     assert password_in(form.format("******"), tmp_path) is None
+
+
+@pytest.mark.parametrize(
+    ("word", "password"),
+    [("'pa$$w0rd'", "pa$$w0rd"), ("'#Gate'", "#Gate"), (r"a\$b", "a$b"), ("$P", "x$y"), ("'$P'", "$P"), ('"$Q"', None)],
+)
+def test_quoted_password_of_a_script_is_literal(word: str, password: str | None, tmp_path: Path) -> None:
+    assert password_in(f"P='x$y'\nipmitool -H 192.0.2.1 -U ops -P {word} power on # n1\n", tmp_path) == password
