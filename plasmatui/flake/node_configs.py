@@ -108,7 +108,9 @@ def render_flake(
     files = {
         "flake.nix": deployed.flake_nix
         or render_template(NIX, "flake.nix.j2", _TEMPLATES_DIRECTORY, inputs=DEFAULT_FLAKE_INPUTS),
-        FLEET_FILE: render_template(NIX, "fleet.nix.j2", _TEMPLATES_DIRECTORY, header=header_comment),
+        FLEET_FILE: render_template(
+            NIX, "fleet.nix.j2", _TEMPLATES_DIRECTORY, header=header_comment, profiles=profiles
+        ),
         "inventory.nix": f"{header_comment}{defaults}{to_nix(lists)}\n",
     }
     # A node that has left the inventory may come back with its disks as they are.
@@ -153,6 +155,8 @@ def render_flake(
         release=deployed.release_of(""),
     )
     for profile in profiles:
+        if profile in ("base", "local"):  # these files have other purposes, so the image is base.nix itself
+            continue
         template = f"netboot/{profile}.nix" if profile in PROFILES_WITH_OWN_IMAGE else "netboot/other.nix"
         files[f"netboot/{profile}.nix"] = header_comment + (_TEMPLATES_DIRECTORY / template).read_text("utf-8")
     return files

@@ -378,3 +378,18 @@ def test_render_into_the_site_keeps_edits_and_absent_nodes(site, capsys):
     assert REPLACED_FILES_FOLDER in capsys.readouterr().err
     assert (site.with_name(REPLACED_FILES_FOLDER) / "nodes/n1/configuration.nix").read_bytes() == edited
     assert "nodes/n2/configuration.nix" in texts(site)
+
+
+@pytest.mark.parametrize("profile", ["base", "local", "web"])
+def test_profile_does_not_replace_a_netboot_file_of_its_name(site, profile):
+    before = texts(site, "netboot/base.nix")
+    local = site.with_name("flake") / "netboot/local.nix"
+    local.write_text("{ }\n")
+    site.write_text(SITE.replace("n1: {", f"n1: {{profile: {profile}, ") + f"profiles: {{{profile}: {{}}}}\n")
+
+    generate(site, replace_edits=True)
+
+    assert texts(site, "netboot/base.nix") == before
+    assert local.read_text() == "{ }\n"
+    assert local.with_stem(profile).exists()
+    assert (b'then "base"' in texts(site)["fleet.nix"]) == (profile == "local")
