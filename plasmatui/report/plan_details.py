@@ -482,7 +482,7 @@ def _disk_row(node: str, disk: Disk, *, alone: bool, whole: bool) -> Row:
     """Describe a disk so that a person can recognise it."""
     start: TextPart = ("" if alone else f"{node}  ", "bold")
     name = disk.name if whole else disk.name.removeprefix("/dev/disk/by-id/")
-    if not disk.model and not disk.serial:
+    if not (disk.path or disk.model or disk.serial):  # a virtio disk has only its path
         return [start, (name, "bold role-error"), ("  not read yet", "role-muted")]
     return [
         start,
