@@ -15,7 +15,7 @@ from plasmatui import units
 from plasmatui.inventory.ranges import fold
 from plasmatui.model.consequences import Change, Consequences, Loss, LossKind, Reboot, WayBack, Work
 from plasmatui.model.messages import group_messages
-from plasmatui.model.operation import NodePlan, Plan, RecoverOrder
+from plasmatui.model.operation import NodePlan, Plan, RecoverClusterOrder, RecoverOrder
 from plasmatui.model.phases import BEFORE_THE_TURN
 from plasmatui.model.progress import Estimate, buildable, estimate, expected, rounded_time
 from plasmatui.model.system import Disk, flake_of
@@ -521,9 +521,14 @@ def _quorum_rows(glyph: Glyphs, plan: Plan, taking: list[NodePlan]) -> list[Row]
     among them, because it is shown in place of the confirmation prompt.
     """
     rows: list[Row] = [[(note, "")] for note in plan.judged]
-    if plan.refused or plan.verdict.refused:
+    if not spares_quorum(plan):
         return [*refused_rows(glyph, plan), *rows]
     return [[quorum_safe_part(glyph)], *rows] if rows or has_voter(taking) else []
+
+
+def spares_quorum(plan: Plan) -> bool:
+    """Whether the guards accept all of a plan. That of `recover-cluster` accepts it because quorum is already lost."""
+    return not (plan.refused or plan.verdict.refused or isinstance(plan.order, RecoverClusterOrder))
 
 
 def has_voter(taking: list[NodePlan]) -> bool:

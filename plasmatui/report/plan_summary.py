@@ -182,7 +182,7 @@ def _quorum_rows(glyph: Glyphs, plan: Plan, taking: list[NodePlan]) -> list[Row]
 
     It also names the raft leaders.
     """
-    if not plan_details.has_voter(taking) or plan.refused or plan.verdict.refused:
+    if not plan_details.has_voter(taking) or not plan_details.spares_quorum(plan):
         return []
     leaders = [node.node for node in taking if node.node in getattr(plan.order, "leaders", ())]
     if not leaders:

@@ -2,9 +2,13 @@
 
 import pytest
 
-from plasmatui.model.operation import NodePlan
+from plasmatui.model.operation import NodePlan, Pace, Plan, RebootOrder, RecoverClusterOrder, Step, Summary
+from plasmatui.model.step import Effect
 from plasmatui.model.system import Disk
-from plasmatui.report.plan_details import wiped_disk_rows
+from plasmatui.report.glyphs import PLAIN_GLYPHS
+from plasmatui.report.lines import to_plain_text
+from plasmatui.report.plan_details import plan_overview_lines, wiped_disk_rows
+from plasmatui.report.plan_summary import plan_summary_lines
 
 
 @pytest.mark.parametrize(
@@ -17,3 +21,14 @@ from plasmatui.report.plan_details import wiped_disk_rows
 def test_wiped_disk_shows_its_contents_if_it_was_read(disk, words):
     (row,) = wiped_disk_rows([NodePlan("n1", disks=(disk,))], alone=True, whole=False)
     assert words in "".join(text for text, _ in row)
+
+
+@pytest.mark.parametrize("lines_of", [plan_summary_lines, plan_overview_lines])
+@pytest.mark.parametrize(("order", "is_safe"), [(RebootOrder(), True), (RecoverClusterOrder(), False)])
+def test_quorum_of_a_lost_cluster_is_not_called_safe(lines_of, order, is_safe):
+    step = Step("stop", "Stop etcd", "-", 60.0, disruptive=True, effect=Effect.STOPS_SERVICE)
+    notes = ("etcd: the guard's note",)
+    voter = NodePlan("n1", (step,), summary=Summary(votes=("etcd",)))
+    text = to_plain_text(lines_of(PLAIN_GLYPHS, Plan(order, (voter,), Pace(), "", 2, notes=notes, judged=notes)))
+    assert notes[0] in text
+    assert ("Quorum is safe." in text) == is_safe
