@@ -22,7 +22,7 @@ def describe_common_factors(
     sentences = [f"They share {' and '.join(shared)}."] if shared else []
     sentences += describe_common_switches(unreachable)
     with_bmc = [state for state in unreachable if state.bmc.status is not BmcStatus.NONE]
-    if with_bmc and all(state.bmc.finding for state in with_bmc):
+    if with_bmc and all(state.bmc.finding == "bmc-unreachable" for state in with_bmc):
         sentences.append("Their BMCs are unreachable too.")
     elif with_bmc and not any(state.bmc.finding for state in with_bmc):
         sentences.append("Their BMCs are responding.")

@@ -760,3 +760,10 @@ def test_console_that_ends_in_a_login_prompt_points_to_the_network(last_line, ad
 def test_command_that_ends_with_a_wait_says_where_the_step_will_be():
     advisor = site(node("n1", "node-down", signs=replace(SILENT, awaits_reading=True)))
     assert next_step_lines(advisor, ["n1"])[0].endswith("at the latest. Then `plasmatui nodes n1` says what to do.")
+
+
+@pytest.mark.parametrize(("finding", "is_unreachable"), [("bmc-unreachable", True), ("bmc-auth", False)])
+def test_bmcs_that_refuse_the_login_are_not_part_of_a_shared_outage(finding, is_unreachable):
+    bmc = replace(DEAD_BMC, finding=finding)
+    (step,) = site(*(node(name, "node-down", signs=LifeSigns(outage=1), bmc=bmc) for name in ("n1", "n2"))).next_steps()
+    assert ("Their BMCs are unreachable" in describe_next_step(step)) == is_unreachable
