@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 from enum import StrEnum
 
 
@@ -232,6 +233,11 @@ class Severity(StrEnum):
     INFO = "info"
     WARNING = "warning"
     ERROR = "error"
+
+
+def with_node(text: str, node: str) -> str:
+    """Put a node's name, or a node set, in place of the word NODE. A name such as NODE1 in `text` stays."""
+    return re.sub(r"(?<![A-Za-z0-9-])NODE(?![A-Za-z0-9\[-])", lambda _: node, text)
 
 
 def without_node(text: str, node: str) -> str:

@@ -21,6 +21,7 @@ from plasmatui.model.messages import for_each, group_messages, without_name
 from plasmatui.model.next_step import ByHand, NextStep, Wait
 from plasmatui.model.node import Finding, NodeState
 from plasmatui.model.operation import NodeRecord, OperationRecord
+from plasmatui.model.words import with_node
 from plasmatui.report.failure_cause import (
     adds_to_finding,
     describe_operation_ending,
@@ -131,7 +132,7 @@ def problem_lines(
         steps = _next_steps(subjects, advisor)[:MAX_NEXT_STEPS] if advisor is not None else []
         if remedy and (advisor is None or not steps or _lacks_advice(own, steps, advisor)):
             text = for_each(remedy, nodes) if subjects[1:] else own[subjects[0]].finding.remedy
-            yield f"  {text.replace('NODE', nodes)}"
+            yield f"  {with_node(text, nodes)}"
         elif advisor is not None and not operation:
             yield from _advice_while_waiting(own, steps, advisor)
         of_machines = [row.machine_fault for row in _failed_rows(subjects, advisor)] if advisor is not None else []

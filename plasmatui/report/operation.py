@@ -18,7 +18,7 @@ from plasmatui.model.operation import (
 from plasmatui.model.operation import order_words as order_words
 from plasmatui.model.repairs import ACTIONS
 from plasmatui.model.step import Effect, Phase
-from plasmatui.model.words import OperationState, StepResult, without_node
+from plasmatui.model.words import OperationState, StepResult, with_node, without_node
 from plasmatui.report import glyphs
 from plasmatui.report.finding import evidence_beyond
 from plasmatui.report.glyphs import Glyphs
@@ -280,7 +280,7 @@ def remedy_in_operation(number: int, node: NodeRecord) -> str:
     """Return what to do about a node that has failed in the operation with this number."""
     # The catalogue's remedy is for the error, which is only a symptom of a machine's fault.
     text = node.remedy if node.remedy or node.machine_fault else _standard_remedy(node.error)
-    return text.replace("NUMBER", str(number)).replace("NODE", node.node)
+    return with_node(text.replace("NUMBER", str(number)), node.node)
 
 
 def _standard_remedy(error: str) -> str:

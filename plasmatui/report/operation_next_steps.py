@@ -30,6 +30,7 @@ from plasmatui.model.repairs import (
 from plasmatui.model.retries import can_start_anew
 from plasmatui.model.retry_evidence import has_booted_since, has_stopped_halfway, is_cause_gone, unread_changes
 from plasmatui.model.traits import Retry, Subject
+from plasmatui.model.words import with_node
 from plasmatui.report.failure_cause import describe_present_position
 from plasmatui.report.operation import awaits_answer, failure_reason, remedy_in_operation
 
@@ -157,7 +158,7 @@ def _step_instead_of_retry(state: NodeState, failure: FailedOperation, recipe: R
 
 def with_remedy(step: ByHand, remedy: str) -> ByHand:
     """Return a step that first says to fix the cause: by the `remedy` of its finding or failure, if that is known."""
-    what = f"{remedy.replace('NODE', step.nodes[0]) or FIX_CAUSE_ADVICE} {step.what}".rstrip()
+    what = f"{with_node(remedy, step.nodes[0]) or FIX_CAUSE_ADVICE} {step.what}".rstrip()
     return replace(step, what=what, basis=replace(step.basis, has_own_fix=bool(remedy)))
 
 

@@ -48,7 +48,7 @@ from plasmatui.model.repairs import (
 )
 from plasmatui.model.retry_evidence import allows_undrain
 from plasmatui.model.why_off import bmc_lines
-from plasmatui.model.words import BmcStatus, without_node
+from plasmatui.model.words import BmcStatus, with_node, without_node
 from plasmatui.report.failure_cause import finding_behind_failed_operation, footprint_of_row
 from plasmatui.report.fault_text import build_fault_text, remedy_unless_replaced
 from plasmatui.report.faults import are_monitoring_crashes, has_services_without_storage
@@ -149,7 +149,7 @@ def _step_for_network_boot(state: NodeState, step: NextStep) -> NextStep:
     stopped = boot_fault(state)
     if stopped is None or isinstance(step, Wait):
         return step
-    remedy = stopped.finding.remedy.replace("NODE", state.name)
+    remedy = with_node(stopped.finding.remedy, state.name)
     text = f"{remedy} Its installed system does not depend on that, and `recover` starts it."
     return replace(step, remedy=text) if isinstance(step, Run) else replace(step, what=text)
 
@@ -353,7 +353,7 @@ def manual_step_for_finding(state: NodeState, faults: Sequence[Fault]) -> ByHand
     repair = repair_of(most_urgent.part)
     what = ACTIONS.get(id_, "") if repair is None else repair.what
     if id_ == LOGIN_LOST:
-        what = _login_advice(state).replace("NODE", state.name) or what
+        what = with_node(_login_advice(state), state.name) or what
     if are_monitoring_crashes(alike):
         what = FOR_CRASHED_CHECK.replace("NODE", state.name)
     step = ByHand(

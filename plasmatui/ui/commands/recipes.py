@@ -10,6 +10,7 @@ from plasmatui.base.manual_pages import find_page
 from plasmatui.model.findingkind import Recipe
 from plasmatui.model.findings import FINDINGS
 from plasmatui.model.next_step import ByHand
+from plasmatui.model.words import with_node
 from plasmatui.report.fault_text import build_fault_text, without_shown_facts
 from plasmatui.report.faults import faults_to_show, fits_on_tile
 from plasmatui.report.lines import TextLine, text_line
@@ -42,7 +43,7 @@ def recipe_location_for_node(context: Context, recipe: Recipe, node: str, step: 
         facts.append(text_line((f"{node}: {fact}", "bold")))
         facts += (text_line((f"   {line}", "role-warning"), hang=5) for line in text.details)
         if text.remedy and step is None and (text.cause or not is_in_manual):
-            facts.append(text_line((f"   {text.remedy.replace('NODE', node)}", ""), hang=3))
+            facts.append(text_line((f"   {with_node(text.remedy, node)}", ""), hang=3))
     facts = list(dict.fromkeys(facts))  # the partitions of a disk share its headline
     if step is not None:
         if section is not None and step.what in section.text.replace("NODE", node):

@@ -12,7 +12,7 @@ from plasmatui.model.next_step import ByHand, NextStep, Run
 from plasmatui.model.node import NodeState
 from plasmatui.model.parts import PartKind, Verdict
 from plasmatui.model.why_off import OffReason
-from plasmatui.model.words import Health, Power
+from plasmatui.model.words import Health, Power, with_node
 from plasmatui.report.failure_cause import describe_failures_from_finding
 from plasmatui.report.fault_text import build_fault_text, gives_advice, without_shown_facts
 from plasmatui.report.faults import (
@@ -168,7 +168,7 @@ def fault_detail_lines(state: NodeState, faults: Sequence[Fault], now: float, st
     lines = [text_line((f"   {text.cause}", ""), hang=3)] if text.cause else []
     lines += evidence_lines(text.evidence, cut=faults[0].part is None)
     if text.remedy and not gives_advice(step):
-        lines.append(to_fix_line(text.remedy.replace("NODE", state.name)))
+        lines.append(to_fix_line(with_node(text.remedy, state.name)))
     return lines
 
 

@@ -767,3 +767,12 @@ def test_bmcs_that_refuse_the_login_are_not_part_of_a_shared_outage(finding, is_
     bmc = replace(DEAD_BMC, finding=finding)
     (step,) = site(*(node(name, "node-down", signs=LifeSigns(outage=1), bmc=bmc) for name in ("n1", "n2"))).next_steps()
     assert ("Their BMCs are unreachable" in describe_next_step(step)) == is_unreachable
+
+
+@pytest.mark.parametrize("name", ["n1", "NODE1", "NODE-1", "K8S-NODE"])
+def test_remedy_keeps_a_name_that_contains_the_placeholder(name):
+    remedy = f"See `plasmatui logs {name}` and `plasmatui console NODE`."
+    row = NodeRecord(name, OperationState.FAILED, error="timeout", remedy=remedy)
+    failed = FailedOperation(7, "reboot", "reboot", 200.0, (row,))
+    text = describe_next_step(site(node(name), failed=(failed,)).next_step(name))
+    assert f"See `plasmatui logs {name}` and `plasmatui console {name}`." in text
