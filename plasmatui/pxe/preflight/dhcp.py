@@ -11,7 +11,7 @@ import secrets
 import socket
 import struct
 import time
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from ipaddress import IPv4Address
 from typing import Final
 
@@ -127,6 +127,12 @@ def _parse_options(data: bytes) -> dict[int, bytes]:
     return found
 
 
+def _merge(first: DhcpOffer, later: DhcpOffer) -> DhcpOffer:
+    """Join two offers of one host, which may run both a DHCP server and a proxy."""
+    address = first.address if int(first.address) else later.address
+    return replace(first, address=address, boot_file=first.boot_file or later.boot_file)
+
+
 async def probe_dhcp_servers(
     interface: str, *, listen_seconds: float = OFFER_WAIT_SECONDS, transaction: int = 0
 ) -> tuple[DhcpOffer, ...]:
@@ -159,7 +165,7 @@ async def probe_dhcp_servers(
                         data, _ = await loop.sock_recvfrom(sock, 65535)
                         offer = parse_offer(data, mac, transaction)
                         if offer is not None:
-                            offer_by_server.setdefault(offer.server, offer)
+                            offer_by_server[offer.server] = _merge(offer_by_server.get(offer.server, offer), offer)
             except TimeoutError:
                 continue
     return tuple(offer_by_server.values())

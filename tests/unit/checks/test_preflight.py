@@ -5,6 +5,7 @@ from __future__ import annotations
 import asyncio
 from ipaddress import IPv4Address
 from pathlib import Path
+from unittest.mock import AsyncMock, MagicMock
 
 import pytest
 from hypothesis import given
@@ -166,6 +167,23 @@ def test_offers_are_read_and_others_conversations_are_not() -> None:
     in_header = dhcp.parse_offer(offer(7, said[:9] + b"\xff", b"undionly.kpxe"), MAC, 7)
     assert in_header is not None
     assert in_header.boot_file == "undionly.kpxe"
+
+
+@pytest.mark.parametrize("order", [1, -1], ids=["the proxy is quicker", "the server is quicker"])
+async def test_a_proxy_does_not_hide_the_dhcp_server_of_its_host(monkeypatch: pytest.MonkeyPatch, order: int) -> None:
+    options = b"\x35\x01\x02\x36\x04\x0a\x00\x64\x0a\xff"
+    proxy = offer(7, options, b"ipxe.efi").replace(IPv4Address("10.0.100.120").packed, bytes(4))
+    packets = [(each, None) for each in (proxy, offer(7, options))[::order]]
+    monkeypatch.setattr(dhcp, "socket", MagicMock())
+    monkeypatch.setattr(dhcp.secrets, "token_bytes", lambda _: MAC[1:])
+    monkeypatch.setattr(asyncio.get_running_loop(), "sock_sendto", AsyncMock())
+
+    async def receive(*_: object) -> tuple[bytes, None]:
+        return packets.pop(0) if packets else await asyncio.Future()
+
+    monkeypatch.setattr(asyncio.get_running_loop(), "sock_recvfrom", receive)
+    (found,) = await dhcp.probe_dhcp_servers("eth0", listen_seconds=0.3, transaction=7)
+    assert (str(found.address), found.boot_file) == ("10.0.100.120", "ipxe.efi")
 
 
 def test_a_discover_is_as_firmware_sends_it() -> None:
