@@ -73,8 +73,11 @@ def record_sightings(inventory: Inventory, address_by_mac: Mapping[str, IPv4Addr
     ):
         return
     taken = {sighting.address for sighting in new.values()}
+    superseded = {other for mac in new for other in nodes[mac].macs}  # the cable may have moved to another card
     kept = {
-        mac: Sighting("", old.written) if old.address in taken else old for mac, old in before.items() if mac in nodes
+        mac: Sighting("", old.written) if old.address in taken else old
+        for mac, old in before.items()
+        if mac in nodes and mac not in superseded
     }
     with contextlib.suppress(OSError):  # a full disk must not stop the servers
         write_atomic(sightings_file(inventory.pxe), msgspec.json.encode(kept | new), durable=False)

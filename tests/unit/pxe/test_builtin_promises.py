@@ -396,6 +396,18 @@ async def test_beside_a_router_a_second_cable_changes_neither_address_nor_card(n
     assert [each.mac for each in ArrivalStore(boot_states(network.path)).read_all()] == [boots]
 
 
+@pytest.mark.parametrize("new", ["77", "78"])
+@pytest.mark.parametrize("cards", [(NODE, OTHER), (OTHER, NODE)])
+async def test_beside_a_router_the_address_follows_a_moved_cable(network, cards, new):
+    network.routers = [ROUTER]
+    await network.edit(TWO_CABLES)
+    async with network.serving():
+        for mac, address in zip(cards, ("10.0.100.77", f"10.0.100.{new}"), strict=True):
+            network.request_of_router(mac, address, firmware=True)
+            network.request_of_router(mac, address)
+    assert addresses(network)[0] == new
+
+
 @pytest.mark.parametrize("cards", [(OTHER, OTHER), (OTHER, NODE)])
 async def test_a_node_keeps_its_address_whichever_of_its_cards_answers_arp(network, monkeypatch, cards):
     network.routers = [ROUTER]
