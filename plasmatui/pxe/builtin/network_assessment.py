@@ -62,7 +62,7 @@ def assess_status(
     warnings, routers = choose_mode(proxy, mode, survey)[1], tuple(map(str, survey.dhcp_servers))
     if not is_server:
         return BootServerStatus(mode, routers=routers, ready=True, faults=warnings)
-    in_use = survey.addresses_in_use(leases)
+    in_use = survey.addresses_in_use(leases, site)
     return BootServerStatus(
         mode,
         pool=pool_range,

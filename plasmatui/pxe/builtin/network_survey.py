@@ -14,6 +14,7 @@ from plasmatui.base.host_nics import HostNic
 from plasmatui.pxe.builtin.address_sweep import sweep_addresses
 from plasmatui.pxe.builtin.leases import Lease
 from plasmatui.pxe.preflight.dhcp import OFFER_WAIT_SECONDS, DhcpOffer, probe_dhcp_servers
+from plasmatui.pxe.render.site import PxeSite
 
 MAX_POOL_SIZE = 4096
 
@@ -35,10 +36,14 @@ class NetworkSurvey:
     mac_by_address: Mapping[IPv4Address, str] = field(default_factory=dict)
     is_nic_dhcp_client: bool = False
 
-    def addresses_in_use(self, leases: Iterable[Lease]) -> tuple[IPv4Address, ...]:
-        """Return the addresses that devices use without a lease of ours."""
-        holders = {lease.address: lease.mac for lease in leases}
-        return tuple(sorted(address for address, mac in self.mac_by_address.items() if holders.get(address) != mac))
+    def addresses_in_use(self, leases: Iterable[Lease], site: PxeSite) -> tuple[IPv4Address, ...]:
+        """Return the addresses that devices use without a lease of ours.
+
+        Linux answers ARP on each card for the addresses of all, so any card of a node stands for the lease's holder.
+        """
+        cards = {mac: machine.macs for machine in site.machines for mac in machine.macs}
+        holders = {lease.address: cards.get(lease.mac, (lease.mac,)) for lease in leases}
+        return tuple(sorted(each for each, mac in self.mac_by_address.items() if mac not in holders.get(each, ())))
 
     @property
     def dhcp_servers(self) -> tuple[IPv4Address, ...]:

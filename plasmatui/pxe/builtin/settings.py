@@ -133,7 +133,7 @@ def _dhcp_host_lines(
     taken = assigned_addresses(inventory, site)
     leased = {lease.mac: lease.address for lease in leases if lease.address not in taken and not lease.is_infinite}
     if pool_survey is not None:
-        taken |= set(pool_survey.addresses_in_use(leases)) | (
+        taken |= set(pool_survey.addresses_in_use(leases, site)) | (
             set(local_pool_addresses(site)) - pool_survey.probed_addresses - set(leased.values())
         )
     for machine in (machine for machine in site.machines if machine.macs):

@@ -286,6 +286,16 @@ async def test_no_address_that_is_in_use_is_given_out(network, devices, nodes, a
         assert network.ask(NEW, firmware=True) == address, "a machine keeps the address that it got from us"
 
 
+@pytest.mark.parametrize(("answering", "address"), [(OTHER, FIRST), (PRINTER, "10.0.100.193")])
+async def test_a_lease_stays_if_another_card_of_its_node_answers_arp(network, answering, address):
+    await network.edit(f"node01: {{mac: ['{NODE}', '{OTHER}']}}, node02: {{}}")
+    async with network.serving(settle=30):
+        assert network.ask(NODE) == FIRST
+        network.devices = {FIRST: answering}
+        await network.order()
+        assert network.ask(NODE) == address
+
+
 async def test_a_large_pool_gives_out_only_what_was_looked_at(network):
     network.card = replace(network.card, address=IPv4Interface("10.0.100.10/22"))
     await network.edit(more=pool("10.0.101.0-10.0.103.254", "10.0.100.0/22"))
