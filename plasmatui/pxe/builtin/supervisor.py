@@ -215,6 +215,7 @@ class DnsmasqSupervisor:
                 pxe, survey = self._source.inventory.pxe, self._surveys.last_survey
                 if (
                     (pxe.dhcp, pxe.proxy, pxe.secure_boot) != (run.pxe.dhcp, run.pxe.proxy, run.pxe.secure_boot)
+                    or pxe.tftp.root != run.pxe.tftp.root  # with Secure Boot, dnsmasq's configuration does not show it
                     or (survey is not None and str(survey.nic.address.network) != run.network)
                     or self._render_config(run) != run.config_text
                 ):

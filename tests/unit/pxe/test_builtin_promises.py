@@ -464,6 +464,18 @@ async def test_what_ends_an_observation(network, nodes, pxe, expected):
         assert addresses(network)[0] == expected
 
 
+async def test_the_loaders_of_a_new_tftp_root_are_signed(network, monkeypatch, tmp_path):
+    monkeypatch.setattr("plasmatui.pxe.builtin.supervisor._sign_loaders", sign := AsyncMock())
+    signing, newer = "secure_boot: {key: /db.key, cert: /db.crt}", tmp_path / "newer"
+    newer.mkdir()
+    (newer / "undionly.kpxe").touch()
+    await network.edit(pxe=signing)
+    async with network.serving():
+        await network.edit(TWO, pxe=signing)
+        await network.edit(pxe=f"{signing}, tftp: {{root: '{newer}'}}")
+    assert [call.args[0].tftp.root for call in sign.call_args_list] == [str(tmp_path), str(newer)]
+
+
 async def test_only_the_first_4096_addresses_of_a_pool_are_used(network):
     network.card = replace(network.card, address=IPv4Interface("10.0.100.10/16"))
     await network.edit(more=pool("10.0.128.0-10.0.255.254", "10.0.0.0/16"))
