@@ -228,7 +228,8 @@ class ImageStore:
             if each.profile != profile:
                 continue
             if each.by == "rollback" and each.version in stack:
-                del stack[stack.index(each.version) + 1 :]
+                while stack[-1] != each.version:
+                    stack.pop()
             elif not stack or stack[-1] != each.version:
                 stack.append(each.version)
         active = self.active_by_profile().get(profile, "")

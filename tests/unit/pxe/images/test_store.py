@@ -107,6 +107,11 @@ def test_activate_and_roll_back(store: ImageStore, tmp_path: Path) -> None:
     assert rollback(store, "worker") == (three, one)
 
 
+def test_rollbacks_retrace_a_version_that_was_active_twice(store: ImageStore, tmp_path: Path) -> None:
+    one, two, _, three = (deployed(store, tmp_path / "worker", 5000 + n, at=1.8e9 + n) for n in (0, 1, 0, 2))
+    assert [rollback(store, "worker") for _ in range(3)] == [(three, one), (one, two), (two, one)]
+
+
 def test_few_versions_are_kept_but_never_without_a_way_back(store: ImageStore, tmp_path: Path) -> None:
     names = [deployed(store, tmp_path / "worker", 5000 + n, keep=3, at=1.8e9 + n) for n in range(5)]
     assert [version.name for version in store.versions()] == names[:1:-1]
