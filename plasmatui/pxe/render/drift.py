@@ -54,7 +54,10 @@ class FileComparison:
             f"rendered {self.file.relative_path}",
             lineterm="",
         )
-        return tuple(clean_line(line) for line in lines)
+        shown = tuple(clean_line(line) for line in lines)
+        if not shown and self.state is DriftState.DIFFERS:
+            return (clean_line(f"{self.deployed_path} differs only in its line ends"),)
+        return shown
 
 
 def compare_with_deployed(files: Iterable[RenderedFile], deployed_directory: Path) -> tuple[FileComparison, ...]:

@@ -138,6 +138,15 @@ def test_an_inventory_that_says_too_little_is_refused_at_its_place(
     assert f"{file}:9:1: error: pxe.interface" in capsys.readouterr().err
 
 
+def test_other_line_ends_are_drift(file: Path, tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> None:
+    command = ["-i", str(file), "render", "--engine", "dhcpd", "--only", "dhcp"]
+    assert run([*command, "-o", str(tmp_path / "out")]) == 0
+    deployed = tmp_path / "out/server/etc/default/isc-dhcp-server"
+    deployed.write_bytes(deployed.read_bytes().replace(b"\n", b"\r\n"))
+    assert run([*command, "--diff", str(tmp_path / "out")]) == 1
+    assert f"{deployed} differs only in its line ends" in capsys.readouterr().out
+
+
 def test_wrong_options_are_refused(file: Path, tmp_path: Path) -> None:
     base = ["-i", str(file), "render"]
     out = ["-o", str(tmp_path / "out")]
