@@ -15,13 +15,13 @@ from pathlib import Path
 from typing import TYPE_CHECKING, Any, Final
 
 from plasmatui.engine.boots.boot_tracker import BootTracker
-from plasmatui.engine.bundle.redact import Redactor
 from plasmatui.engine.health.checklist_requests import ChecklistRequests, import_check_modules
 from plasmatui.engine.interfaces import ProblemError
 from plasmatui.engine.server.answer_cache import CachedAnswer
 from plasmatui.engine.server.session import Session
 from plasmatui.engine.state.store import Store
 from plasmatui.inventory.inventory import Inventory, InventoryError
+from plasmatui.inventory.redact import Redactor
 from plasmatui.model import wire
 from plasmatui.text import clean_line
 

@@ -16,10 +16,10 @@ from plasmatui.engine.bundle.evidence import (
     describe_removed_nodes,
     describe_withheld_parts,
 )
-from plasmatui.engine.bundle.redact import Redactor
 from plasmatui.engine.operations.step_logs import StepLogs
 from plasmatui.engine.trace import private_texts
 from plasmatui.inventory.inventory import Inventory
+from plasmatui.inventory.redact import Redactor
 from plasmatui.journal.sqlite import SqliteJournal
 from plasmatui.model import wire
 from plasmatui.model.node_entry import Node

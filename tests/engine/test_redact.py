@@ -13,9 +13,9 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from plasmatui.engine.bundle.redact import Redactor
 from plasmatui.inventory.inventory import BmcEntry, Inventory
 from plasmatui.inventory.inventory import LogSource as LogEntry
+from plasmatui.inventory.redact import Redactor
 from plasmatui.inventory.secrets import Secret
 from plasmatui.model import wire
 from plasmatui.model.bmc import BootDevice, Device

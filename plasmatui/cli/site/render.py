@@ -198,6 +198,7 @@ def _check_outputs(files: tuple[RenderedFile, ...]) -> tuple[SyntaxCheckResult, 
 
 
 def _diff_against_deployed(files: tuple[RenderedFile, ...], deployed: Path) -> tuple[str, ...]:
+    from plasmatui.inventory.redact import Redactor
     from plasmatui.pxe.render.drift import diff_with_deployed
 
     if not deployed.is_dir():
@@ -205,13 +206,15 @@ def _diff_against_deployed(files: tuple[RenderedFile, ...], deployed: Path) -> t
             EXIT_USAGE, f"--diff: {deployed} is not a directory", "name the directory that holds deployed files"
         )
     try:
-        return diff_with_deployed(files, deployed)
+        lines = diff_with_deployed(files, deployed)
     except OSError as error:
         raise Failure(
             EXIT_FAILED,
             f"{error.filename} cannot be read: {error.strerror}",
             "run the command as a user with the necessary permissions",
         ) from None
+    # Deployed files may contain secrets. It is redacted as one text, since a private key has many lines.
+    return tuple(Redactor(None).redact_text("".join(f"{line}\n" for line in lines)).split("\n")[:-1])
 
 
 def _print_render_result(

@@ -19,8 +19,8 @@ import msgspec
 import yaml
 
 from plasmatui.engine.bundle.public_fields import public_json
-from plasmatui.engine.bundle.redact import Redactor
 from plasmatui.engine.trace.masking import mask_exchange
+from plasmatui.inventory.redact import Redactor
 from plasmatui.model.boot import BootTimeline
 from plasmatui.model.event import EventLine
 from plasmatui.model.exchange import Exchange

@@ -16,10 +16,10 @@ from plasmatui.engine.boots.log_wire_format import to_client_line, to_store_filt
 from plasmatui.engine.boots.old_log_search import search_old_lines
 from plasmatui.engine.bundle.bundles import pack_bundle, write_bundle
 from plasmatui.engine.bundle.evidence import LEAD_TIME_SECONDS, EvidenceCollector
-from plasmatui.engine.bundle.redact import Redactor
 from plasmatui.engine.interfaces import ProblemError
 from plasmatui.engine.server.session import Session
 from plasmatui.engine.state.store import Store
+from plasmatui.inventory.redact import Redactor
 from plasmatui.inventory.text.edit import EditError, Editor
 from plasmatui.journal.journal import JournalStore
 from plasmatui.model import wire

@@ -12,7 +12,7 @@ from typing import Final
 from msgspec.structs import replace
 
 from plasmatui.base import secret_masking
-from plasmatui.engine.bundle.redact import Redactor
+from plasmatui.inventory.redact import Redactor
 from plasmatui.model.exchange import Exchange
 from plasmatui.text import decode
 from plasmatui.trace.private import SECRET_NAME_RE, withhold_private_text

@@ -7,9 +7,9 @@ import shutil
 import pytest
 
 from plasmatui.base.secret_masking import MASK_TEXT, mask_secrets
-from plasmatui.engine.bundle.redact import Redactor
 from plasmatui.inventory.loader import load
 from plasmatui.inventory.masked import mask_all
+from plasmatui.inventory.redact import Redactor
 from plasmatui.inventory.report import check
 from plasmatui.inventory.secrets import Secret, SecretError
 from plasmatui.nix.extra_files import HOST_KEY_FILE, SecretsError, inspect_secrets, with_host_key

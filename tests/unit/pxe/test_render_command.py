@@ -147,6 +147,16 @@ def test_other_line_ends_are_drift(file: Path, tmp_path: Path, capsys: pytest.Ca
     assert f"{deployed} differs only in its line ends" in capsys.readouterr().out
 
 
+def test_drift_shows_no_password(file: Path, tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> None:
+    deployed = tmp_path / "etc/kea/kea-dhcp4.conf"
+    deployed.parent.mkdir(parents=True)
+    deployed.write_text('{"lease-database": {\n"user": "kea",\n"password": "hunter2x"\n}}\n')
+    assert run(["-i", str(file), "render", "--only", "dhcp", "--diff", str(tmp_path)]) == 1
+    shown = capsys.readouterr().out
+    assert '-"user": "kea",' in shown
+    assert "hunter2x" not in shown
+
+
 def test_wrong_options_are_refused(file: Path, tmp_path: Path) -> None:
     base = ["-i", str(file), "render"]
     out = ["-o", str(tmp_path / "out")]

@@ -7,11 +7,11 @@ import logging
 import pytest
 
 from plasmatui.base import secret_masking
-from plasmatui.engine.bundle.redact import Redactor
 from plasmatui.engine.bundle.stacks import collect_stack_traces
 from plasmatui.engine.trace.buffer import ExchangeBuffer, estimate_bytes
 from plasmatui.engine.trace.masking import mask_exchange, to_masked_exchange
 from plasmatui.engine.trace.recent_exchanges import RecentExchanges
+from plasmatui.inventory.redact import Redactor
 from plasmatui.model.access import role_of_request
 from plasmatui.model.exchange import AskTrace, Exchange, FollowTrace
 from plasmatui.model.words import Role

@@ -8,7 +8,7 @@ from random import Random
 import pytest
 
 from plasmatui.cli.main import run
-from plasmatui.engine.bundle.redact import Redactor
+from plasmatui.inventory.redact import Redactor
 from plasmatui.offline.logs import read_boots_from_files
 from plasmatui.watch.console.rulebook import shipped_rules
 
