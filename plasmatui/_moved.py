@@ -343,6 +343,7 @@ _RENAMED = {
         owners=log_line_attribution power_orders=power_on_tracking probes=own_request_filter
         unwritten=journal_write_buffer usual=stage_durations watch=boot_watch
     """,
+    ("engine.bundle", "inventory"): "redact",
     ("engine.bundle", "engine.bundle"): "own_output=user_command_redaction",
     ("engine.consoles", "engine.consoles"): "recording=recording_segments",
     ("engine.health", "engine.health"): """
