@@ -41,6 +41,7 @@ _SECRET_PATTERNS = tuple(
         rb"(%s%s\s*[:=]\s*%s(?:bearer |basic )?)((?:(?!\.\.\.|\\+\")[^\s\"',;&]){3,})"
         % (_SECRET_NAME_PATTERN, _QUOTES_PATTERN, _QUOTES_PATTERN),
         rb"([?&;](?:key|sig|auth|code|session|sid|jwt|pass|pw|p)=)((?:(?!\.\.\.)[^\s\"'&;])+)",
+        rb"(\bsecret +\"?)([a-z0-9+/=]{16,400})(?=\"?;)",  # a key of dhcpd or BIND
         rb"(\bbearer +)([a-z0-9._~+/=-]{8,})",
         # The whole user part of a URL, since the token may stand in the place of the user's name.
         rb"(://)([^\s/:@\"'?#]{0,400}:[^\s/]{0,400}|[^\s/:@\"'?#]{1,400})(?=@)",

@@ -172,3 +172,15 @@ def test_a_bundle_masks_the_forms_that_the_screen_masks(form):
     entry = BmcEntry("ipmi", "127.0.0.1", 623, "root", Secret(literal=secret))
     redactor = Redactor(Inventory(Path("inventory.yaml"), "lab", "", "lab", {}, {"n1": entry}))
     assert "*" * 12 in redactor.redact_text(f"+ echo {form(secret)}")
+
+
+@pytest.mark.parametrize(
+    ("line", "is_masked"),
+    [
+        ('secret "c2VjcmV0LWtleS0xMjM0NTY=";', True),
+        ("secret c2VjcmV0LWtleS0xMjM0NTY=;", True),
+        ("a secret c2Vj;", False),
+    ],
+)
+def test_key_of_dhcpd_is_masked(line, is_masked):
+    assert ("c2Vj" not in Redactor(None).redact_text(line)) is is_masked
