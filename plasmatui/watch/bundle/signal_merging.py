@@ -35,15 +35,21 @@ def merge_signals(sequences: Iterable[Sequence[Signal]]) -> list[Signal]:
     """Merge the signals of several recordings of one node. Each recording keeps its own order."""
     placed: list[tuple[float, Signal]] = []
     unplaced_sequences: list[Sequence[Signal]] = []
+    consoles: list[Sequence[Signal]] = []
     for sequence in sequences:
-        if any(signal.wall is not None for signal in sequence) and not _is_console(sequence):
+        if _is_console(sequence):
+            consoles.append(sequence)
+        elif any(signal.wall is not None for signal in sequence):
             placed += with_sort_times(sequence)
         elif sequence:
             unplaced_sequences.append(sequence)
     placed.sort(key=lambda item: item[0])
     merged = [signal for _, signal in placed]
-    unplaced_sequences.sort(key=lambda sequence: not _is_console(sequence))
-    for sequence in unplaced_sequences:
+    if all(console[0].wall is not None for console in consoles):
+        consoles.sort(key=lambda console: console[0].wall or 0.0)
+    # A node has one console, so its recordings follow each other, even if their boots fetch the same files.
+    whole_console = [signal for console in consoles for signal in console]
+    for sequence in (whole_console, *unplaced_sequences):
         merged = _RecordingMerger(merged).insert(sequence) if merged else list(sequence)
     return merged
 

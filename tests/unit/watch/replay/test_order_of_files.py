@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import io
+import json
 from itertools import permutations
 from pathlib import Path
 
@@ -69,3 +70,23 @@ def test_consoles_of_the_same_name_in_different_folders_are_different_machines(t
     boots = read_boots_from_files([tmp_path], io.BytesIO(), print, print, [NodeIdentity(name) for name in known])
     assert [bool(each[-1].findings) for each in boots.values()] == [True, False]
     assert [name.removesuffix("/console") for name in boots] == names
+
+
+@pytest.mark.parametrize(
+    ("panics", "starts", "is_stopped"),
+    [("b", (), True), ("a", (), False), ("a", (1795229000, 1795221000), True)],
+)
+def test_consoles_of_one_node_follow_each_other_by_time_or_else_as_listed(tmp_path, panics, starts, is_stopped):
+    kernel = "[    0.000000] Linux version 6.6.1 (nixbld@localhost)\n"
+    panic = "[    1.500000] Kernel panic - not syncing: Attempted to kill init!\n"
+    files = []
+    for index, name in enumerate("ab"):
+        text = kernel + (panic if name == panics else "<<< NixOS Stage 2 >>>\nn1 login: \n")
+        files.append({"path": name, "format": "console", "node": "n1"})
+        written(tmp_path, **{name: text})
+        if starts:
+            written(tmp_path, **{f"{name}.timing": f"{starts[index]} {len(text)}\n"})
+            files[-1]["timing"] = f"{name}.timing"
+    (tmp_path / "bundle.yaml").write_text(json.dumps({"version": 1, "nodes": {"n1": {}}, "files": files}))
+    boots = found_in([tmp_path])["n1"]
+    assert [boot.outcome == "stopped" for boot in boots] == [not is_stopped, is_stopped]
