@@ -9,6 +9,7 @@ import os
 import shutil
 import tarfile
 import zipfile
+from collections import Counter
 from collections.abc import Iterable, Iterator
 from pathlib import Path
 from typing import IO, Final, cast
@@ -50,6 +51,7 @@ def collect_input_files(paths: Iterable[Path], scratch_directory: Path, stdin: I
         BundleError: a file cannot be read, or there are too many files or bytes.
     """
     inputs = InputFiles()
+    long_names: list[str] = []
     for number, path in enumerate(paths):
         subdirectory = scratch_directory / str(number)
         try:
@@ -63,6 +65,14 @@ def collect_input_files(paths: Iterable[Path], scratch_directory: Path, stdin: I
             raise BundleError(f"{path}: {text}") from error
         if len(inputs.files) > MAX_INPUT_FILES:
             raise BundleError(f"{path}: more than {MAX_INPUT_FILES} files; name the logs that matter")
+        long_names += [
+            name if file == path else str(Path(path, name)) for name, file in inputs.files[len(long_names) :]
+        ]
+    name_counts = Counter(name for name, _ in inputs.files)  # several directories or archives may use the same name
+    inputs.files = [
+        (long_name if name_counts[name] > 1 else name, file)
+        for (name, file), long_name in zip(inputs.files, long_names, strict=True)
+    ]
     return inputs
 
 

@@ -90,3 +90,14 @@ def test_consoles_of_one_node_follow_each_other_by_time_or_else_as_listed(tmp_pa
     (tmp_path / "bundle.yaml").write_text(json.dumps({"version": 1, "nodes": {"n1": {}}, "files": files}))
     boots = found_in([tmp_path])["n1"]
     assert [boot.outcome == "stopped" for boot in boots] == [not is_stopped, is_stopped]
+
+
+@pytest.mark.parametrize(("known", "names"), [((), ["a/console", "b/console"]), ("ab", ["a", "b"])])
+def test_consoles_of_the_same_name_in_different_arguments_are_different_machines(tmp_path, monkeypatch, known, names):
+    monkeypatch.chdir(tmp_path)
+    for folder, console in (("a", "kernel-panic.raw"), ("b", "uefi-installer.raw")):
+        Path(folder).mkdir()
+        Path(folder, "console.log").write_bytes((BUNDLES.parent / "consoles" / console).read_bytes())
+    boots = read_boots_from_files(map(Path, "ab"), io.BytesIO(), print, print, [NodeIdentity(name) for name in known])
+    assert {name: bool(each[-1].findings) for name, each in boots.items()} == {names[0]: True, names[1]: False}
+    assert list(found_in([Path("a")])) == ["console"]
