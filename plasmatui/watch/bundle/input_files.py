@@ -116,6 +116,8 @@ def _add_directory(inputs: InputFiles, directory: Path) -> None:
     while not (inner / MANIFEST_FILE).is_file() and len(found := list(inner.iterdir())) == 1 and found[0].is_dir():
         inner = found[0]  # the archive has one directory at the top
     if (inner / MANIFEST_FILE).is_file():
+        if inputs.bundle_directory not in (None, inner):
+            raise BundleError("only one bundle can be read at a time. Run `plasmatui replay` once for each")
         inputs.bundle_directory = inner
         return
     for root, directories, files in os.walk(inner):

@@ -215,3 +215,9 @@ def test_a_log_of_transfers_alone(tmp_path: Path) -> None:
 
 
 FILES = ((1, "boot.ipxe"), (2, "vmlinuz"), (3, "initrd.img"))
+
+
+def test_a_second_bundle_does_not_replace_the_first() -> None:
+    with pytest.raises(BundleError, match="only one bundle"):
+        read(BUNDLES / "fail-kernel-404", BUNDLES / "lab3-two-nodes")
+    assert read(BUNDLES / "fail-kernel-404", BUNDLES / "fail-kernel-404")
