@@ -5,10 +5,12 @@ from __future__ import annotations
 import contextlib
 import fcntl
 import io
+import lzma
 import os
 import shutil
 import tarfile
 import zipfile
+import zlib
 from collections import Counter
 from collections.abc import Iterable, Iterator
 from pathlib import Path
@@ -58,7 +60,7 @@ def collect_input_files(paths: Iterable[Path], scratch_directory: Path, stdin: I
             _add_path(inputs, path, subdirectory, stdin)
         except OSError as error:
             raise BundleError(f"{path}: {error.strerror or error}") from error
-        except (tarfile.TarError, zipfile.BadZipFile, EOFError) as error:
+        except (tarfile.TarError, zipfile.BadZipFile, zlib.error, lzma.LZMAError, EOFError) as error:
             raise BundleError(f"{path}: the archive is damaged: {error}") from error
         except RuntimeError as error:  # zipfile: a password, or a method that it does not know
             text = "the archive has a password or an unusual compression; unpack it and name the directory"

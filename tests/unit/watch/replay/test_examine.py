@@ -221,3 +221,16 @@ def test_a_second_bundle_does_not_replace_the_first() -> None:
     with pytest.raises(BundleError, match="only one bundle"):
         read(BUNDLES / "fail-kernel-404", BUNDLES / "lab3-two-nodes")
     assert read(BUNDLES / "fail-kernel-404", BUNDLES / "fail-kernel-404")
+
+
+@pytest.mark.parametrize("method", [zipfile.ZIP_DEFLATED, zipfile.ZIP_LZMA])
+def test_damaged_data_in_a_zip_archive_is_named(method: int, tmp_path: Path) -> None:
+    path = tmp_path / "support.zip"
+    with zipfile.ZipFile(path, "w", method) as archive:
+        archive.writestr("a.log", CONSOLE)
+    assert read(path)
+    data = path.read_bytes()
+    start = data.index(b"a.log") + 5 + (9 if method == zipfile.ZIP_LZMA else 0)
+    path.write_bytes(data[:start] + b"\xff" * 8 + data[start + 8 :])
+    with pytest.raises(BundleError, match="the archive is damaged"):
+        read(path)
