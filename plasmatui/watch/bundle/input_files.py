@@ -83,6 +83,11 @@ def _add_path(inputs: InputFiles, path: Path, scratch_directory: Path, stdin: IO
         scratch_directory.mkdir(parents=True)
         _save_stdin(stdin, scratch_directory / "stdin")
         path, name = scratch_directory / "stdin", STDIN_DISPLAY_NAME
+    elif path.is_fifo():  # such as the shell's `<(journalctl)`
+        scratch_directory.mkdir(parents=True)
+        with path.open("rb") as pipe:
+            _save_stdin(pipe, scratch_directory / "pipe")
+        path, name = scratch_directory / "pipe", str(path)
     else:
         name = str(path)
     if path.is_dir():

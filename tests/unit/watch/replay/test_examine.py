@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import io
 import json
+import os
 import tarfile
 import zipfile
 from pathlib import Path
@@ -234,3 +235,11 @@ def test_damaged_data_in_a_zip_archive_is_named(method: int, tmp_path: Path) -> 
     path.write_bytes(data[:start] + b"\xff" * 8 + data[start + 8 :])
     with pytest.raises(BundleError, match="the archive is damaged"):
         read(path)
+
+
+def test_a_pipe_is_read_like_standard_input() -> None:
+    reading, writing = os.pipe()
+    with open(reading, "rb"):
+        with open(writing, "wb") as pipe:
+            pipe.write(b">>Start PXE over IPv4.\r\n  PXE-E18: Server response timeout.\r\n")
+        assert verdict(read(Path(f"/dev/fd/{reading}")))[1] == "firmware"
