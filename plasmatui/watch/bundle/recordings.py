@@ -226,8 +226,9 @@ def _read_console_recording(file: BundleFile, warn: WarningCallback, rules: Rule
             file, data = msgspec.structs.replace(file, timing=None), _read_console_tail(data, contents)
     if file.timing is None:
         data = normalise_console_text(data)
-    offset = 0
-    for seconds, size in read_timing_chunks(file, len(data), warn):
+    offset, end = _find_timed_range(data)
+    recording.signals += reader.feed(data[:offset], None)
+    for seconds, size in read_timing_chunks(file, end - offset, warn):
         recording.signals += reader.feed(data[offset : offset + size], None)
         offset += size
         recording.seconds += [seconds] * (len(recording.signals) - len(recording.seconds))
@@ -245,6 +246,15 @@ def _read_console_recording(file: BundleFile, warn: WarningCallback, rules: Rule
         last = recording.seconds[-1]
         recording.seconds += [last] * (len(recording.signals) - len(recording.seconds))
     return recording
+
+
+def _find_timed_range(data: bytes) -> tuple[int, int]:
+    """Return begin and end of the bytes that a timing file counts: not the first and last line that `script` adds."""
+    if not data.startswith(b"Script started on "):
+        return 0, len(data)
+    begin = data.find(b"\n") + 1
+    footer = data.rfind(b"\nScript done on ", begin)
+    return begin, footer if footer >= 0 else len(data)
 
 
 def normalise_console_text(data: bytes) -> bytes:

@@ -243,3 +243,13 @@ def test_a_pipe_is_read_like_standard_input() -> None:
         with open(writing, "wb") as pipe:
             pipe.write(b">>Start PXE over IPv4.\r\n  PXE-E18: Server response timeout.\r\n")
         assert verdict(read(Path(f"/dev/fd/{reading}")))[1] == "firmware"
+
+
+@pytest.mark.parametrize("footer", [b"", b'\nScript done on 2026-11-21 10:00:09+00:00 [COMMAND_EXIT_CODE="0"]\n'])
+def test_the_first_and_last_line_of_script_have_no_timing(footer: bytes, tmp_path: Path) -> None:
+    header = b'Script started on 2026-11-21 10:00:00+00:00 [COMMAND="ipmitool sol activate"]\n'
+    text = b"\r\n>>Start PXE over IPv4.\r\n  PXE-E18: Server response timeout.\r\n"
+    (tmp_path / "tty.raw").write_bytes(header + text + footer)
+    (tmp_path / "tty.timing").write_text("1795221515.0 28\n1795221519.5 35\n")
+    (boot,) = read(tmp_path)["tty"]
+    assert boot.begin == 1795221515.0
