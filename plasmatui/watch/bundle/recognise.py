@@ -197,7 +197,12 @@ def find_machines(
         client for client in _find_boot_clients(logs) if client not in console_macs and client not in console_ips
     ]
     if len(machine_by_name) == 1 and len(clients) == 1 and not (console_macs if _is_mac(clients[0]) else console_ips):
-        return tuple(machine_by_name.values())  # the only client in the logs is the machine on the console
+        (machine,), (client,) = machine_by_name.values(), clients
+        leased_ips = {signal.ip for signal in logs if signal.kind is SignalKind.DHCP_ACK and signal.mac == client}
+        has_other_address = bool(leased_ips and console_ips) and leased_ips.isdisjoint(console_ips)
+        if not has_other_address and node_by_address.get(client, machine) == machine:
+            # The only client in the logs is the machine on the console. Its leases are found by its MAC.
+            return (msgspec.structs.replace(machine, macs=(client,)) if leased_ips and not machine.macs else machine,)
     for client in clients[:MAX_MACHINES]:
         node = node_by_address.get(client)
         if node is None:

@@ -101,3 +101,21 @@ def test_consoles_of_the_same_name_in_different_arguments_are_different_machines
     boots = read_boots_from_files(map(Path, "ab"), io.BytesIO(), print, print, [NodeIdentity(name) for name in known])
     assert {name: bool(each[-1].findings) for name, each in boots.items()} == {names[0]: True, names[1]: False}
     assert list(found_in([Path("a")])) == ["console"]
+
+
+@pytest.mark.parametrize(
+    ("shown_ip", "known", "blamed"),
+    [
+        ("10.0.100.50", (), "n1"),
+        ("10.0.100.51", (), MAC),
+        ("10.0.100.50", (NodeIdentity("n1", (MAC,)),), "n1"),
+        ("", (), "n1"),
+        ("", (NodeIdentity("n1", (LAPTOP,)), NodeIdentity("n2", (MAC,))), "n2"),
+    ],
+)
+def test_a_console_without_a_mac_does_not_hide_the_only_client_of_the_logs(tmp_path, shown_ip, known, blamed):
+    missing = "Nov 21 10:00:01 vm dnsmasq-tftp[9]: file /srv/tftp/nosuch.efi not found for 10.0.100.50\n"
+    console = ">>Start PXE over IPv4.\n" + (shown_ip and f"  Station IP address is {shown_ip}\n")
+    paths = written(tmp_path, dhcp=lease("10:00:00", MAC), tftp=missing, n1=console)
+    boots = read_boots_from_files(paths, io.BytesIO(), print, print, known)
+    assert [name for name, each in boots.items() if "tftp-file-missing" in repr(each[-1].findings)] == [blamed]
