@@ -11,7 +11,7 @@ from plasmatui.model.boot import Signal, SignalKind
 from plasmatui.watch.boot_file_names import url_path_of
 
 MAX_FILES = 1024
-MAX_SIZES_PER_FILE = 4
+MAX_SIZES_PER_FILE = 32
 """Most sizes remembered per file. A new version may have another size."""
 
 LogFileAndLine = tuple[str, int]
@@ -42,7 +42,9 @@ class ServedFileSizes:
         first, twice = sizes.get(signal.bytes, (place, False))
         sizes[signal.bytes] = (first, twice or first != place)
         if len(sizes) > MAX_SIZES_PER_FILE:
-            del sizes[min(sizes)]
+            # The new size must stay to be seen twice. The smallest one that was sent once is likely an interruption.
+            sent_once = [size for size, (_, is_complete) in sizes.items() if not is_complete and size != signal.bytes]
+            del sizes[min(sent_once, default=next(iter(sizes)))]
 
     def full_size_if_larger(self, file: str, sent_bytes: int) -> int:
         """Return the full size of a file if others got more than `sent_bytes` bytes of it, else 0."""

@@ -13,6 +13,7 @@ from hypothesis import strategies as st
 from plasmatui.model.boot import BootTimeline, Evidence, Signal, SignalKind
 from plasmatui.model.words import Severity, Stage
 from plasmatui.watch import facts
+from plasmatui.watch.file_sizes import ServedFileSizes
 from plasmatui.watch.identity import MAX_UNKNOWN_CLIENTS, NodeIdentity
 from plasmatui.watch.stages import INDEX_BY_STAGE
 from plasmatui.watch.timeline import MAX_PAST_BOOTS, BootTimelineBuilder
@@ -347,3 +348,15 @@ def test_any_signals_keep_the_promises(signals: list[Signal], at_end: bool) -> N
             done = [span.stage for span in one.stages if span.state == "done"]
             assert one.reached == (done[-1] if done else None)
             assert len(errors(one)) <= 1
+
+
+def test_a_smaller_version_of_a_file_is_complete_however_many_came_before() -> None:
+    sizes = ServedFileSizes()
+    for size in range(2000, 1900, -1):
+        for _ in range(2):
+            sizes.record_signal(http("10.0.0.1", "/initrd", size=size))
+        assert not sizes.full_size_if_larger("/initrd", size)
+    for size in range(1, 100):  # interrupted downloads
+        sizes.record_signal(http("10.0.0.1", "/initrd", size=size))
+        assert sizes.full_size_if_larger("/initrd", size)
+    assert not sizes.full_size_if_larger("/initrd", 1901)
