@@ -17,7 +17,9 @@ from plasmatui.model.node import Finding
 from plasmatui.model.words import Stage
 from plasmatui.watch.boot_file_names import BootFileRole, file_name_of, role_of
 
-MAX_SIGNAL_GROUPS = 160
+MAX_SIGNAL_GROUPS = 224
+MAX_GROUPS_FOR_NEW_FILE = 160
+"""From this many groups on, further files share one. Misses of a binary cache must leave room for other signals."""
 MAX_SUSPECTS = 120
 MAX_HOST_KEYS = 16
 MAX_DHCP_EXCHANGES = 24
@@ -326,7 +328,8 @@ class BootFacts:
         else:
             key = (kind, "", signal.code)
         group = self.signal_groups.get(key)
-        if group is None and len(self.signal_groups) >= MAX_SIGNAL_GROUPS:
+        max_groups = MAX_GROUPS_FOR_NEW_FILE if kind in _KINDS_WITH_FILE else MAX_SIGNAL_GROUPS
+        if group is None and len(self.signal_groups) >= max_groups:
             key = (kind, "", "")
             group = self.signal_groups.get(key)
         if group is None:

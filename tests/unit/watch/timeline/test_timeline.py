@@ -360,3 +360,14 @@ def test_a_smaller_version_of_a_file_is_complete_however_many_came_before() -> N
         sizes.record_signal(http("10.0.0.1", "/initrd", size=size))
         assert sizes.full_size_if_larger("/initrd", size)
     assert not sizes.full_size_if_larger("/initrd", 1901)
+
+
+@pytest.mark.parametrize("miss_count", [3, 500])
+def test_misses_of_a_binary_cache_leave_room_for_the_steps_of_an_installation(miss_count: int) -> None:
+    misses = [
+        http("10.0.0.1", f"/cache/a{number}.narinfo", 1100.0, 404, ipxe=False, text="curl/8.9 Nix/2.24")
+        for number in range(miss_count)
+    ]
+    stages = list(Stage)[INDEX_BY_STAGE[Stage.SSH_READY] : INDEX_BY_STAGE[Stage.REBOOT]]
+    steps = [console(K.STAGE_DONE, 1200.0, code=stage) for stage in stages]
+    assert set(stages) <= set(names(timeline(fed([*console_boot(), *misses, *steps])), seen=True))
