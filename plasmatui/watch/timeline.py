@@ -30,7 +30,7 @@ IDLE_AFTER_SECONDS = 10.0
 UsualStageSeconds = Callable[[str, Stage], float | None]
 _NO_NODES: frozenset[str] = frozenset()
 _CONSOLE_WAITS_KIND = SignalKind.CONSOLE_WAITS
-_KINDS_WITH_ADDRESS = (SignalKind.DHCP_ACK, SignalKind.PXE_ADDRESS, SignalKind.IPXE_ADDRESS, SignalKind.HTTP_REQUEST)
+_KINDS_WITH_ADDRESS = (SignalKind.PXE_ADDRESS, SignalKind.IPXE_ADDRESS, SignalKind.HTTP_REQUEST)
 _BOOT_END_KINDS = (
     SignalKind.POWER_OFF,
     SignalKind.REBOOT,
@@ -265,12 +265,15 @@ class BootTimelineBuilder:
     def last_address_of(self, node: str) -> str:
         """Return the IPv4 address that the node had last in its current boot, "" if none was seen."""
         node_boots = self._boots_by_node.get(node)
-        groups = (
-            [group for group in node_boots.current.groups_of(*_KINDS_WITH_ADDRESS) if "." in group.last.ip]
-            if node_boots is not None
-            else []
-        )
-        return max(groups, key=lambda group: group.last_order).last.ip if groups else ""
+        if node_boots is None:
+            return ""
+        facts = node_boots.current
+        groups = [group for group in facts.groups_of(*_KINDS_WITH_ADDRESS) if "." in group.last.ip]
+        used_ip = max(groups, key=lambda group: group.last_order).last.ip if groups else ""
+        # An installer may get another lease than its loader. It also asks on its other cards, which do not count.
+        leases = [each.ack for each in facts.dhcp_exchanges if each.ack is not None and "." in each.ack.ip]
+        macs = {lease.mac for lease in leases if lease.ip == used_ip}
+        return next((lease.ip for lease in reversed(leases) if lease.mac in macs), used_ip)
 
     def unknown_clients(self) -> tuple[UnknownClient, ...]:
         """Return machines that sent requests but are not in the inventory."""

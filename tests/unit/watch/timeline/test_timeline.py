@@ -371,3 +371,10 @@ def test_misses_of_a_binary_cache_leave_room_for_the_steps_of_an_installation(mi
     stages = list(Stage)[INDEX_BY_STAGE[Stage.SSH_READY] : INDEX_BY_STAGE[Stage.REBOOT]]
     steps = [console(K.STAGE_DONE, 1200.0, code=stage) for stage in stages]
     assert set(stages) <= set(names(timeline(fed([*console_boot(), *misses, *steps])), seen=True))
+
+
+@pytest.mark.parametrize(("card", "address"), [(A, "10.0.0.77"), (B, "10.0.0.1")], ids=["boot card", "other card"])
+def test_the_last_address_is_the_last_lease_of_the_card_that_booted(card: NodeIdentity, address: str) -> None:
+    node = NodeIdentity(A.name, (*A.macs, *B.macs), A.ips)
+    correlator = fed([*net_boot(A)[:-4], *lease(card, 1040.0, "10.0.0.77")], (node,))
+    assert correlator.last_address_of(A.name) == address
