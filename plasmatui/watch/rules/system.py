@@ -300,12 +300,14 @@ def _find_waiting_console(case: BootCase) -> RuleMatch | None:
         left = case.stages.is_network_boot or case.stages.uses_ipxe
         if left:
             cause = f"It left the network boot, and the firmware finds nothing else to boot ({message})."
+            remedy = "A boot script that ends with `exit` needs a disk with a system. Check that the firmware sees one."
         else:
             cause = f"The firmware finds nothing to boot, and has not tried the network ({message})."
-        remedy = (
-            "If it should boot from its disk, check that the firmware sees that disk, and that it has a system. For a "
-            "network boot, run `plasmatui bootdev pxe NODE`, and check that the firmware boots the NIC with the cable."
-        )
+            remedy = (
+                "If it should boot from its disk, check that the firmware sees that disk, and that it has a system. "
+                "For a network boot, run `plasmatui bootdev pxe NODE`, and check that the firmware boots the NIC with "
+                "the cable."
+            )
     elif halted:
         cause = f"The firmware stopped: {message}"
         remedy = (
