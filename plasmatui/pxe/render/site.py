@@ -12,6 +12,7 @@ from pathlib import Path
 
 from plasmatui.inventory.builtin import IPXE_DIRECTORIES, IPXE_VARIABLE
 from plasmatui.inventory.inventory import Https, Inventory, Network, Pxe
+from plasmatui.inventory.machines import BootWay
 from plasmatui.model.node import Node
 from plasmatui.pxe.render.arch import ARCHITECTURES, FirmwareArchitecture
 from plasmatui.pxe.render.kernel_arguments import DEFAULT_CONSOLE_ARGUMENTS, node_arguments
@@ -131,6 +132,7 @@ class PxeSite:
     https: Https | None = None
     script_file: bool = False
     replaces_plain_ipxe: bool = False
+    has_cd_nodes: bool = False
 
     @property
     def unreserved(self) -> tuple[PxeMachine, ...]:
@@ -207,6 +209,7 @@ def make_site(inventory: Inventory) -> PxeSite:
         https=pxe.https,
         script_file=inventory.render.boot_script == "file",
         replaces_plain_ipxe=pxe.https is not None and _has_own_loaders(pxe),
+        has_cd_nodes=any(inventory.boot_way(name) is BootWay.CD for name in inventory.nodes),
     )
 
 

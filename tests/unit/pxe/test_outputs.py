@@ -12,9 +12,11 @@ import pytest
 from plasmatui.flake import node_configs
 from plasmatui.inventory.disk_layouts import host_id, layout_of
 from plasmatui.inventory.inventory import Inventory
+from plasmatui.pxe.iso.location import iso_url_path
 from plasmatui.pxe.render import firewall, tftp, zones
 from plasmatui.pxe.render.first_boot import render_cluster_config
 from plasmatui.pxe.render.nginx import render_nginx_config
+from plasmatui.pxe.render.nixos_server import render_server_module
 from plasmatui.pxe.render.site import PxeSite, make_site
 from tests.support.pxe_clients import INVENTORY
 
@@ -78,6 +80,17 @@ def test_nginx_has_both_slashes_or_none(site: PxeSite) -> None:
     assert "default_server" not in text
     assert "proxy_pass" not in text
     assert "proxy_pass http://127.0.0.1:8082;" in render_nginx_config(replace(site, boot_service="127.0.0.1:8082"))
+
+
+@pytest.mark.parametrize("boot", ["cd", "pxe"])
+def test_nginx_asks_the_boot_service_for_the_isos_of_nodes(make_inventory: Make, boot: str) -> None:
+    head = INVENTORY[: INVENTORY.index("nodes:")]
+    inventory = make_inventory(f"{head}nodes:\n  n1: {{profile: worker, boot: {boot}, provisioning_ip: 10.0.100.50}}\n")
+    site = replace(make_site(inventory), boot_service="127.0.0.1:8082")
+    folder = iso_url_path("n1").removesuffix("n1.iso")
+    in_nginx = f"location {folder} {{\n        proxy_pass http://127.0.0.1:8082;" in render_nginx_config(site)
+    in_nixos = f'locations."{folder}".proxyPass = "http://127.0.0.1:8082";' in render_server_module(site)
+    assert in_nginx == in_nixos == (boot == "cd")
 
 
 def voters(count: int) -> str:
