@@ -25,6 +25,8 @@ CHECKER_TIMEOUT = 60.0
 _SBIN_DIRECTORIES = "/usr/local/sbin:/usr/sbin:/sbin"
 """Directories of the servers, which may be missing in a user's PATH."""
 
+_ZONE_PATH_RE = re.compile(r"bind/zones/db\.[^/]+$")
+
 
 @dataclass(frozen=True)
 class SyntaxCheckResult:
@@ -96,7 +98,7 @@ _CHECKERS = (
     ),
     _Checker("nft", re.compile(r"\.nft$"), lambda p, d, f: [p, "-c", "-f", str(f)]),
     _Checker("iptables-restore", re.compile(r"rules\.v4$"), lambda p, d, f: [p, "--test", str(f)]),
-    _Checker("named-checkzone", re.compile(r"/db\.[^/]+$"), _checkzone_argv),
+    _Checker("named-checkzone", _ZONE_PATH_RE, _checkzone_argv),
     _Checker("squid", re.compile(r"squid\.conf$"), lambda p, d, f: [p, "-k", "parse", "-f", str(f)]),
 )
 
@@ -115,7 +117,8 @@ def check_syntax(files: Iterable[RenderedFile]) -> tuple[SyntaxCheckResult, ...]
             for file in files
             if checker.path_re.search(file.path)
         ]
-        return (*found, *_check_nix_files([file for file in files if file.path.endswith(".nix")], directory))
+        nix_files = [file for file in files if file.path.endswith(".nix") and not _ZONE_PATH_RE.search(file.path)]
+        return (*found, *_check_nix_files(nix_files, directory))
 
 
 def _check_nix_files(files: list[RenderedFile], directory: Path) -> tuple[SyntaxCheckResult, ...]:

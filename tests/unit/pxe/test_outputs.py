@@ -17,7 +17,9 @@ from plasmatui.pxe.render import firewall, tftp, zones
 from plasmatui.pxe.render.first_boot import render_cluster_config
 from plasmatui.pxe.render.nginx import render_nginx_config
 from plasmatui.pxe.render.nixos_server import render_server_module
+from plasmatui.pxe.render.output import RenderedFile
 from plasmatui.pxe.render.site import PxeSite, make_site
+from plasmatui.pxe.render.syntax_checkers import check_syntax
 from tests.support.pxe_clients import INVENTORY
 
 Make = Callable[[str], Inventory]
@@ -91,6 +93,20 @@ def test_nginx_asks_the_boot_service_for_the_isos_of_nodes(make_inventory: Make,
     in_nginx = f"location {folder} {{\n        proxy_pass http://127.0.0.1:8082;" in render_nginx_config(site)
     in_nixos = f'locations."{folder}".proxyPass = "http://127.0.0.1:8082";' in render_server_module(site)
     assert in_nginx == in_nixos == (boot == "cd")
+
+
+@pytest.mark.parametrize(
+    ("path", "program"),
+    [
+        ("netboot/db.nix", "nix-instantiate"),
+        ("netboot/worker.nix", "nix-instantiate"),
+        ("etc/bind/zones/db.lab.nix", "named-checkzone"),
+        ("etc/bind/zones/db.example.com", "named-checkzone"),
+    ],
+)
+def test_a_file_goes_only_to_its_own_checker(monkeypatch: pytest.MonkeyPatch, path: str, program: str) -> None:
+    monkeypatch.setattr("shutil.which", lambda name, path: None)
+    assert [each.program for each in check_syntax([RenderedFile("any", "top", path, "")])] == [program]
 
 
 def voters(count: int) -> str:
