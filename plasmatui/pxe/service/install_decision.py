@@ -27,4 +27,8 @@ def boots_from_disk_since(source: BootConfigSource, states: InstallStateStore, m
                 return None
         if state is None and source.inventory.pxe.builtin:
             return 0.0
+        if state is None:  # a card that was added to an installed node does not make it a new one
+            state = next(
+                (states.get(other) for other in source.macs_of_machine(mac) if states.is_installed(other)), None
+            )
     return state.since if state is not None and state.state == INSTALLED else None

@@ -153,6 +153,17 @@ async def test_a_node_is_installed_with_all_its_cards(site: Path, source: Invent
         assert "set pending yes" in str(await body(client, f"/ipxe?mac={OTHER}"))
 
 
+@pytest.mark.parametrize(("own_state", "is_pending"), [(None, False), ("pending", True)])
+async def test_an_installed_node_with_a_new_card_boots_its_disk(site, source, own_state, is_pending):
+    states = InstallStateStore(site / "state/boot.json")
+    states.ensure_file()
+    states.set_state([MAC], "installed", "test")
+    if own_state:
+        states.set_state([SECOND], own_state, "test")
+    async with client_of(source, site / "images", states) as client:
+        assert ("set pending yes" in str(await body(client, f"/ipxe?mac={SECOND}"))) == is_pending
+
+
 @pytest.mark.parametrize(
     ("mac", "sender", "forwarded", "accepted"),
     [
