@@ -35,6 +35,7 @@ from plasmatui.pxe.service import architectures
 from plasmatui.pxe.service.boot_source import (
     BOOTSTRAP_SCRIPT,
     JSON_CONTENT_TYPE,
+    BootConfig,
     BootConfigSource,
     ConfigResponse,
     ScriptOptions,
@@ -210,12 +211,26 @@ class BootApp:
             self.error_reporter.report_once(f"{node.name} gets no script: {error}")
             return not_found()
 
+    async def _boot_config_for(self, query: BootQuery) -> BootConfig | None:
+        """Return a machine's boot configuration, with the image that an operation has chosen for it, if any."""
+        source = self.source
+        if self.states is not None and isinstance(source, InventorySource):
+            node = source.node_with_booting_mac(query)
+            offer = OfferStore(self.states.path).get(node.name) if node is not None else None
+            if node is not None and offer is not None and offer.awaits_boot and offer.image:
+                try:
+                    return await source.chosen_image_config(node, offer.image)
+                except ImageStoreError as error:
+                    self.error_reporter.report_once(f"{node.name} gets no script: {error}")
+                    return None
+        return source.boot_config_for(query)
+
     async def handle_grub(self, request: Request) -> Response:
         await self.source.refresh()
         query = _query_of(request)
         if self.states is not None and query.mac is not None and self._installed_since(query.mac):
             return PlainTextResponse("exit\n")
-        boot = self.source.boot_config_for(query) if self.source.kind != "bootcfg" else None
+        boot = await self._boot_config_for(query) if self.source.kind != "bootcfg" else None
         return PlainTextResponse(grub_menu(boot)) if boot is not None else not_found()
 
     async def handle_pixiecore(self, request: Request) -> Response:
@@ -226,7 +241,7 @@ class BootApp:
         await self.source.refresh()
         if self.states is not None and self._installed_since(mac):
             return not_found()  # pixiecore then ignores the machine
-        boot = self.source.boot_config_for(make_query({"mac": mac}))
+        boot = await self._boot_config_for(make_query({"mac": mac}))
         return Response(pixiecore_json(boot), media_type=JSON_CONTENT_TYPE) if boot is not None else not_found()
 
     async def handle_configuration(self, request: Request) -> Response:

@@ -169,6 +169,11 @@ class InventorySource:
         except CommandLineTooLongError:
             return local_boot_script(f"The kernel would cut its command line. See plasmatui boot {node.name} --plan")
 
+    async def chosen_image_config(self, node: Node, name: str) -> BootConfig:
+        """Return the boot configuration of a published image. Raises ImageStoreError if there is no such image."""
+        image = await asyncio.to_thread(find_image, ImageStore(self._http_root), name)
+        return self._make_boot_config(node, image.profile, image.netboot)
+
     async def chosen_image_script(self, node: Node, name: str, options: ScriptOptions) -> str:
         """Return the script that boots a published image at once. Raises ImageStoreError if there is no such image."""
         image, site = await asyncio.to_thread(find_image, ImageStore(self._http_root), name), self._state.site

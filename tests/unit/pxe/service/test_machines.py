@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import re
+import time
 from collections.abc import AsyncIterator
 from pathlib import Path
 
@@ -10,6 +11,7 @@ import httpx
 import pytest
 
 from plasmatui.inventory.inventory import InventoryError
+from plasmatui.pxe.installers.offers import InstallerOffer, OfferStore
 from plasmatui.pxe.service import neighbours
 from plasmatui.pxe.service.install_once import InstallStateStore
 from plasmatui.pxe.service.inventory_source import InventorySource
@@ -89,6 +91,18 @@ async def test_other_forms(client: httpx.AsyncClient) -> None:
     assert {"NODE=node01", "PROVISIONING_IP=10.0.100.50", "CLUSTER_DOMAIN=example.com"} <= set(metadata)
     assert await body(client, "/boot/nixos/worker/initrd") == "i"
     assert [await body(client, f"/{name}?mac={MAC}") for name in ("cloud", "ignition", "generic")] == [404] * 3
+
+
+@pytest.mark.parametrize("path", [f"/grub?mac={MAC}", f"/pixiecore/v1/boot/{MAC}"])
+@pytest.mark.parametrize(("chosen", "booted"), [("rescue", "rescue"), ("", "worker"), ("gone", "")])
+async def test_other_forms_boot_the_chosen_image_or_none(site, source, path, chosen, booted):
+    write(site / "images/nixos/rescue", {"bzImage": "k", "initrd": "i", "netboot.ipxe": netboot()})
+    states = InstallStateStore(site / "state/boot.json")
+    states.ensure_file()
+    OfferStore(states.path).update("node01", lambda _: InstallerOffer("mark", time.time() + 600, image=chosen))
+    async with client_of(source, site / "images", states) as client:
+        answer = await body(client, path)
+    assert f"/boot/nixos/{booted}/bzImage" in str(answer) if booted else answer == 404
 
 
 async def test_a_published_version_is_booted_whole(site: Path, client: httpx.AsyncClient) -> None:
