@@ -145,6 +145,7 @@ class StoreFolder(Generic[T]):
         except FileNotFoundError:
             return None
         except OSError as error:
+            file = replace(file, stat_signature=())  # the error may pass without a change of the file
             line, message = 0, f"cannot be read: {error.strerror or error}"
         except InvalidDocumentError as error:
             line, message = error.line, error.message

@@ -272,6 +272,20 @@ async def test_a_directory_out_of_reach_is_not_an_empty_one(store: Path, monkeyp
     source.close()
 
 
+async def test_a_file_is_read_again_after_a_failed_read(store: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    def fail(path: Path) -> bytes:
+        raise OSError(5, "Input/output error")
+
+    monkeypatch.setattr("plasmatui.pxe.service.store_file_cache._MTIME_GRANULARITY_SECONDS", -1.0)
+    with monkeypatch.context() as patch:
+        patch.setattr(Path, "read_bytes", fail)
+        source = BootcfgSource(store)
+    assert source.boot_config_for(make_query({"mac": MAC})) is None
+    await source.rescan()
+    assert source.boot_config_for(make_query({"mac": MAC})) is not None
+    source.close()
+
+
 async def test_links_are_followed_and_seen_when_looked_for(tmp_path: Path) -> None:
     """As a mounted ConfigMap is: files are links into a directory that is itself a link."""
     write(tmp_path, {"v1/default": boot("one"), "v2/default": boot("two")})
