@@ -129,8 +129,12 @@ class StoreFolder(Generic[T]):
         """Read a file. Return None if it is missing or not a regular file."""
         try:
             info = entry.stat()
-        except OSError:
+        except (FileNotFoundError, NotADirectoryError):
             return None
+        except OSError as error:  # if it counted as deleted, its machine would boot the default
+            last = known or StoredFile[T]((), 0.0, None, None)
+            problem = StoreProblem(path, 0, f"cannot be read: {error.strerror or error}", last.value is not None)
+            return replace(last, stat_signature=(), problem=problem)
         if not stat.S_ISREG(info.st_mode):
             return None
         signature = (info.st_mtime_ns, info.st_ctime_ns, info.st_size, info.st_ino)

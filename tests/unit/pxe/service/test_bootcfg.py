@@ -6,11 +6,13 @@ import json
 import os
 from collections.abc import AsyncIterator
 from pathlib import Path
+from types import SimpleNamespace
 from typing import Any
 
 import httpx
 import pytest
 
+from plasmatui.pxe.service import store_file_cache
 from plasmatui.pxe.service.bootcfg import BootcfgSource
 from plasmatui.pxe.service.query import make_query, parse_query
 
@@ -283,6 +285,23 @@ async def test_a_file_is_read_again_after_a_failed_read(store: Path, monkeypatch
     assert source.boot_config_for(make_query({"mac": MAC})) is None
     await source.rescan()
     assert source.boot_config_for(make_query({"mac": MAC})) is not None
+    source.close()
+
+
+@pytest.mark.parametrize(
+    ("error", "kernel"), [(OSError(116, "Stale file handle"), "own"), (FileNotFoundError(), "any")]
+)
+async def test_a_file_out_of_reach_is_not_a_deleted_one(tmp_path, monkeypatch, error, kernel):
+    def stat() -> None:
+        raise error
+
+    source = BootcfgSource(write(tmp_path, {f"boot/mac/{MAC}": boot("own"), "boot/default": boot("any")}))
+    entries = store_file_cache._visible_entries
+    broken = SimpleNamespace(name=MAC, stat=stat)
+    monkeypatch.setattr(store_file_cache, "_visible_entries", lambda at: [broken] if at.name == "mac" else entries(at))
+    await source.rescan()
+    assert source.boot_config_for(make_query({"mac": MAC})).kernel == kernel
+    assert bool(source.problems) == (kernel == "own")
     source.close()
 
 
