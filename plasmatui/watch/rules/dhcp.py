@@ -180,7 +180,7 @@ def _find_request_for_foreign_offer(case: BootCase) -> RuleMatch | None:
 
 def _directly_answers_offer(offer: Signal | None, request: Signal | None) -> bool:
     """Whether a request directly answers an offer. A later one may be for an address that a system remembers."""
-    if offer is None or request is None or not _is_followed_by(request, offer):
+    if offer is None or request is None or not _is_followed_by(offer, request):
         return False
     return offer.wall is None or request.wall is None or request.wall - offer.wall <= SAME_REQUEST_WINDOW_SECONDS
 

@@ -91,6 +91,21 @@ def test_server_that_wrote_the_log_is_no_rogue():
     assert findings(log.replace("10.0.0.2", "10.0.0.3", 1))[second] == ["rogue-dhcp"]
 
 
+def test_only_a_request_after_our_offer_is_for_a_foreign_offer():
+    mac = "02:00:00:00:00:01"
+
+    def blames_another_server(first, delay, second):
+        timed = [(0, line) for line in first] + [(delay, line) for line in second]
+        log = "".join(f"2026-11-21T00:00:{at:02}Z pxe dnsmasq-dhcp[1]: {line}\n" for at, line in timed)
+        return "rogue-dhcp" in findings(log)[mac]
+
+    offered = [f"DHCPDISCOVER(eth0) {mac}", f"DHCPOFFER(eth0) 10.0.0.9 {mac}"]
+    refused = [f"DHCPREQUEST(eth0) 10.7.0.5 {mac}", f"DHCPNAK(eth0) 10.7.0.5 {mac} wrong address"]
+    assert not blames_another_server(refused, 1, offered)
+    assert not blames_another_server(offered, 50, refused)
+    assert blames_another_server(offered, 1, refused)
+
+
 NOISE = (
     b"\r",
     b",",
