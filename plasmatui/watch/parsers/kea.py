@@ -178,7 +178,7 @@ class KeaParser(LineParser):
     def feed(self, line: str, line_number: int) -> Signals:
         """Return the signals of a line, with a fast path for Kea's own layout."""
         # For Kea's own layout, the prefix is parsed only if the line matters.
-        if line[:1].isdecimal() and len(line) <= 8192:
+        if line[:1].isdecimal() and line[10:11] == line[23:24] == " " and len(line) <= 8192:
             logger_offset = line.find(_LOGGER_PREFIX, 0, 64)
             if logger_offset >= 0:
                 return self._parse_after_logger(line, logger_offset, None, line, line_number)

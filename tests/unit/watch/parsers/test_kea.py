@@ -243,3 +243,12 @@ def test_a_pattern_of_the_site(head: str) -> None:
     signal = one("kea", f"{head}DHCP4_LEASE_ALLOC {_CLIENT}: lease 10.0.0.7 has been allocated for 3600 seconds")
     assert (signal.kind, signal.mac, signal.ip) == ("dhcp-ack", MAC, "10.0.0.7")
     assert (int(signal.wall) if signal.wall else "") == (int(MIDNIGHT) + 3343 if "00:55:43" in head else "")
+
+
+@pytest.mark.parametrize(
+    "head",
+    ["2026-11-21T09:00:04+0900 pxe kea-dhcp4[812]:", "2026-11-21T01:00:04.000000+01:00", "2026-11-21 00:00:04.000"],
+)
+def test_the_zone_of_a_short_prefix_counts(head: str) -> None:
+    line = f"{head} INFO  [kea-dhcp4.leases.1] DHCP4_LEASE_ALLOC {_CLIENT}: lease 10.0.100.50 has been allocated"
+    assert one("kea", line).wall == MIDNIGHT + 4
