@@ -14,7 +14,7 @@ from typing import Final
 from plasmatui.model.boot import Signal, SignalKind
 from plasmatui.text import clean_line
 from plasmatui.watch.facts import CODE_OFFER_NOT_TAKEN
-from plasmatui.watch.parsers.base import LineParser, Signals
+from plasmatui.watch.parsers.base import LineParser, Signals, split_log_line
 from plasmatui.watch.parsers.server_messages import TROUBLE_POOL_EXHAUSTED, make_server_signal
 
 _IP_PATTERN: Final = r"([0-9.]{7,15})"
@@ -28,6 +28,11 @@ _POOL_EXHAUSTED_RE: Final = re.compile(r"failed to give out IP address: .{1,255}
 
 class MikrotikParser(LineParser):
     """Signals of a RouterOS log."""
+
+    def feed(self, line: str, line_number: int) -> Signals:
+        """Return the signals of a line. What looks like a program in it is the name that the site gave its server."""
+        line, (logged_at, _, pid, message) = split_log_line(line, self._prefix_reader)
+        return self.parse_message(message, logged_at, pid, line, line_number)
 
     def parse_message(self, message: str, logged_at: float | None, pid: str, line: str, line_number: int) -> Signals:
         """Return the signals of one message from RouterOS."""

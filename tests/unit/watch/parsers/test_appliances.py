@@ -29,8 +29,11 @@ def test_routeros_writes_its_time_in_several_ways(head: str) -> None:
     ]
 
 
-def test_routeros_has_no_address_left() -> None:
-    assert read("mikrotik", "dhcp,error lan failed to give out IP address: pool <p> is empty") == [
+@pytest.mark.parametrize(
+    "head", ["dhcp,error lan", "dhcp,error lan:", "2026-11-21 00:39:11 dhcp,error lan:", "Nov 21 00:39:11 gw defconf:"]
+)
+def test_routeros_has_no_address_left(head: str) -> None:
+    assert read("mikrotik", f"{head} failed to give out IP address: pool <p> is empty") == [
         "1 server-trouble code=dhcp text=failed to give out IP address: pool <p> is empty server=pool"
     ]
 
