@@ -237,7 +237,7 @@ def _unescaped_character(match: re.Match[str]) -> str:
 def _client_address(peer: str, forwarded: str | None) -> str:
     """Return the client's address. Behind a proxy it is the first in the list of forwarded addresses."""
     if forwarded and forwarded != "-":
-        first = forwarded.partition(",")[0].strip()
+        first = strip_ipv4_mapping(forwarded.partition(",")[0].strip())
         try:
             return str(ip_address(first)) if len(first) <= 45 else strip_ipv4_mapping(peer)
         except ValueError:

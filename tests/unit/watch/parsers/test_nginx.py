@@ -212,3 +212,8 @@ def test_packages_that_a_system_fetches_repeat_each_other() -> None:
     assert parser.is_repeat_of_last_line(line.format("b", 13))
     assert not parser.is_repeat_of_last_line(line.format("bzImage", 13))
     assert not parser.is_repeat_of_last_line(line.format("b", 13).replace(":11 ", ":12 "))
+
+
+@pytest.mark.parametrize(("forwarded", "ip"), [("::ffff:10.0.0.5", "10.0.0.5"), ("2001:db8::5", "2001:db8::5")])
+def test_the_client_of_a_dual_stack_proxy(forwarded: str, ip: str) -> None:
+    assert one("nginx-access", f'10.0.0.1 - - {_AT} "GET /x HTTP/1.1" 200 12 "-" "iPXE/1" "{forwarded}"').ip == ip
