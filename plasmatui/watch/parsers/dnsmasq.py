@@ -150,9 +150,10 @@ class DnsmasqParser(LineParser):
         kind = _KIND_BY_PACKET_TYPE.get(packet_type)
         if kind is None:
             return ()
-        if self._macs_after_inform and kind is SignalKind.DHCP_ACK and mac in self._macs_after_inform:
+        if mac in self._macs_after_inform:
             del self._macs_after_inform[mac]
-            return ()
+            if kind is SignalKind.DHCP_ACK:
+                return ()
         transaction = self._transaction_for(xid) if xid else _DhcpTransaction()
         transaction.has_packet_details = False
         signal = Signal(

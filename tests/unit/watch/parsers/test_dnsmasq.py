@@ -162,3 +162,13 @@ def test_a_transfer_that_the_client_broke_off_did_not_time_out() -> None:
         "dnsmasq-tftp[7]: failed sending /srv/tftp/ipxe.efi to 10.0.100.50",
     )
     assert [line.partition("code=")[2].split(" ")[0] for line in told] == ["aborted", "aborted", "timeout"]
+
+
+def test_an_unanswered_inform_does_not_hide_the_next_lease() -> None:
+    told = read(
+        "dnsmasq",
+        f"DHCPINFORM(eth0) 10.0.100.50 {MAC} ignored",
+        f"DHCPREQUEST(eth0) 10.0.100.50 {MAC} ",
+        f"DHCPACK(eth0) 10.0.100.50 {MAC} node01",
+    )
+    assert told[-1] == f"3 dhcp-ack mac={MAC} ip=10.0.100.50 host=node01"
