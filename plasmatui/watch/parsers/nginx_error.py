@@ -71,7 +71,7 @@ class NginxErrorParser(LineParser):
         elif match[1] == "notice" and text.endswith(", reconfiguring"):
             self._is_reloading = True
         elif text.startswith(_SHUTDOWN_MESSAGES):
-            kind = SignalKind.SERVER_DOWN
+            kind, self._is_reloading = SignalKind.SERVER_DOWN, False
         elif match[1] == "emerg" and not self._is_reloading:  # after a failed reload it keeps running
             kind, why = SignalKind.SERVER_DOWN, clean_line(text)
         if kind is None:

@@ -217,3 +217,13 @@ def test_packages_that_a_system_fetches_repeat_each_other() -> None:
 @pytest.mark.parametrize(("forwarded", "ip"), [("::ffff:10.0.0.5", "10.0.0.5"), ("2001:db8::5", "2001:db8::5")])
 def test_the_client_of_a_dual_stack_proxy(forwarded: str, ip: str) -> None:
     assert one("nginx-access", f'10.0.0.1 - - {_AT} "GET /x HTTP/1.1" 200 12 "-" "iPXE/1" "{forwarded}"').ip == ip
+
+
+def test_a_failed_start_after_an_earlier_reload_has_its_reason() -> None:
+    assert read(
+        "nginx-error",
+        "2026/11/21 00:39:11 [notice] 1#1: signal 1 (SIGHUP) received from 5, reconfiguring",
+        "2026/11/21 00:39:11 [emerg] 1#1: unknown directive",
+        "2026/11/21 00:39:11 [notice] 1#1: signal 3 (SIGQUIT) received from 5, shutting down",
+        "2026/11/21 00:39:11 [emerg] 7#7: unknown directive",
+    ) == ["3 server-down code=http", "4 server-down code=http text=unknown directive"]
