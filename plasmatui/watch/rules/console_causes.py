@@ -41,7 +41,14 @@ def _unresolved_troubles(case: BootCase, *, is_hardware_level: bool) -> list[Sig
         and (cause.definition.by in _HARDWARE_REPORTERS) is is_hardware_level
         and (cause.definition.fatal or not _is_overcome(case, group, cause.definition.by))
     ]
-    return sorted(groups, key=lambda group: causes[group.first.code].definition.rank)
+    stage2_order = case.last_order_of(SignalKind.STAGE2)
+
+    def unlikeliness(group: SignalGroup) -> tuple[bool, int]:
+        cause = causes[group.first.code].definition
+        has_boot_gone_on = group.last_order < stage2_order and group.first.code != CODE_INSTALLER_ANSWERS_MISSING
+        return has_boot_gone_on and not cause.fatal and not is_hardware_level, cause.rank
+
+    return sorted(groups, key=unlikeliness)
 
 
 def _is_overcome(case: BootCase, group: SignalGroup, reporter: str) -> bool:

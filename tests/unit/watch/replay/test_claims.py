@@ -21,6 +21,8 @@ PXE = ">>Start PXE over IPv4.\n  NBP filename is a.efi\n  PXE-E23: Client receiv
 SHIM = ">>Start PXE over IPv4.\n  NBP file downloaded successfully.\n"
 NOT_FETCHED = "Fetching Netboot Image {}\nUnable to fetch TFTP image: TFTP Error\n"
 CURL = "curl: (23) Failure writing output to destination\n"
+NO_NAME = "curl: (6) Could not resolve host: images.example.org\n"
+NO_POOL = "cannot import 'tank': pool was previously in use from another system.\n"
 
 
 def findings(text):
@@ -69,6 +71,8 @@ CASES = {
         f"{SYSTEM}grub-install: error: failed to register the EFI boot entry: No space left on device.\n",
         ["bootloader-failed"],
     ),
+    "error that the boot got past": (f"{SYSTEM}{NO_NAME}<<< NixOS Stage 2 >>>\n{NO_POOL}", ["storage-unavailable"]),
+    "error that explains the next": (SYSTEM + NO_NAME + NO_POOL, ["http-unreachable"]),
     "full table of the kernel": (f"{SYSTEM}Failed to add a watch: No space left on device\n", ["cause-unknown"]),
 }
 
