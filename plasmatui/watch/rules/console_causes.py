@@ -117,6 +117,8 @@ def find_console_cause(case: BootCase, *, is_hardware_level: bool = False) -> Ru
     With `is_hardware_level`, find why the machine is stuck before any system runs. Otherwise find why its system is.
     """
     groups = _unresolved_troubles(case, is_hardware_level=is_hardware_level)
+    if groups and _severity_of_trouble(case, groups[0]) is not Severity.ERROR:  # it must not hide a fatal cause
+        groups.sort(key=lambda group: not case.get_rulebook().cause_by_code[group.first.code].definition.fatal)
     severity = _severity_of_trouble(case, groups[0]) if groups else None
     if severity is None:
         return None

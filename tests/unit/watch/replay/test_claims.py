@@ -22,6 +22,7 @@ SHIM = ">>Start PXE over IPv4.\n  NBP file downloaded successfully.\n"
 NOT_FETCHED = "Fetching Netboot Image {}\nUnable to fetch TFTP image: TFTP Error\n"
 CURL = "curl: (23) Failure writing output to destination\n"
 NO_NAME = "curl: (6) Could not resolve host: images.example.org\n"
+BAD_DIMM = "Memory training failure on P1-DIMMA1. DIMM disabled\n"
 NO_POOL = "cannot import 'tank': pool was previously in use from another system.\n"
 
 
@@ -73,6 +74,8 @@ CASES = {
     ),
     "error that the boot got past": (f"{SYSTEM}{NO_NAME}<<< NixOS Stage 2 >>>\n{NO_POOL}", ["storage-unavailable"]),
     "error that explains the next": (SYSTEM + NO_NAME + NO_POOL, ["http-unreachable"]),
+    "warning of the self-test": (BAD_DIMM, ["hardware-fault"]),
+    "crash after a warning": (BAD_DIMM + "Synchronous Exception at 0x00000000BF6A1000\n", ["firmware-crash"]),
     "full table of the kernel": (f"{SYSTEM}Failed to add a watch: No space left on device\n", ["cause-unknown"]),
 }
 
