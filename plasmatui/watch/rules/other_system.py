@@ -88,7 +88,11 @@ def _suspicion_from_prompt(case: BootCase, prompt: Signal) -> OtherSystemSuspici
     built = _NIXOS_SYSTEM_NAME_RE.search(toplevel)
     if built is None:
         return OtherSystemSuspicion(cause, evidence, RENAMED_SSH_GRACE_SECONDS)
-    has_built_name = built[1].lower().startswith(short_host_name(prompt.host) + "-")
+    system_name, prompt_prefix = built[1].lower(), short_host_name(prompt.host) + "-"
+    # Tags may follow the host's name, so only the node's names tell the host web-2 from web with a tag.
+    own_prefixes = [short_host_name(each) + "-" for each in (case.stages.node, last_name)]
+    has_longer_name = any(system_name.startswith(each) and len(each) > len(prompt_prefix) for each in own_prefixes)
+    has_built_name = system_name.startswith(prompt_prefix) and not has_longer_name
     return None if has_built_name else OtherSystemSuspicion(cause, evidence, SSH_GRACE_SECONDS)
 
 

@@ -74,6 +74,16 @@ def test_another_system_is_never_healthy_unless_it_has_our_host_key(greeting, pr
     assert boot_of(console, **known, login_at=1010.0).outcome == "healthy"
 
 
+@pytest.mark.parametrize(
+    ("built", "prompt", "outcome"),
+    [("web-2", "web", "stopped"), ("web-2", "web-2", "healthy"), ("web-2-a", "web-2-a", "healthy")],
+)
+def test_host_name_that_begins_the_name_of_the_node_is_another_system(built, prompt, outcome):
+    expected = told(SignalKind.EXPECTED, file=f"/nix/store/0a1b-nixos-system-{built}-25.11.1", host="web-2")
+    console = f"{START}Welcome to NixOS 25.11!\n{prompt} login: "
+    assert boot_of(console, before=[expected]).outcome == outcome
+
+
 @pytest.mark.parametrize("sent", [0, 65536])
 def test_initrd_that_is_larger_than_the_memory_is_not_called_empty(sent):
     console = (
