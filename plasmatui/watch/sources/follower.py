@@ -110,6 +110,8 @@ class LogFileFollower:
             current = self._open(self.path, 0)
             if current is None:
                 return
+            if self.open_files:  # however quiet the log was, its daemon may not have reopened it yet
+                self.open_files[-1].changed_at = time.monotonic()
             self._open_missed_rotations(current.inode)
             self.open_files.append(self._reuse_if_open(current))
         self.open_error, self.is_access_denied, self.last_checked_at = "", False, checked_at

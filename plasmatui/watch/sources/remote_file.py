@@ -199,6 +199,7 @@ class RemoteFileSource(SupervisedSource):
             if current.size < last.splitter.offset:
                 self._restart_truncated_file(last)
         else:
+            last.changed_at = time.monotonic()  # however quiet the log was, its daemon may not have reopened it yet
             old = next((file for file in older if file.inode == last.inode), None)
             if old is None:
                 self._gap_reason = (

@@ -15,7 +15,7 @@ import pytest
 
 from plasmatui.watch.sources.base import LogSourceStatus, SourcePosition, SourceStatus, StartPoint
 from plasmatui.watch.sources.file import FileSource
-from plasmatui.watch.sources.follower import is_rotation_of
+from plasmatui.watch.sources.follower import LogFileFollower, is_rotation_of
 from tests.unit.watch.sources.collector import Collector, append, numbered, until
 
 
@@ -79,6 +79,22 @@ async def write_and_rotate(path: Path, rotate: Callable[[Path], None], count: in
     os.write(old, numbered(count, count + 10))
     os.close(old)
     return count + 10
+
+
+def test_a_quiet_log_is_still_read_after_its_rotation(tmp_path: Path) -> None:
+    path = tmp_path / "kea.log"
+    path.touch()
+    follower = LogFileFollower(path)
+    follower.open_at_start(StartPoint.END, SourcePosition())
+    follower.open_files[0].changed_at -= 3600
+    rename(path)
+    path.touch()
+    follower.check_rotation()
+    append(tmp_path / "kea.log.1", b"late\n")
+    read = follower.read()
+    follower.close()
+    assert read is not None
+    assert read[1] == b"late\n"
 
 
 async def test_files_that_came_and_went_between_two_looks_are_read(tmp_path: Path) -> None:

@@ -13,6 +13,7 @@ from plasmatui.inventory.inventory import LogSource as LogEntry
 from plasmatui.remote.other_host_connections import Connections
 from plasmatui.watch.sources.base import SourceStatus, StartPoint
 from plasmatui.watch.sources.factory import make_source
+from plasmatui.watch.sources.process import LocalCommands
 from plasmatui.watch.sources.remote_file import RemoteFileSource
 from plasmatui.watch.sources.supervised import SourceBackoff
 from tests.unit.watch.sources.collector import Collector, append, numbered, until
@@ -94,6 +95,23 @@ async def test_a_truncation_is_said_and_the_new_lines_come_once(
     await reader.close()
     assert collector.numbers == list(range(130))
     assert len(collector.gaps) == 1
+
+
+async def test_a_quiet_log_is_still_read_after_its_rotation(tmp_path: Path) -> None:
+    path, collector = tmp_path / "a.log", Collector()
+    path.write_bytes(numbered(0, 1))
+    reader = RemoteFileSource(
+        "log", str(path), LocalCommands(), collector, start=StartPoint.BEGINNING, rotation_check_interval=0.05
+    )
+    reader.start()
+    await until(lambda: collector.has(1))
+    reader._tracked_files[0].changed_at -= 3600
+    path.rename(tmp_path / "a.log.1")
+    path.write_bytes(numbered(1, 2))
+    await until(lambda: collector.has(2))
+    append(tmp_path / "a.log.1", numbered(2, 3))
+    await until(lambda: collector.has(3), 3)
+    await reader.close()
 
 
 async def test_a_line_that_quotes_tail_is_a_line(sshd: Sshd, connections: Connections, tmp_path: Path) -> None:
