@@ -235,7 +235,10 @@ class LogFileFollower:
             else:
                 low = max(middle, found[0]) + 1
         found = self._next_timed_line(fd, low)
-        return 0 if found is None else found[0]
+        if found is not None:
+            return found[0]
+        has_older_lines = low > 0
+        return self._last_line_offset(fd, size) if has_older_lines else 0
 
     def _next_timed_line(self, fd: int, offset: int) -> tuple[int, float] | None:
         """Return offset and time of the first line with a time that begins at or after `offset`."""

@@ -224,6 +224,19 @@ async def test_begins_at_a_time(tmp_path: Path) -> None:
     assert collector.raws[0] == b"9000 entry"
 
 
+@pytest.mark.parametrize(("written_at", "skipped"), [(100.0, b"one\ntwo\n"), (300.0, b""), (None, b"")])
+def test_a_log_with_only_older_lines_is_read_from_its_end(
+    tmp_path: Path, written_at: float | None, skipped: bytes
+) -> None:
+    path = tmp_path / "a.log"
+    path.write_bytes(b"one\ntwo\n")
+    follower = LogFileFollower(path, lambda raw: written_at if raw else None)
+    follower.open_at_start(200.0, SourcePosition())
+    marks = follower.read_marks()
+    follower.close()
+    assert marks[0].offset == len(skipped)
+
+
 async def test_unfinished_lines_wait_and_then_come(tmp_path: Path) -> None:
     path, collector = tmp_path / "a.log", Collector()
     path.write_bytes(b"one\r\ntw")
