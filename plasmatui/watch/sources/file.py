@@ -72,6 +72,10 @@ class FileSource(SupervisedSource):
         thread = ThreadPoolExecutor(1, thread_name_prefix=f"log {self.name}")
         try:
             await loop.run_in_executor(thread, follower.open_at_start, self._start_point, self.position)
+            while follower.is_access_denied:  # the file is not new, so the start point holds once it may be read
+                self._report_file_status(follower)
+                await asyncio.sleep(self._rotation_check_interval)
+                await loop.run_in_executor(thread, follower.open_at_start, self._start_point, self.position)
             # A file that appears after the first try is new, so read it from its beginning.
             self._start_point = StartPoint.BEGINNING
             if follower.open_files and not self.position.marks:

@@ -267,7 +267,10 @@ async def test_a_missing_file_is_waited_for_and_read_from_its_begin(tmp_path: Pa
     ]
 
 
-async def test_a_forbidden_file_is_named_with_what_to_do(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+@pytest.mark.parametrize(("start", "numbers"), [(StartPoint.BEGINNING, [0, 1, 2, 3]), (StartPoint.END, [3])])
+async def test_a_forbidden_file_is_named_with_what_to_do(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch, start: StartPoint, numbers: list[int]
+) -> None:
     path, collector, states = tmp_path / "secret.log", Collector(), list[LogSourceStatus]()
     path.write_bytes(numbered(0, 3))
     real = os.open
@@ -278,14 +281,17 @@ async def test_a_forbidden_file_is_named_with_what_to_do(tmp_path: Path, monkeyp
         return real(name, *rest, **more)  # type: ignore[arg-type]
 
     monkeypatch.setattr(os, "open", refuse)  # the tests may run as root, which no mode keeps out
-    reader = source(path, collector, on_state=lambda _, state: states.append(state))
+    reader = source(path, collector, start=start, on_state=lambda _, state: states.append(state))
     reader.start()
     await until(lambda: reader.state.status is SourceStatus.FAILED)
     assert "permission denied" in reader.state.reason
     assert "setfacl" in reader.state.reason
     monkeypatch.undo()
-    await until(lambda: len(collector.lines) == 3)
+    await until(lambda: reader.state.status is SourceStatus.RUNNING)
+    append(path, numbered(3, 4))
+    await until(lambda: 3 in collector.numbers)
     await reader.close()
+    assert collector.numbers == numbers
 
 
 async def test_a_directory_is_refused(tmp_path: Path) -> None:
