@@ -321,13 +321,14 @@ class RemoteFileSource(SupervisedSource):
 
     async def _split_and_deliver(self, tracked_file: TrackedRemoteFile, data: bytes) -> bool:
         """Split the data and deliver lines. Return False if tail reports that the file was truncated."""
-        truncation_notice = f"tail: {self.path}: file truncated".encode()
         tracked_file.splitter.feed(data)
         while True:
             offset, before = tracked_file.splitter.offset, tracked_file.splitter.consumed_tail
             raw_lines = tracked_file.splitter.pop_lines(_MAX_BATCH_LINES)
             for index, piece in enumerate(raw_lines):
-                if piece.raw.endswith(truncation_notice) and tracked_file.truncation_notice_offset != piece.offset:
+                # The notice has the file's name in between, in quotes if it has a space or a letter beyond ASCII.
+                is_notice = piece.raw.endswith(b": file truncated") and b"tail: " in piece.raw
+                if is_notice and tracked_file.truncation_notice_offset != piece.offset:
                     # This may be a line of the log itself: the next stream starts here and checks the bytes before it.
                     tracked_file.truncation_notice_offset = piece.offset
                     kept = b"".join(earlier.raw + b"\n" for earlier in raw_lines[:index])

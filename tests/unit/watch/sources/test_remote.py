@@ -78,15 +78,16 @@ async def test_cuts_and_rotations_lose_and_double_nothing(sshd: Sshd, connection
     assert sshd.connections == 4
 
 
+@pytest.mark.parametrize("name", ["access.log", "boot access.log"])
 async def test_a_truncation_is_said_and_the_new_lines_come_once(
-    sshd: Sshd, connections: Connections, tmp_path: Path
+    sshd: Sshd, connections: Connections, tmp_path: Path, name: str
 ) -> None:
-    path, collector = tmp_path / "access.log", Collector()
+    path, collector = tmp_path / name, Collector()
     path.write_bytes(numbered(0, 100))
     reader = source(sshd, connections, path, collector)
     reader.start()
     await until(lambda: collector.has(100))
-    shutil.copy(path, tmp_path / "access.log.1")
+    shutil.copy(path, tmp_path / f"{name}.1")
     os.truncate(path, 0)
     append(path, numbered(100, 120))
     await until(lambda: collector.has(120))
