@@ -36,7 +36,8 @@ from plasmatui.watch.sources.splitter import (
 from plasmatui.watch.sources.supervised import SourceBackoff, SourceTroubleError, SupervisedSource
 
 LIST_FILES_SCRIPT: Final = (
-    'stat -L -c "%i %s %Y %n" -- "$1" "$1".[0-9]* "$1"-[0-9]* "$1".old 2>/dev/null; [ -r "$1" ] || echo unreadable'
+    'stat -L -c "%i %s %Y %n" -- "$1" "$1".[0-9]* "$1"-[0-9]* "$1".old 2>/dev/null; '
+    '[ -r "$1" ] || { LC_ALL=C stat -L -- "$1" 2>&1 >/dev/null; echo unreadable; }'
 )
 READ_FROM_OFFSET_SCRIPT: Final = 'exec tail -c "+$1" -- "$2"'
 READ_RANGE_SCRIPT: Final = 'tail -c "+$1" -- "$2" | head -c "$3"'
@@ -159,7 +160,8 @@ class RemoteFileSource(SupervisedSource):
             if len(parts) == 4 and all(part.isdecimal() for part in parts[:3]):
                 files.append(RemoteFile(parts[3], int(parts[0]), int(parts[1]), int(parts[2])))
         current = [file for file in files if file.name == self.path]
-        if current and "unreadable" in output.splitlines():
+        is_directory_forbidden = ": Permission denied\n" in output
+        if is_directory_forbidden or (current and "unreadable" in output.splitlines()):
             raise SourceTroubleError(
                 f"{self.path} on {self._commands.name}: permission denied; let the user of `ssh` in the inventory "
                 "read it, usually by adding that user to group adm there",

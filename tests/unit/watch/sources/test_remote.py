@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import os
 import shutil
+import subprocess
 from collections.abc import AsyncIterator, Sequence
 from pathlib import Path
 
@@ -14,7 +15,7 @@ from plasmatui.remote.other_host_connections import Connections
 from plasmatui.watch.sources.base import SourceStatus, StartPoint
 from plasmatui.watch.sources.factory import make_source
 from plasmatui.watch.sources.process import LocalCommands
-from plasmatui.watch.sources.remote_file import RemoteFileSource
+from plasmatui.watch.sources.remote_file import LIST_FILES_SCRIPT, RemoteFileSource
 from plasmatui.watch.sources.supervised import SourceBackoff
 from tests.unit.watch.sources.collector import Collector, append, numbered, until
 from tests.unit.watch.sources.sshd import Sshd
@@ -223,6 +224,21 @@ async def test_a_forbidden_file_is_named_with_what_to_do() -> None:
     assert "permission denied" in reader.state.reason
     assert "group adm" in reader.state.reason
     assert host.asked[0][-1] == "/var/log/a b.log"
+    await reader.close()
+
+
+@pytest.fixture
+def listing_in_forbidden_directory(tmp_path: Path) -> bytes:
+    (directory := tmp_path / "kea").mkdir(0o600)
+    argv = ["sh", "-c", LIST_FILES_SCRIPT, "sh", str(directory / "a.log")]
+    return subprocess.run(argv, capture_output=True, check=True, user=None if os.getuid() else 65534).stdout
+
+
+async def test_a_file_in_a_forbidden_directory_is_not_called_missing(listing_in_forbidden_directory: bytes) -> None:
+    reader = RemoteFileSource("pxe01:log", "/var/log/kea/a.log", Canned(listing_in_forbidden_directory), Collector())
+    reader.start()
+    await until(lambda: bool(reader.state.reason))
+    assert "permission denied" in reader.state.reason
     await reader.close()
 
 
