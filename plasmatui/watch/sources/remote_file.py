@@ -42,6 +42,8 @@ LIST_FILES_SCRIPT: Final = (
 READ_FROM_OFFSET_SCRIPT: Final = 'exec tail -c "+$1" -- "$2"'
 READ_RANGE_SCRIPT: Final = 'tail -c "+$1" -- "$2" | head -c "$3"'
 FOLLOW_FILE_SCRIPT: Final = 'LC_ALL=C exec tail -c "+$1" -f -- "$2" 2>&1'
+POLL_FILE_SCRIPT: Final = 'LC_ALL=C exec tail -c "+$1" -f 2>&1 < "$2"'
+"""GNU tail polls its standard input once a second, and does not try inotify."""
 _ROTATION_CHECK_INTERVAL: Final = 2.0
 _PARTIAL_LINE_TIMEOUT: Final = 3.0
 _MAX_BATCH_LINES: Final = 256
@@ -111,6 +113,7 @@ class RemoteFileSource(SupervisedSource):
         self._rotation_check_interval = rotation_check_interval
         self._partial_line_timeout = partial_line_timeout
         self._gap_reason = ""
+        self._follow_script = FOLLOW_FILE_SCRIPT
         self._listed_rotated_inodes: set[int] = set()
         """Inodes of rotated files in the last listing."""
         self._tracked_files = [
@@ -260,7 +263,7 @@ class RemoteFileSource(SupervisedSource):
         """Follow the current file until it is rotated, truncated or replaced."""
         try:
             await self._read_stream(
-                tracked_file, await self._start_tail(FOLLOW_FILE_SCRIPT, tracked_file, self.path), follow=True
+                tracked_file, await self._start_tail(self._follow_script, tracked_file, self.path), follow=True
             )
         except _FileReplacedError:
             self._restart_truncated_file(tracked_file)
@@ -322,7 +325,7 @@ class RemoteFileSource(SupervisedSource):
         return is_idle or any(file.inode == tracked_file.inode for file in older)
 
     async def _split_and_deliver(self, tracked_file: TrackedRemoteFile, data: bytes) -> bool:
-        """Split the data and deliver lines. Return False if tail reports that the file was truncated."""
+        """Split the data and deliver lines. Return False if tail reports a truncation, or that inotify fails."""
         tracked_file.splitter.feed(data)
         while True:
             offset, before = tracked_file.splitter.offset, tracked_file.splitter.consumed_tail
@@ -330,6 +333,8 @@ class RemoteFileSource(SupervisedSource):
             for index, piece in enumerate(raw_lines):
                 # The notice has the file's name in between, in quotes if it has a space or a letter beyond ASCII.
                 is_notice = piece.raw.endswith(b": file truncated") and b"tail: " in piece.raw
+                if b"tail: inotify " in piece.raw and self._follow_script != POLL_FILE_SCRIPT:
+                    self._follow_script, is_notice = POLL_FILE_SCRIPT, True
                 if is_notice and tracked_file.truncation_notice_offset != piece.offset:
                     # This may be a line of the log itself: the next stream starts here and checks the bytes before it.
                     tracked_file.truncation_notice_offset = piece.offset

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import asyncio
 import os
 import shutil
 import subprocess
@@ -11,11 +12,12 @@ from pathlib import Path
 import pytest
 
 from plasmatui.inventory.inventory import LogSource as LogEntry
+from plasmatui.model.command import CommandStream
 from plasmatui.remote.other_host_connections import Connections
 from plasmatui.watch.sources.base import SourceStatus, StartPoint
 from plasmatui.watch.sources.factory import make_source
 from plasmatui.watch.sources.process import LocalCommands
-from plasmatui.watch.sources.remote_file import LIST_FILES_SCRIPT, RemoteFileSource
+from plasmatui.watch.sources.remote_file import FOLLOW_FILE_SCRIPT, LIST_FILES_SCRIPT, RemoteFileSource
 from plasmatui.watch.sources.supervised import SourceBackoff
 from tests.unit.watch.sources.collector import Collector, append, numbered, until
 from tests.unit.watch.sources.sshd import Sshd
@@ -114,6 +116,25 @@ async def test_a_quiet_log_is_still_read_after_its_rotation(tmp_path: Path) -> N
     append(tmp_path / "a.log.1", numbered(2, 3))
     await until(lambda: collector.has(3), 3)
     await reader.close()
+
+
+async def test_a_host_that_has_run_out_of_inotify_instances_is_polled(tmp_path: Path) -> None:
+    class Exhausted(LocalCommands):
+        async def run(self, argv: Sequence[str]) -> CommandStream:
+            if argv[2] == FOLLOW_FILE_SCRIPT:  # the log takes the last descriptor, so inotify_init fails
+                argv = ["sh", "-c", f"exec 2>&1; ulimit -n 4; {argv[2].removesuffix(' 2>&1')}", *argv[3:]]
+            return await super().run(argv)
+
+    path, collector = tmp_path / "a.log", Collector()
+    path.write_bytes(numbered(0, 2))
+    reader = RemoteFileSource("log", str(path), Exhausted(), collector, start=StartPoint.BEGINNING)
+    reader.start()
+    await until(lambda: collector.has(2))
+    await asyncio.sleep(0.1)
+    append(path, numbered(2, 3))
+    await until(lambda: collector.has(3))
+    await reader.close()
+    assert collector.raws == numbered(0, 3).splitlines()
 
 
 async def test_a_line_that_quotes_tail_is_a_line(sshd: Sshd, connections: Connections, tmp_path: Path) -> None:
