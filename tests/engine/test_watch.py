@@ -10,13 +10,15 @@ import sqlite3
 import stat
 import time
 from pathlib import Path
+from unittest.mock import Mock
 
 import pytest
 
 from plasmatui.client import EngineError
+from plasmatui.engine.boots.log_feed import LogFeed
 from plasmatui.engine.boots.log_followers import MAX_LINES_PER_PUSH, LogFollowers
 from plasmatui.engine.boots.stage_durations import MIN_SAMPLES, StageDurations
-from plasmatui.inventory.inventory import Inventory
+from plasmatui.inventory.inventory import Inventory, LogSource
 from plasmatui.inventory.inventory import LogSource as LogEntry
 from plasmatui.inventory.loader import load
 from plasmatui.journal import schema
@@ -30,7 +32,7 @@ from plasmatui.model.words import PowerAction
 from plasmatui.watch.bundle.replay import replay
 from plasmatui.watch.lines.filter import LineFilter
 from plasmatui.watch.lines.store import LineStore
-from plasmatui.watch.sources.base import RawLogLine
+from plasmatui.watch.sources.base import LineBatch, RawLogLine, SourcePosition
 from tests.engine.bootserver import IPS, KERNEL, MACS, RESET, STRANGER, S, Server, boots, done, following, stage
 from tests.engine.conftest import Start, until
 
@@ -427,6 +429,17 @@ async def test_boots_before_the_last_come_from_the_journal(start: Start, invento
     assert [(b.number, b.outcome, done(b)) for b in await boots(running, "n1")] == [
         (b.number, b.outcome, done(b)) for b in before
     ]
+
+
+@pytest.mark.parametrize("is_opened_late", [True, False])
+def test_old_lines_of_a_log_that_opens_late_keep_their_time(is_opened_late: bool) -> None:
+    boots = Mock()
+    feed = LogFeed("log", LogSource("dhcp", "dhcpd", file="/dhcpd.log"), Mock(), boots, Mock(), None, Mock())
+    opened_at, now, written_at = time.time(), time.time() + 60, time.time() - 86400
+    line = RawLogLine("log", 1, b"dhcpd[1]: DHCPDISCOVER from 52:54:00:00:00:01 via eth0", wall=written_at)
+    feed._on_batch(LineBatch("log", (), SourcePosition(), now if is_opened_late else opened_at))
+    feed._on_batch(LineBatch("log", (line,), SourcePosition(1), now))
+    assert boots.feed.call_args.args[1] == (written_at if is_opened_late else now)
 
 
 def test_usual_is_the_median_of_enough_good_boots_of_a_profile() -> None:

@@ -212,6 +212,8 @@ class LogFeed:
         return wall, owner or self._boots.line_owners.node_by_mac_in(text)
 
     def _on_batch(self, batch: LineBatch) -> None:
+        if not batch.lines and not batch.position.number:
+            self._started_at = batch.arrived  # the file was opened for the first time, maybe long after the start
         timestamps: list[float | None] = []
         nodes: list[str] = []
         for line in batch.lines:
