@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import pytest
 from textual import events
 
 from plasmatui.model import wire
@@ -180,6 +181,17 @@ async def test_a_phrase_that_is_typed_before_the_plan_is_there_does_nothing(rack
         await ui.plan()
         await ui.press("escape")
         assert (ui.dialog, ui.world.operations) == (ui.main, {})
+
+
+@pytest.mark.parametrize(("typed", "kind"), [("db02", ProvisionOrder), ("ddb01", AddOrder), ("i", InstallOrder)])
+async def test_only_a_letter_before_the_phrase_chooses_another_kind(cockpit, typed, kind) -> None:
+    async with cockpit() as ui:
+        await ui.press("I")
+        await ui.settle(lambda: ui.dialog.blocked_reason)
+        assert type(ui.dialog.selected_order()) is ProvisionOrder
+        ui.dialog.show_question((), 3, phrase="db01")
+        await ui.type(typed)
+        assert type(ui.dialog.selected_order()) is kind
 
 
 async def test_a_replacement_shows_how_the_inventory_changes(rack_cockpit) -> None:

@@ -322,6 +322,7 @@ class ActDialog(OrderDialog):
             or self.variant_option.was_changed
             or self.confirm_phrase.startswith(typed)
             or typed[0] not in letters
+            or not self.confirm_phrase.startswith(typed[1:])  # a typing error in a phrase that begins with the letter
         ):
             return
         same = self.variant_option.letters[self.variant_option.chosen_index] == typed[0]
