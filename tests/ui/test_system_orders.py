@@ -120,6 +120,14 @@ async def test_what_has_no_usual_value_is_asked_for(cockpit) -> None:
         assert asked(ui) == wire.PlanOrder(OwnOrder("sync"), ("node01", "node02"), None)
 
 
+async def test_batch_options_apply_only_to_kinds_that_show_them(cockpit) -> None:
+    async with cockpit() as ui:
+        await ui.press("space", "space", "P", "o", "a")
+        assert asked(ui).choice == PaceChoice(parallel=1)
+        await ui.press("b")
+        assert asked(ui).choice == PaceChoice()
+
+
 async def test_a_generation_is_picked_from_what_the_node_has(cockpit) -> None:
     async with cockpit() as ui:
         await ui.press("R")

@@ -284,6 +284,8 @@ class OrderDialog(Confirm[OperationDialogResult]):
 
     def chosen_batching(self) -> PaceChoice:
         """Return the batch size, delay and limit per rack, as far as they were chosen."""
+        if not self.offers_batching():  # they may have been chosen for another kind
+            return PaceChoice()
         parallel, stagger = (
             PARALLEL_CHOICES[self.parallel_option.chosen_index],
             STAGGER_SECONDS_CHOICES[self.stagger_option.chosen_index],
