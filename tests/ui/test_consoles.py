@@ -173,6 +173,18 @@ async def test_frozen_consoles_stand_still(cockpit) -> None:
         await ui.settle(lambda: "moves" in ui.text())
 
 
+async def test_typing_on_a_frozen_console_keeps_its_output_in_order(cockpit) -> None:
+    async with cockpit() as ui:
+        await ui.press("c", "equals_sign")
+        ui.world.say("node01", b"first ")
+        await ui.press("i")
+        await ui.settle(lambda: ui.main.view.focused_console_tile.console.writing)
+        assert "first" in ui.main.view.focused_console_tile.console.all_text(), "the user sees what the keys answer"
+        ui.world.say("node01", b"second")
+        await ui.settle(lambda: "second" in ui.text())
+        assert "first second" in ui.text()
+
+
 async def test_a_console_that_cannot_be_opened_says_why(cockpit) -> None:
     from plasmatui.client import EngineError
 

@@ -245,6 +245,7 @@ class ConsoleTypingController:
         self._own_dialog = None
         self._send_queue = asyncio.Queue()
         for each, _ in tiles_and_nodes:
+            each.thaw()
             each.console.writing = True
             each.update_title()
         self._view.maximise_typed_console()
