@@ -103,6 +103,22 @@ async def test_a_console_where_somebody_types_is_asked_for(cockpit) -> None:
         assert ui.world.of(wire.ConsolePen)[-1] == wire.ConsolePen("node01", take=True, steal=True)
 
 
+async def test_a_failed_write_gives_up_write_access(cockpit) -> None:
+    from plasmatui.client import EngineError
+
+    def refuse(engine, body):
+        raise EngineError(wire.Problem("console", "the console is not open"))
+
+    world = FakeWorld()
+    world.answers[wire.ConsoleWrite] = refuse
+    async with cockpit(world) as ui:
+        await ui.press("c", "i")
+        await ui.settle(lambda: ui.main.view.focused_console_tile.console.writing)
+        await ui.send(b"x")
+        await ui.settle(lambda: "the console is not open" in ui.text())
+        assert world.of(wire.ConsolePen)[-1] == wire.ConsolePen("node01", take=False)
+
+
 async def test_leaving_the_view_ends_typing(cockpit) -> None:
     async with cockpit() as ui:
         await ui.press("c", "i")

@@ -388,8 +388,7 @@ class ConsoleTypingController:
                     await self._send_break(nodes)
             await self._release_write_permission(nodes)
         except (EngineError, EngineUnreachableError) as error:
-            if nodes[1:]:
-                self._view.spawn(self._release_write_permission(nodes), "stop typing")
+            self._view.spawn(self._release_write_permission(nodes), "stop typing")
             if self._send_queue is not queue:
                 return  # typing has ended, and the user knows why
             assert self._typing_tile is not None
