@@ -141,6 +141,17 @@ async def test_a_paste_of_several_lines_is_asked_about(cockpit, end) -> None:
         assert [each.data for each in ui.world.of(wire.ConsoleWrite)] == [b"one \xfc\x05. line", b"y\rb\r"]
 
 
+async def test_reopening_while_typing_takes_its_answer(cockpit) -> None:
+    async with cockpit() as ui:
+        await ui.press("c", "i")
+        await ui.settle(lambda: ui.main.view.focused_console_tile.console.writing)
+        await ui.send(b"\x05o")
+        await ui.settle(lambda: "Reopen the console of node01" in ui.text())
+        await ui.press("y")
+        await ui.settle(lambda: ui.world.of(wire.ConsoleReopen), limit=2)
+        assert not ui.world.of(wire.ConsoleWrite)
+
+
 async def test_search_and_save(cockpit, private_directories) -> None:
     world = FakeWorld()
     world.recording = {"node01": b"".join(b"line %d\r\n" % i for i in range(300)) + b"\x1b]52;c;AAAA\x07end"}

@@ -441,7 +441,7 @@ class ConsoleTypingController:
             self._send_queue.put_nowait(command)
         elif command is Command.REOPEN and not self._view.context.why_disabled(BY_ID["consoles.reopen"]):
             self._view.action_reopen()
-            self._own_dialog = self._app.screen
+            self._view.screen.call_later(self._adopt_dialog)  # it opens when the screen has handled the request
         elif command is Command.SEARCH:
             self.stop_typing()
             self._view.action_search()
@@ -450,6 +450,9 @@ class ConsoleTypingController:
         elif command is Command.HELP:
             self._view.show_toast(f"{CONSOLE_PREFIX_KEY}: {PREFIX_KEYS_HELP}")
         self._view.refresh_bars()
+
+    def _adopt_dialog(self) -> None:
+        self._own_dialog = self._app.screen
 
     async def _send_break(self, nodes: tuple[str, ...]) -> None:
         try:
