@@ -51,6 +51,17 @@ async def at(ui, clock: str) -> None:
     await ui.settle(lambda: f" AT {clock}Z " in ui.text())
 
 
+async def test_a_new_connection_does_not_repeat_a_past_console(cockpit, world) -> None:
+    async with cockpit(world) as ui:
+        await go(ui, "at -12m")
+        await at(ui, "22:01:20")
+        await ui.press("c")
+        await ui.settle(lambda: "firmware of then" in ui.text())
+        ui.context.hub.resume_after_reconnect()
+        await ui.settle()
+        assert ui.main.view.focused_console_tile.console.all_text().count("firmware of then") == 1
+
+
 async def test_every_view_shows_the_moment_and_what_was_known(cockpit, world) -> None:
     async with cockpit(world) as ui:
         await go(ui, "at -12m")

@@ -178,6 +178,8 @@ class ConsoleSubscriptions:
     async def _open_feed(self, feed: _ConsoleFeed) -> None:
         past = self._link.store.past
         if past is not None:
+            if feed.delivered_offset is not None:  # after a new connection; the past has not changed
+                return
             chunk = await self._link.ask(wire.ConsoleAt(feed.node, past.at, HISTORY_BYTES))
             assert isinstance(chunk, wire.ConsoleChunk)
             feed.delivered_offset = chunk.offset + len(chunk.data)
