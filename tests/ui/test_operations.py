@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from types import SimpleNamespace
 from typing import Any
 
 import msgspec
@@ -27,7 +28,7 @@ from plasmatui.model.step import Phase
 from plasmatui.model.words import OperationState, PowerAction, StepResult
 from plasmatui.ui.commands.operations import undo_action_of
 from plasmatui.ui.dialogs import base
-from plasmatui.ui.dialogs.commandlog import CommandLogDialog
+from plasmatui.ui.dialogs.commandlog import CommandLogDialog, predicate_for_word
 from plasmatui.ui.dialogs.running_operation import AnswerDialog, RetryDialog
 from plasmatui.ui.nodes.next_step import next_step_for_problem
 from tests.ui import pipelines
@@ -321,6 +322,15 @@ async def test_the_command_log_is_narrowed_to_the_operation_and_by_words(cockpit
         first, second = (line.plain for line in ui.dialog.pane.lines)
         assert "(operation 7)" in first
         assert "disko" in second
+
+
+@pytest.mark.parametrize(
+    ("text", "matches"),
+    [("lock node01", True), ("drain node02,node01 --yes", True), ("lock node010", False), ("lock gpu-node01", False)],
+)
+def test_the_command_log_filter_matches_whole_node_names(text: str, matches: bool) -> None:
+    store: Any = SimpleNamespace(nodes={node.name: node for node in FakeWorld().nodes})
+    assert predicate_for_word("node01", store)(AuditLine(1, NOW, "bob", "", text, "done")) is matches
 
 
 OPS_LINES = [

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 from collections.abc import Callable, Sequence
 from typing import ClassVar
 
@@ -65,7 +66,8 @@ def predicate_for_word(word: str, store: EngineStateStore) -> AuditLinePredicate
         return lambda line: (
             wanted in f"{line.by or 'engine'} {line.node} {line.text} {line.result} {line.client}".lower()
         )
-    return lambda line: line.node in names or any(name in line.text for name in names)
+    whole_name = re.compile(rf"(?<![\w-])(?:{'|'.join(map(re.escape, names))})(?![\w-])")
+    return lambda line: line.node in names or bool(names and whole_name.search(line.text))
 
 
 def _predicate_for_operation(number: int, store: EngineStateStore) -> AuditLinePredicate:
