@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import msgspec
+from textual.widgets import Input
 
 from plasmatui.model import wire
 from plasmatui.model.node import Finding, StageState
@@ -40,6 +41,23 @@ async def test_enrolling_shows_the_change_and_writes_it_when_accepted(cockpit) -
             wire.EnrolNode("node13", "52:54:00:aa:bb:cc", "worker", apply=apply) for apply in (False, True)
         ]
         await ui.settle(lambda: any("node13 is in the inventory" in toast for toast in ui.toasts()))
+
+
+async def test_enrolling_writes_nothing_that_was_edited_during_the_preview(cockpit) -> None:
+    def edit_meanwhile(engine, body):
+        del ui.world.answers[wire.EnrolNode]
+        with ui.dialog.query_one("#name").prevent(Input.Changed):  # the dialog has seen it before the answer
+            ui.dialog.query_one("#name").value = "node14"
+        return ui.world.answer(engine, body)
+
+    async with cockpit() as ui:
+        ui.world.answers[wire.EnrolNode] = edit_meanwhile
+        await ui.press("6", "E")
+        await ui.type("node13")
+        await ui.press("enter")
+        await ui.settle(lambda: ui.world.of(wire.EnrolNode))
+        await ui.press("y")
+        assert not any(body.apply for body in ui.world.of(wire.EnrolNode))
 
 
 async def test_enrolling_can_be_left_and_says_what_is_wrong(cockpit) -> None:

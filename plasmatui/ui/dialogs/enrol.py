@@ -89,6 +89,9 @@ class EnrolDialog(Confirm[wire.EnrolNode]):
             )
             return
         assert isinstance(reply, wire.EnrolReply)
+        if request != self._build_request(False):  # a field was edited meanwhile
+            self._show_instructions()
+            return
         self._previewed_request = request
         self.show_question(diff_lines(reply.diff), 1)
         self.set_focus(self.query_one("#cancel"))
