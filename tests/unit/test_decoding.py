@@ -21,12 +21,13 @@ for name in sys.argv[1:]:
 
 DECODED_IN_THREADS = """
     backups.manifest.BackupHeader backups.manifest.NodeManifest backups.manifest.BackupPart
-    engine.alerts.failed_start._StoredHook flake.records.GenerationRecord journal.sqlite.Event knowledge.LogFormat
-    knowledge.suspicion.CauseKind model.catalogue.Section nix.failure_rules.Rule nix.job.JobInfo nix.job.JobResult
+    engine.alerts.failed_start._StoredHook flake.generated_json.GenerationRecord
+    journal.sqlite.Event knowledge.LogFormat
+    knowledge.line_suspicion.CauseKind model.catalogue.Section nix.failure_rules.Rule nix.job.JobInfo nix.job.JobResult
     nix.lockfile._LockFile nix.lockfile._Metadata operations.update.known_generations.KnownGenerations paths.lock.Holder
     paths.symlinks.Linked pxe.builtin.lost_macs._KnownNic pxe.builtin.sightings.Sighting
     pxe.builtin.status.BootServerStatus pxe.images.store.BuildRecord pxe.images.store.Manifest
-    pxe.installers.arrivals.Arrival pxe.installers.offers.InstallerOffer pxe.service.install_once._StateFile
+    pxe.installers.unexpected_requests.Arrival pxe.installers.offers.InstallerOffer pxe.service.install_once._StateFile
     trace.files.Exchange watch.console.rulebook._RuleYaml
 """.split()  # noqa: SIM905 - a list would take a line for each
 
