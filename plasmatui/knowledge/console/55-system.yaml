@@ -36,8 +36,9 @@ rules:
     match: '\bsshd(?:\[\d+\])?: Server listening on \S+ port \d+'
     example: 'sshd: Server listening on 0.0.0.0 port 22.'
 
+  # systemd opens local sockets for SSH before any service starts.
   - signal: ssh-up
-    match: (?:Started|Listening on) ${UNIT}(?:OpenSSH|OpenBSD Secure Shell|SSH|sshd)\b.{0,120}(?:[Dd]aemon|[Ss]erver|[Ss]ocket)
+    match: (?:Started|Listening on) (?!.*AF_(?:UNIX|VSOCK))${UNIT}(?:OpenSSH|OpenBSD Secure Shell|SSH|sshd)\b.{0,120}(?:[Dd]aemon|[Ss]erver|[Ss]ocket)
     phases: [system, up]
     example: '[  OK  ] Started SSH Daemon.'
 

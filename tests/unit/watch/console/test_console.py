@@ -506,3 +506,16 @@ def test_an_installer_is_heard_on_a_port_to_which_firmware_and_kernel_wrote_noth
         (SignalKind.SERIAL_PORT, "ttyS1"),
         (SignalKind.HOST_KEY, key),
     ]
+
+
+@pytest.mark.parametrize(
+    ("unit", "is_up"),
+    [
+        ("OpenSSH Server Socket (systemd-ssh-generator, AF_UNIX Local)", False),
+        ("sshd-unix-local.socke…temd-ssh-generator, AF_UNIX Local)", False),
+        ("sshd-vsock.socket - OpenSSH Server Socket (systemd-ssh-generator, AF_VSOCK)", False),
+        ("sshd.socket - SSH Socket", True),
+    ],
+)
+def test_only_an_ssh_socket_on_the_network_shows_that_the_system_is_up(unit: str, is_up: bool) -> None:
+    assert (SignalKind.SSH_UP in kinds(f"<<< NixOS Stage 2 >>>\r\n[  OK  ] Listening on {unit}.\r\n")) == is_up
