@@ -124,7 +124,8 @@ findings:
         match:
           - certificate signed by unknown authority
           - unable to get local issuer certificate
-          - '[Ss]elf[- ]signed certificate'
+          - ': ?self[- ]signed certificate'
+          - '[Ss]elf[- ]signed certificate (?:encountered|in certificate chain)'
           - 'curl: \((?:51|60|77)\)(?!.*(?:expired|not yet valid))'
           - certificate is (?:not )?valid for\b
         cause: >-

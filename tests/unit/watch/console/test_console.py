@@ -519,3 +519,17 @@ def test_an_installer_is_heard_on_a_port_to_which_firmware_and_kernel_wrote_noth
 )
 def test_only_an_ssh_socket_on_the_network_shows_that_the_system_is_up(unit: str, is_up: bool) -> None:
     assert (SignalKind.SSH_UP in kinds(f"<<< NixOS Stage 2 >>>\r\n[  OK  ] Listening on {unit}.\r\n")) == is_up
+
+
+@pytest.mark.parametrize(
+    ("line", "is_trouble"),
+    [
+        ("         Starting Generate self-signed certificate for example.org...", False),
+        ("SSL certificate problem: self signed certificate", True),
+        ("verify error:num=18:self-signed certificate", True),
+        ("error:num=19 self-signed certificate in certificate chain", True),
+        ("  Self-signed certificate encountered.", True),
+    ],
+)
+def test_making_a_self_signed_certificate_is_no_trouble(line: str, is_trouble: bool) -> None:
+    assert (SignalKind.TROUBLE in kinds(f"<<< NixOS Stage 2 >>>\r\n{line}\r\n")) == is_trouble
