@@ -31,7 +31,6 @@ rules:
     match:
       - not privileged to (?:build|add)
       - is not allowed to (?:connect|import)
-      - you are not a trusted user
     cause: the SSH user may not add paths to the node's store
     remedy: >-
       Log in as root, or add the user to the trusted users on the node: `nix.settings.trusted-users = [ "USER" ];`.
