@@ -67,6 +67,9 @@ _BOOT_LOADER_FAILED_RE: Final = re.compile(
 nixos-anywhere reports success."""
 _JOURNAL_LINE_RE: Final = re.compile(rf"^{JOURNAL_STAMP_PATTERN}(?!systemd\[)[\w@.-]+\[\d+\]: ")
 """Journal lines of a unit, printed after its state."""
+_UNITS_FAILED_RE: Final = re.compile(r"warning: the following (?:user )?units failed")
+_RULE_FILES_FOR_UNIT_LOGS: Final = ("secrets", "space", "activation")
+"""The other rules would blame the error of a service on nix, the SSH user or an installer."""
 _STACK_TRACE_LINE_RE: Final = re.compile(r"^\s*(?:\d*\s*\||…|at /|\(stack)")
 """Matches the source locations and evaluation steps in a nix stack trace. Such lines never give the reason for a
 failure."""
@@ -271,6 +274,10 @@ def _first_match(tail: OutputTail, rules: Sequence[Rule], lines: Sequence[int]) 
             found = rule.pattern.search(tail.lines[at])
             if found is None or (rule.near and not _has_match_nearby(tail, at, rule.near)):
                 continue
+            if _is_in_unit_log(tail, at) and not any(
+                rule in rules_by_file()[name] for name in _RULE_FILES_FOR_UNIT_LOGS
+            ):
+                continue
             if rule.retried and tail.was_ssh_error_resolved(at):
                 continue
             if (
@@ -283,6 +290,12 @@ def _first_match(tail: OutputTail, rules: Sequence[Rule], lines: Sequence[int]) 
             root = _find_root_cause(tail, at, rule)
             return _failure_from_rule(tail, at, rule, found) if root is None else root
     return None
+
+
+def _is_in_unit_log(tail: OutputTail, at: int) -> bool:
+    """Whether line `at` is from the journal of a failed unit, which a switch prints at its end."""
+    is_from_journal = _JOURNAL_LINE_RE.match(tail.lines[at]) is not None
+    return is_from_journal and any(map(_UNITS_FAILED_RE.match, tail.lines[tail.phase_start : at]))
 
 
 def _has_match_nearby(tail: OutputTail, at: int, pattern: str) -> bool:
