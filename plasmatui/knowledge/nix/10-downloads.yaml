@@ -30,7 +30,7 @@ rules:
     example: 'error: AWS error fetching ''nix-cache-info'': RequestTimeTooSkewed'
 
   - id: build-failed
-    match: ${DOWNLOAD}.*(?:\(60\)|\(77\)|\(35\)|SSL|TLS|certificate)(?P<why>.*)
+    match: ${DOWNLOAD}(?!.*\((?:18|28|55|56)\)).*(?:\(60\)|\(77\)|\(35\)|SSL|TLS|certificate)(?P<why>.*)
     cause: FETCHER does not trust the certificate of {server}
     remedy: 'Check the clock of FETCHER. If a proxy inspects TLS, add its CA: `ssl-cert-file` in nix.conf.'
     example: 'error: unable to download ''https://cache.example.org/nix-cache-info'': SSL connect error (35)'
