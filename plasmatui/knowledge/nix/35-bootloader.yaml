@@ -3,6 +3,7 @@
 # lanzaboote.
 parts:
   VARIABLES: EFI (?:Boot )?variable|[Bb]oot variable|EFI boot entry|efivarfs|efi_set_variable|set_variable\(\)
+  BOOT_PATH: (?:(?<![\w.+-])(?:/mnt)?/(?:boot|efi\b)|/EFI/|loader/entries)
 rules:
   - id: bootloader-failed
     match: (?:${VARIABLES}).*No space left on device
@@ -14,8 +15,8 @@ rules:
 
   - id: bootloader-failed
     match:
-      - No space left on device.*(?:/boot|/efi\b|/EFI/|loader/entries)
-      - (?:/boot|/efi\b|/EFI/|loader/entries).*No space left on device
+      - No space left on device.*${BOOT_PATH}
+      - ${BOOT_PATH}.*No space left on device
     cause: the boot partition is full
     remedy: &free-boot-partition >-
       Delete old generations on the node (`nix-collect-garbage --delete-older-than 14d`) or their kernels on the boot
