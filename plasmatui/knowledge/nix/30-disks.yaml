@@ -56,8 +56,8 @@ rules:
     match: (?P<disk>/dev/\S+) is part of (?:potentially )?active (?:pool|md|volume group) '?(?P<name>[^' ]+)
     cause: '{disk} is part of the active ZFS pool {name}, left over from an earlier installation'
     remedy: >-
-      Destroy the old pool on the installer: `zpool import -f {name}` and `zpool destroy {name}`, or `zpool labelclear
-      -f {disk}`.
+      Only if its data is not needed, destroy the old pool on the installer: `zpool import -f {name}` and `zpool destroy
+      {name}`, or `zpool labelclear -f {disk}`.
     example: /dev/sda3 is part of potentially active pool 'zroot'
 
   - id: disko-device-busy
@@ -77,8 +77,8 @@ rules:
     cause: a ZFS pool or volume group of this name remains from an earlier installation
     remedy: &installer-stop-what >-
       On the installer, stop whatever is using the disk (`lsblk` shows it): `swapoff -a`, `umount -R /mnt`, `vgchange
-      -an` (LVM), `mdadm --stop --scan` (RAID), `zpool export -a` (ZFS), `cryptsetup close NAME`. Then wipe the disk
-      (`wipefs -a DISK`).
+      -an` (LVM), `mdadm --stop --scan` (RAID), `zpool export -a` (ZFS), `cryptsetup close NAME`. Only if its data is
+      not needed, wipe the disk (`wipefs -a DISK`).
     example: 'cannot create ''zroot'': pool already exists'
 
   - id: disko-device-busy
@@ -87,8 +87,8 @@ rules:
     cause: '{disk} still has its old contents, so disko did not create the ZFS pool'
     remedy: >-
       On the installer, find what is using the disk with `lsblk`, and stop it: `swapoff -a`, `umount -R /mnt`, `vgchange
-      -an` (LVM), `mdadm --stop --scan` (RAID), `zpool export -a` (ZFS), `cryptsetup close NAME`. Then wipe the disk
-      (`wipefs -a DISK`).
+      -an` (LVM), `mdadm --stop --scan` (RAID), `zpool export -a` (ZFS), `cryptsetup close NAME`. Only if its data is
+      not needed, wipe the disk (`wipefs -a DISK`).
     example: device /dev/sda3 already has a partition, skipping creating zpool tank
 
   - id: disko-device-busy
@@ -112,8 +112,8 @@ rules:
     cause: '{disk} is in use: the kernel keeps the old partitions, usually because an old RAID, LVM or ZFS holds them'
     remedy: &installer-stop-what-or-reboot >-
       On the installer, stop whatever is using the disk (`lsblk` shows it): `swapoff -a`, `umount -R /mnt`, `vgchange
-      -an` (LVM), `mdadm --stop --scan` (RAID), `zpool export -a` (ZFS), `cryptsetup close NAME`. Then wipe the disk
-      (`wipefs -a DISK`). If that does not help, boot the installer again.
+      -an` (LVM), `mdadm --stop --scan` (RAID), `zpool export -a` (ZFS), `cryptsetup close NAME`. Only if its data is
+      not needed, wipe the disk (`wipefs -a DISK`). If that does not help, boot the installer again.
     example: 'Error: Partition(s) 2 on /dev/sda have been written, but we have been unable to inform the kernel of the change'
 
   - id: disko-device-busy
