@@ -56,15 +56,15 @@ rules:
       fatal: Could not read from remote repository.
 
   - id: build-failed
-    match: 'fatal: could not read (?:Username|Password) for ''(?:\w+://)?(?P<server>[^/'']+)'
+    match: 'fatal: could not read (?:Username|Password) for ''(?:\w+://)?(?:[^@/'']*@)?(?P<server>[^/'']+)'
     cause: '{server} needs a login for a flake input'
     remedy: >-
-      Check the input's address. If it is private, set a token in nix.conf on this host (`access-tokens =
-      {server}=TOKEN`), or use its SSH address and a key.
+      Check the input's address. If it is private, give git on this host a token for {server} (`git help
+      credentials`), or use its SSH address and a key. git does not read `access-tokens` in nix.conf.
     example: 'fatal: could not read Username for ''https://git.example.org'': terminal prompts disabled'
 
   - id: build-failed
-    match: 'fatal: Authentication failed for ''(?:\w+://)?(?:[^@/'']*@)?(?P<server>[^/'']+)'
+    match: 'fatal: (?:Authentication failed for|unable to access(?=.*returned error: 40[13])) ''(?:\w+://)?(?:[^@/'']*@)?(?P<server>[^/'']+)'
     cause: '{server} refuses the login for a flake input'
     remedy: Renew the token or password that git on this host uses for {server}.
     example: 'fatal: Authentication failed for ''https://git.example.org/fleet.git/'''
