@@ -90,6 +90,16 @@ rules:
     example: 'cannot build on ''ssh://b'': refused'
 
   - id: build-failed
+    match:
+      - a '(?P<system>[\w-]+)' with features \{(?P<features>[^}]+)\} is required to build .*, but I am a '(?P=system)'
+      - 'Required system: \S+ with features \{(?P<other>[^}]*kvm[^}]*)\}'
+    cause: 'no builder has the system features that a build needs: {features}{other}'
+    remedy: &add-features >-
+      Add the features to `system-features` in nix.conf on this host, or use a builder that has them; `kvm` needs
+      /dev/kvm.
+    example: 'error: a ''x86_64-linux'' with features {kvm} is required to build ''/nix/store/0-a.drv'', but I am a ''x86_64-linux'''
+
+  - id: build-failed
     match: a '(?P<system>[\w-]+)' (?:with features \{[^}]*\} )?is required to build ${DERIVATION}
     cause: this host cannot build for {system}, which {drv} needs
     remedy: &add-remote-builder >-
@@ -107,9 +117,7 @@ rules:
   - id: build-failed
     match: 'Required features: \{(?P<features>[^}]*)\}'
     cause: 'no builder has the system features that a build needs: {features}'
-    remedy: >-
-      Add the features to `system-features` in nix.conf on this host, or use a builder that has them; `kvm` needs
-      /dev/kvm.
+    remedy: *add-features
     example: '       Required features: {kvm}'
 
   - id: build-failed
