@@ -17,15 +17,16 @@ rules:
     example: 'Failed assertions:'
 
   - id: build-failed
-    match: '[Pp]ackage .(?P<name>[^‘’''` ]+). in \S+ (?P<why>is marked as broken|is not available on [^,;]+)'
+    match: '[Pp]ackage .(?P<name>[^‘’''` ]+). in \S+ (?:because it )?(?P<why>is marked as broken|is not available on [^,;]+)'
     cause: 'nixpkgs refuses the package {name}: it {why}'
     remedy: >-
       Use another version or, for modules like ZFS, a kernel that they support: `boot.kernelPackages =
-      pkgs.linuxPackages;`. To try it anyway: `nixpkgs.config.allowBroken = true;`.
+      pkgs.linuxPackages;`. To try it anyway: `nixpkgs.config.allowBroken = true;`, or `allowUnsupportedSystem` for
+      another platform.
     example: 'error: Package ''zfs-kernel-2-6'' in /nix/store/0-source/a.nix:3 is marked as broken, refusing to evaluate.'
 
   - id: build-failed
-    match: '[Pp]ackage .(?P<name>[^‘’''` ]+). in \S+ (?:is marked as insecure|has an unfree license|.*refusing to evaluate)'
+    match: '[Pp]ackage .(?P<name>[^‘’''` ]+). in \S+ (?:because it )?(?:is marked as insecure|has an unfree license|.*refusing to evaluate)'
     cause: nixpkgs refuses the package {name}
     remedy: >-
       Replace it, or allow it in the configuration: `nixpkgs.config.allowUnfree = true;`,
