@@ -81,8 +81,10 @@ rules:
 
   - id: install-flake-missing
     match: 'getting status of [''\"](?P<path>[^''\"]+)[''\"]: No such file'
-    cause: '{path}, the `flake` in the inventory, does not exist'
-    remedy: Set `flake` in the inventory to the directory with flake.nix.
+    cause: '{path} does not exist'
+    remedy: >-
+      If that is the `flake` in the inventory, set it to the directory with flake.nix. Otherwise correct the path in the
+      configuration.
     example: 'error: getting status of ''/lab/nonexist'': No such file or directory'
 
   - id: install-flake-missing
