@@ -35,12 +35,15 @@ _SENTENCE_CONTEXT_RE: Final = re.compile(r"(?:^|(?:^|\s)[A-Za-z][\w']*[,;]? )$")
 """What stands before a word of a sentence: nothing, or another word, but no option, key or quote."""
 
 _URL_SECRET_RE: Final = re.compile(
-    r"(://[^\s/:@]{0,200}:)([^\s/?#]{1,400})(?=@[\w\[])"
+    r"(://[^\s/:@]{0,200}:|(?<=https)://(?=[^\s/:@]{20,400}@))([^\s/?#]{1,400})(?=@[\w\[])"
     r"|([?&](?:[\w.-]{0,40}(?:signature|token|password|passwd|secret|credential|api[_-]?key)|sig|key|auth|jwt|pass|pwd)=)"
     r"((?:(?!\.\.\.)[^\s\"'&#)…])+)",
     re.IGNORECASE,
 )
-"""The password of a URL, and a value in its query that grants access. iPXE prints dots right after a URL."""
+"""The password of a URL, a token in the place of its user, and a value in its query that grants access.
+
+iPXE prints dots right after a URL.
+"""
 
 _MAX_FORMS_WITHOUT_INDEX: Final = 64
 """Number of forms up to which searching each is quicker than an index."""

@@ -68,3 +68,15 @@ def test_a_password_that_is_a_word_leaves_our_sentences_alone():
     assert clean_line("the secret cannot be read", own=True) == "the secret cannot be read"
     assert "secret" not in clean_line("the secret cannot be read"), "text from outside"
     assert "secret" not in clean_line("ipmitool -P secret; PASS=secret 'secret' login: secret", own=True)
+
+
+@pytest.mark.parametrize(
+    ("url", "shown"),
+    [
+        ("https://ghp_0123456789abcdefghij@git.example.org/a", "https://********@git.example.org/a"),
+        ("https://deploy@git.example.org/a", "https://deploy@git.example.org/a"),
+        ("ssh://a-user-with-a-very-long-name@n1", "ssh://a-user-with-a-very-long-name@n1"),
+    ],
+)
+def test_token_in_the_place_of_the_user_of_a_url_is_masked(url, shown):
+    assert clean_line(url) == shown
