@@ -462,6 +462,7 @@ _RENAMED = {
         opener=connection_opener resolver=ssh_target_completion self_restart=panic_watchdog_settings
         shells=console_device_shells shutdowns=shutdown_evidence sshconfig=ssh_config taker=output_stream
         trust=host_key_policy tunnels=jump_host_tunnels unit_endings=unit_crash_detection unit_pace=unit_restart_rate
+        console_fingerprints=fingerprints
         wrapper=ssh_wrapper
     """,
     ("report", "report"): """

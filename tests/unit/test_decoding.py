@@ -26,7 +26,7 @@ DECODED_IN_THREADS = """
     knowledge.line_suspicion.CauseKind model.catalogue.Section nix.failure_rules.Rule nix.job.JobInfo nix.job.JobResult
     nix.lockfile._LockFile nix.lockfile._Metadata operations.update.known_generations.KnownGenerations paths.lock.Holder
     paths.symlinks.Linked pxe.builtin.lost_macs._KnownNic
-    .Sighting
+    pxe.builtin.router_assigned_addresses.Sighting
     pxe.builtin.status.BootServerStatus pxe.images.store.BuildRecord pxe.images.store.Manifest
     pxe.installers.unexpected_requests.Arrival pxe.installers.offers.InstallerOffer pxe.service.install_once._StateFile
     trace.files.Exchange watch.console.rulebook._RuleYaml
