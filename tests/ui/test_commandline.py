@@ -333,3 +333,14 @@ async def test_reboot_dialog_offers_its_last_command_only_on_request(cockpit):
 def test_finder_knows_the_usual_terms_for_bmc_commands(words, name):
     actions = (each for each in ACTIONS if each.scope in ("nodes", "global"))
     assert max(actions, key=lambda action: match_score(words.split(), action)).word == f"{name} SET"
+
+
+async def test_a_rotation_is_for_all_nodes_unless_some_are_marked(cockpit):
+    async with cockpit() as ui:
+        CommandLine(ui.main).run("sshkeys rotate")
+        await ui.settle()
+        assert ui.dialog.targets == tuple(ui.context.store.nodes)
+        await ui.press("escape", "space", "space")
+        CommandLine(ui.main).run("sshkeys rotate")
+        await ui.settle()
+        assert ui.dialog.targets == ("node01", "node02")

@@ -125,9 +125,8 @@ class CommandLine:
         if self._commands_with_views.try_open_view(name, words):
             return
         call = self._cli_commands.prepare_invocation([name, *words], marked, cursor)
-        if not (
-            call.has_dialog and self._commands_with_views.try_open_operation_dialog(call.words, fold(marked) or cursor)
-        ):
+        selection = "" if call.is_site_wide else fold(marked) or cursor
+        if not (call.has_dialog and self._commands_with_views.try_open_operation_dialog(call.words, selection)):
             self._run_cli_command(call)
 
     def describe_targets(self, text: str) -> str:
