@@ -10,6 +10,7 @@ from plasmatui.model.node import NodeLock, NodeNote
 from plasmatui.model.operation import InstallOrder, PowerOrder, ReprovisionOrder
 from plasmatui.model.words import PowerAction, Role
 from plasmatui.ui.commands.actions import ACTIONS, BY_ID
+from plasmatui.ui.commands.command_line import CommandLine
 from plasmatui.ui.dialogs.team import LockDialog, NoteDialog, WhoDialog
 from tests.ui.fake import NOW, FakeWorld
 
@@ -168,3 +169,16 @@ async def test_the_audit_of_a_node(cockpit) -> None:
         assert "from 10.0.0.7" in line
         assert "chassis control 1" not in ui.text()
         assert world.of(wire.ListAudit)[-1].nodes == ("node01",)
+
+
+async def test_further_nodes_are_not_taken_for_the_reason_of_a_lock(cockpit) -> None:
+    async with cockpit() as ui:
+        assert "commas" in CommandLine(ui.main).run("lock node01 node02 new disks")
+        assert not CommandLine(ui.main).run("lock node01 same as node02")
+        assert not CommandLine(ui.main).run("lock node03\nnode04")
+        await ui.settle(lambda: isinstance(ui.dialog, LockDialog))
+        await ui.type("fans")
+        await ui.press("enter")
+        await ui.settle(lambda: len(ui.world.of(wire.LockNodes)) == 2)
+        locks = [(each.nodes, each.reason) for each in ui.world.of(wire.LockNodes)]
+        assert locks == [(("node01",), "same as node02"), (("node03", "node04"), "fans")]

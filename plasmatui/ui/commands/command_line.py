@@ -22,6 +22,7 @@ from plasmatui.ui.commands.commands_with_views import LOG_KINDS as LOG_KINDS  # 
 from plasmatui.ui.commands.commands_with_views import OPS_SUBCOMMANDS as OPS_SUBCOMMANDS  # released under this module
 from plasmatui.ui.commands.commands_with_views import (
     CommandsWithViews,
+    is_node_set,
     opens_site_view,
     require_action_enabled,
     require_nodes_view,
@@ -98,20 +99,13 @@ class CommandLine:
         if words[:1] == ["plasmatui"]:  # pasted from a remedy or a page
             del words[0]
         for line in further:
-            if words[:1] == ["ssh"] or not self._is_node_set(line[0]):
+            if words[:1] == ["ssh"] or not is_node_set(self._context, line[0]):
                 raise ValueError(
                     f"Nothing was run, because a second command begins at {shown(line[0], 20)!r}. "
                     "Put a multi-line script in quotes."
                 )
             words += line
         return words
-
-    def _is_node_set(self, word: str) -> bool:
-        try:
-            resolve_node_sets(self._context, [word])
-        except ValueError:
-            return False
-        return True
 
     def _run_command(self, name: str, words: list[str], marked: Sequence[str]) -> None:
         if name not in self._command_names:
@@ -153,7 +147,7 @@ class CommandLine:
 
     def _is_remote_program(self, word: str) -> bool:
         """Whether the word after `ssh` is a remote program, and not an option, a node set or a mistyped node name."""
-        if self._is_node_set(word):
+        if is_node_set(self._context, word):
             return False
         stems = {name.rstrip("0123456789") for name in self._context.store.nodes}
         is_mistyped_node = word.partition("[")[0].rstrip("0123456789") in stems

@@ -33,6 +33,14 @@ def resolve_node_sets(context: Context, words: Sequence[str]) -> tuple[str, ...]
     return tuple(node.name for node in nodes if node.name in chosen)
 
 
+def is_node_set(context: Context, word: str) -> bool:
+    try:
+        resolve_node_sets(context, [word])
+    except ValueError:
+        return False
+    return True
+
+
 def require_single_node(names: Sequence[str]) -> str:
     if len(names) != 1:
         raise ValueError(f"expected one node, found {len(names)}")
@@ -213,10 +221,12 @@ class CommandsWithViews:
         """
         require_action_enabled(self._context, "nodes.lock")
         names = self._named_or_selected_nodes(words[:1])
-        if words[1:]:
-            self._main.collaboration.lock_nodes(names, " ".join(words[1:]))
+        if all(is_node_set(self._context, word) for word in words[1:]):
+            self._main.collaboration.open_lock_dialog(self._named_or_selected_nodes(words))
+        elif is_node_set(self._context, words[1]):
+            raise ValueError("Join the nodes with commas, or put the reason in quotes.")
         else:
-            self._main.collaboration.open_lock_dialog(names)
+            self._main.collaboration.lock_nodes(names, " ".join(words[1:]))
         return True
 
     def _handle_ops_command(self, words: list[str]) -> bool:
