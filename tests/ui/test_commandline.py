@@ -80,6 +80,8 @@ HANDED = {
     "ssh --timeout 5 -- uptime": "ssh -y --timeout 5 'node[01-02]' -- uptime",
     "ssh node[03-04] uptime": "ssh -y 'node[03-04]' uptime",
     "ssh node99 reboot": "ssh node99 reboot",
+    "ssh node03,node99 'sync; reboot'": "ssh -y node03,node99 'sync; reboot'",
+    "ssh 'fping node03,node04'": "ssh -y 'node[01-02]' -- 'fping node03,node04'",
     "ops cancel 3 --json": "ops cancel 3 --json",
     "serve pending": "serve pending",
     "backup list": "backup list",

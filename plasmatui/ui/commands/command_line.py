@@ -6,6 +6,7 @@ dialog if there is one, and otherwise run the real command.
 
 from __future__ import annotations
 
+import re
 import shlex
 from collections.abc import Callable, Sequence
 from typing import TYPE_CHECKING
@@ -150,7 +151,8 @@ class CommandLine:
         if is_node_set(self._context, word):
             return False
         stems = {name.rstrip("0123456789") for name in self._context.store.nodes}
-        is_mistyped_node = word.partition("[")[0].rstrip("0123456789") in stems
+        names = re.findall(r"[^\[,!&^*?]+", word) if len(word.split()) == 1 else []
+        is_mistyped_node = any(name.rstrip("0123456789") in stems for name in names)
         return not is_mistyped_node and not word.startswith(("-", "@"))
 
     def _run_cli_command(self, call: CliInvocation) -> None:
