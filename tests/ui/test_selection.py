@@ -250,3 +250,13 @@ async def test_a_step_for_another_node_than_the_selected_one_says_so_first(cockp
         ui.main.run_command_line("power on node02")
         await ui.settle(lambda: ui.act)
         assert "not selected" not in ui.text(), "the user has named it"
+
+
+async def test_a_node_that_leaves_the_inventory_loses_its_mark_in_every_view(cockpit):
+    async with cockpit() as ui:
+        await ui.press("space", "space", "5")
+        ui.world.push(nodes=tuple(node for node in ui.context.store.nodes.values() if node.name != "node02"))
+        await ui.settle(lambda: "1 marked" in ui.text(), 2)
+        assert ui.context.selected_nodes() == ("node01",)
+        await ui.press("y")
+        assert "Copy from node01" in ui.text()
