@@ -253,3 +253,11 @@ async def test_a_missing_image_is_a_problem(cockpit) -> None:
         await ui.settle(lambda: "no image is published" in ui.text())
         world.change("node02", findings=(Finding("kernel-missing", Severity.ERROR, "No kernel.", "Publish it.", NOW),))
         await ui.settle(lambda: "1 node found no image" in ui.text() and "node02 found no kernel" in ui.text())
+
+
+async def test_the_built_in_servers_have_no_section_for_drift(cockpit) -> None:
+    world = FakeWorld()
+    world.drift = wire.Drift("", NOW)
+    async with cockpit(world) as ui:
+        await opened(ui)
+        assert ("Drift" in ui.text(), "Unknown machines" in ui.text()) == (False, True)

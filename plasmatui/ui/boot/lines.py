@@ -69,7 +69,8 @@ def boot_view_sections(context: Context) -> list[list[TextLine]]:
     if context.store.past is not None:
         text = "services, their logs, images, drift and unknown machines have no history"
         return [[text_line((" PXE services", "bold")), _placeholder_line("past", text)]]
-    return [_service_lines(context), _image_lines(context), _drift_lines(context), _unknown_machine_lines(context)]
+    sections = (_service_lines(context), _image_lines(context), _drift_lines(context), _unknown_machine_lines(context))
+    return [section for section in sections if section]
 
 
 _MISSING_IMAGE_FINDING_IDS = frozenset(("kernel-missing", "initrd-missing"))
