@@ -261,3 +261,29 @@ async def test_the_built_in_servers_have_no_section_for_drift(cockpit) -> None:
     async with cockpit(world) as ui:
         await opened(ui)
         assert ("Drift" in ui.text(), "Unknown machines" in ui.text()) == (False, True)
+
+
+async def test_unchecked_boot_servers_are_not_said_to_have_no_problems(cockpit) -> None:
+    world = FakeWorld()
+    world.unknown, world.drift = (), wire.Drift("", NOW)
+    world.pxe_services = wire.PxeServices((wire.PxeService("images", "nginx", CheckState.OK),), NOW)
+    world.images = wire.Images("/srv", NOW, unmanaged=("worker",))
+    async with cockpit(world) as ui:
+        await opened(ui)
+        store = ui.context.store
+        good = msgspec.structs.replace(store.pxe)
+        assert "no problems" in str(ui.main.view.status_line_parts())
+        for gap in (
+            {"services": None},
+            {
+                "services": wire.PxeServices(
+                    (*good.services.services, wire.PxeService("dhcp", "kea", CheckState.UNKNOWN)), NOW
+                )
+            },
+            {"images": wire.Images("/srv", NOW, problem="Permission denied")},
+            {"drift": wire.Drift("", NOW, problem="the inventory cannot be rendered")},
+            {"drift": wire.Drift("/", NOW, counts={wire.DriftState.UNREADABLE: 1})},
+            {"problems": {wire.AskPxeServices: "timed out"}},
+        ):
+            store.pxe = msgspec.structs.replace(good, **gap)
+            assert "not fully checked" in str(ui.main.view.status_line_parts()), gap

@@ -104,6 +104,20 @@ def problem_summary_parts(context: Context) -> list[TextPart]:
     return [*parts, ("  no image is published", "bold role-warning")] if is_missing else parts
 
 
+def is_fully_checked(context: Context) -> bool:
+    """Whether the state of all services, images and rendered files is known."""
+    pxe = context.store.pxe
+    if pxe.services is None or pxe.images is None or pxe.drift is None:
+        return False
+    return not (
+        pxe.problems
+        or pxe.images.problem
+        or pxe.drift.problem
+        or pxe.drift.counts.get(wire.DriftState.UNREADABLE)
+        or any(service.state is CheckState.UNKNOWN for service in pxe.services.services)
+    )
+
+
 def _are_images_served(context: Context) -> bool:
     """Whether the web server has every node's image. It may keep them elsewhere than in our directory."""
     checked = context.store.pxe.services

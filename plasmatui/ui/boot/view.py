@@ -20,6 +20,7 @@ from plasmatui.ui.boot.lines import (
     SERVICE_LINE,
     SOURCE_LINE,
     boot_view_sections,
+    is_fully_checked,
     parse_line_key,
     problem_summary_parts,
 )
@@ -205,7 +206,8 @@ class BootView(View):
             problem_parts = [(" events", "role-muted")]
         if self.app.size.width < NARROW_SCREEN_COLUMNS:  # the names of the views need the room
             problem_parts = problem_parts[:1]
-        return problem_parts or [(" The boot servers have no problems", "role-muted")]
+        summary = "have no problems" if is_fully_checked(self.context) else "are not fully checked"
+        return problem_parts or [(f" The boot servers {summary}", "role-muted")]
 
     def undo_last_narrowing(self) -> bool:
         """Cancel the reading of an image, or clear the filter."""
