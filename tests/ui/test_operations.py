@@ -440,3 +440,20 @@ async def test_a_small_screen_shows_the_log_of_a_failure_and_no_toast_covers_it(
         await ui.settle(lambda: "ctrl+n: all" in ui.text())
         assert log[-1] in ui.text()
         assert not ui.main.query_one("Toast").region.overlaps(ui.main.view.explanation_pane.region)
+
+
+async def test_the_late_answer_to_a_cancel_does_not_revive_the_operation(cockpit, no_guard) -> None:
+    record = OperationRecord(7, DrainOrder(), "anna", "", NOW, RUNNING, (NodeRecord("node01", RUNNING),), Pace())
+    made = FakeWorld()
+    made.operations = {7: record}
+
+    def end_at_once(*_: object) -> wire.OperationReply:
+        made.push(operations=(replace(record, state=OperationState.CANCELLED, end=NOW),))
+        return wire.OperationReply(record)
+
+    made.answers[wire.CancelOperation] = end_at_once
+    async with cockpit(made) as ui:
+        await ui.press("4", "K", "y")
+        await ui.settle(lambda: made.of(wire.CancelOperation))
+        await ui.settle()
+        assert not ui.context.store.running_operations

@@ -59,9 +59,7 @@ class OperationActions:
         assert isinstance(reply, wire.OperationReply)
         record = reply.operation
         self._main.context.started = record.number
-        known = self._main.context.store.operations.get(record.number)
-        if known is None or not known.state.ended:  # a push may have been faster than the answer
-            self._main.context.store.remember_operation(record)
+        self._remember_unless_ended(record)
         self._running_numbers.add(record.number)
         if isinstance(request, wire.StartOrder):
             self._main.clear_marks_after_start(request.nodes)
@@ -188,7 +186,12 @@ class OperationActions:
     async def _send_request(self, request: wire.RequestBody) -> None:
         reply = await self._main.context.link.ask(request)
         if isinstance(reply, wire.OperationReply):
-            self._main.context.store.remember_operation(reply.operation)
+            self._remember_unless_ended(reply.operation)
+
+    def _remember_unless_ended(self, record: OperationRecord) -> None:
+        known = self._main.context.store.operations.get(record.number)
+        if known is None or not known.state.ended:  # a push may have been faster than the answer
+            self._main.context.store.remember_operation(record)
 
     # Telling
 
