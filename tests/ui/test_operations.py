@@ -9,9 +9,11 @@ import msgspec
 import pytest
 from msgspec.structs import replace
 
+from plasmatui.client import EngineUnreachableError
 from plasmatui.model import wire
 from plasmatui.model.event import AuditLine
 from plasmatui.model.operation import (
+    BootOrder,
     DrainOrder,
     InstallOrder,
     NodeRecord,
@@ -457,3 +459,20 @@ async def test_the_late_answer_to_a_cancel_does_not_revive_the_operation(cockpit
         await ui.settle(lambda: made.of(wire.CancelOperation))
         await ui.settle()
         assert not ui.context.store.running_operations
+
+
+@pytest.mark.parametrize("nodes", [("node02",), ("node01", "node02")])
+async def test_a_retry_returns_from_the_background_with_the_same_nodes(cockpit, nodes) -> None:
+    def plan_is_gone(*_: object) -> wire.ReplyBody:
+        raise EngineUnreachableError("the plan is not needed here")
+
+    rows = (NodeRecord("node01", FAILED), NodeRecord("node02", FAILED))
+    made = FakeWorld()
+    made.operations = {7: OperationRecord(7, BootOrder(), "anna", "", NOW, FAILED, rows, Pace(), NOW + 9)}
+    made.answers[wire.AskPlan] = plan_is_gone
+    request = wire.PlanOrder(BootOrder(), nodes, retry=len(nodes) == 2)
+    async with cockpit(made) as ui:
+        made.push(pending=(wire.PendingPlan(1, request, "anna", NOW, retry_of=7, end=NOW),))
+        await ui.press("Q")
+        await ui.settle(lambda: isinstance(ui.dialog, RetryDialog))
+        assert (ui.dialog.targets, ui.dialog.shows_pending_plan) == (nodes, True)

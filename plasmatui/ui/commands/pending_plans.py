@@ -146,7 +146,7 @@ class PendingPlanActions:
         record = await context.link.load_operation(pending.retry_of) if pending.retry_of else None
         dialog: OrderDialog
         if record is not None:
-            dialog = RetryDialog(record, request.order)
+            dialog = RetryDialog(record, request.order, request.nodes)
         else:
             dialog = ActDialog(ORDERS[type(request.order)].act, request.nodes, context.hidden, request.order)
         dialog.resume_pending_plan(pending, is_own=is_own)
