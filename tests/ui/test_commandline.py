@@ -9,6 +9,9 @@ from rich.cells import cell_len
 from textual import events
 
 from plasmatui.model import wire
+from plasmatui.model.next_step import Run
+from plasmatui.model.node import PowerState
+from plasmatui.model.words import Power
 from plasmatui.ui.commands.actions import ACTIONS
 from plasmatui.ui.commands.command_line import CommandLine
 from plasmatui.ui.dialogs.finder import match_score
@@ -346,3 +349,14 @@ async def test_a_rotation_is_for_all_nodes_unless_some_are_marked(cockpit):
         CommandLine(ui.main).run("sshkeys rotate")
         await ui.settle()
         assert ui.dialog.targets == ("node01", "node02")
+
+
+@pytest.mark.parametrize("power", [Power.ON, Power.OFF])
+async def test_an_abandoned_rollback_leaves_no_warning_in_the_next_dialog(cockpit, power):
+    async with cockpit() as ui:
+        ui.world.change("node02", power=PowerState(power))
+        ui.main.node_actions.open_next_step(Run("rollback", ("node02",)), lambda: None, ("node02",))
+        await ui.settle()
+        await ui.press("escape")
+        await command(ui, "drain node05")
+        assert (ui.act, "you have not selected" in ui.text()) == ("drain", False)

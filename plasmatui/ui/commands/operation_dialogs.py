@@ -51,6 +51,7 @@ class OperationDialogOpener:
     def open_dialog(self, act: str, targets: tuple[str, ...], order: BaseOrder | None = None) -> None:
         """Open the dialog of an action. `order` contains preset values."""
         if act == "rollback" and order is None and (why := self._why_generations_unavailable(targets)):
+            self._main.context.forget_next_step()
             self._main.last_refusal_at = monotonic()
             self._main.show_toast(why, "warning")
         elif act == "rollback" and order is None and targets:
@@ -92,6 +93,8 @@ class OperationDialogOpener:
             if number is not None:
                 # An update reboots where the kernel differs, so its rollback does, too.
                 self._open_with_proposal("rollback", targets, RollbackOrder(int(number), reboot=True))
+            else:
+                self._main.context.forget_next_step()
 
         self._main.app.push_screen(GenerationsDialog(targets), picked)
 
