@@ -501,12 +501,15 @@ _RENAMED = {
     """,
     ("importing", "importing"): """
         accounting=address_accounting cards=nics forms=formats into=into_inventory join=merge_entries sizes=size_limits
-        unwritten=dropped_addresses words=title_words
+        unwritten=dropped_addresses words=title_words includes=unread_includes
     """,
     ("importing.tables", "importing.tables"): "tables=text_tables",
     ("importing.tools", "importing.tools"): "clusters=cluster_managers commands=shell_scripts",
     ("knowledge", "knowledge"): "literals=required_substrings suspicion=line_suspicion words=pattern_index",
-    ("offline", "offline"): "places=search_targets records=journal_reader",
+    ("offline", "offline"): """
+        places=search_targets records=journal_reader logs=boots_from_files
+        host_keys=host_keys_check
+    """,
     ("pxe.builtin", "pxe.builtin"): """
         assessment=network_assessment child=dnsmasq_process holders=lease_holders lookout=survey_scheduler
         lost_cards=lost_macs observed=router_assigned_addresses requests=dhcp_eavesdropping survey=network_survey
@@ -517,7 +520,7 @@ _RENAMED = {
         nix=nix_values
     """,
     ("pxe.service", "pxe.service"): """
-        answers=boot_source bmc_cards=bmc_listeners complaints=error_reporter documents=lenient_json
+        ranges=http_ranges answers=boot_source bmc_cards=bmc_listeners complaints=error_reporter documents=lenient_json
         folder=store_file_cache machines=inventory_source meters=metrics newcomers=mac_learning
         notices=directory_watcher once=install_once pending=install_decision second_cards=secondary_nics
         sources=data_directory

@@ -127,7 +127,7 @@ def _read_installation(file: BundleFile, node: str, names: Sequence[str]) -> _In
 def _boot_with_installation(boot: BootTimeline, installation: _InstallationOutput, file_name: str) -> BootTimeline:
     """Return a boot with the installation that ran in it."""
     state = installation.parser.state
-    finding = _finding_of_output(installation, file_name)
+    finding = _installation_failure_finding(installation, file_name)
     finished = installation.has_finished and finding is None
     has_succeeded = state.done and finished
     failed_stage = None if finding is None else Stage.BOOTLOADER if state.done else state.stage
@@ -149,7 +149,7 @@ def _boot_with_installation(boot: BootTimeline, installation: _InstallationOutpu
     ]
     reached = max((s for s in (boot.reached, *done) if s is not None), key=_INDEX_BY_STAGE.__getitem__, default=None)
     shown = finding or (
-        None if finished or boot.findings else _finding_of_output(installation, file_name, unfinished=True)
+        None if finished or boot.findings else _installation_failure_finding(installation, file_name, unfinished=True)
     )
     findings = (*boot.findings, shown) if shown is not None else boot.findings
     return msgspec.structs.replace(
@@ -170,7 +170,7 @@ def _boot_outcome(boot: BootTimeline, done: bool, finding: Finding | None) -> st
     return boot.outcome
 
 
-def _finding_of_output(
+def _installation_failure_finding(
     installation: _InstallationOutput, file_name: str, *, unfinished: bool = False
 ) -> Finding | None:
     """Return the finding that explains why an installation failed, or None if it may continue or was successful.

@@ -165,7 +165,7 @@ def _tour_nodes(path: Path, settings: Settings) -> tuple[str, ...]:
 
 
 def _command_prefix(path: Path, settings: Settings) -> tuple[str, ...]:
-    """Return the beginning of a command line for this rack that works in any directory."""
+    """Return `plasmatui` with the options that select this inventory from any directory."""
     if settings.sim is not None:
         return ("plasmatui", "--sim", str(settings.sim))
     if path in global_inventory_paths() and settings.is_default_inventory:

@@ -57,7 +57,7 @@ def replay(
     in directories or archives. Without a FILE, or with "-", it reads standard input, such as a pasted console. Needs no
     engine and no inventory. With `-i`, machines have the names of the inventory.
     """
-    from plasmatui.offline.logs import read_boots_from_files
+    from plasmatui.offline.boots_from_files import read_boots_from_files
     from plasmatui.watch.bundle.bundle import BundleError
     from plasmatui.watch.bundle.cache import NO_CACHE, user_replay_cache
 

@@ -161,7 +161,7 @@ def _bond_units(node: Node, links: Links) -> tuple[NetworkdSettings, NetworkdSet
 
 
 def _uplink_mac(node: Node, links: Links) -> str:
-    """Return the MAC of a NIC of the interface with the production network, tagged or not."""
+    """Return the MAC of the NIC that carries the production network, or of its bond's first NIC."""
     return links.bond.cards[0] if links.bond is not None else node.macs[min(1, len(node.macs) - 1)]
 
 

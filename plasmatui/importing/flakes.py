@@ -328,7 +328,7 @@ class _FlakeReader:
 
         Return why its address is not known, or "".
         """
-        ways = hives.functions_without_nixpkgs(host.name)
+        ways = hives.deployment_readers_without_nixpkgs(host.name)
         options: dict[str, Any] = dict.fromkeys(_SYSTEM_OPTIONS)
         why = ""
         for select in ways if host.options else (hives.node_config_function(host.name), *ways):

@@ -13,7 +13,6 @@ from typing import Final
 from plasmatui.importing import address_accounting, records
 from plasmatui.importing.documents import ScalarValue
 from plasmatui.importing.files import SourceFile, read_source
-from plasmatui.importing.includes import describe_unread_includes
 from plasmatui.importing.machine import AddressOccurrence, ImportNotes, ListedMachine, UnreadableListError
 from plasmatui.importing.ranges import RangeLimitError, shared_range_limits
 from plasmatui.importing.tables import html, layout, ods, rows, text_tables, xlsx
@@ -34,6 +33,7 @@ from plasmatui.importing.tools import (
     terraform,
     xcat,
 )
+from plasmatui.importing.unread_includes import describe_unread_includes
 from plasmatui.importing.workbooks import read_workbook
 from plasmatui.text import shown
 

@@ -97,7 +97,7 @@ def node_config_function(name: str) -> str:
     return _make_nix_function(name, _FULL_EVALUATION_NIX)
 
 
-def functions_without_nixpkgs(name: str) -> list[str]:
+def deployment_readers_without_nixpkgs(name: str) -> list[str]:
     """Return Nix functions for those options of `deployment` that need neither nixpkgs nor other options.
 
     The first function follows `imports`; the first two offer the hive's special arguments and a few functions of `lib`.

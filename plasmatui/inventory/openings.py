@@ -137,8 +137,8 @@ class Openings:
         if inventory.render.management_hosts:
             return inventory.render.management_hosts
         if inventory.pxe.server is not None:
-            return self._as_single_hosts([inventory.pxe.server, *self._observed_hosts])
-        return [*self._networks_named("management", "provisioning"), *self._as_single_hosts(self._observed_hosts)]
+            return self._host_networks_in_site([inventory.pxe.server, *self._observed_hosts])
+        return [*self._networks_named("management", "provisioning"), *self._host_networks_in_site(self._observed_hosts)]
 
     def _sources_of(self, node: Node) -> Iterator[IPv4Network]:
         """Yield the network in which a node's services are addressed, and its addresses in further networks."""
@@ -153,7 +153,7 @@ class Openings:
         candidates = (network for address in (*own, *further) for network in self._all_networks if address in network)
         if (network := next(candidates, None)) is not None:
             yield network
-        yield from self._as_single_hosts(further)
+        yield from self._host_networks_in_site(further)
         if self._counts_ssh_addresses:
             yield from self._ssh_sources_of(node.name)
 
@@ -168,12 +168,12 @@ class Openings:
             return []
         return [
             network for network in self._networks_named("production") if address in network
-        ] or self._as_single_hosts([address])
+        ] or self._host_networks_in_site([address])
 
     def _networks_named(self, *names: str) -> list[IPv4Network]:
         return [network.cidr for name, network in self._inventory.networks.items() if name in names]
 
-    def _as_single_hosts(self, addresses: Iterable[IPv4Address]) -> list[IPv4Network]:
+    def _host_networks_in_site(self, addresses: Iterable[IPv4Address]) -> list[IPv4Network]:
         return [IPv4Network(each) for each in addresses if self.is_in_networks(each)]
 
     def _without_overlaps(self, sources: Iterable[IPv4Network]) -> Sources:

@@ -95,7 +95,7 @@ def stray(paths: EnginePaths) -> Holder | None:
         try:
             if process.stat().st_uid != os.getuid() or b"\0engine\0run\0" not in (process / "cmdline").read_bytes():
                 continue
-            lock = _find_locked_file(process, f"{paths.key}.lock")
+            lock = _file_locked_by_process(process, f"{paths.key}.lock")
         except OSError:  # it has ended
             continue
         if lock is not None:
@@ -117,7 +117,7 @@ def runs_already(other: Holder, lock: Path) -> str:
     )
 
 
-def _find_locked_file(process: Path, name: str) -> Path | None:
+def _file_locked_by_process(process: Path, name: str) -> Path | None:
     """Return the file called `name` that a process has locked (proc_pid_fdinfo(5))."""
     for handle in os.listdir(process / "fd"):
         path = os.readlink(process / "fd" / handle)

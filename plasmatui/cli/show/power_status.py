@@ -95,7 +95,7 @@ _decode_message = msgspec.msgpack.Decoder(_WireMessage).decode
 
 
 def print_power_status_quickly(settings: Settings, node_set: str, as_json: bool) -> int | None:
-    """Print the answer and return the exit code. Return None, with nothing printed, if the ordinary command has to."""
+    """Print `power status` by a fast path and return the exit code, or None to leave it to the full command."""
     live = LiveLine()
     try:
         paths = engine_paths(settings.inventory_path_for_engine())

@@ -39,7 +39,7 @@ def check(settings: Settings, online: bool, only: tuple[str, ...], dhcp_probe: s
     from plasmatui.flake.user_modules import UNUSED_MODULES_CHECK
     from plasmatui.inventory.report import check as check_file
     from plasmatui.offline.console_password import CONSOLE_PASSWORD_CHECK
-    from plasmatui.offline.host_keys import HOST_KEYS_CHECK
+    from plasmatui.offline.host_keys_check import HOST_KEYS_CHECK
     from plasmatui.pxe.render.lint import RENDERABLE_CHECK
     from plasmatui.watch.console.own_findings import read_own_findings
 

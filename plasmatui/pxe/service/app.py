@@ -43,6 +43,7 @@ from plasmatui.pxe.service.boot_source import (
 from plasmatui.pxe.service.butane import ButaneConverter, ButaneError
 from plasmatui.pxe.service.error_reporter import RequestErrorReporter
 from plasmatui.pxe.service.files import FileResponse, ServedDirectory, not_found
+from plasmatui.pxe.service.http_ranges import CacheValidators, plan_response
 from plasmatui.pxe.service.install_decision import boots_from_disk_since
 from plasmatui.pxe.service.install_once import INSTALLED, InstallStateStore, StateFileError
 from plasmatui.pxe.service.installations import InstallerEndpoints
@@ -53,7 +54,6 @@ from plasmatui.pxe.service.metrics import BootServiceMetrics
 from plasmatui.pxe.service.neighbours import local_boot_server_states
 from plasmatui.pxe.service.peers import client_address, server_address
 from plasmatui.pxe.service.query import BootQuery, make_query, parse_query
-from plasmatui.pxe.service.ranges import CacheValidators, plan_response
 from plasmatui.pxe.service.scripts import grub_menu, pixiecore_json
 
 _HOST_HEADER_RE: Final = re.compile(r"[A-Za-z0-9_.:\[\]-]{1,255}")

@@ -18,7 +18,7 @@ from starlette.responses import PlainTextResponse, Response
 from starlette.types import Receive, Scope, Send
 
 from plasmatui.pxe.service.exchange import ClientConnection, SentByKernel, wait_until_received
-from plasmatui.pxe.service.ranges import CacheValidators, ResponsePlan, plan_response
+from plasmatui.pxe.service.http_ranges import CacheValidators, ResponsePlan, plan_response
 
 READ_CHUNK_BYTES: Final = 256 * 1024
 SENDFILE_CHUNK_BYTES: Final = 4 << 20

@@ -23,7 +23,7 @@ from plasmatui.pxe.service.inventory_source import InventorySource
 from plasmatui.pxe.service.peers import client_address
 from plasmatui.pxe.service.query import BootQuery
 
-OFFER_POLL_INTERVAL: Final = 0.25
+INSTALLER_OFFER_POLL_INTERVAL: Final = 0.25
 MAX_REPORT_BYTES: Final = 65536
 REPORT_TIMEOUT: Final = 30.0
 
@@ -65,7 +65,7 @@ class InstallerEndpoints:
             if time.time() - requested_at >= REQUEST_HOLD_SECONDS:
                 again = f"echo {node.name} waits for its operation\nchain --replace /{WAITING_SCRIPT}?mac={query.mac}"
                 return PlainTextResponse(f"#!ipxe\n{again}\n", headers=_NO_STORE_HEADERS)
-            await asyncio.sleep(OFFER_POLL_INTERVAL)
+            await asyncio.sleep(INSTALLER_OFFER_POLL_INTERVAL)
 
         def may_take_script(offer: InstallerOffer) -> bool:
             return is_this_request(offer) and offer.phase is OfferPhase.RELEASED

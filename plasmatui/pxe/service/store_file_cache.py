@@ -79,7 +79,7 @@ class StoreFolder(Generic[T]):
         self._needs_scan = True
 
     async def refresh(self) -> bool:
-        """Read edits that were made before this call. Costs one system call if there were none."""
+        """Rescan the folder if its files have changed."""
         if self._watcher.has_changed():
             self._needs_scan = True
         if not self._needs_scan and not self._lock.locked():

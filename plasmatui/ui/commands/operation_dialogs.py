@@ -33,7 +33,7 @@ _NO_SYSTEM_REASON_BY_CONDITION = {Condition.OFF: "the power is off", Condition.R
 
 
 def required_argument_of(act: Act) -> str:
-    """Return the required value of an operation that its dialog does not offer."""
+    """Return the placeholder of a required option that the dialog cannot set, or ""."""
     (first, *others) = orders_of(act)
     needed = [each.options[0] for each in settings(first) if each.usual is msgspec.NODEFAULT and not others]
     return next((option.value for option in needed if not option.keys), "")

@@ -128,7 +128,7 @@ class GenerationsDialog(LineKeyListDialog):
         return [each for found in self.generations_by_node.values() for each in found if each.number == number]
 
     def _worst_mark_part(self, number: int) -> TextPart:
-        """Return the worst mark that a generation has on any node, with the number of nodes unless all have it."""
+        """Return a styled label with a generation's worst mark on any node, and on how many if not on all."""
         marks = [each.mark for each in self._generations_with_number(number)]
         mark = next((each for each in _GLYPH_AND_STYLE_BY_MARK if each in marks), None)
         if mark is None:

@@ -136,9 +136,7 @@ class CellLayout(msgspec.Struct, frozen=True):
 class _CandidateLayout(msgspec.Struct, frozen=True):
     """A layout to try, with `per_row` cells in a row of a group.
 
-    It has `blocks` groups side by side, and `gap` blank lines between groups. `lead`: the columns before the first
-    cell. `spacing`: those between two cells.
-
+    It has `blocks` groups side by side, and `gap` blank lines between groups.
     `lead`: the columns before the first cell. `spacing`: those between two cells.
     """
 
@@ -156,7 +154,7 @@ class _CandidateLayout(msgspec.Struct, frozen=True):
 
     @property
     def group_width(self) -> int:
-        """Return the width of a group."""
+        """Return the width in terminal columns of one group of node cells."""
         return self.x_of_column(self.per_row - 1) + self.cell + 1
 
     def group_height(self, node_count: int) -> int:

@@ -84,7 +84,7 @@ def load_recordings(
             if file.format == "console":
                 recording = _read_console_recording(file, warn, rules)
             else:
-                from_worker = _receive_recording(file, reference_time, warn, progress, pieces)
+                from_worker = _collect_recording_from_worker(file, reference_time, warn, progress, pieces)
                 recording = from_worker or ParsedRecording(
                     file, _read_log_signals(file, reference_time, warn, progress, progress.show, cache)
                 )
@@ -172,7 +172,7 @@ def _read_log_and_send(file: BundleFile, progress: ReadProgress, cache: ReplayCa
     send(encode(_WorkerMessage(warnings=warnings)))
 
 
-def _receive_recording(
+def _collect_recording_from_worker(
     file: BundleFile,
     reference_time: float | None,
     warn: WarningCallback,

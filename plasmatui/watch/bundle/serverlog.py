@@ -135,7 +135,7 @@ class _LogPosition(msgspec.Struct):
     parser: bytes = b""
 
 
-_POSITION_DECODER: Final = msgspec.msgpack.Decoder(_LogPosition)
+_LOG_POSITION_DECODER: Final = msgspec.msgpack.Decoder(_LogPosition)
 _SIGNALS_DECODER: Final = msgspec.msgpack.Decoder(list[Signal])
 
 
@@ -311,7 +311,7 @@ def _load_from_cache(file: BundleFile, cache: ReplayCache) -> tuple[_LogPosition
     """Return how far an earlier run read this file, and the signals that it found. Raises CacheMissError."""
     pieces = cache.read(_cache_key(file))
     try:
-        position = _POSITION_DECODER.decode(next(pieces, b""))
+        position = _LOG_POSITION_DECODER.decode(next(pieces, b""))
         info = file.path.stat()
         grown = info.st_size > position.size and position.offset > 0
         same = info.st_size == position.size and info.st_mtime_ns == position.written

@@ -119,7 +119,7 @@ class BootCase:
     last_login: Identity | None = None
 
     def last_order_of(self, *kinds: SignalKind) -> int:
-        """Return the order of the last signal of these kinds, -1 if there is none."""
+        """Return the sequence number of the last signal of these kinds, or -1."""
         return max((group.last_order for group in self.stages.facts.groups_of(*kinds)), default=-1)
 
     def ranked_suspects(self, *, only_recent: bool = False) -> list[Signal]:

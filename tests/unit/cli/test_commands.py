@@ -9,21 +9,17 @@ import signal
 import socket
 import subprocess
 from pathlib import Path
+from types import SimpleNamespace
 from unittest.mock import Mock
 
 import pytest
 
 from plasmatui.cli.engine_link import EngineStateWatcher
-from types import SimpleNamespace
-
-import pytest
-
 from plasmatui.cli.orders.run_operation import _print_detached
 from plasmatui.cli.output import collate_results
-from plasmatui.client.errors import EngineUnreachableError
-from plasmatui.cli.show import health
 from plasmatui.cli.settings import Settings
 from plasmatui.cli.show import health, power_status
+from plasmatui.client.errors import EngineUnreachableError
 from plasmatui.model import wire
 from plasmatui.model.bmc import BootDevice, Device, FruField, SelEntry, SensorReading
 from plasmatui.model.findings import FINDINGS
@@ -31,8 +27,7 @@ from plasmatui.model.health import NodeServices, NodeSystem, ServiceState
 from plasmatui.model.node import Finding, NodeState, PowerState, StageState
 from plasmatui.model.operation import BootDeviceOrder, NodeRecord, PowerOrder
 from plasmatui.model.system import Generation
-from plasmatui.model.words import OperationState, Power, PowerAction, Stage
-from plasmatui.model.words import Health, Power, PowerAction, Stage
+from plasmatui.model.words import Health, OperationState, Power, PowerAction, Stage
 from plasmatui.paths import engine_paths
 from tests.unit.cli.conftest import Cli
 from tests.unit.cli.program import command, environment

@@ -40,7 +40,7 @@ class Service:
 
 @pytest.fixture
 def service(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Service:
-    monkeypatch.setattr(installations, "OFFER_POLL_INTERVAL", 0.01)
+    monkeypatch.setattr(installations, "INSTALLER_OFFER_POLL_INTERVAL", 0.01)
     monkeypatch.setattr(inventory_source, "mac_of_address", lambda _: None)
     return Service(tmp_path)
 

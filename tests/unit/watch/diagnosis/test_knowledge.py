@@ -8,7 +8,7 @@ import pytest
 
 from plasmatui.knowledge.line_suspicion import alarm_weight, all_cause_kinds, cause_kind_of
 from plasmatui.model.catalogue import entries
-from plasmatui.offline.logs import read_boots_from_files
+from plasmatui.offline.boots_from_files import read_boots_from_files
 from plasmatui.watch.console.reader import SYSTEM_LINE_RE, ConsoleReader
 from plasmatui.watch.console.rule import SYSTEM_PHASES, ConsolePhase
 from plasmatui.watch.console.rulebook import as_string_tuple, shipped_rules

@@ -6,7 +6,7 @@ from pathlib import Path
 import pytest
 
 from plasmatui.model.words import Severity
-from plasmatui.offline.logs import read_boots_from_files
+from plasmatui.offline.boots_from_files import read_boots_from_files
 
 IPXE = "iPXE initialising devices...ok\nnet0: 192.0.2.7/255.255.255.0\nhttp://192.0.2.1/boot.ipxe... ok\n"
 KERNEL = f"{IPXE}http://192.0.2.1/bzImage... ok\n"

@@ -12,8 +12,8 @@ import pytest
 
 from plasmatui.cli.main import run
 from plasmatui.model.boot import BootTimeline
-from plasmatui.offline import logs as examining
-from plasmatui.offline.logs import read_boots_from_files
+from plasmatui.offline import boots_from_files as examining
+from plasmatui.offline.boots_from_files import read_boots_from_files
 from plasmatui.watch.bundle import cache as caching
 from plasmatui.watch.bundle import recordings, serverlog
 from plasmatui.watch.bundle.bundle import read_bundle

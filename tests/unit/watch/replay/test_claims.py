@@ -9,7 +9,7 @@ import pytest
 
 from plasmatui.cli.main import run
 from plasmatui.inventory.redact import Redactor
-from plasmatui.offline.logs import read_boots_from_files
+from plasmatui.offline.boots_from_files import read_boots_from_files
 from plasmatui.watch.console.rulebook import shipped_rules
 
 SYSTEM = "[    0.000000] Linux version 6.6.1\n[    1.300000] Run /init as init process\n"

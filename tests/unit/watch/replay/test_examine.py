@@ -13,7 +13,7 @@ import pytest
 
 from plasmatui.cli.main import run
 from plasmatui.model.boot import BootTimeline
-from plasmatui.offline.logs import read_boots_from_files
+from plasmatui.offline.boots_from_files import read_boots_from_files
 from plasmatui.watch.bundle.bundle import BundleError
 from plasmatui.watch.identity import NodeIdentity
 

@@ -9,7 +9,7 @@ from pathlib import Path
 
 import pytest
 
-from plasmatui.offline.logs import read_boots_from_files
+from plasmatui.offline.boots_from_files import read_boots_from_files
 from plasmatui.watch.identity import NodeIdentity
 
 BUNDLES = Path(__file__).parents[3] / "data" / "bundles"
