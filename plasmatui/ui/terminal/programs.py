@@ -27,10 +27,14 @@ async def run_in_terminal(app: PacedApp[Any], argv: Sequence[str], warning: str 
         OSError: the program cannot be started.
     """
     with _lend_terminal(app):
-        if warning:
-            os.write(1, f"{clean_line(warning)}\n".encode())
-        process = await asyncio.create_subprocess_exec(*argv)
-        return await process.wait()
+        try:
+            if warning:
+                os.write(1, f"{clean_line(warning)}\n".encode())
+            process = await asyncio.create_subprocess_exec(*argv)
+            return await process.wait()
+        except OSError as error:
+            failure = error  # Textual does not take the terminal back after an exception
+    raise failure
 
 
 def suspend_to_shell(app: PacedApp[Any]) -> None:
