@@ -186,7 +186,10 @@ def test_signal_restores_the_terminal(quiet: Site, number: signal.Signals) -> No
 
 
 def test_an_exit_that_takes_too_long_is_forced_and_restores_the_terminal(quiet: Site) -> None:
-    impatient = "from plasmatui.ui.terminal import hangup; hangup.PATIENCE = 0.0; from plasmatui.__main__ import main"
+    impatient = (
+        "from plasmatui.ui.terminal import hangup; hangup.ORDERLY_EXIT_TIMEOUT = 0.0; "
+        "from plasmatui.__main__ import main"
+    )
     screen = quiet.screen(program=f"import sys; sys.argv[1:] = ['-i', {str(quiet.inventory)!r}]; {impatient}; main()")
     screen.see("node02")
     os.kill(screen.pid, signal.SIGTERM)

@@ -63,7 +63,10 @@ def _restore_terminal_and_exit(code: int, attributes: list[Any] | None) -> None:
         terminal = os.dup(2)
         os.dup2(os.open(os.devnull, os.O_WRONLY), 2)  # else the writer's next frame could follow
         os.set_blocking(terminal, False)
-        os.write(terminal, _RESET_TERMINAL_SEQUENCE)
+        try:
+            os.write(terminal, _RESET_TERMINAL_SEQUENCE)
+        finally:
+            os.set_blocking(terminal, True)  # the shell and its next programs share this flag
     if attributes is not None:
         with contextlib.suppress(termios.error, OSError):
             termios.tcsetattr(0, termios.TCSANOW, attributes)
