@@ -19,6 +19,8 @@ from tests.ui.fake import FakeWorld
         ("emacsclient -t", ["emacsclient", "-t", "+7", "/i.yaml"]),
         ("/usr/bin/hx", ["/usr/bin/hx", "/i.yaml:7"]),
         ("code", ["code", "-gw", "/i.yaml:7"]),
+        ("code --wait", ["code", "--wait", "-g", "/i.yaml:7"]),
+        ("zed --wait", ["zed", "--wait", "/i.yaml:7"]),
     ],
 )
 def test_editors(command: str, argv: list[str], monkeypatch: pytest.MonkeyPatch) -> None:

@@ -37,6 +37,8 @@ def editor_argv(path: Path | None = None, line: int = 1) -> list[str]:
     argv += [_WAIT_OPTION_BY_EDITOR[name]] if name in _WAIT_OPTION_BY_EDITOR and not argv[1:] else []
     if path is None:
         return argv
+    if name in ("code", "code-insiders", "codium") and {"-g", "-gw", "--goto"}.isdisjoint(argv):
+        argv.append("-g")  # else it takes FILE:LINE for the name of a new file
     if name in _FILE_COLON_LINE_EDITORS:
         return [*argv, f"{path}:{line}"]
     return [*argv, *([f"+{line}"] if line > 1 else []), str(path)]
