@@ -12,7 +12,7 @@ from plasmatui.model.words import Lifecycle
 from plasmatui.paths import state_root
 from plasmatui.ui import themes
 from plasmatui.ui.dialogs.menu import MenuDialog, MenuItem
-from plasmatui.ui.terminal.toasts import toasts_to_evict
+from plasmatui.ui.terminal.toasts import HeldToasts, toasts_to_evict
 from tests.ui.fake import FakeWorld
 
 
@@ -121,6 +121,16 @@ def test_toasts_leave_most_of_the_screen_in_sight() -> None:
     assert [each.message for each in toasts_to_evict(shown, 24)] == ["1", "3", "2", "0"]
     assert [each.message for each in toasts_to_evict(shown, 40)] == ["1"]
     assert toasts_to_evict(shown, 60) == []
+
+
+@pytest.mark.parametrize(("first", "left"), [("error", "first"), ("information", "second")])
+def test_the_most_important_held_toast_is_shown_after_a_dialog(first: str, left: str) -> None:
+    shown, held = Notifications(), HeldToasts()
+    for toast in (Notification("first", severity=first), Notification("second")):
+        shown.add(toast)
+        held.hold(shown)
+    held.release(shown, 24)
+    assert [each.message for each in shown] == [left]
 
 
 async def test_a_problem_leads_to_its_log_lines_and_back(cockpit) -> None:

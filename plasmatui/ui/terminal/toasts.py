@@ -46,7 +46,7 @@ class HeldToasts:
     def release(self, toasts: Notifications, height: int) -> None:
         """Show the waiting toasts, the most important ones if there are too many."""
         held, self._held = self._held, []
-        for each, left in held:
+        for each, left in sorted(held, key=lambda pair: _RANK_BY_SEVERITY[pair[0].severity]):
             for old in toasts_to_evict(toasts, height):
                 del toasts[old]
             toasts.add(replace(each, timeout=left, raised_at=time(), identity=str(uuid4())))
