@@ -230,3 +230,24 @@ async def test_a_log_that_stands_still_shows_nothing_later_than_the_moment(cockp
         await ui.pilot.pause(0.5)
         shown = [int(number) for number in re.findall(r"number (\d+)\.", ui.text())]
         assert max(shown) <= 900
+
+
+async def test_now_wins_over_a_moment_that_is_still_loading(cockpit, world, monkeypatch) -> None:
+    async with cockpit(world) as ui:
+        ask, asked, answered = ui.context.link.ask, asyncio.Event(), asyncio.Event()
+
+        async def slow(request):
+            if isinstance(request, wire.AskPast):
+                asked.set()
+                await answered.wait()
+            return await ask(request)
+
+        monkeypatch.setattr(ui.context.link, "ask", slow)
+        ui.main.time_travel.go_to_time(NOW - 720)
+        await asked.wait()
+        ui.main.time_travel.go_to_present()
+        answered.set()
+        await ui.settle()
+        assert ui.context.store.past is None
+        ui.main.time_travel.go_to_time(NOW - 720)
+        await at(ui, "22:01:20")

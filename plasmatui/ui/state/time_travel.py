@@ -59,6 +59,9 @@ class TimeTravel:
     def go_to_present(self) -> None:
         """Return to the present."""
         self._next_request, self._target_time = None, 0.0
+        if self._worker is not None:  # its answer would show the past again
+            self._worker.cancel()
+            self._worker = None
         if self._main.context.store.shown_past_time:
             self._main.spawn(self._load_present(), "present")
 
