@@ -251,3 +251,22 @@ async def test_now_wins_over_a_moment_that_is_still_loading(cockpit, world, monk
         assert ui.context.store.past is None
         ui.main.time_travel.go_to_time(NOW - 720)
         await at(ui, "22:01:20")
+
+
+async def test_a_change_right_behind_a_snapshot_is_kept(cockpit, world) -> None:
+    def snapshot_between_changes(*_) -> wire.Snapshot:
+        world.change("node01", power=PowerState(Power.OFF, NOW))
+        world.change("node02", power=PowerState(Power.OFF, NOW))
+        world.states["node02"] = NodeState("node02", PowerState(Power.ON, NOW))
+        snapshot = wire.Snapshot(world.seq, world.nodes, tuple(world.states.values()), (), ())
+        world.change("node01", power=PowerState(Power.ON, NOW))  # read before the asking task runs again
+        return snapshot
+
+    world.answers[wire.Watch] = snapshot_between_changes
+    async with cockpit(world) as ui:
+        store = ui.context.store
+        assert [store.state_of(name).power.value for name in ("node01", "node02")] == [Power.ON] * 2
+        store.show_past(past(world, NOW - 720))
+        ui.main.time_travel.go_to_present()
+        await ui.settle(lambda: store.past is None)
+        assert [store.state_of(name).power.value for name in ("node01", "node02")] == [Power.ON] * 2

@@ -100,6 +100,25 @@ class EngineLink:
                 self.store.remember_operation(record)
         return self.store.operations.get(number)
 
+    async def load_snapshot(self, *, leaves_past: bool = False) -> None:
+        """Replace the store's data with the engine's current state. Raises: as `ask`."""
+        engine = self._require_engine()
+        # Changes that were sent after the answer can arrive before this task runs again.
+        held: list[wire.Changes] = []
+        engine.on_changes = held.append
+        try:
+            reply = await engine.ask(wire.Watch(summaries=True))
+        finally:
+            if engine is self._engine:
+                engine.on_changes = self.store.apply_changes
+        assert isinstance(reply, wire.Snapshot)
+        if leaves_past:
+            self.store.return_to_present()
+        self.store.load_snapshot(reply)
+        for changes in held:
+            if changes.seq > reply.seq:
+                self.store.apply_changes(changes)
+
     async def _run_one_connection(self) -> str | None:
         """Run one connection to its end. Return None if it was established, else the reason why not."""
         should_start, self._should_start_engine = self._should_start_engine, False
@@ -111,7 +130,7 @@ class EngineLink:
                 with contextlib.suppress(EngineError):  # the periodic readings remain
                     await engine.ask(wire.LookSystems(in_background=True))  # a new engine would wait a minute
                 await self._fetch_activity(engine)
-                reply = await engine.ask(wire.Watch(summaries=True))
+                await self.load_snapshot()
         except (EngineUnreachableError, EngineError, UnsafeDirectoryError, OSError, TimeoutError) as error:
             await self._disconnect()
             why = str(error) or "the engine is not responding"
@@ -119,8 +138,6 @@ class EngineLink:
                 self._start_failure_reason = why
             return self._start_failure_reason or why  # a missing engine later has the same cause
         self._start_failure_reason = ""
-        assert isinstance(reply, wire.Snapshot)
-        self.store.load_snapshot(reply)
         if self.on_online is not None:
             self.on_online()
         heartbeat = start_supervised(BackgroundJob("heartbeat"), lambda: self._run_heartbeat(engine))

@@ -114,12 +114,8 @@ class TimeTravel:
         if not context.store.shown_past_time:
             return
         try:
-            reply = await context.link.ask(wire.Watch(summaries=True))
+            await context.link.load_snapshot(leaves_past=True)
         except EngineUnreachableError:
             context.store.return_to_present()  # keep the last data and mark it as outdated
-        else:
-            assert isinstance(reply, wire.Snapshot)
-            context.store.return_to_present()
-            context.store.load_snapshot(reply)
         context.hub.reload_all()
         self._main.refresh_bars()
