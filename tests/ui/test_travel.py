@@ -15,6 +15,7 @@ from plasmatui.model.event import EventLine
 from plasmatui.model.node import NodeState, PowerState
 from plasmatui.model.words import Power, Stage
 from plasmatui.ui.commands.actions import ACTIONS
+from plasmatui.ui.state.store import EngineStateStore
 from tests.ui.fake import NOW, FakeWorld
 
 
@@ -270,3 +271,12 @@ async def test_a_change_right_behind_a_snapshot_is_kept(cockpit, world) -> None:
         ui.main.time_travel.go_to_present()
         await ui.settle(lambda: store.past is None)
         assert [store.state_of(name).power.value for name in ("node01", "node02")] == [Power.ON] * 2
+
+
+def test_a_notice_that_ended_during_a_visit_to_the_past_is_gone(world) -> None:
+    store = EngineStateStore()
+    for notices in (("the journal is behind",), ()):
+        store.show_past(past(world, NOW - 720))
+        store.return_to_present()
+        store.load_snapshot(wire.Snapshot(1, world.nodes, (), (), (), notices))
+        assert store.notices == notices

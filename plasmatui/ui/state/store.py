@@ -233,8 +233,7 @@ class EngineStateStore(msgspec.Struct, eq=False):
         self.states = {state.name: state for state in snapshot.states if state.name in self.nodes}
         self.operations = {record.number: record for record in snapshot.operations}
         self.events = deque(sorted(snapshot.events, key=lambda line: line.number), maxlen=MAX_EVENTS)
-        if snapshot.notices:
-            self._engine_notices = snapshot.notices
+        self._engine_notices = snapshot.notices
         self.sources = {source.name: source for source in snapshot.sources}
         self.unknown = snapshot.unknown
         self.clients, self.failed, self.pending = snapshot.clients, snapshot.failed, snapshot.pending
