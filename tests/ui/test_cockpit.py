@@ -189,6 +189,9 @@ async def test_the_console_is_that_of_the_selected_node_and_counts_the_lively_ot
         ((voters(3), voters(2)), "▲ quorum 2/3, none to spare"),
         ((voters(2), voters(1)), "✗ quorum lost 1/3"),
         ((voters(3), GroupState("flaredb")), "? quorum unknown"),
+        ((GroupState("flaredb", voters=3, needed=2, down=1),), "? quorum unknown"),
+        ((GroupState("flaredb", voters=3, needed=2, down=3),), "✗ quorum lost 0/3"),
+        ((voters(2), GroupState("flaredb", voters=3, needed=2, down=2)), "✗ quorum lost 0/3"),
     ],
 )
 def test_the_top_bar_has_the_worst_margin(groups: tuple[GroupState, ...], words: str) -> None:

@@ -118,7 +118,7 @@ def quorum_parts(glyph: Glyphs, groups: Sequence[GroupState]) -> list[TextPart]:
     """Return the quorum status of the raft group with the smallest margin, whatever the reason for missing voters."""
     if not groups:
         return []
-    known = [group for group in groups if group.readable and group.voters]
+    known = [group for group in groups if group.lost or (group.readable and group.voters)]
     worst = min(known, key=lambda group: (not group.lost, not group.at_risk, group.margin), default=None)
     counts = f"{worst.healthy}/{worst.voters}" if worst is not None else ""
     if worst is not None and worst.lost:
