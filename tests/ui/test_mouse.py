@@ -3,6 +3,8 @@
 from __future__ import annotations
 
 from plasmatui.model import wire
+from plasmatui.model.node import NodeState
+from plasmatui.report.conditions import Condition
 
 
 async def click(ui, widget, word: str) -> None:
@@ -41,3 +43,15 @@ async def test_what_only_looks_like_a_key(cockpit) -> None:
         await click(ui, ui.main.query_one("#status"), "nodes")
         assert ui.dialog is ui.main
         assert ui.main.view_name == "nodes"
+
+
+async def test_the_help_key_is_not_the_sign_of_nodes_with_unknown_power(cockpit) -> None:
+    async with cockpit() as ui:
+        ui.world.push(NodeState("node12"))
+        await ui.press("4")
+        await click(ui, ui.main.query_one("#keys"), "?")
+        assert ui.dialog is not ui.main
+        assert (ui.main.view_name, ui.main.nodes_view.condition_filter) == ("operations", None)
+        await ui.press("escape")
+        await click(ui, ui.main.query_one("#status"), "?")
+        assert (ui.main.view_name, ui.main.nodes_view.condition_filter) == ("nodes", Condition.UNKNOWN)
