@@ -260,3 +260,15 @@ async def test_a_node_that_leaves_the_inventory_loses_its_mark_in_every_view(coc
         assert ui.context.selected_nodes() == ("node01",)
         await ui.press("y")
         assert "Copy from node01" in ui.text()
+
+
+async def test_a_frozen_screen_survives_a_change_of_the_inventory(cockpit):
+    async with cockpit() as ui:
+        ui.main.view._sort_by_column("state")
+        ui.main.action_freeze()
+        ui.world.push(nodes=rack(13)[1:])
+        await ui.settle(lambda: not ui.main._is_update_scheduled)
+        await ui.press("a")
+        assert "node01" not in ui.context.selected_nodes()
+        await ui.press("T")
+        assert len(ui.context.selected_nodes()) == 11

@@ -482,7 +482,7 @@ class NodesView(FilteringView):
         self._selected_outside_filter = selected.difference(passing)
         shown = sorted((*passing, *self._selected_outside_filter), key=columns.natural_sort_key)
         if table.sort_column in ("state", "detail"):
-            shown.sort(key=lambda name: tuple(Condition).index(self.condition_by_node[name]))
+            shown.sort(key=lambda name: tuple(Condition).index(self.condition_by_node.get(name, Condition.UNKNOWN)))
         elif table.sort_column in columns.READING_GETTER_BY_COLUMN:
             shown.sort(
                 key=lambda name: columns.activity_sort_key(table.sort_column, shown_activity(self.context, name))
@@ -539,7 +539,7 @@ class NodesView(FilteringView):
         """Share the marked, hidden and selected nodes with the other views."""
         context = self.context
         self._extend_marked_range()
-        context.marks = self.grid.marked_keys
+        context.marks = self.grid.marked_keys.intersection(context.store.nodes)  # a frozen grid keeps removed nodes
         context.hidden = context.marks.difference(self._listed_nodes) if context.marks else frozenset()
         if self.is_current_view or not context.current:  # else another view has the cursor
             context.current = self.grid.cursor_key or ""
