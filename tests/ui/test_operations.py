@@ -26,6 +26,7 @@ from plasmatui.model.operation import (
     UnknownOrder,
     UpdateOrder,
 )
+from plasmatui.model.rows import brief
 from plasmatui.model.step import Phase
 from plasmatui.model.words import OperationState, PowerAction, StepResult
 from plasmatui.ui.commands.operations import undo_action_of
@@ -476,3 +477,19 @@ async def test_a_retry_returns_from_the_background_with_the_same_nodes(cockpit, 
         await ui.press("Q")
         await ui.settle(lambda: isinstance(ui.dialog, RetryDialog))
         assert (ui.dialog.targets, ui.dialog.shows_pending_plan) == (nodes, True)
+
+
+async def test_earlier_steps_have_their_output_if_the_log_is_read_before_the_whole_record(cockpit) -> None:
+    made, whole = world(), install()
+    steps = (step("kexec", 99, 90, StepResult.DONE), step("disko", 90, 60, StepResult.DONE), step("install", 40))
+    row = NodeRecord("node01", RUNNING, steps)
+    made.operations = {7: replace(whole, nodes=(brief(row),))}
+    texts = [f"{NOW - 95} first words\n", *(f"{NOW - 80} line {i}\n" for i in range(150))]
+    made.oplogs[7, "node01"] = "".join(texts).encode()
+    async with cockpit(made) as ui:
+        await open_view(ui)
+        output = ui.main.view.step_output
+        await ui.settle(lambda: output._log_lines)
+        made.push(operations=(replace(whole, nodes=(row,)),))
+        await ui.settle(lambda: "The step kexec" in ui.text())
+        assert output._log_lines[0].text == "first words"

@@ -103,9 +103,10 @@ class StepOutput(LinesPane, can_focus=False):
             if self._log_being_read is source:
                 self._log_being_read = None
         if source is self._operation_log:
-            self._log_lines = [
-                line for lines in _split_log_by_step(node.steps, log) for line in lines[-MAX_LINES_PER_STEP:]
-            ]
+            earlier, *by_step = _split_log_by_step(node.steps, log)
+            # The lines of omitted steps are not read again when these steps arrive.
+            self._log_lines = earlier if node.omitted else earlier[-MAX_LINES_PER_STEP:]
+            self._log_lines += [line for lines in by_step for line in lines[-MAX_LINES_PER_STEP:]]
             self._fully_read_record = None if new else node
             self._redraw()
 
