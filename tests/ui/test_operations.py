@@ -34,6 +34,7 @@ from plasmatui.ui.dialogs import base
 from plasmatui.ui.dialogs.commandlog import CommandLogDialog, predicate_for_word
 from plasmatui.ui.dialogs.running_operation import AnswerDialog, RetryDialog
 from plasmatui.ui.nodes.next_step import next_step_for_problem
+from plasmatui.ui.widgets import logpane
 from tests.ui import pipelines
 from tests.ui.fake import NOW, FakeWorld
 from tests.ui.pipelines import INSTALL
@@ -493,3 +494,20 @@ async def test_earlier_steps_have_their_output_if_the_log_is_read_before_the_who
         made.push(operations=(replace(whole, nodes=(row,)),))
         await ui.settle(lambda: "The step kexec" in ui.text())
         assert output._log_lines[0].text == "first words"
+
+
+async def test_search_finds_lines_that_the_followed_log_has_dropped(cockpit, monkeypatch) -> None:
+    monkeypatch.setattr(logpane, "MAX_LINES_IN_MEMORY", 20)
+    monkeypatch.setattr(logpane, "_TRIM_BATCH_LINES", 5)
+    made = world()
+    texts = ["the beginning", *(f"line {i}" for i in range(50))]
+    made.printed(7, "node02", *texts)
+    async with cockpit(made) as ui:
+        await open_view(ui)
+        ui.main.view.action_log()
+        panel = ui.main.view.log_panel
+        await ui.settle(lambda: panel.pane.lines)
+        panel.search("beginning")
+        await ui.settle(lambda: panel.search_pattern)
+        assert len(panel.hit_seqs) == 1
+        assert [line.text for line in panel.pane.lines] == texts
