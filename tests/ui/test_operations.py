@@ -511,3 +511,11 @@ async def test_search_finds_lines_that_the_followed_log_has_dropped(cockpit, mon
         await ui.settle(lambda: panel.search_pattern)
         assert len(panel.hit_seqs) == 1
         assert [line.text for line in panel.pane.lines] == texts
+
+
+async def test_the_cursor_may_come_to_rest_after_its_operation_has_left_the_store(cockpit) -> None:
+    async with cockpit(world()) as ui:
+        await open_view(ui)
+        ui.context.store.operations = {}  # as in a past moment, before the list is redrawn
+        ui.main.view._show_details()
+        assert not ui.main.view.explanation_pane.display

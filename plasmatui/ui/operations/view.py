@@ -256,7 +256,7 @@ class OperationsView(View):
         """Show the details of the selected node and phase below the list."""
         record, node = self.selected_operation(), self.selected_node_record()
         if self.is_current_view and self._settle_timer is None:
-            for each in (record, *(self.context.store.operations[number] for number in self._rows_by_operation)):
+            for each in (record, *(self.context.store.operations.get(number) for number in self._rows_by_operation)):
                 self._load_whole_record(each)
         if record is None or node is None:
             self.detail_title_line.set_parts([])
