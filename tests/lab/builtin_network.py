@@ -38,7 +38,7 @@ UEFI = {str(code): data.hex() for code, data in GOLDEN[1].options.items()}
 WAKING = {"53": "03", "50": "0a0064cd"}
 """A device that wants to keep 10.0.100.205, which it has of another server."""
 SERVE = """import runpy, plasmatui.pxe.preflight.dhcp as dhcp
-dhcp.LISTEN = 3.0
+dhcp.OFFER_WAIT_SECONDS = 3.0
 runpy.run_module("plasmatui", run_name="__main__")"""
 TRANSACTIONS = count(0x5000)
 

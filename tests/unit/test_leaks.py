@@ -10,7 +10,7 @@ ROOT = Path(__file__).parents[2]
 FILES = {
     "test_1_sets.py": """
 def test_command():
-    units.show_in(units.Zone.LOCAL)
+    units.set_display_zone(units.Zone.LOCAL)
     hints.use(lambda: "--sim")
     os.environ["SET_BY_A_COMMAND"] = "1"
     with pytest.deprecated_call():
@@ -19,7 +19,7 @@ def test_command():
     "test_2_reads.py": """
 def test_new_process():
     assert units.zone() is units.Zone.UTC
-    assert hints.pasteable("plasmatui nodes") == "plasmatui nodes"
+    assert hints.with_global_options("plasmatui nodes") == "plasmatui nodes"
     assert "SET_BY_A_COMMAND" not in os.environ
 
 def test_first_use_in_a_module_that_also_has_its_old_name():
