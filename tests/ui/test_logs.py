@@ -270,3 +270,11 @@ def test_a_narrow_screen_leaves_out_the_time_since_the_kernel_started() -> None:
     assert "51.9" in "".join(
         text for text, _ in line_parts(line, LogDisplayOptions(shows_millis=False, shows_original_line=True), "*")
     )
+
+
+async def test_skipped_lines_are_said_in_each_column(cockpit) -> None:
+    async with cockpit(world(5), size=(160, 30)) as ui:
+        await ui.press("3", "c")
+        await ui.settle(lambda: ui.main.view.columns[1:] and "number 5" in ui.text())
+        ui.world.engine.on_logs(wire.LogLines((msgspec.structs.replace(ui.world.logs[-1], seq=2000),), skipped=1204))
+        await ui.settle(lambda: ui.text().count("1204 lines") == len(ui.main.view.columns))

@@ -215,15 +215,13 @@ class LogsView(View):
         if self._is_loading_lines or self.context.frozen or not self._is_current_view:
             return
         lines, skipped = self.feed.pop_new_lines()
+        gap: list[LogLine] = []
         if skipped and lines:
             text = f"... {skipped} lines skipped here because this terminal is slow; g and G read them from the engine"
-            gap = LogLine(lines[0].seq - 1, lines[0].wall, "", "", "", text, "warning", arrived=True)
-            lines = [gap, *lines]
+            gap = [LogLine(lines[0].seq - 1, lines[0].wall, "", "", "", text, "warning", arrived=True)]
         if not lines:
             return
-        new = sum(
-            column.add_new_lines([line for line in lines if column.spec.accepts_line(line)]) for column in self.columns
-        )
+        new = sum(column.add_new_lines([*gap, *filter(column.spec.accepts_line, lines)]) for column in self.columns)
         if not self.active_pane.is_following:
             self.unseen_line_count += new
         self._refresh_decorations()
