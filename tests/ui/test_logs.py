@@ -278,3 +278,15 @@ async def test_skipped_lines_are_said_in_each_column(cockpit) -> None:
         await ui.settle(lambda: ui.main.view.columns[1:] and "number 5" in ui.text())
         ui.world.engine.on_logs(wire.LogLines((msgspec.structs.replace(ui.world.logs[-1], seq=2000),), skipped=1204))
         await ui.settle(lambda: ui.text().count("1204 lines") == len(ui.main.view.columns))
+
+
+async def test_lines_that_were_dropped_while_following_are_read_again(cockpit, monkeypatch) -> None:
+    monkeypatch.setattr("plasmatui.ui.widgets.logpane.MAX_LINES_IN_MEMORY", 5)
+    monkeypatch.setattr("plasmatui.ui.widgets.logpane._TRIM_BATCH_LINES", 0)
+    async with cockpit(world(3)) as ui:
+        await ui.press("3")
+        await ui.settle(lambda: "number 3" in ui.text())
+        ui.world.log(*["flood"] * 10)
+        await ui.settle(lambda: "number 3" not in ui.text())
+        await ui.press("up")
+        await ui.settle(lambda: len(ui.main.view.active_pane.lines) == 13)

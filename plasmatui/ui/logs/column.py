@@ -107,7 +107,9 @@ class LogColumn(Vertical):
         )
         self._record_errors(lines)
         if self._has_newest_lines:
+            expected_count = len(self.pane.lines) + len(lines)
             self.pane.append(lines)
+            self._has_older_lines |= len(self.pane.lines) < expected_count  # the pane has dropped its oldest
         if not self.pane.is_following:
             self._has_newest_lines = self._has_newest_lines and len(self.pane.lines) < MAX_LINES_WHILE_PAUSED
         return len(lines)
