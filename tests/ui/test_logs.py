@@ -290,3 +290,12 @@ async def test_lines_that_were_dropped_while_following_are_read_again(cockpit, m
         await ui.settle(lambda: "number 3" not in ui.text())
         await ui.press("up")
         await ui.settle(lambda: len(ui.main.view.active_pane.lines) == 13)
+
+
+async def test_the_wheel_reads_the_next_page(cockpit) -> None:
+    async with cockpit(world()) as ui:
+        await ui.press("3", "g")
+        await ui.settle(lambda: "number 1 " in ui.text())
+        pane = ui.main.view.active_pane
+        pane.move_cursor(499)  # as the wheel does, without an action of the view
+        await ui.settle(lambda: len(pane.lines) == 1000)

@@ -338,6 +338,7 @@ class LogsView(View):
             for column in self.columns:
                 if column is not self.active_column:
                     self.spawn(column.go_to_time(here[0]), f"logs of {column.spec.title}")
+            self.spawn(self._refresh_after_loading(self.active_column.load_newer_lines()), "newer log lines")
         self._refresh_decorations()
 
     def on_log_pane_at_top(self, event: LogPane.AtTop) -> None:
@@ -355,7 +356,6 @@ class LogsView(View):
         self.active_pane.move_cursor(steps)
         if (here := self.active_pane.cursor_line) is not None and not self.active_pane.is_following:
             self.select_node(here.node)
-        self.spawn(self._refresh_after_loading(self.active_column.load_newer_lines()), "newer log lines")
 
     def action_page(self, pages: float) -> None:
         self.action_move(self.active_pane.lines_in_pages(pages))
