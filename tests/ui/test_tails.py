@@ -136,3 +136,28 @@ async def test_an_unknown_machine_does_not_fill_the_tail(cockpit) -> None:
         await ui.settle(lambda: ":03 3x" in tail.unwrapped_text)
         assert tail.unwrapped_text.count("ignored") == 1
         assert "ALLOC_ENGINE" not in tail.unwrapped_text, "the event says it"
+
+
+ACK = "dnsmasq-dhcp[7]: DHCPACK(eth0) 10.0.0.9 52:54:00:00:00:01"
+SENT = "dnsmasq-tftp[7]: sent /srv/tftp/ipxe.efi to 10.0.0.9"
+
+
+def world_with_one_log_for_two_tails(*texts: str) -> FakeWorld:
+    world = FakeWorld()
+    world.sources = (
+        SourceState("syslog", "dhcp", "dnsmasq", "here", "running"),
+        SourceState("syslog (dnsmasq)", "tftp", "dnsmasq", "here", "running"),
+    )
+    for index, text in enumerate(texts):
+        for source in world.sources:
+            world.logs.append(LogLine(len(world.logs) + 1, NOW - 2000 + index, source.name, source.kind, "", text))
+    return world
+
+
+async def test_search_finds_a_line_of_two_tails_once(cockpit) -> None:
+    async with cockpit(world_with_one_log_for_two_tails(SENT, ACK, SENT, ACK, SENT)) as ui:
+        await ui.press("3", "slash")
+        await ui.type("DHCPACK")
+        await ui.press("enter")
+        await ui.settle(lambda: "(2 of 2 hits)" in ui.text())
+        assert ui.main.view.active_pane.cursor_line.seq == 7

@@ -34,7 +34,10 @@ async def search_raw_and_event_lines(
             break
         lines, more = await feed.page_before(replace(log_filter, kinds=kinds), before)
         before, more = (lines[0].seq, more) if lines else (0, False)
-        events = (line for line in EventReader().read(lines, sources) if isinstance(line, ParsedLogLine))
+        shown = EventReader(log_filter).read(lines, sources, raw=True)
+        copies = {(line.wall, line.seq) for line in lines} - {(line.wall, line.seq) for line in shown}
+        hits -= copies  # of a log that feeds several tails
+        events = (line for line in shown if isinstance(line, ParsedLogLine))
         hits |= {(line.wall, line.seq) for line in events if any(map(pattern.search, line.texts))}
         await asyncio.sleep(0)
     found = sorted(hits)
