@@ -161,3 +161,11 @@ async def test_search_finds_a_line_of_two_tails_once(cockpit) -> None:
         await ui.press("enter")
         await ui.settle(lambda: "(2 of 2 hits)" in ui.text())
         assert ui.main.view.active_pane.cursor_line.seq == 7
+
+
+async def test_a_jump_to_a_hidden_line_shows_it(cockpit) -> None:
+    async with cockpit(world_with_one_log_for_two_tails(ACK, SENT, "dnsmasq[7]: failed to read", ACK)) as ui:
+        await ui.press("3")
+        await ui.settle(lambda: "failed to read" in ui.text())
+        await ui.press("e")
+        await ui.settle(lambda: "failed to read" in ui.main.view.active_pane.cursor_line.text)

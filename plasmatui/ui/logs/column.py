@@ -145,10 +145,11 @@ class LogColumn(Vertical):
         """Move the cursor to a line. Fetch the lines around it if they are not in memory."""
         if self.pane.go_to_line(seq):
             return
-        before, older = await self._fetch_page(self._feed.page_before(self.spec.log_filter, seq))
+        before, older = await self._feed.page_before(self.spec.log_filter, seq)
         after, more = await self._fetch_page(
-            self._feed.page_after(self.spec.log_filter, before[-1].seq if before else 0), is_newest=True
+            self._feed.page_after(self.spec.log_filter, before[-1].seq if before else 0), is_newest=True, kept_seq=seq
         )
+        before = self._to_event_lines(EventReader(self.spec.log_filter), before)
         self._show_without_following([*before, *after], has_older=older, has_newest=not more)
         self.pane.go_to_line(seq)
 
@@ -191,10 +192,12 @@ class LogColumn(Vertical):
         self._record_errors(lines)
         self.pane.set_lines(lines, follow=False)
 
-    async def _fetch_page(self, page: Awaitable[LogLinesPage], *, is_newest: bool = False) -> LogLinesPage:
+    async def _fetch_page(
+        self, page: Awaitable[LogLinesPage], *, is_newest: bool = False, kept_seq: int = 0
+    ) -> LogLinesPage:
         """Wait for a page, and turn its lines into events.
 
-        `is_newest`: the lines that the engine pushes follow this page.
+        `is_newest`: the lines that the engine pushes follow this page. `kept_seq`: a first line that is never left out.
         """
         self._is_fetching = True
         try:
@@ -204,7 +207,10 @@ class LogColumn(Vertical):
         if is_newest:
             self._last_page_seqs = frozenset(line.seq for line in lines)
             self._event_reader = EventReader(self.spec.log_filter)
-        return self._to_event_lines(self._event_reader if is_newest else EventReader(self.spec.log_filter), lines), more
+        shown = self._to_event_lines(self._event_reader if is_newest else EventReader(self.spec.log_filter), lines)
+        if lines and lines[0].seq == kept_seq and all(line.seq != kept_seq for line in shown):
+            shown.insert(0, lines[0])
+        return shown, more
 
     def _to_event_lines(self, reader: EventReader, lines: list[LogLine]) -> list[LogLine]:
         return reader.read(lines, context_of(self).store.sources, self.pane.highlight_pattern, raw=self.shows_raw_lines)
