@@ -169,3 +169,19 @@ async def test_a_jump_to_a_hidden_line_shows_it(cockpit) -> None:
         await ui.settle(lambda: "failed to read" in ui.text())
         await ui.press("e")
         await ui.settle(lambda: "failed to read" in ui.main.view.active_pane.cursor_line.text)
+
+
+async def test_pages_with_only_hidden_lines_are_passed(cockpit, monkeypatch) -> None:
+    monkeypatch.setattr("plasmatui.ui.state.log_feed.LINES_PER_PAGE", 2)
+    async with cockpit(world_with_one_log_for_two_tails(*[ACK] * 4, SENT, *[ACK] * 5, SENT, *[ACK] * 4)) as ui:
+
+        def shown() -> list[int]:
+            return [line.seq for line in ui.main.view.active_pane.lines]
+
+        await ui.press("3")
+        ui.main.view.filter_by_nodes_and_kinds((), ("tftp",))
+        await ui.settle(lambda: shown() == [22])
+        await ui.press("up")
+        await ui.settle(lambda: shown() == [10, 22])
+        await ui.press("g", "down")
+        await ui.settle(lambda: shown() == [10, 22] and ui.main.view.active_pane.cursor_line.seq in (10, 22))

@@ -28,6 +28,9 @@ MAX_MARKED_ERRORS = 5_000
 MAX_LINES_WHILE_PAUSED = 10_000
 """Most new lines kept in memory while the user reads older ones. Later ones are fetched from the engine when needed."""
 
+MAX_HIDDEN_PAGES = 40
+"""Most pages in a row that are passed because none of their lines is shown."""
+
 
 @dataclass(frozen=True)
 class LogColumnSpec:
@@ -95,7 +98,7 @@ class LogColumn(Vertical):
     async def load_newest(self, spec: LogColumnSpec) -> None:
         """Show the newest matching lines and follow."""
         self.spec = spec
-        lines, self._has_older_lines = await self._fetch_page(self._feed.newest_page(spec.log_filter), is_newest=True)
+        lines, self._has_older_lines = await self._fetch_page(self._skip_hidden_pages(0, forward=False), is_newest=True)
         self._has_newest_lines, self.error_time_by_seq = True, {}
         self._record_errors(lines)
         self.pane.set_lines(lines, follow=True)
@@ -120,7 +123,7 @@ class LogColumn(Vertical):
         if not lines or not self._has_older_lines or self._is_fetching:
             return False
         first = lines[0].seq
-        found, older = await self._fetch_page(self._feed.page_before(self.spec.log_filter, first))
+        found, older = await self._fetch_page(self._skip_hidden_pages(first, forward=False))
         if lines is self.pane.lines and lines[0].seq == first:
             self._has_older_lines = older
             self._record_errors(found)
@@ -137,7 +140,7 @@ class LogColumn(Vertical):
 
     async def go_to_oldest(self) -> None:
         """Go to the oldest stored line."""
-        found, more = await self._fetch_page(self._feed.page_after(self.spec.log_filter, 0), is_newest=True)
+        found, more = await self._fetch_page(self._skip_hidden_pages(0, forward=True), is_newest=True)
         self._show_without_following(found, has_older=False, has_newest=not more)
         self.pane.go_to_first()
 
@@ -180,7 +183,7 @@ class LogColumn(Vertical):
 
     async def _append_newer(self, seq: int) -> None:
         lines = self.pane.lines
-        found, more = await self._fetch_page(self._feed.page_after(self.spec.log_filter, seq), is_newest=True)
+        found, more = await self._fetch_page(self._skip_hidden_pages(seq, forward=True), is_newest=True)
         if lines is self.pane.lines:
             held = {line.seq for line in lines}
             self.pane.append([line for line in found if line.seq not in held])
@@ -191,6 +194,16 @@ class LogColumn(Vertical):
         self._has_older_lines, self._has_newest_lines = has_older, has_newest
         self._record_errors(lines)
         self.pane.set_lines(lines, follow=False)
+
+    async def _skip_hidden_pages(self, seq: int, *, forward: bool) -> LogLinesPage:
+        """Return the nearest page after or before a line that has something to show. 0 starts at either end."""
+        fetch = self._feed.page_after if forward else self._feed.page_before
+        lines, more = await fetch(self.spec.log_filter, seq)
+        for _ in range(MAX_HIDDEN_PAGES):
+            if not more or self._to_event_lines(EventReader(self.spec.log_filter), lines):
+                break
+            lines, more = await fetch(self.spec.log_filter, lines[-1 if forward else 0].seq)
+        return lines, more
 
     async def _fetch_page(
         self, page: Awaitable[LogLinesPage], *, is_newest: bool = False, kept_seq: int = 0
