@@ -377,3 +377,13 @@ async def test_a_node_that_gets_on_in_an_operation_changes_no_other_row(cockpit)
         later = (parts[0], msgspec.structs.replace(parts[1], message="gets on"), parts[2])
         store.remember_operation(msgspec.structs.replace(record, nodes=later))
         assert view._update_progress() == {"node02"}
+
+
+async def test_history_has_events_that_are_older_than_those_of_a_busy_rack(cockpit) -> None:
+    world = FakeWorld()
+    world.events = tuple(EventLine(number, NOW, "node02", "bmc", "power", "busy") for number in range(2, 2002))
+    world.answers[wire.ListEvents] = lambda *_: wire.Events((EventLine(1, NOW - 9, "node01", "bmc", "power", "old"),))
+    async with cockpit(world) as ui:
+        ui.main.spawn(ui.main.open_node("node01", "history"), "open")
+        await ui.settle(lambda: "22:13:11Z old" in ui.text())
+        assert "busy" not in ui.text()

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import math
 from typing import TYPE_CHECKING
 
 from textual.app import ComposeResult
@@ -10,6 +11,7 @@ from textual.containers import Vertical
 from plasmatui import units
 from plasmatui.client import EngineError, EngineUnreachableError
 from plasmatui.model import wire
+from plasmatui.model.event import AuditLine, EventLine
 from plasmatui.report.audit import audit_lines
 from plasmatui.report.hardware import hardware_lines, sort_faulty_sensors_first
 from plasmatui.report.lines import TextLine, TextPart, text_line
@@ -57,6 +59,9 @@ class NodeDetail(Vertical):
         self._drawn_node_and_tab = ("", "")
         self._drawn_boots_and_operations: object = None
         self._sent_requests: set[SentRequestKey] = set()
+        self._fetched_events: tuple[EventLine, ...] = ()
+        self._fetched_commands: tuple[AuditLine, ...] = ()
+        """The history of the shown node. The store keeps only the newest lines of the whole rack."""
         self._unit_log = FailedUnitLog(self, self._redraw)
         self.shows_evidence = False
         self._hardware_queries = tuple(TITLE_BY_HARDWARE_QUERY)
@@ -159,6 +164,8 @@ class NodeDetail(Vertical):
         if self._drawn_node_and_tab != (name, self.tab):
             self._drawn_node_and_tab = (name, self.tab)
             self.pane.reset_content(follow=self.tab == "history")
+            self._fetched_events = self._fetched_commands = ()
+            self._sent_requests = {each for each in self._sent_requests if isinstance(each[0], wire.AskTimeline)}
         self._drawn_boots_and_operations = self._boots_and_operations()
         is_cut = False
         if not name or self.tab == "console":
@@ -205,12 +212,15 @@ class NodeDetail(Vertical):
     def _history_lines(self, name: str) -> list[TextLine]:
         """Return the node's events, and between them the commands that were run on it."""
         store, glyph, now = self.context.store, self.context.glyphs, self.context.clock()
+        until = store.shown_past_time or math.inf
+        events = {line.number: line for line in (*self._fetched_events, *store.events) if line.node == name}
+        audit = {line.number: line for line in (*self._fetched_commands, *store.audit) if line.node == name}
         dated = [
             (line.wall, text_line((f" {units.time_of_day(line.wall)} ", "role-muted"), (line.text, ""), hang=11))
-            for line in store.events
-            if line.node == name
+            for _, line in sorted(events.items())
+            if line.wall <= until
         ]
-        commands = [line for line in store.audit if line.node == name]
+        commands = [line for _, line in sorted(audit.items()) if line.wall <= until]
         for command, shown in zip(commands, audit_lines(glyph, now, commands, nodes=False), strict=True):
             dated.append((command.wall, text_line((" ", ""), *shown.parts, hang=shown.hang + 1)))
         dated.sort(key=lambda pair: pair[0])
@@ -233,8 +243,10 @@ class NodeDetail(Vertical):
         if isinstance(reply, wire.Timelines):
             store.remember_boots(reply.timelines)
         elif isinstance(reply, wire.Events):
+            self._fetched_events += reply.events
             store.remember_events(reply.events)
         elif isinstance(reply, wire.Audit):
+            self._fetched_commands += reply.lines
             store.remember_audit(reply.lines)
 
     def _hardware_tab_lines(self, name: str) -> list[TextLine]:
