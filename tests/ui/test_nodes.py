@@ -12,7 +12,8 @@ from plasmatui.model.bmc import SensorReading
 from plasmatui.model.event import EventLine
 from plasmatui.model.node import Node, NodeState, PowerState
 from plasmatui.model.operation import BootOrder, NodeRecord, OperationRecord, Pace
-from plasmatui.model.words import OperationState, Power
+from plasmatui.model.words import ConsoleStatus, OperationState, Power
+from plasmatui.ui.nodes.detail_lines import empty_console_message
 from plasmatui.ui.nodes.view import NodesView
 from tests.ui.fake import NOW, FakeWorld, make_app, rack
 
@@ -387,3 +388,17 @@ async def test_history_has_events_that_are_older_than_those_of_a_busy_rack(cockp
         ui.main.spawn(ui.main.open_node("node01", "history"), "open")
         await ui.settle(lambda: "22:13:11Z old" in ui.text())
         assert "busy" not in ui.text()
+
+
+@pytest.mark.parametrize(("age", "time"), [(60, "22:12:20"), (3 * 86400, "2023-11-11 22:13:20")])
+async def test_what_happened_on_another_day_has_its_date(cockpit, age: int, time: str) -> None:
+    world = FakeWorld()
+    world.events = (EventLine(1, NOW - age, "node01", "bmc", "power", "went off"),)
+    console = msgspec.structs.replace(world.states["node01"].console, status=ConsoleStatus.OPEN)
+    world.states["node01"] = NodeState("node01", PowerState(Power.OFF, since=NOW - age), console=console)
+    async with cockpit(world, (120, 50)) as ui:
+        assert empty_console_message(ui.context, "node01")[0][0] == f"Off since {time}Z"
+        ui.main.spawn(ui.main.open_node("node01", "status"), "open")
+        await ui.settle(lambda: f" {time} went off" in ui.text())
+        ui.main.spawn(ui.main.open_node("node01", "history"), "open")
+        await ui.settle(lambda: f" {time}Z went off" in ui.text())

@@ -64,7 +64,7 @@ def empty_console_message(context: Context, name: str) -> tuple[list[str], bool]
     if console.status is ConsoleStatus.OPEN:
         if state.power.value is not Power.OFF:
             return ["Connected. No output yet."], False
-        since = f" since {units.time_of_day(state.power.since)}" if state.power.since else ""
+        since = f" since {units.time_or_date(state.power.since, context.clock())}" if state.power.since else ""
         by = f", by {state.power.by}" if state.power.by else ""
         keys, progress = context.keymap, context.node_progress.get(name)
         if progress is not None and not progress.node.state.ended:

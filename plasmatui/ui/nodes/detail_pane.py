@@ -216,7 +216,7 @@ class NodeDetail(Vertical):
         events = {line.number: line for line in (*self._fetched_events, *store.events) if line.node == name}
         audit = {line.number: line for line in (*self._fetched_commands, *store.audit) if line.node == name}
         dated = [
-            (line.wall, text_line((f" {units.time_of_day(line.wall)} ", "role-muted"), (line.text, ""), hang=11))
+            (line.wall, text_line((f" {units.time_or_date(line.wall, now)} ", "role-muted"), (line.text, ""), hang=11))
             for _, line in sorted(events.items())
             if line.wall <= until
         ]

@@ -179,10 +179,11 @@ def _recent_event_lines(context: Context, name: str, free_lines: int) -> list[Te
     """Return the node's newest events, if the pane has `free_lines` for some."""
     node_events = (each for each in context.store.events if each.node == name and each.kind not in OF_FINDINGS)
     events = list(node_events)[-free_lines:] if free_lines >= MIN_EVENT_LINES else []
-    lines = [
-        text_line((f" {units.time_of_day(each.wall, zone=False)} {each.text}", "role-muted"), cut=True)
-        for each in events
-    ]
+    lines = []
+    for each in events:
+        day = "" if units.date(each.wall) == units.date(context.clock()) else f" {units.date(each.wall)}"
+        text = f"{day} {units.time_of_day(each.wall, zone=False)} {each.text}"
+        lines.append(text_line((text, "role-muted"), cut=True))
     return [_BLANK_LINE, text_line((" Recent events", "bold")), *lines] if lines else []
 
 
