@@ -402,3 +402,12 @@ async def test_what_happened_on_another_day_has_its_date(cockpit, age: int, time
         await ui.settle(lambda: f" {time} went off" in ui.text())
         ui.main.spawn(ui.main.open_node("node01", "history"), "open")
         await ui.settle(lambda: f" {time}Z went off" in ui.text())
+
+
+async def test_opening_the_sensors_again_reads_them_again(cockpit) -> None:
+    async with cockpit() as ui:
+        for name in ("first reading", "second reading"):
+            ui.world.sensors = (SensorReading(name, "temperature", 41.0, "C", "ok"),)
+            ui.main.spawn(ui.main.open_node("node03", "sensors"), "open")
+            await ui.settle(lambda name=name: name in ui.text())
+            await ui.press("escape")

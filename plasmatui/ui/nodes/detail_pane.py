@@ -93,6 +93,8 @@ class NodeDetail(Vertical):
             )
             tab = _TAB_BY_SUBJECT.get(subject, subject)
             self.tab = tab if tab in self.offered_tabs else TABS[0]
+            if self.tab == "hardware":
+                self._hardware_lines_cache.clear()
         self._redraw()
 
     def set_console_tab_offered(self, is_offered: bool) -> None:
