@@ -6,19 +6,20 @@ import pytest
 from msgspec.structs import replace
 
 from plasmatui.cli.show.next_steps import print_problems
+from plasmatui.model.boot import BootTimeline
 from plasmatui.model.failed import FailedOperation
 from plasmatui.model.findings import FINDINGS
 from plasmatui.model.health import GroupState, MemberState
 from plasmatui.model.judgement import judge
 from plasmatui.model.life_signs import LastScreen, LifeSigns
-from plasmatui.model.node import BmcState, NodeState
+from plasmatui.model.node import BmcState, Finding, NodeState
 from plasmatui.model.operation import BootOrder, NodeRecord, OperationRecord, Pace, StepRecord
 from plasmatui.model.parts import Part, PartKind
 from plasmatui.model.power_report import PowerEvent, PowerRecord
 from plasmatui.model.repairs import ACTIONS
 from plasmatui.model.step import Phase, PhaseRecord, PhaseState
 from plasmatui.model.why_off import OffReason, WhyOff
-from plasmatui.model.words import BmcStatus, Health, Lifecycle, OperationState
+from plasmatui.model.words import BmcStatus, Health, Lifecycle, OperationState, Severity
 from plasmatui.report.alert_message import AlertSubject, problem_lines
 from plasmatui.report.glyphs import PLAIN_GLYPHS
 from plasmatui.report.lines import to_plain_text
@@ -256,3 +257,15 @@ async def test_retry_of_stopped_boots_takes_only_the_nodes_of_its_entry(cockpit)
         await ui.press("F")
         await ui.settle(lambda: isinstance(ui.dialog, RetryDialog))
         assert ui.dialog.targets == ("node10",)
+
+
+async def test_a_warning_of_a_good_boot_hides_neither_itself_nor_the_next_step(cockpit):
+    warning = Finding("oom", Severity.WARNING, "A process was killed.", "Add memory.", NOW - 900)
+    boot = BootTimeline("node01", 1, NOW - 999, None, "healthy", (), (warning,))
+    world = calm()
+    world.states["node01"] = replace(world.states["node01"], findings=(warning, *found("bmc-unreachable")))
+    async with cockpit(world) as ui:
+        for height in (15, 40):
+            text = to_plain_text(status_tab_lines(ui.context, "node01", (boot,), (200, height), False))
+            assert next_step_for_selection(ui.context, ("node01",)).what in text
+            assert text.count("A process was killed.") == 1

@@ -67,6 +67,8 @@ def status_tab_lines(
     """
     state, (width, height) = context.store.state_of(name), size
     is_compact = height < MIN_HEIGHT_FOR_ALL_STEPS and not shows_evidence
+    if is_compact and boots and boots[0].outcome in ("healthy", "installer-up"):
+        boots = (replace(boots[0], findings=()), *boots[1:])  # it may get one line, so the faults list them
     step, key = next_step_for_selection(context, (name,)), next_step_key_for(context, name)
     step_text = step_label(step, (name,)) if key else ""
     whole_step, step = step, step and step_without_repeated_facts(context, name, step)
