@@ -231,3 +231,12 @@ async def test_nodes_that_are_alike_share_a_row_if_they_do_not_fit(cockpit) -> N
 async def test_the_grid_of_nodes_tells_of_health(cockpit) -> None:
     async with cockpit(cluster(), size=(80, 24)) as ui:
         assert "✗ services failed" in ui.text()
+
+
+async def test_a_node_may_be_removed_while_the_screen_is_frozen(cockpit) -> None:
+    async with cockpit(cluster()) as ui:
+        await opened(ui)
+        await ui.press("equals_sign")
+        ui.world.push(nodes=tuple(node for node in ui.world.nodes if node.name != "node01"))
+        await ui.press("down", "right", "down", "equals_sign")
+        await ui.settle(lambda: "node01" not in matrix(ui).displayed_keys)

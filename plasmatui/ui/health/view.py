@@ -227,12 +227,14 @@ class HealthView(FilteringView):
 
     def _cells_of_row(self, name: str) -> dict[str, Cell]:
         """Return the cells of a row. A shared row shows its nodes' slowest answer and first certificate expiry."""
+        names, services = self._nodes_by_row.get(name, ()), self.context.store.services
+        if any(each not in services for each in (name, *names)):  # a frozen screen keeps the rows of removed nodes
+            return self._cells_by_node[name]
         row = (
             self._cells_of_node(name, self.selected_service)
             if name == self.grid.cursor_key
             else self._cells_by_node[name]
         )
-        names, services = self._nodes_by_row.get(name, ()), self.context.store.services
         if len(names) <= 1:
             return row
         slowest = max(names, key=lambda each: max(one.latency_ms for one in services[each].services))
