@@ -240,3 +240,18 @@ async def test_a_node_may_be_removed_while_the_screen_is_frozen(cockpit) -> None
         ui.world.push(nodes=tuple(node for node in ui.world.nodes if node.name != "node01"))
         await ui.press("down", "right", "down", "equals_sign")
         await ui.settle(lambda: "node01" not in matrix(ui).displayed_keys)
+
+
+async def test_a_replication_that_was_not_tried_is_not_called_broken(cockpit) -> None:
+    world = cluster()
+    groups = (
+        Replication("chainfire", writer="node01", replicas=(ReplicaSeen("node02", False, problem="no value"),)),
+        Replication("flaredb", problem="its members cannot be read"),
+        Replication("etcd", writer="node01"),
+    )
+    world.answers[wire.CheckReplication] = lambda *_: wire.Replications(groups)
+    async with cockpit(world) as ui:
+        await opened(ui)
+        await ui.main.view._check_replication()
+        expected = "replication: chainfire is not replicating to all members; flaredb, etcd could not be checked"
+        await ui.settle(lambda: expected in ui.toasts())

@@ -437,12 +437,15 @@ class HealthView(FilteringView):
             return
         now = self.context.clock()
         self._replication_results |= {each.group: (now, each) for each in reply.groups}
-        bad = [each.group for each in reply.groups if not each.ok]
+        bad = [each.group for each in reply.groups if each.replicas and not each.ok]
+        unchecked = [each.group for each in reply.groups if not each.replicas]
         if not reply.groups:
             self.show_toast("replication: no profile runs a raft group, so nothing was written", "warning")
             return
-        word = f"{', '.join(bad)} is not replicating to all members" if bad else "the write reached every member"
-        self.show_toast(f"replication: {word}", "error" if bad else "information")
+        faults = [f"{', '.join(bad)} is not replicating to all members"] if bad else []
+        faults += [f"{', '.join(unchecked)} could not be checked"] if unchecked else []
+        text = "; ".join(faults) or "the write reached every member"
+        self.show_toast(f"replication: {text}", "error" if faults else "information")
         self._show_groups()
 
     def undo_last_narrowing(self) -> bool:
