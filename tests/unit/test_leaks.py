@@ -11,7 +11,7 @@ FILES = {
     "test_1_sets.py": """
 def test_command():
     units.set_display_zone(units.Zone.LOCAL)
-    hints.use(lambda: "--sim")
+    global_option_hints.set_global_options(lambda: "--sim")
     os.environ["SET_BY_A_COMMAND"] = "1"
     with pytest.deprecated_call():
         import plasmatui.bmc.helpers
@@ -19,7 +19,7 @@ def test_command():
     "test_2_reads.py": """
 def test_new_process():
     assert units.zone() is units.Zone.UTC
-    assert hints.with_global_options("plasmatui nodes") == "plasmatui nodes"
+    assert global_option_hints.with_global_options("plasmatui nodes") == "plasmatui nodes"
     assert "SET_BY_A_COMMAND" not in os.environ
 
 def test_first_use_in_a_module_that_also_has_its_old_name():
