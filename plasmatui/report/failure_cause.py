@@ -88,6 +88,8 @@ def finding_behind_node_failure(
     if row.error == UNEXPECTED_RESET_ERROR and (crashes := state.finding(KEEPS_RESTARTING)) is not None:
         return crashes if crashes.since <= end + MAX_FINDING_DELAY else None
     same = state.finding(_FINDING_BY_REPEATED_ERROR.get(row.error, "")) or state.finding(row.error)
+    if same is not None and same.id == "stalled":
+        same = state.finding("bmc-unreachable") or same  # which is shown in its place
     if has_rolled_back:  # it has passed its checks since
         return same if same is not None and same.since <= end else None
     if _may_be_down_since_failure(state, row, end) and (outage := _outage_finding_at(state, row, end)) is not None:

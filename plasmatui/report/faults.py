@@ -124,6 +124,8 @@ def _symptom_finding_ids(state: NodeState, *, is_down: bool, has_stopped: bool) 
         effects.add("quorum-at-risk")  # the other voters show it
     if has_services_without_storage(state):
         effects.add(STORAGE_NOT_MOUNTED)  # it is part of their evidence
+    if state.bmc.finding == "bmc-unreachable":
+        effects.add("stalled")  # without its console, the boot only seems to
     is_going_down = state.finding("service-silent") and state.signs.is_silent and not state.signs.answers
     if (state.finding(NODE_DOWN) or is_going_down) and state.bmc.finding == "bmc-unreachable":
         effects |= {state.bmc.finding, state.console.finding}

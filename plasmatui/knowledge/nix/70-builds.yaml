@@ -147,7 +147,7 @@ rules:
     vague: true
     cause: the build of {drv} ended with code {code}
     remedy: &read-its-whole >-
-      Read the whole build log: `nix log` with the path in the evidence.
+      Read the whole build log: `nix log`, with the path of the .drv file that the error names.
     example: 'error: builder for ''/nix/store/0-a.drv'' failed with exit code 2;'
 
   - id: build-failed

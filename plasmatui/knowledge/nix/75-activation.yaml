@@ -137,7 +137,7 @@ rules:
   - id: activation-failed
     match: 'Failed to (?:start|restart|reload|stop) (?P<unit>\S+): Unit (?P<masked>\S+) is masked'
     cause: the unit {masked} is masked on the node, so {unit} cannot start
-    remedy: Run `systemctl unmask {masked}` on the node, then switch again.
+    remedy: Run `systemctl unmask {masked}` on the node, then try again.
     example: 'Failed to start local-fs.target: Unit srv.mount is masked.'
 
   - id: activation-failed
@@ -171,7 +171,7 @@ rules:
     match: Activation script snippet '(?P<name>[^']+)' failed
     vague: true
     cause: the activation step {name} failed
-    remedy: Correct what the step reports, then switch again.
+    remedy: Correct what the step reports, then try again.
     example: Activation script snippet 'users' failed (255)
 
   - id: activation-failed

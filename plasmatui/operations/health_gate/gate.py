@@ -473,6 +473,6 @@ def _describe_health(sample: HealthSample, stayed: int) -> str:
         f"voter of {' and '.join(votes)}" if votes else "",
         "no further unit has failed",
         f"for {stayed} s" if stayed else "",
-        *(f"as before: {each.text}" for each in why_not_working(sample)),
+        *(f"not counted: {each.text}" for each in why_not_working(sample)),
     )
     return ", ".join(filter(None, parts))

@@ -15,6 +15,7 @@ from plasmatui.model.parts import ZFS, Defect, Part, PartKind, Verdict
 from plasmatui.model.step import Phase
 from plasmatui.model.words import OperationState, Severity, Stage
 from plasmatui.remote.connection_errors import AgentGoneError, ConnectError, ConnectFailure, login_defect
+from plasmatui.report.failure_cause import finding_behind_node_failure
 from plasmatui.report.faults import fault_headlines, fault_label, faults_to_show, standalone_finding_lines
 from plasmatui.report.glyphs import Glyphs
 from plasmatui.report.next_steps import NextStepAdvisor
@@ -127,3 +128,16 @@ def test_reboot_that_takes_far_too_long_is_listed_with_what_it_waits_for(spent, 
     problems = list_problems({"n1": node("n1")}, (), (record,), (), (), 100.0 + spent)
     assert [each.state for each in problems] == listed
     assert all(progress in each.detail and each.finding.severity is Severity.WARNING for each in problems)
+
+
+@pytest.mark.parametrize(("bmc", "listed"), [("bmc-unreachable", ["bmc-unreachable"]), ("", ["stalled"])])
+def test_boot_does_not_count_as_stalled_while_its_bmc_is_unreachable(bmc, listed):
+    stage = StageState(Stage.INSTALLER_UP, 100.0, outcome="stopped")
+    state = node("n1", STALLED, *filter(None, [bmc]), stage=stage, bmc=BmcState(finding=bmc))
+    assert [each.finding.id for each in list_problems({"n1": state}, (), (), (), (), 1000.0)] == listed
+
+
+def test_operation_that_has_stalled_beside_an_unreachable_bmc_is_shown_with_that_bmc():
+    state = node("n1", STALLED, "bmc-unreachable", bmc=BmcState(finding="bmc-unreachable"))
+    row = NodeRecord("n1", OperationState.FAILED, error="stalled")
+    assert finding_behind_node_failure(state, row, 200.0).id == "bmc-unreachable"
