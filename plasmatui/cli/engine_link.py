@@ -260,16 +260,18 @@ class EngineStateWatcher:
 
     async def start(self) -> wire.Snapshot:
         """Start receiving changes. Return the first snapshot."""
-        self.client.on_changes = self._apply_changes
+        # Changes that were sent after the answer can arrive before this task runs again.
+        held: list[wire.Changes] = []
+        self.client.on_changes = held.append
         self.client.on_lost = self._on_connection_lost
         snapshot = expect_reply(await self.client.ask(wire.Watch(summaries=True)), wire.Snapshot)
-        for state in snapshot.states:
-            self.states.setdefault(state.name, state)
-        for operation in snapshot.operations:
-            if not operation.state.ended:
-                self.operations.setdefault(operation.number, operation)
+        self.client.on_changes = self._apply_changes
+        self.states.update((state.name, state) for state in snapshot.states)
+        self.operations.update((each.number, each) for each in snapshot.operations if not each.state.ended)
         self.groups = snapshot.groups
         self.failed_operations = snapshot.failed
+        for changes in held:
+            self._apply_changes(changes)
         return snapshot
 
     def next_step_advisor(self) -> NextStepAdvisor:

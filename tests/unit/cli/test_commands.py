@@ -433,3 +433,15 @@ async def test_every_wait_ends_after_the_connection_is_lost() -> None:
     for _ in range(2):
         with pytest.raises(EngineUnreachableError):
             await asyncio.wait_for(watcher.wait_for_change(), 1)
+
+
+@pytest.mark.parametrize(("later", "expected"), [(None, ("old",)), (("new",), ("new",)), ((), ())])
+async def test_a_change_right_behind_the_snapshot_is_kept(later, expected) -> None:
+    async def ask(_) -> wire.Snapshot:
+        client.on_changes(wire.Changes(2, groups=later, failed=later))  # read before the asking task runs again
+        return wire.Snapshot(1, (), (), (), (), groups=("old",), failed=("old",))
+
+    client = Mock(ask=ask)
+    watcher = EngineStateWatcher(client)
+    await watcher.start()
+    assert (watcher.groups, watcher.failed_operations) == (expected, expected)
