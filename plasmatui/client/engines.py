@@ -6,6 +6,7 @@ These are those with a running engine on this host, and those on other hosts tha
 from __future__ import annotations
 
 import asyncio
+import contextlib
 import re
 from collections import Counter
 from dataclasses import dataclass
@@ -15,7 +16,7 @@ from plasmatui.client.connection import EngineClient
 from plasmatui.client.errors import EngineError, EngineUnreachableError
 from plasmatui.model import wire
 from plasmatui.model.words import Health, Severity
-from plasmatui.paths import NoHomeError, config_dir, runtime_root, shared_root
+from plasmatui.paths import NoHomeError, config_dir, runtime_root, shared_root, state_root
 from plasmatui.paths.remote import Remote
 from plasmatui.text import clean_line
 
@@ -60,7 +61,9 @@ async def all_clusters() -> tuple[ClusterLine, ...]:
     """
     found = await asyncio.to_thread(_find_engine_sockets)
     remotes, mistakes = await asyncio.to_thread(_read_clusters_file)
-    lines = await asyncio.gather(*map(_read_engine_summary, found), *map(_read_remote_engine_summary, remotes))
+    lines = await asyncio.gather(
+        *(_read_engine_summary(*each) for each in found), *map(_read_remote_engine_summary, remotes)
+    )
     known = {line.inventory: line for line in lines if line is not None}
     return (*sorted(known.values(), key=lambda line: (line.name, line.inventory)), *mistakes)
 
@@ -106,11 +109,19 @@ async def _read_remote_engine_summary(remote: Remote) -> ClusterLine:
         return ClusterLine(str(remote), remote.host, lost=str(error))
 
 
-def _find_engine_sockets() -> list[Path]:
-    return [path for root in (shared_root(), runtime_root()) if root.is_dir() for path in sorted(root.glob("*.sock"))]
+def _find_engine_sockets() -> list[tuple[str, Path]]:
+    """Return the sockets on this host, each after the key of its engine."""
+    roots = (shared_root(), runtime_root())
+    found = [(path.stem, path) for root in roots if root.is_dir() for path in sorted(root.glob("*.sock"))]
+    # An engine that has started before the user's login has another runtime directory.
+    with contextlib.suppress(NoHomeError, OSError):
+        for path in sorted(state_root().glob("*/engine.sock")):
+            if not (runtime_root() / f"{path.parent.name}.sock").exists():
+                found.append((path.parent.name, path))
+    return found
 
 
-async def _read_engine_summary(socket: Path) -> ClusterLine | None:
+async def _read_engine_summary(key: str, socket: Path) -> ClusterLine | None:
     """Ask an engine for its summary. Return None if its socket is stale, or this user has no access."""
     try:
         async with (
@@ -119,11 +130,11 @@ async def _read_engine_summary(socket: Path) -> ClusterLine | None:
         ):
             return await _summarise_cluster(client, client.welcome.inventory)
     except TimeoutError:
-        return ClusterLine(socket.stem, lost=f"its engine did not answer within {LIMIT:g} s")
+        return ClusterLine(key, lost=f"its engine did not answer within {LIMIT:g} s")
     except EngineUnreachableError as error:
-        return None if isinstance(error.__cause__, OSError) else ClusterLine(socket.stem, lost=str(error))
+        return None if isinstance(error.__cause__, OSError) else ClusterLine(key, lost=str(error))
     except EngineError as error:
-        return ClusterLine(socket.stem, lost=str(error))
+        return ClusterLine(key, lost=str(error))
 
 
 async def _summarise_cluster(client: EngineClient, inventory: str) -> ClusterLine:

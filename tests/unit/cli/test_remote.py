@@ -9,9 +9,9 @@ from msgspec.structs import replace
 
 from plasmatui.cli.main import run
 from plasmatui.cli.orders import run_operation
-from plasmatui.client import EngineUnreachableError
+from plasmatui.client import EngineUnreachableError, engines
 from plasmatui.model.words import OperationState
-from plasmatui.paths import config_dir
+from plasmatui.paths import config_dir, engine_paths
 from plasmatui.paths.remote import Remote
 
 ADDRESS = "ssh://room.invalid/etc/plasmatui/inventory.yaml"
@@ -105,3 +105,18 @@ async def test_a_lost_link_is_not_called_the_end_of_the_engine(monkeypatch, caps
     with pytest.raises(EngineUnreachableError):
         await run_operation.follow_across_restarts(SimpleNamespace(remote=remote), watcher, SimpleNamespace(number=1))
     assert text in capsys.readouterr().err
+
+
+@pytest.mark.parametrize("sockets", [("state_socket",), ("socket", "state_socket")])
+async def test_an_engine_is_listed_once_whatever_its_runtime_directory(monkeypatch, tmp_path, sockets):
+    async def hang(socket, **_):
+        asked.append(socket)
+        raise TimeoutError
+
+    asked, paths = [], engine_paths(tmp_path / "inventory.yaml")
+    monkeypatch.setattr(engines.EngineClient, "connect", hang)
+    for socket in (getattr(paths, name) for name in sockets):
+        socket.parent.mkdir(parents=True, exist_ok=True)
+        socket.touch()
+    assert [line.inventory for line in await engines.all_clusters()] == [paths.key]
+    assert asked == [getattr(paths, sockets[0])]
