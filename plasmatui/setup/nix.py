@@ -27,7 +27,7 @@ from plasmatui.nix.tools import (
 )
 from plasmatui.paths import state_root
 from plasmatui.setup.host import output_of, version_in
-from plasmatui.setup.systemd_units import engine_search_path, user_name
+from plasmatui.setup.systemd_units import account_name, engine_search_path
 
 _NIX_DEBIAN_PACKAGE: Final = "nix-setup-systemd"
 _NIX_DAEMON_GROUP: Final = "nix-users"
@@ -52,7 +52,7 @@ class NixInstallPlan:
     def root_script(self) -> str:
         """Return the commands that root must run. If they fail, the script continues: machines can boot without nix."""
         commands = [f"apt-get install -y {' '.join(self.packages)}"] if self.packages else []
-        commands += [f"usermod -a -G {_NIX_DAEMON_GROUP} {user_name()}"] if self.must_join_group else []
+        commands += [f"usermod -a -G {_NIX_DAEMON_GROUP} {shlex.quote(account_name())}"] if self.must_join_group else []
         return f"{' && '.join(commands)} || echo 'Continuing without nix.'\n" if commands else ""
 
 
@@ -101,7 +101,7 @@ def plan_nix_install(inventory: Inventory) -> NixInstallPlan | None:
         programs.append("ssh")
         packages.append("openssh-client")
     group = _nix_group()
-    joins = os.geteuid() != 0 and (user_name() not in group.gr_mem if group else _NIX_DEBIAN_PACKAGE in packages)
+    joins = os.geteuid() != 0 and (account_name() not in group.gr_mem if group else _NIX_DEBIAN_PACKAGE in packages)
     return NixInstallPlan(tuple(programs), tuple(packages), joins, tuple(downloads)) if programs else None
 
 
@@ -113,7 +113,7 @@ def missing_program_advice(program: str) -> str:
 def with_nix_group(argv: tuple[str, ...]) -> tuple[str, ...]:
     """Return a command that reaches the nix daemon also if the user has joined its group after the login."""
     group = _nix_group()
-    if group is None or group.gr_gid in os.getgroups() or user_name() not in group.gr_mem:
+    if group is None or group.gr_gid in os.getgroups() or account_name() not in group.gr_mem:
         return argv
     return ("sg", _NIX_DAEMON_GROUP, "-c", shlex.join(argv))
 

@@ -11,7 +11,7 @@ from plasmatui.paths import is_there
 from plasmatui.pxe.iso.location import host_nics_facing_bmcs
 from plasmatui.pxe.render.quoting import nix_string
 from plasmatui.setup.files import SetupFiles
-from plasmatui.setup.systemd_units import FOLDER_VARIABLES, user_name
+from plasmatui.setup.systemd_units import FOLDER_VARIABLES, account_name
 
 NIXOS_MARKER_FILE: Final = Path("/etc/NIXOS")
 
@@ -25,7 +25,7 @@ def render_module_settings(files: SetupFiles, inventory: Inventory) -> str:
     pxe = inventory.pxe
     settings = {
         "enable": "true",
-        "user": nix_string(user_name()),
+        "user": nix_string(account_name()),
         "inventory": nix_string(str(files.inventory)),
     }
     if pxe.builtin:

@@ -210,6 +210,11 @@ def root_command(script: str) -> tuple[str, ...]:
     return (*(("sudo",) if os.geteuid() else ()), "sh", "-ec", script)
 
 
+def account_name() -> str:
+    """Return the user's name for groups and for NixOS, which take no number in its place."""
+    return logouts.account_name() or str(os.geteuid())
+
+
 def user_name() -> str:
     """Return the user's name, or the number if systemd or a shell would stumble over the name."""
     return name if re.fullmatch(r"[A-Za-z_][\w-]*", name := logouts.account_name()) else str(os.geteuid())

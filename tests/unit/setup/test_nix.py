@@ -5,12 +5,15 @@ from __future__ import annotations
 import grp
 import os
 import shutil
+from unittest.mock import Mock
 
 import pytest
 
+from plasmatui.base import logouts
 from plasmatui.inventory.loader import load
 from plasmatui.setup.missing_prerequisites import find_missing_prerequisites
-from plasmatui.setup.nix import tools_profile_path, with_nix_group
+from plasmatui.setup.nix import NixInstallPlan, tools_profile_path, with_nix_group
+from plasmatui.setup.nixos import render_module_settings
 from tests.unit.setup.conftest import OPTIONS
 
 
@@ -108,3 +111,14 @@ def test_a_group_that_was_joined_after_the_login_is_entered_for_the_download(hos
     assert with_nix_group(("nix", "a b")) == ("sg", "nix-users", "-c", "nix 'a b'")
     monkeypatch.setattr(os, "getgroups", lambda: [64999])
     assert with_nix_group(("nix", "a b")) == ("nix", "a b")
+
+
+@pytest.mark.parametrize(("name", "word"), [("anna", "anna"), ("anna.berg", "anna.berg"), ("AD\\anna", "'AD\\anna'")])
+def test_groups_and_nixos_know_a_user_only_by_name(tmp_path, monkeypatch, name, word):
+    monkeypatch.setattr(logouts, "account_name", lambda: name)
+    monkeypatch.setattr("plasmatui.setup.nix._nix_group", lambda: grp.struct_group(("nix-users", "", 64999, [name])))
+    monkeypatch.setattr("plasmatui.setup.nixos.host_nics_facing_bmcs", lambda _: ())
+    assert f"usermod -a -G nix-users {word} " in NixInstallPlan((), (), True, ()).root_script()
+    assert with_nix_group(("nix",))[0] == "sg"
+    files, inventory = Mock(environment_file=tmp_path / "none"), Mock(pxe=Mock(builtin=False, https=None))
+    assert f'user = "{name}";' in render_module_settings(files, inventory).replace("\\\\", "\\")
