@@ -40,6 +40,7 @@ from plasmatui.setup.files import SetupFiles
 from plasmatui.text import clean_line
 
 SSH_TIMEOUT: Final = 60.0
+_SSH_FAILED_EXIT_CODE: Final = 255
 
 
 class UnreadableDisksError(Exception):
@@ -71,10 +72,10 @@ async def read_disk_candidates(ssh: Sequence[str]) -> list[DiskCandidate]:
     try:
         listed = await process.run((*ssh, shlex.join(LSBLK_ARGV)), timeout=SSH_TIMEOUT)
         if listed.exit_code:
-            raise UnreadableDisksError(
-                clean_line(listed.stderr.decode(errors="replace").strip(), 300) or f"exit {listed.exit_code}"
-            )
+            raise _unreadable_disks_error(listed)
         links = await process.run((*ssh, shlex.join(DISK_LINKS_ARGV)), timeout=SSH_TIMEOUT)
+        if links.exit_code == _SSH_FAILED_EXIT_CODE:  # `find` itself fails if a directory is missing
+            raise _unreadable_disks_error(links)
         disks = parse_disks(listed.stdout, links.stdout.decode(errors="replace"))
         usable = [disk for disk in disks if disk.size >= MIN_DISK_BYTES and not (disk.read_only or disk.virtual)]
         return [_disk_candidate(disk, await occupancy_of(disk.as_block_device, succeeds)) for disk in usable]
@@ -82,6 +83,11 @@ async def read_disk_candidates(ssh: Sequence[str]) -> list[DiskCandidate]:
         raise UnreadableDisksError(f"no answer within {SSH_TIMEOUT:g} s") from None
     except (OSError, OutputError) as error:
         raise UnreadableDisksError(str(error)) from None
+
+
+def _unreadable_disks_error(done: process.FinishedProcess) -> UnreadableDisksError:
+    reason = clean_line(done.stderr.decode(errors="replace").strip(), 300)
+    return UnreadableDisksError(reason or f"exit {done.exit_code}")
 
 
 def _disk_candidate(disk: Disk, occupancy: Occupancy) -> DiskCandidate:

@@ -260,6 +260,11 @@ async def test_disks_are_offered_by_names_that_last():
     assert [disk.name for disk in await read_disk_candidates(ssh)] == ["/dev/disk/by-id/ata-SSD_S1", "/dev/vda"]
     with pytest.raises(UnreadableDisksError, match="No route"):
         await read_disk_candidates(("sh", "-c", "echo No route >&2; exit 255"))
+    script = 'case $2 in lsblk*) echo "$0";; *) echo "$1"; echo Reset >&2; exit {};; esac'
+    without_by_path = await read_disk_candidates(("sh", "-c", script.format(1), ssh[3], links))
+    assert without_by_path[0].name == "/dev/disk/by-id/ata-SSD_S1"
+    with pytest.raises(UnreadableDisksError, match="Reset"):
+        await read_disk_candidates(("sh", "-c", script.format(255), ssh[3], ""))
 
 
 @pytest.mark.needs("systemd-analyze")
