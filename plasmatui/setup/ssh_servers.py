@@ -32,7 +32,7 @@ _LOGIN_TIMEOUT: Final = 600.0
 """Seconds for a person to compare a fingerprint and to find a password."""
 _AUTHORIZE_KEY_SCRIPT: Final = (
     'umask 077; mkdir -p "$HOME/.ssh" && file=$HOME/.ssh/authorized_keys && '
-    '{ grep -qsF "$1" "$file" || printf "\\n%s plasmatui\\n" "$1" >>"$file"; }'
+    '{ grep -sF "$1" "$file" | grep -qv "^[[:space:]]*#" || printf "\\n%s plasmatui\\n" "$1" >>"$file"; }'
 )
 
 

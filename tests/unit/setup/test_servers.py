@@ -3,6 +3,7 @@
 import contextlib
 import json
 import os
+import subprocess
 from pathlib import Path
 from unittest.mock import AsyncMock, Mock
 
@@ -15,7 +16,7 @@ from plasmatui.inventory.report import check
 from plasmatui.model import wire
 from plasmatui.setup import systemd_units
 from plasmatui.setup.missing_prerequisites import find_missing_prerequisites
-from plasmatui.setup.ssh_servers import SshDestination, parse_destinations
+from plasmatui.setup.ssh_servers import _AUTHORIZE_KEY_SCRIPT, SshDestination, parse_destinations
 from tests.unit.setup.conftest import OPTIONS
 
 MAC = "52:54:00:12:34:56"
@@ -189,3 +190,12 @@ def test_setup_on_nixos_ends_when_the_modules_unit_runs_for_this_inventory(host,
     (host.root / "100% link").symlink_to(host.inventory)
     unit.write_text(command.format(host.root / "100%% link"))
     assert host.setup("--yes") == 0, host.output
+
+
+@pytest.mark.parametrize(("before", "is_added"), [("", False), ('from="10.0.0.1" ', False), ("#", True), (" # ", True)])
+def test_a_key_that_is_commented_out_is_added_again(tmp_path, before, is_added):
+    (tmp_path / ".ssh").mkdir()
+    (file := tmp_path / ".ssh/authorized_keys").write_text(f"{before}ssh-ed25519 KEY old #1\n")
+    argv = ("sh", "-c", _AUTHORIZE_KEY_SCRIPT, "sh", "ssh-ed25519 KEY")
+    subprocess.run(argv, env=os.environ | {"HOME": str(tmp_path)}, check=True)
+    assert ("ssh-ed25519 KEY plasmatui" in file.read_text().splitlines()) == is_added
