@@ -91,7 +91,8 @@ def _has_secure_boot(root: ElementTree.Element) -> bool:
     features = {each.get("name"): each.get("enabled") for each in root.findall("os/firmware/feature")}
     if "no" in (features.get("secure-boot"), features.get("enrolled-keys")):
         return False
-    if files := _xml_attribute(root, "os/nvram", "template") + root.findtext("os/loader", ""):
+    template, loader = _xml_attribute(root, "os/nvram", "template"), root.findtext("os/loader", "")
+    if files := f"{template} {loader}".strip():
         return re.search(r"\.ms\.fd|VARS\S*\.secboot", files) is not None  # as Debian and Fedora name them
     return _xml_attribute(root, "os", "firmware") == "efi"  # libvirt's first choice has them
 

@@ -143,3 +143,11 @@ def test_a_script_trusts_installers_only_by_its_option(host):
     words = ("--machines", "none", "--interface", "lan0", "--no-services", "--yes", "-i")
     assert host.setup(*words, "a.yaml") == host.setup(*words, "b.yaml", "--trust-installers") == 0
     assert [load(Path(name)).ssh.host_keys for name in ("a.yaml", "b.yaml")] == ["strict", "accept-new"]
+
+
+@pytest.mark.parametrize(("variables", "warned"), [("OVMF_VARS.secboot.fd", True), ("OVMF_VARS.fd", False)])
+def test_firmware_that_is_capable_of_secure_boot_enforces_it_only_with_keys(host, variables, warned):
+    firmware = f"<loader>/OVMF_CODE.secboot.fd</loader><nvram template='/{variables}'/>"
+    libvirt(host, {"vm1": (firmware, DOMAINS["vm1"][1])})
+    assert host.setup(*OPTIONS) == 0
+    assert ("has Secure Boot" in host.output) == warned
