@@ -2,18 +2,22 @@
 
 from __future__ import annotations
 
+import contextlib
 import json
 from pathlib import Path
+from unittest.mock import AsyncMock, Mock
 
 import pytest
 
 from plasmatui.cluster.raft import RaftGroup, RaftGroupMember
 from plasmatui.inventory.loader import load
+from plasmatui.operations.install import bootstrap_or_join
 from plasmatui.operations.install.bootstrap_or_join import (
     cluster_exists_without_node,
     config_for_joining,
     leader_to_join,
 )
+from plasmatui.operations.runner.errors import NodeFailedError
 from plasmatui.pxe.render.first_boot import render_cluster_config
 
 
@@ -79,3 +83,22 @@ def test_leader_without_a_production_address_is_joined_at_its_provisioning_addre
     )
     urls = [config_for_joining({}, load(path), leader)["leader_url"] for leader in ("n1", "n2")]
     assert urls == ["https://10.0.100.11:2379", "https://10.0.200.12:2379"]
+
+
+@pytest.mark.simulated_time
+@pytest.mark.parametrize(
+    ("left", "found", "may_bootstrap"),
+    [
+        ("", RaftGroup("chainfire"), True),
+        ("leave-etcd", RaftGroup("chainfire"), True),
+        ("leave-chainfire", RaftGroup("chainfire"), False),
+        ("leave-chainfire", group("chainfire", "n2", "n3"), False),
+    ],
+)
+async def test_node_that_has_left_a_cluster_does_not_start_a_second_one(monkeypatch, left, found, may_bootstrap):
+    monkeypatch.setattr(bootstrap_or_join, "_read_config_text", lambda _: '{"bootstrap": true}')
+    monkeypatch.setattr(bootstrap_or_join, "_read_chainfire_groups", AsyncMock(return_value=(found,)))
+    work = Mock(node="n1")
+    work.history.started_at = lambda id_: float(id_ == left)
+    with contextlib.nullcontext() if may_bootstrap else pytest.raises(NodeFailedError, match="start a new cluster"):
+        assert await bootstrap_or_join.secrets_adapted_for_join(work, Mock()) == {}

@@ -45,7 +45,7 @@ async def secrets_adapted_for_join(work: NodeWork, secrets: NodeSecrets) -> dict
         return {}
     async for poll in PollLoop(POLL_INTERVAL, ELECTION_TIMEOUT):
         groups = await _read_chainfire_groups(work.site)
-        if not cluster_exists_without_node(groups, work.node):
+        if not cluster_exists_without_node(groups, work.node) and not _has_left_silent_group(work, groups):
             return {}
         leader = leader_to_join(groups, work.node)
         if leader:
@@ -91,6 +91,11 @@ def cluster_exists_without_node(groups: tuple[RaftGroup, ...], node: str) -> boo
     """
     others = [group for group in groups if any(member.node != node for member in group.voters)]
     return any(group.member_on_node(node) is None for group in others)
+
+
+def _has_left_silent_group(work: NodeWork, groups: tuple[RaftGroup, ...]) -> bool:
+    """Whether no member answers of a group that exists, since this operation has removed the node from it."""
+    return any(not group.is_readable and work.history.started_at(f"leave-{group.name}") for group in groups)
 
 
 def leader_to_join(groups: tuple[RaftGroup, ...], node: str) -> str:
