@@ -202,7 +202,12 @@ async def _wait_for_non_voter_join(work: NodeWork, groups: tuple[str, ...]) -> s
     """
     from plasmatui.cluster.first_boot_join import JoinState
 
-    found = [await _read_join_progress(work, group) for group in groups]
+    async for _ in PollLoop(POLL_INTERVAL):
+        found = [await _read_join_progress(work, group) for group in groups]
+        errors = [each.message for each in found if each.state is JoinState.UNKNOWN and each.message]
+        if not errors:  # a journal that could not be read is not an empty one
+            break
+        work.show_progress(errors[0])
     joins = tuple(each.group for each in found if each.state is not JoinState.UNKNOWN)
     if not joins:
         return "no join unit of the node has printed anything"
