@@ -199,6 +199,8 @@ async def erase(work: NodeWork, confirmed: NodeDisks) -> None:
         if not tasks:
             raise _unknown_outcome_error(work, "the engine was restarted as the erase ended")
         await check_installer(work)  # a question may have waited for days
+        if cancelled.is_set():
+            raise NodeCancelledError("cancelled, and nothing was erased. The node is still running its installer")
         work.record_event(SystemHeld(holds=False))
         await start_erasing(running_installer_host(work), tasks)
         await _wait_for_erase(work, cancelled, len(tasks))

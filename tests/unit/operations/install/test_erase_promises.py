@@ -1,8 +1,10 @@
 """What docs/tasks/erase.md promises, row by row. The installer and the person are scripts here."""
 
 import asyncio
+import contextlib
 import json
 from types import SimpleNamespace
+from unittest.mock import AsyncMock, Mock
 
 import pytest
 from msgspec.structs import replace
@@ -267,3 +269,20 @@ async def test_only_an_idle_installer_may_lose_its_power_without_a_drain(machine
             await erase.runs_idle_installer(machine)
     else:
         assert await erase.runs_idle_installer(machine) is idle
+
+
+@pytest.mark.parametrize("cancel", [False, True])
+async def test_a_cancel_during_the_last_check_of_the_installer_starts_no_erase(monkeypatch, cancel):
+    async def run_change_step(_, action, *, stop, **__):
+        monkeypatch.setattr(erase, "check_installer", AsyncMock(side_effect=lambda _: cancel and stop()))
+        await action()
+
+    for name in ("boot_to_installer", "start_erasing", "_wait_for_erase"):
+        monkeypatch.setattr(erase, name, AsyncMock())
+    monkeypatch.setattr(erase, "running_installer_host", Mock())
+    prepared = (erase.EraseTask(OWN),), erase.EraseSummary(("sda",))
+    work = Mock(run_read_step=AsyncMock(return_value=prepared), run_change_step=run_change_step)
+    work.history.was_started_earlier.return_value = False
+    with pytest.raises(NodeCancelledError, match="nothing was erased") if cancel else contextlib.nullcontext():
+        await erase.erase(work, NodeDisks("n1", ()))
+    assert (erase.start_erasing.called, work.record_event.called) == (not cancel, not cancel)
