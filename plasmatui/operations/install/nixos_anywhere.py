@@ -272,6 +272,8 @@ class NixosAnywhereRunner:
         work = self.work
         host = running_installer_host(work)
         env = await pinned_ssh_environment(work, host)
+        # Before the secrets are copied: only a job that has started removes that copy.
+        substitute = phase is InstallPhase.REBOOT or await self._uses_caches()
         tree = None
         if phase is InstallPhase.INSTALL:
             instead = await secrets_adapted_for_join(work, self.secrets)
@@ -290,7 +292,7 @@ class NixosAnywhereRunner:
             port=host.target.port,
             key=_expand_user_path(host.target.key),
             keys=self.secrets.keys,
-            substitute=phase is InstallPhase.REBOOT or await self._uses_caches(),
+            substitute=substitute,
             json_log=str(self._copy_monitor.log_path)
             if phase is InstallPhase.INSTALL and self.tools.supports_json_log
             else "",
