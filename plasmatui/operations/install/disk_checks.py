@@ -196,7 +196,7 @@ async def check_disks_to_wipe(
     """
     host = running_installer_host(work)
     there = await read_disks(work.node, host)
-    if wiped:  # disko has activated the layout's swap
+    if wiped or work.history.was_started_earlier("disko"):  # disko may have activated the layout's swap
         there = tuple(replace(disk, mounted=tuple(at for at in disk.mounted if at != "[SWAP]")) for disk in there)
     kept = check_kept_disks(work.node, layout, there)
     formatted = [] if wiped else await read_devices_to_format(host, layout, there)

@@ -35,10 +35,11 @@ async def test_installed_system_is_not_wiped_as_if_it_were_the_installer():
 
 
 @pytest.mark.parametrize(
-    ("mounted", "wiped", "is_accepted"), [("[SWAP]", True, True), ("[SWAP]", False, False), ("/srv", True, False)]
+    ("mounted", "disko", "is_accepted"),
+    [("[SWAP]", "done", True), ("[SWAP]", "started", True), ("[SWAP]", "", False), ("/srv", "done", False)],
 )
 async def test_swap_that_disko_has_activated_does_not_stop_a_resumed_installation(
-    monkeypatch, mounted, wiped, is_accepted
+    monkeypatch, mounted, disko, is_accepted
 ):
     parts = [{"name": "sda1", "mountpoints": ["/mnt"]}, {"name": "sda2", "mountpoints": [mounted]}]
     listing = {"blockdevices": [{"name": "sda", "type": "disk", "size": 10**11, "children": parts}]}
@@ -47,5 +48,6 @@ async def test_swap_that_disko_has_activated_does_not_stop_a_resumed_installatio
     layout = msgspec.convert({"disk": {"main": {"device": "/dev/sda"}}}, Layout)
     work = Mock(node="n1")
     work.site.inventory.return_value = SimpleNamespace(nodes={"n1": Node("n1", disks=("/dev/sda",))})
+    work.ask_operator, work.history.was_started_earlier = AsyncMock(), lambda _: bool(disko)
     with contextlib.nullcontext() if is_accepted else pytest.raises(NodeFailedError, match="is in use at"):
-        await disk_checks.check_disks_to_wipe(work, layout, (Disk("/dev/sda"),), wiped=wiped)
+        await disk_checks.check_disks_to_wipe(work, layout, (Disk("/dev/sda"),), wiped=disko == "done")

@@ -59,6 +59,7 @@ class Machine:
         path = self.sda["path"]
         site = SimpleNamespace(inventory=lambda: SimpleNamespace(nodes={"n1": Node("n1", disks=(path, *also_named))}))
         work = SimpleNamespace(node="n1", site=site, log=print, ask_operator=self.ask)
+        work.history = SimpleNamespace(was_started_earlier=lambda _: False)
         confirmed = Confirmed(path, path, "Virtual", SIZE, uuids=confirmed_uuids)
         return await disk_checks.check_disks_to_wipe(work, self.layout, (confirmed,), wiped=False)
 
