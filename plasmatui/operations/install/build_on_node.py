@@ -33,5 +33,5 @@ async def defer_build_to_node(nix: NixRunner, toplevel: str) -> BuildResult | No
 
 
 def _can_nixos_anywhere_build(at: flake.ConfigurationLocation) -> bool:
-    options = {word for word in at.nix_options if word.startswith("-")}
-    return not at.is_file and at.attribute[:-1] == flake.CONFIGURATION_SETS[0] and options <= {"--option", "-L"}
+    options = {word for word in at.nix_options if word.startswith("--") or word in ("-j", "-I")}  # these take a value
+    return not at.is_file and at.attribute[:-1] == flake.CONFIGURATION_SETS[0] and options <= {"--option"}
