@@ -127,7 +127,7 @@ class _CordonStepRunner:
 
     def __init__(self, work: NodeWork, together: frozenset[str], *, off: bool = False) -> None:
         self._is_node_off = off
-        self.drain = DrainContext(together, self._run_hook, lambda text: work.update_record(message=text))
+        self.drain = DrainContext(together, self._run_hook, work.add_to_message)
         self.facts_after_drain: WorkloadFacts | None = None
         self._work = work
         self._hook_job: CustomCommandJob | None = None
@@ -176,7 +176,7 @@ class _CordonStepRunner:
             await self._wait_until_node_is_ready(workload, "", end)
         facts = await self._change_and_read_workload(workload if cluster else None, workload.uncordon)
         if facts is not None and facts.cordoned:
-            work.update_record(message=f"it stays out of {workload.name}: {facts.state}")
+            work.add_to_message(f"it stays out of {workload.name}: {facts.state}")
 
     async def _wait_until_node_is_ready(self, workload: Workload, before: str, end: float) -> None:
         """Wait until the cluster reports the node as ready with a boot id other than `before`.

@@ -239,7 +239,8 @@ async def _drain_while_off(work: NodeWork) -> None:
         raise NodeFailedError("refused", text, remedy=NEW_PLAN_ADVICE)
     await cordon_and_empty(work, work.all_nodes, off=True)
     work.record_event(LifecycleChanged(Lifecycle.DRAINED, (CORDONED_FLAG,)))
-    work.update_record(after="drained", message="it is off, so nothing was moved or stopped")
+    work.add_to_message("it is off, so nothing was moved or stopped")
+    work.update_record(after="drained")
 
 
 async def is_drained_and_stopped(node: str, site: SiteAccess) -> bool:
@@ -389,8 +390,8 @@ async def _run_systemctl(work: NodeWork, verb: str, step: ServiceStep) -> bool:
             or work.site.inventory().services[step.service].raft
         ):
             raise
-        work.update_record(
-            message=f"{step.service} was left as it is, because there is no unit {step.unit}. "
+        work.add_to_message(
+            f"{step.service} was left as it is, because there is no unit {step.unit}. "
             "Set the service's `unit` in the inventory."
         )
         return False
@@ -408,7 +409,7 @@ async def _wait_until_cluster_confirms(
             work.log(seen.message)
             return
         if seen.is_confirmed is None:
-            work.update_record(message=f"not checked: {seen.message}")
+            work.add_to_message(f"not checked: {seen.message}")
             return
         if work.cancel_reason_in_effect:
             raise NodeCancelledError(f"{work.cancel_reason_in_effect} at {step.unit}; {seen.message}")

@@ -230,7 +230,7 @@ async def _warn_if_still_needed(work: NodeWork) -> None:
         work.log(f"Could not check whether it still needs a reboot: {error.message}")
         return
     if need.answer is Reboot.YES or need.has_newer_kernel:
-        work.update_record(message=f"warning: it still needs a reboot: {need.reason}")
+        work.add_to_message(f"warning: it still needs a reboot: {need.reason}")
 
 
 def _earlier_nodes_unfit_as_canary(work: NodeWork, order: RebootOrder) -> set[str]:
@@ -269,7 +269,8 @@ def _end_without_reboot(work: NodeWork, need: RebootNeed) -> None:
     if need.answer is Reboot.UNKNOWN:
         work.turns.mark_exempt(work.node)  # it is healthy, so the others continue
         raise _reboot_need_unknown_error(work.node, need)
-    work.update_record(after="not rebooted", message=str(need))
+    work.add_to_message(str(need))
+    work.update_record(after="not rebooted")
 
 
 async def _run_maintenance_steps(
