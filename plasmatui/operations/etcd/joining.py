@@ -151,19 +151,26 @@ async def _promote(work: NodeWork, service: Service) -> None:
     from plasmatui.cluster.errors import ServiceError
     from plasmatui.cluster.etcd.membership import promote_learner
 
-    name = service.name
+    name, is_learner, answered_at = service.name, False, 0.0
     async for poll in PollLoop(POLL_INTERVAL):
         group = await _read_group(work, name)
         member = group.member_on_node(work.node)
-        if not group.is_readable or (member is not None and member.is_voter):
-            return
-        text = f"{name}: {work.node} {'is not a member' if member is None else member.condition_text}"
+        if group.is_readable:
+            if member is not None and member.is_voter:
+                return
+            is_learner = member is not None
+            text = f"{name}: {work.node} {'is not a member' if member is None else member.condition_text}"
+        elif is_learner:
+            text = f"{name}: its members cannot be read"
+        else:
+            return  # a new group answers only when a majority has started
         if group.leader and member is not None and member.has_answered:
+            answered_at = poll.elapsed
             try:
                 await promote_learner(work.site.cluster(), group, member)
             except ServiceError as error:
                 text = error.message
-        elif poll.elapsed > JOIN_TIMEOUT:
+        elif poll.elapsed - answered_at > JOIN_TIMEOUT:
             raise NodeFailedError(
                 "join-refused", text, (text,), f"Read `journalctl -u {service.unit_name}` on the node."
             )

@@ -35,6 +35,32 @@ async def test_etcd_member_that_has_started_before_keeps_its_place_and_data(monk
     assert (remove.called, start.called) == (is_added_again, is_added_again)
 
 
+def etcd_group(*, is_voter=False, has_answered=True):
+    member = Mock(is_voter=is_voter, has_answered=has_answered)
+    return Mock(is_readable=True, leader="n2", member_on_node=lambda _: member)
+
+
+LEARNER, SILENT_LEARNER, VOTER = etcd_group(), etcd_group(has_answered=False), etcd_group(is_voter=True)
+UNREADABLE = Mock(is_readable=False, leader="", member_on_node=lambda _: None)
+
+
+@pytest.mark.parametrize(
+    ("readings", "outcome"),
+    [
+        ([UNREADABLE], "skipped"),  # the first voter of a new group
+        ([SILENT_LEARNER], "join-refused"),
+        ([SILENT_LEARNER, UNREADABLE], "join-refused"),
+        ([SILENT_LEARNER, UNREADABLE, LEARNER, VOTER], "promoted"),
+        ([*[LEARNER] * 200, SILENT_LEARNER, LEARNER, VOTER], "promoted"),
+    ],
+)
+async def test_one_missed_answer_does_not_end_the_promotion_of_a_learner(monkeypatch, readings, outcome):
+    monkeypatch.setattr("plasmatui.cluster.etcd.membership.promote_learner", promote := AsyncMock())
+    answer(monkeypatch, joining, _read_group=readings)
+    error = await failure_of(joining._promote(StepWork(), Mock()))
+    assert (error.id if error else "promoted" if promote.called else "skipped") == outcome
+
+
 async def test_backup_finds_consuls_data_where_nixos_keeps_it(monkeypatch):
     monkeypatch.setattr(node_data, "real_path", AsyncMock(side_effect=[None, "/var/lib/consul"]))
     monkeypatch.setattr(node_data, "directory_bytes", AsyncMock(return_value=1))
