@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import shlex
 from collections.abc import Collection, Mapping, Sequence
 from dataclasses import dataclass
 from typing import TYPE_CHECKING, NamedTuple
@@ -165,7 +166,8 @@ def restarted_invocation_ids(units: UnitsSnapshot) -> dict[str, str]:
 
 def ignore_unit_advice(unit: str) -> str:
     """Return the advice for a unit that fails the health gate."""
-    return f"If that unit does not matter, add `--ignore-unit {unit}`, or list it in `policy.ignore_units`."
+    option = f"--ignore-unit {shlex.quote(unit)}"
+    return f"If that unit does not matter, add `{option}`, or list it in `policy.ignore_units`."
 
 
 def find_regressions(sample: HealthSample, baseline: HealthBaseline) -> list[HealthProblem]:
