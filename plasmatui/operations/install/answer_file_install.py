@@ -362,7 +362,7 @@ async def _wait_for_report(work: NodeWork) -> None:
     keys = parse_host_keys(offer.report)
     await work.site.hosts().host_key_file.replace(node, keys)
     if unsaved := await asyncio.to_thread(work.site.hosts().host_key_file.site_file_problem):
-        work.update_record(message=unsaved)
+        work.add_to_message(unsaved)
     work.log(f"the installer is done; host keys: {', '.join(str(fingerprint_of(key)) for key in keys) or 'none'}")
 
 

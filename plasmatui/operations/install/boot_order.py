@@ -26,7 +26,7 @@ from plasmatui.nix.installer_programs import EFIBOOTMGR
 from plasmatui.operations.install.disk_checks import read_disks
 from plasmatui.operations.install.hardware import read_hardware
 from plasmatui.operations.install.installer_programs import missing_programs
-from plasmatui.operations.power.bootdev import with_firmware_mode
+from plasmatui.operations.power.bootdev import PERSISTENT_OVERRIDE_NOTE, with_firmware_mode
 from plasmatui.operations.runner.errors import NodeFailedError
 from plasmatui.operations.runner.node_work import NodeWork
 from plasmatui.operations.runner.ssh import running_installer_host
@@ -95,7 +95,11 @@ async def make_disks_boot_first(
     else:
         await work.run_change_step(BOOT_ORDER_STEP.id, arrange)
     unsaved = await asyncio.to_thread(work.site.hosts().host_key_file.site_file_problem)
-    work.update_record(message=f"{boot_order_outcome(work).problems} {unsaved}".strip())
+    # The step has cleared that override, or names it among its problems.
+    kept = (each for each in work.record.message.split("; ") if each != PERSISTENT_OVERRIDE_NOTE)
+    work.update_record(message="; ".join(kept))
+    work.add_to_message(boot_order_outcome(work).problems)
+    work.add_to_message(unsaved)
 
 
 async def _set_uefi_boot_order(work: NodeWork, disks: Sequence[str], configuration: Configuration) -> tuple[str, ...]:

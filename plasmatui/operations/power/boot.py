@@ -250,7 +250,7 @@ async def power_up(work: NodeWork, boot_device: BootDevice) -> None:
         if note:
             work.log(note)
         if note == PERSISTENT_OVERRIDE_NOTE:
-            work.update_record(message=note)
+            work.add_to_message(note)
     before = await work.run_read_step("read-power", lambda: work.controller().power())
     if not work.record.before:
         work.update_record(before=str(before))

@@ -22,7 +22,7 @@ async def learn_serial_port(work: NodeWork) -> None:
     except EditError as error:
         text = f"Give {work.node} the line `serial_port: {port}` by hand, or its console will show nothing."
         work.log(f"{text} The inventory cannot be changed: {error}")
-        work.update_record(message=text)
+        work.add_to_message(text)
         return
     work.audit("learn the serial port from the node's console", before=str(known), after=port)
     work.log(f"its console has shown the serial port, so the inventory now has serial_port: {port}")

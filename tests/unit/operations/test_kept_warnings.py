@@ -6,9 +6,13 @@ from unittest.mock import AsyncMock, Mock
 import pytest
 
 from plasmatui.cluster.service_order import ClusterConfirmation, ServiceStep
+from plasmatui.inventory.text.edit import EditError
 from plasmatui.model.command import Completed
 from plasmatui.model.consequences import Reboot
 from plasmatui.operations.drain import cordon_workloads, drain
+from plasmatui.operations.install import boot_order
+from plasmatui.operations.power import serial_port
+from plasmatui.operations.power.bootdev import PERSISTENT_OVERRIDE_NOTE
 from plasmatui.operations.reboot import rolling_reboot
 from plasmatui.operations.reboot.reboot_need import RebootNeed
 from tests.support.stepwork import StepWork, answer
@@ -70,3 +74,17 @@ async def test_remark_of_a_drain_or_reboot_follows_an_earlier_warning(monkeypatc
     work.add_to_message(EARLIER)
     await step(work, monkeypatch)
     assert work.record.message.startswith(f"{EARLIER}; {remark}")
+
+
+@pytest.mark.parametrize("earlier", [(), (PERSISTENT_OVERRIDE_NOTE,), (EARLIER, PERSISTENT_OVERRIDE_NOTE)])
+@pytest.mark.parametrize("unsaved", ["", "the host key was not saved"])
+async def test_install_keeps_all_advice_but_that_to_clear_the_override(earlier, unsaved):
+    work = StepWork()
+    work.update_record(message="; ".join(earlier))
+    work.site.boots.serial_ports.return_value = {"ttyS1"}
+    work.site.edit_inventory = AsyncMock(side_effect=EditError("read-only"))
+    work.site.hosts().host_key_file.site_file_problem.return_value = unsaved
+    await serial_port.learn_serial_port(work)
+    await boot_order.make_disks_boot_first(work, ())
+    advice = "Give n1 the line `serial_port: ttyS1,115200` by hand, or its console will show nothing."
+    assert work.record.message == "; ".join(filter(None, (*earlier[:-1], advice, unsaved)))
