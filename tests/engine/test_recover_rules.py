@@ -3,13 +3,14 @@
 import contextlib
 import time
 from dataclasses import replace
-from unittest.mock import AsyncMock
+from unittest.mock import AsyncMock, Mock
 
 import pytest
 
 from plasmatui.model.command import Completed, ProgramTimeoutError
 from plasmatui.model.diagnosis import Boot, Evidence, Installer
 from plasmatui.model.expected import Expected
+from plasmatui.model.facts import SystemFacts, SystemKind
 from plasmatui.model.life_signs import LifeSigns
 from plasmatui.model.operation import NodePlan, RecoverOrder
 from plasmatui.model.words import Power, StepResult
@@ -18,6 +19,7 @@ from plasmatui.operations.recover import last_good_generation, provider_rescue, 
 from plasmatui.operations.recover.node_condition import NodeCondition
 from plasmatui.operations.recover.unresponsive_node import MAX_SELF_TEST_SECONDS, Liveness, LivenessReading
 from plasmatui.operations.runner.errors import NodeCancelledError, NodeFailedError, message_with_remedy
+from plasmatui.operations.update.known_generations import KnownGenerations, SuccessfulBoot
 from tests.support.states import node
 from tests.support.stepwork import StepWork, answer, failure_of, in_turn
 
@@ -347,3 +349,20 @@ async def test_plan_names_only_what_may_follow(work, condition, suggested, names
 async def test_plan_for_a_rented_server_needs_neither_console_nor_network_boot(work, monkeypatch):
     answer(monkeypatch, provider_rescue, is_ssh_only_without_bmc=True)
     assert "provider's rescue system" in (await work.plan(SILENT)).notes[-1]
+
+
+@pytest.mark.parametrize(
+    ("default", "booted", "first", "is_newer_last"),
+    [
+        (4, (1, 3), "The first is generation 3", False),
+        (2, (1, 3), "The first is generation 1", True),
+        (2, (3,), "No older one is known to have booted", True),
+    ],
+)
+def test_plan_does_not_promise_a_generation_after_the_default_first(monkeypatch, default, booted, first, is_newer_last):
+    known = KnownGenerations(booted={f"s{each}": SuccessfulBoot("", 0.0, each) for each in booted})
+    answer(monkeypatch, last_good_generation, load_known_generations=known)
+    site = Mock()
+    site.state().facts.system = SystemFacts(0.0, SystemKind.NIXOS, next="own", profile="own", generation=default)
+    note = last_good_generation.describe_planned_attempts("n1", site)
+    assert (first in note, "Generation 3 is newer than its default" in note) == (True, is_newer_last)

@@ -163,10 +163,16 @@ def describe_planned_attempts(node: str, site: SiteAccess) -> str:
     default = _expected_default_system(node, site)
     failed = {system for system, each in known.marks.items() if each in (Mark.REJECTED, Mark.UNTRIED)}
     booted = [boot for system, boot in known.booted.items() if system not in {default, *known.tried, *failed}]
-    first = "None of them is known to have booted, so the newest comes first"
+    facts = site.state(node).facts.system
+    default_number = facts.generation if facts is not None and facts.profile == default else 0
+    newer = [boot for boot in booted if 0 < default_number < boot.number]  # as in `fallback_entries`
+    booted = [boot for boot in booted if boot not in newer]
+    first = "No older one is known to have booted, so the newest of them comes first"
     if booted:
         name = f"generation {booted[-1].number}" if booted[-1].number else "the generation"
         first = f"The first is {name}, which is known to boot and is {units.age(time.time() - booted[-1].created)} old"
+    if newer:
+        first += f". Generation {newer[-1].number} is newer than its default, so it comes last, if it is marked good"
     return (
         f"the installer will select its last good generation for one boot, and try up to {MAX_ATTEMPTS} in all. "
         f"{first}. A healthy one will be kept. Nothing will be formatted"
