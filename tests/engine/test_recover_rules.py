@@ -13,6 +13,7 @@ from plasmatui.model.expected import Expected
 from plasmatui.model.facts import SystemFacts, SystemKind
 from plasmatui.model.life_signs import LifeSigns
 from plasmatui.model.operation import NodePlan, RecoverOrder
+from plasmatui.model.units_down import UnitsDown
 from plasmatui.model.words import Power, StepResult
 from plasmatui.operations.drain.rolling_steps import LeftOutOfServiceError
 from plasmatui.operations.recover import last_good_generation, provider_rescue, recover
@@ -269,7 +270,15 @@ async def test_rollback_ends_the_recovery_only_if_it_is_refused_or_not_undone(wo
 
 @pytest.mark.parametrize(
     ("then", "seconds"),
-    [([WELL], 0), ([FAILED_UNIT], 10), ([UNHEALTHY], 90), ([FAILED_UNIT, STOPPED_SERVICE] * 30, 90)],
+    [
+        ([WELL], 0),
+        ([FAILED_UNIT], 10),
+        ([UNHEALTHY], 90),
+        ([FAILED_UNIT, STOPPED_SERVICE] * 30, 90),
+        ([up("iam", has_failed_service=True, units_down=UnitsDown(failed=("iam",)))], 10),
+        ([up("iam", has_failed_service=True, units_down=UnitsDown(stopped=("iam",)))], 90),
+        ([up("backup", has_failed_service=True, has_failed_unit=True)], 90),
+    ],
 )
 async def test_services_get_their_time_unless_the_same_units_stay_failed(work, monkeypatch, then, seconds):
     work.unplanned = ("see-reboot", "see-rollback")

@@ -687,7 +687,9 @@ async def _wait_until_settled(work: NodeWork, repair: Repair, previous_boot: str
     same, before = 0, NodeCondition()
     async for poll in PollLoop(POLL_INTERVAL, SETTLE_SECONDS):
         now = await read_condition(work.node, work.site, with_storage=False)
-        same = same + 1 if now.down_units and now.down_units == before.down_units else 0
+        # Unless its own unit has failed, a service may still come up. A unit whose start is queued reads as stopped.
+        is_final = now.is_serving or bool(now.evidence.units_down.failed)
+        same = same + 1 if is_final and now.down_units == before.down_units else 0
         if now.is_fully_working or same >= MAX_UNCHANGED_CHECKS or poll.is_last:
             break
         if work.cancel_reason_in_effect:
