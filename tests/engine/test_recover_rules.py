@@ -303,6 +303,13 @@ async def test_slow_unit_leaves_no_other_unit_reset_and_not_started(work, monkey
     assert started >= {"backup", "smartd"}
 
 
+async def test_unit_that_was_started_during_a_wait_is_not_restarted(work, monkeypatch):
+    both = up("backup", "iam", has_failed_service=True, has_failed_unit=True)
+    answer(monkeypatch, recover, read_condition=[both, FAILED_UNIT, WELL])
+    await work.run()
+    assert "systemctl restart backup: done" in work.lines
+
+
 async def test_cancel_ends_the_wait_for_services(work):
     work.cancel_reason_in_effect = "cancelled"
     with pytest.raises(NodeCancelledError):

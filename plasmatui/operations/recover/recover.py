@@ -7,7 +7,7 @@ from __future__ import annotations
 
 import asyncio
 import contextlib
-from collections.abc import AsyncIterator
+from collections.abc import AsyncIterator, Callable
 from functools import partial
 from typing import assert_never
 
@@ -494,7 +494,7 @@ async def _try_repair(
         with contextlib.nullcontext() if _was_repair_interrupted(work, repair) else work.require_precondition(why_not):
             if repair is Repair.LAST_GOOD and not may_downgrade and not _was_repair_interrupted(work, repair):
                 await confirm_downgrade(work, condition)
-            after = await _run_repair(work, order, repair, condition)
+            after = await _run_repair(work, order, repair, condition, lambda: latest)
     except NotNeededError as error:
         _skip_repair(work, repair, without_node(error.message, work.node))
         _log_condition(work, latest)
@@ -513,15 +513,21 @@ async def _may_restart(work: NodeWork) -> bool:
     return work.site.monitoring.seconds_without_sign_of_life(work.node) >= MAX_SELF_TEST_SECONDS
 
 
-async def _run_repair(work: NodeWork, order: RecoverOrder, repair: Repair, condition: NodeCondition) -> NodeCondition:
-    """Run one action, then observe the node again."""
+async def _run_repair(
+    work: NodeWork, order: RecoverOrder, repair: Repair, condition: NodeCondition, latest: Callable[[], NodeCondition]
+) -> NodeCondition:
+    """Run one action, then observe the node again. `latest` returns the reading that follows any wait for it."""
     match repair:
         case Repair.POWER_ON:
             await work.run_change_step("power-on", lambda: _power_on(work))
         case Repair.UNLOCK:
             pass  # the wait for its boot does that
         case Repair.RESTART:
-            await work.run_change_step("restart-units", lambda: _restart_units(work, _units_to_start(order, condition)))
+            units = _units_to_start(order, condition)
+            await work.run_change_step(
+                "restart-units",
+                lambda: _restart_units(work, tuple(each for each in units if each in latest().down_units)),
+            )
         case Repair.REBOOT:
             return await _reboot_gently(work, condition)
         case Repair.ROLLBACK:
