@@ -74,7 +74,7 @@ async def switch_off(work: NodeWork, *, soft: bool) -> None:
 async def _send_power_off(work: NodeWork, soft: bool, on_unsent: Callable[[str], None]) -> None:
     """Send the power command and ignore errors.
 
-    The next step checks the result. `on_unsent` gets the reason if the BMC could not be asked at all.
+    The next step checks the result. `on_unsent` gets the reason if the BMC could not be asked, or refused.
     """
     machines, node = work.site.bmcs, work.node
     try:
@@ -96,6 +96,8 @@ async def _send_power_off(work: NodeWork, soft: bool, on_unsent: Callable[[str],
         await machines.wait_for_power(node, Power.OFF, POWER_OFF_TIMEOUT)
     except BmcError as error:
         work.log(error.message)
+        if error.id in ("rejected", "unsupported"):
+            on_unsent(error.message)
 
 
 async def _is_off(work: NodeWork) -> bool:
