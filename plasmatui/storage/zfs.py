@@ -52,6 +52,7 @@ class _Vdev:
     Attributes:
         errors: its read, write and checksum errors. Empty for a spare. Large counts are short, such as 1.20K.
         section: such as "logs" or "cache", and "" for the disks that hold the data.
+        needs_resilver: it lacks some of its data, although it is ONLINE.
     """
 
     name: str
@@ -59,6 +60,7 @@ class _Vdev:
     errors: tuple[str, ...]
     former_path: str
     section: str
+    needs_resilver: bool
     children: list[_Vdev] = field(default_factory=list)
 
     @property
@@ -112,7 +114,8 @@ def _parse_vdevs(output: str) -> list[_Vdev]:
             indent, name, state, *errors, former_path = row.groups("")
             while ancestors and ancestors[-1][0] >= len(indent):
                 ancestors.pop()
-            vdev = _Vdev(name, state, tuple(filter(None, errors)), former_path, section)
+            needs_resilver = "(resilvering)" in line or "(awaiting resilver)" in line
+            vdev = _Vdev(name, state, tuple(filter(None, errors)), former_path, section, needs_resilver)
             if ancestors:
                 ancestors[-1][1].children.append(vdev)
             ancestors.append((len(indent), vdev))
@@ -239,11 +242,12 @@ def pool_survives_loss_of(output: str, device: str) -> bool | None:
         # A spare has no counters, and holds no data.
         if not any(each.name == f"/dev/{device}" and each.errors for each in group.children):
             continue
-        others = [each.state for each in group.children if each.name != f"/dev/{device}"]
+        others = [each for each in group.children if each.name != f"/dev/{device}"]
+        complete = sum(each.state == "ONLINE" and not each.needs_resilver for each in others)
         if group.name.startswith(("mirror-", "replacing-", "spare-")):
-            return "ONLINE" in others
+            return complete > 0
         parity = re.match(r"(?:raidz|draid)(\d)", group.name)
-        return parity is not None and sum(state != "ONLINE" for state in others) < int(parity[1])
+        return parity is not None and len(others) - complete < int(parity[1])
     return None
 
 

@@ -136,6 +136,17 @@ def test_whether_a_pool_outlives_a_disk():
     assert found == {"a": True, "c": False, "d": True, "f": False, "z": None}
 
 
+@pytest.mark.parametrize(
+    ("remark", "survives"), [("(resilvering)", False), ("(awaiting resilver)", False), ("(repairing)", True)]
+)
+def test_disk_that_is_still_being_resilvered_is_no_copy(remark, survives):
+    status = POOL.replace("FAULTED", "ONLINE ")
+    for disk in ("sdb1", "sdd1"):
+        row = f"/dev/{disk}  ONLINE       0     0     0"
+        status = status.replace(row, f"{row}  {remark}")
+    assert [pool_survives_loss_of(status, f"sd{letter}1") for letter in "acbd"] == [survives, survives, True, True]
+
+
 def test_what_a_disk_holds():
     crypt = {"name": "md0", "children": [{"name": "crypted", "mountpoint": "/"}]}
     parts = [
