@@ -126,10 +126,11 @@ def _was_opened_by_boot(device: str, opened: int, boot: CurrentBoot) -> bool:
     return opened > 0 and boot.is_before_multi_user_target(opened)
 
 
-def parse_crypttab(crypttab: str, *, on_demand: bool = False) -> dict[str, bool]:
+def parse_crypttab(crypttab: str, *, on_demand: bool = False, with_tpm: bool = True) -> dict[str, bool]:
     """Parse crypttab, and return for each device whether it is unlocked automatically at boot.
 
     That means that a key file or a TPM unlocks it. With `on_demand`, that also counts for a device with `noauto`.
+    Without `with_tpm`, only a key file counts.
     """
     devices = {}
     for line in crypttab.splitlines():
@@ -138,7 +139,7 @@ def parse_crypttab(crypttab: str, *, on_demand: bool = False) -> dict[str, bool]
             continue
         name, _, key, option_list = (*fields, "-", "")[:4]
         options = {option.partition("=")[0] for option in option_list.split(",")}
-        has_key = key not in ("none", "-") or "tpm2-device" in options
+        has_key = key not in ("none", "-") or (with_tpm and "tpm2-device" in options)
         devices[MAPPER_PREFIX + name] = has_key and (on_demand or "noauto" not in options)
     return devices
 

@@ -65,18 +65,21 @@ async def read_unlock_method(host: Host, in_initrd: Mapping[str, bool]) -> Unloc
     except (msgspec.DecodeError, RecursionError):
         return UnlockMethod.UNKNOWN
     has_key = {**in_initrd, **parse_crypttab(output_of(crypttab), on_demand=True)}
+    has_key_file = {**in_initrd, **parse_crypttab(output_of(crypttab), on_demand=True, with_tpm=False)}
     luks = {device.kname for device in devices if device.fstype == "crypto_LUKS"}
     found = {UnlockMethod.AUTOMATIC}
     without_key = []
     for device in devices:
         has_random_key = device.fstype == "swap" and device.pkname not in luks
-        if device.type == "crypt" and not has_random_key and not has_key.get(device.name):
+        if device.type == "crypt" and not has_random_key and not has_key_file.get(device.name):
             without_key.append(device)
     questions = [(*LUKS_DUMP_ARGV, device.pkname or "") for device in without_key]
     dumps = await run_isolated_queries(host, questions) if questions else []
     for device, dump in zip(without_key, dumps, strict=True):
         header = output_of(dump)
         if _AUTOMATIC_TOKEN_RE.search(header) and not _TPM_PIN_RE.search(header):
+            continue
+        if not header and has_key.get(device.name):  # crypttab names a TPM, and nothing contradicts it
             continue
         # Ceph and Kubernetes open volumes with keys of their own, and list them nowhere.
         is_asked_for = bool(header) and device.name in has_key

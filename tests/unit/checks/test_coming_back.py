@@ -144,6 +144,10 @@ TPM = HEADER.format("  0: systemd-tpm2\n\ttpm2-pin:         false\n")
         ("data", "data /dev/sda2 /etc/data.key\nusb /dev/sdx none noauto", PLAIN, UnlockMethod.AUTOMATIC),
         ("data", "data /dev/sda2 /etc/data.key noauto", PLAIN, UnlockMethod.AUTOMATIC),
         ("data", "data /dev/sda2 none noauto", PLAIN, UnlockMethod.LUKS_PASSPHRASE),
+        ("data", "data /dev/sda2 - tpm2-device=auto", TPM, UnlockMethod.AUTOMATIC),
+        ("data", "data /dev/sda2 - tpm2-device=auto", "", UnlockMethod.AUTOMATIC),
+        ("data", "data /dev/sda2 - tpm2-device=auto", TPM.replace("false", "true"), UnlockMethod.LUKS_PASSPHRASE),
+        ("data", "data /dev/sda2 - tpm2-device=auto", PLAIN, UnlockMethod.LUKS_PASSPHRASE),
         ("ceph-osd", "", PLAIN, UnlockMethod.UNKNOWN),
     ],
 )
