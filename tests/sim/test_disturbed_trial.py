@@ -278,3 +278,15 @@ def test_restart_that_no_sample_shows_ends_a_long_gate_early(engine_runs):
             site.engine()
         assert node.result(number).nodes[0].error == "unordered-reset"
         assert site.passed - begin < 300
+
+
+def test_gate_is_strict_if_the_expected_reboot_is_no_longer_needed():
+    with new_node() as node:
+        release(node.site, 1, "6.18.1")
+        node.operator.run(UpdateOrder(**OPTIONS, reboot=RebootRule.NEVER), NODE)
+        working = node.system.current
+        node.site.rack.fault(NODE, "update-crash-loop")
+        release(node.site, 2, "6.18.1")
+        record = node.run(lambda _: UpdateOrder(**OPTIONS), "see-before", Node.resets)
+        assert record.state is OperationState.FAILED, told(record)
+        assert node.system.current == node.default == working

@@ -362,6 +362,9 @@ async def _try_new_system(work: NodeWork, change: SystemChange) -> str:
             unhealthy = await pass_health_gate(work, change, "see-health", is_last=False)
     if await run_trial_reboot(work, change):
         unhealthy = await pass_health_gate(work, change, "see-health-again", is_last=True)
+    elif method.will_reboot(change.boot_changes) is Reboot.YES:
+        # The node has booted that kernel meanwhile, but the first gate has left units and the soak to our reboot.
+        unhealthy = await pass_health_gate(work, change, "see-health-again", is_last=True)
     elif method.reboot_rule is not RebootRule.NEVER:
         work.skip_step("see-health-again", "it was not rebooted")
     return unhealthy
