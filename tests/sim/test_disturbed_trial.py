@@ -290,3 +290,11 @@ def test_gate_is_strict_if_the_expected_reboot_is_no_longer_needed():
         record = node.run(lambda _: UpdateOrder(**OPTIONS), "see-before", Node.resets)
         assert record.state is OperationState.FAILED, told(record)
         assert node.system.current == node.default == working
+
+
+def test_system_that_is_kept_on_a_node_that_was_unhealthy_before_is_not_untried():
+    with new_node() as node:
+        node.site.rack.fault(NODE, "service-degraded")
+        record = node.run(kernel_update)
+        assert record.state is OperationState.DONE, told(record)
+        assert node.marks == {}

@@ -485,6 +485,10 @@ async def _write_new_default(work: NodeWork, change: SystemChange, *, live: bool
         await mark_systems(
             work, {**({change.old.default: Mark.REJECTED} if cured else {}), change.new.system: Mark.GOOD}
         )
+    elif live:
+        entry = system_history.generation_of(await read_marked_generations(system_host(work)), change.new.system)
+        if entry is not None and entry.mark is Mark.UNTRIED:  # a later rollback would skip it
+            await mark_systems(work, {change.new.system: Mark.NONE})
 
 
 async def _verify_new_system(work: NodeWork, change: SystemChange, *, live: bool) -> None:
