@@ -414,6 +414,18 @@ async def test_a_held_operation_begins_nothing(rig: Rig) -> None:
     assert (await rig.ended()).state is DONE
 
 
+async def test_a_node_that_is_cancelled_in_a_step_of_a_held_operation_ends_with_that_step(rig: Rig) -> None:
+    copied = rig.world.gates["copy"] = asyncio.Event()
+    rig.runner.start(ORDER, ("n1", "n2"), "anna")
+    await until(lambda: rig.world.done == {"n1": ["wipe", "copy"], "n2": ["wipe", "copy"]})
+    rig.runner.hold(1, "anna")
+    rig.runner.cancel(1, "anna", nodes=("n1",))
+    copied.set()
+    await until(lambda: rig.node().state is OperationState.CANCELLED)
+    assert not rig.node("n2").state.ended
+    assert rig.world.done == {"n1": ["wipe", "copy"], "n2": ["wipe", "copy"]}
+
+
 async def test_cancel_while_a_person_is_asked(world: World) -> None:
     kept = OperationRecord(
         1, ORDER, "anna", "cli", 1.0, OperationState.RUNNING,

@@ -967,7 +967,7 @@ class NodeWork:
         cancelled.
         """
         try:
-            if not self._must_finish:
+            if not self._must_finish and not self._cancel_reason:
                 self.wait_count += self._context.is_held()
                 await self._context.wait_while_held()
             if not self._is_cancel_in_effect() and (steps := await self._context.wait_while_lent()) is not None:
