@@ -351,6 +351,21 @@ async def test_an_engine_that_is_stopped_leaves_it_to_the_next(rig: Rig) -> None
 # --- failures and tries ----------------------------------------------------------------------------------------------
 
 
+@pytest.mark.parametrize("is_cancelled", [True, False])
+async def test_the_next_engine_does_not_continue_what_was_cancelled(rig: Rig, is_cancelled: bool) -> None:
+    rig.world.gates["copy"] = asyncio.Event()
+    rig.runner.start(ORDER, ("n1",), "anna")
+    await until(lambda: rig.world.done == {"n1": ["wipe", "copy"]})
+    if is_cancelled:
+        rig.runner.cancel(1, "anna")
+    await rig.runner.close(0.1)
+    second = Rig(rig.world)
+    second.runner.resume(rig.record(), 5.0)
+    await until(lambda: second.record().state in (HELD, DONE))
+    assert ("reboot" in rig.world.done["n1"]) is not is_cancelled
+    await second.runner.close(0.1)
+
+
 async def test_a_failure_names_its_finding_and_stays_alone(rig: Rig) -> None:
     rig.world.fail.add(("n2", "copy"))
     rig.runner.start(ORDER, ("n1", "n2", "n3"), "anna")

@@ -302,6 +302,12 @@ class OperationRun:
         if not self._kind.is_resumable:
             self.cancel("the engine was stopped")
             return
+        if any(work.is_cancelled and not work.committed for work in self._work_by_node.values()):
+            # A cancel is not stored, so the next engine would continue with these nodes.
+            self.hold(
+                "the engine stopped before a cancel had taken effect. Repeat it, or resume the operation with "
+                f"`plasmatui ops release {self.header.number}`"
+            )
         self._is_suspended = True
         for work in self._work_by_node.values():
             work.suspend()
