@@ -237,6 +237,28 @@ async def test_an_engine_that_dies_before_it_does_a_step_again_leaves_it_to_the_
     assert world.done["n1"] == ["wipe", "copy", "reboot"]
 
 
+@pytest.mark.parametrize(
+    ("error", "result"),
+    [
+        ("bmc-unreachable", StepResult.UNCERTAIN),
+        ("ssh-refused", StepResult.UNCERTAIN),
+        ("activation-failed", StepResult.FAILED),
+    ],
+)
+async def test_an_interrupted_step_stays_uncertain_if_its_check_gets_no_answer(world, monkeypatch, error, result):
+    async def check() -> bool:
+        raise NodeFailedError(error, "n1: the check failed")
+
+    world.gates["reboot"] = asyncio.Event()
+    first = Rig(world)
+    first.runner.start(ORDER, ("n1",), "anna")
+    kept = await _dies_in(first, world, "reboot")
+    monkeypatch.setattr(world, "_seen", lambda *_: check)
+    second = Rig(world)
+    second.runner.resume(kept, 5.0)
+    assert results((await second.ended()).nodes[0])["reboot"] is result
+
+
 async def test_a_wipe_is_done_again_only_by_a_person(world: World) -> None:
     world.gates["wipe"] = asyncio.Event()
     first = Rig(world)

@@ -21,7 +21,7 @@ from plasmatui.base import sent_commands
 from plasmatui.bmc.controller import BmcError, Controller
 from plasmatui.model.command import CommandError
 from plasmatui.model.event import Payload
-from plasmatui.model.failed import may_have_lost_machine
+from plasmatui.model.failed import OF_LOGIN, may_have_lost_machine
 from plasmatui.model.operation import Basis, NodeRecord, RebootOrder, Step, StepRecord
 from plasmatui.model.phases import Phases
 from plasmatui.model.position import Footprint
@@ -811,7 +811,9 @@ class NodeWork:
                 f"{self.node}'s: {message}"
             )
         # The BMC may have carried out a command that it did not answer.
-        lost = changes_node and id_ in ("timeout", "bmc-unreachable", "bmc-reset", "ssh-lost", "uncertain")
+        unanswered = id_ in ("timeout", "bmc-unreachable", "bmc-reset", "ssh-lost", "uncertain")
+        checks_interrupted_step = started.effect.changes and not changes_node
+        lost = (unanswered or id_ in OF_LOGIN) if checks_interrupted_step else changes_node and unanswered
         self._end_step(started, StepResult.UNCERTAIN if lost else StepResult.FAILED, message)
         if changes_node:
             self._audit(self._steps[started.id], f"{'uncertain' if lost else 'failed'}: {message}")
