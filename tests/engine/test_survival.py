@@ -437,6 +437,22 @@ async def test_a_journal_that_is_not_kept_stops_what_destroys(rig: Rig) -> None:
 # --- hold, cancel, guard ---------------------------------------------------------------------------------------------
 
 
+async def test_a_node_that_is_being_reserved_when_the_engine_stops_is_left_to_the_next(rig: Rig, monkeypatch) -> None:
+    asked = asyncio.Event()
+
+    async def reserve(*_: object, **__: object) -> str:
+        asked.set()
+        await asyncio.sleep(0.02)
+        return ""
+
+    monkeypatch.setattr(rig.site.coordinator, "reserve_node", reserve)
+    rig.runner.start(ORDER, ("n1",), "anna")
+    await asked.wait()
+    rig.runner.hold(1, "anna")
+    await rig.runner.close(1.0)
+    assert (rig.world.done, rig.node().state) == ({}, OperationState.WAITING)
+
+
 async def test_a_held_operation_begins_nothing(rig: Rig) -> None:
     rig.world.gates["wipe"] = asyncio.Event()
     rig.runner.start(ORDER, ("n1", "n2"), "anna", Pace(1))

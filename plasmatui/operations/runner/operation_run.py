@@ -580,7 +580,7 @@ class OperationRun:
                 work.node, self.header, resumed=self._resumed and work.node in self._nodes_started_earlier
             ):
                 work.update_record(state=OperationState.FAILED, error="locked", message=held)
-            else:
+            elif not work.suspended:
                 await work.run(self._run_steps_then_eject)
         finally:
             del self._work_by_node[work.node]
