@@ -9,7 +9,7 @@ import pytest
 
 from plasmatui.journal.locks import InMemoryNodeLocks
 from plasmatui.model.identity import Contradiction
-from plasmatui.model.operation import NodeRecord, OperationRecord, Pace, Step
+from plasmatui.model.operation import Basis, NodeRecord, OperationRecord, Pace, Step, StepRecord
 from plasmatui.model.step import Effect
 from plasmatui.model.words import OperationState
 from plasmatui.operations import kind_registry
@@ -99,5 +99,17 @@ async def test_a_lock_keeps_out_an_order_that_an_earlier_version_left_waiting(lo
     nodes.add("n1")
     rows = tuple(NodeRecord(name, OperationState.WAITING) for name in ("n1", "n2"))
     rig.runner.resume(OperationRecord(1, ORDER, "anna", "cli", 1.0, OperationState.WAITING, rows, Pace()), 5.0)
+    assert [node.error for node in (await rig.ended()).nodes] == ["locked", ""]
+    assert list(rig.world.done) == ["n2"]
+
+
+async def test_a_lock_keeps_out_a_node_that_an_earlier_version_had_only_prepared(locked) -> None:
+    rig, nodes = locked
+    nodes.add("n1")
+    prepared = (StepRecord("prepare", "prepare", "prepare", 1.0),)
+    basis = Basis(entry="another digest", lock="-")
+    rows = tuple(NodeRecord(name, OperationState.RUNNING, steps=prepared, basis=basis) for name in ("n1", "n2"))
+    record = OperationRecord(1, ORDER, "anna", "cli", 1.0, OperationState.RUNNING, rows, Pace(), program="0.1.0")
+    rig.runner.resume(record, 5.0)
     assert [node.error for node in (await rig.ended()).nodes] == ["locked", ""]
     assert list(rig.world.done) == ["n2"]

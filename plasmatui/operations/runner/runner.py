@@ -328,7 +328,7 @@ class Runner:
         """
         nodes = tuple(_reset_to_waiting(node) for node in record.nodes)
         if record.program != __version__:  # each version writes commands and digests in its own way
-            nodes = tuple(msgspec.structs.replace(node, basis=None) for node in nodes)
+            nodes = tuple(map(_without_plan_digests, nodes))
         held = record.held
         if downtime > MAX_DOWNTIME_FOR_RESUME and not held:
             gone = (
@@ -617,6 +617,12 @@ def _reset_to_waiting(node: NodeRecord) -> NodeRecord:
     return msgspec.structs.replace(
         node, state=OperationState.WAITING, steps=steps, question="", answers=(), message="", error="", behind=0
     )
+
+
+def _without_plan_digests(node: NodeRecord) -> NodeRecord:
+    """Keep only the parts of the node's basis without which locks and new hazards would not stop it."""
+    basis = node.basis and Basis(lock=node.basis.lock, hazards=node.basis.hazards)
+    return msgspec.structs.replace(node, basis=basis)
 
 
 def mark_interrupted(record: OperationRecord, timestamp: float) -> OperationRecord:
