@@ -397,6 +397,29 @@ async def test_a_failure_names_its_finding_and_stays_alone(rig: Rig) -> None:
     assert rig.guard.away == {}
 
 
+@pytest.mark.parametrize("is_withdrawn", [True, False])
+async def test_a_withdrawn_node_does_not_stop_a_resumed_rollout(world: World, monkeypatch, is_withdrawn) -> None:
+    async def act(work: NodeWork, _: RollbackOrder) -> None:
+        await work.run_read_step("prepare", lambda: world._do(work.node, work.node))
+        work.turns.mark_ready(work.node)
+        if stopped := await work.turns.wait_for_turn(work.node, work.show_progress):
+            raise NodeCancelledError(stopped)
+
+    kind = OperationKind(act, world.steps, lambda _: 3, needs_bmc=False, waves=lambda *_: (("n1",), ("n2",)))
+    monkeypatch.setitem(kind_registry.KINDS_BY_ORDER_TYPE, RollbackOrder, kind)
+    world.gates["n2"], world.fail = asyncio.Event(), {("n1", "n1")}
+    first = Rig(world)
+    first.runner.start(ORDER, ("n1", "n2"), "anna")
+    if is_withdrawn:
+        first.runner.cancel(1, "anna", nodes=("n1",))
+    await until(lambda: first.node().state.ended and bool(first.node("n2").steps))
+    await first.runner.close(0.1)
+    world.gates.clear()
+    first.runner = Runner(first.site, InMemoryNodeLocks(), pace=Pace)
+    first.runner.resume(first.record(), 5.0)
+    assert (await first.ended()).nodes[1].state is (DONE if is_withdrawn else OperationState.CANCELLED)
+
+
 async def test_a_further_try_takes_the_failed_nodes_and_wipes_nothing_twice(rig: Rig) -> None:
     rig.world.fail.add(("n2", "copy"))
     rig.runner.start(ORDER, ("n1", "n2"), "anna")

@@ -49,6 +49,10 @@ from plasmatui.operations.runner.step_history import describe_cancel_after_chang
 MAX_STARTS_PER_TICK: Final = 64
 """Number of nodes to start before the event loop runs other tasks."""
 
+UNTRIED_KEY_PREFIX: Final = "untried:"
+"""Prefix of the journal key with the mark of the last rollout that a node was exempt or withdrawn from, which the
+node's record does not show. The node's name follows it."""
+
 
 @dataclass
 class _QueuedNode:
@@ -166,6 +170,8 @@ class OperationRun:
             if not node.behind:
                 self._update_node_state(node)
             if node.state.ended:
+                if self._resumed and self._site.memory.get(UNTRIED_KEY_PREFIX + node.node) == self.header.mark.encode():
+                    self._turns.mark_exempt(node.node)
                 self._turns.mark_ended(node)
             elif self._was_disrupted(node):
                 self._nodes_disrupted_earlier.add(node.node)
@@ -672,6 +678,8 @@ class OperationRun:
         self._save_record(node)
         self._audit_end(node)
         self._turns.mark_ended(node)
+        if self._turns.is_untried(node.node) and (node.disturbed or node.state is not OperationState.DONE):
+            self._site.memory.put(UNTRIED_KEY_PREFIX + node.node, self.header.mark.encode())
         self._update_node_state(node)
         ends_off = self._kind.final_state(self._order) is FinalState.POWERED_OFF
         self._lending.release(node.node, self.header.number, 0.0 if ends_off else last_boot_ended_at(node, time.time()))

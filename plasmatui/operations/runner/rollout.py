@@ -105,6 +105,10 @@ class WaveScheduler:
         earlier = (each for wave in self._waves[: self._wave_index_by_node.get(node, 0)] for each in wave)
         return tuple(each for each in earlier if each not in self._untried)
 
+    def is_untried(self, node: str) -> bool:
+        """Whether the node has ended without stopping the rollout, and without counting as a canary."""
+        return node in self._untried
+
     def is_in_last_wave(self, node: str) -> bool:
         """Whether no wave comes after this node's."""
         return self._wave_index_by_node.get(node, len(self._waves)) >= len(self._waves) - 1
