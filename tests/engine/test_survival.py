@@ -197,6 +197,19 @@ async def _dies_in(rig: Rig, world: World, step: str) -> OperationRecord:
     return kept
 
 
+@pytest.mark.parametrize(("step", "noted"), [("prepare", None), ("copy", b"1")])
+async def test_a_wipe_is_remembered_although_its_engine_was_killed(world: World, step: str, noted) -> None:
+    world.gates[step] = asyncio.Event()
+    first = Rig(world)
+    first.runner.start(ORDER, ("n1",), "anna")
+    kept = await _dies_in(first, world, step)
+    world.fail = {("n1", "prepare")}
+    second = Rig(world)
+    second.runner.resume(kept, 5.0)
+    await second.ended()
+    assert second.site.memory.get("wiped:n1") == noted
+
+
 async def test_engines_that_die_one_after_the_other_wipe_once(world: World) -> None:
     """The second one dies before it is back at the wipe: the third must know of it all the same."""
     world.gates["copy"] = asyncio.Event()

@@ -44,7 +44,7 @@ from plasmatui.operations.runner.pacing import BandwidthBudget, StartLimiter
 from plasmatui.operations.runner.plan_assumptions import WIPED_KEY_PREFIX, PlanAssumptions, running_system_digest
 from plasmatui.operations.runner.rollout import OneAtATime, Waves, WaveScheduler
 from plasmatui.operations.runner.site_access import SiteAccess
-from plasmatui.operations.runner.step_history import describe_cancel_after_change
+from plasmatui.operations.runner.step_history import describe_cancel_after_change, was_started
 
 MAX_STARTS_PER_TICK: Final = 64
 """Number of nodes to start before the event loop runs other tasks."""
@@ -160,6 +160,9 @@ class OperationRun:
         for index, node in enumerate(self._node_records):
             if node.state.ended:
                 continue
+            if self._resumed and any(step.effect is Effect.DESTROYS and was_started(step) for step in node.steps):
+                # An engine that was killed has not stored this.
+                self._site.memory.put(WIPED_KEY_PREFIX + node.node, self.header.mark.encode())
             if self._was_last_to_work_on(node):
                 self._lending.hand_over(node.node, self)
             elif (claim := self._claim_node(node)).holder:
