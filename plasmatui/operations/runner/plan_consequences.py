@@ -66,7 +66,7 @@ def with_batch_suggestion(plan: Plan, site: SiteAccess) -> Plan:
         return plan
     nodes = [expected(node) for node in plan.nodes if not node.skipped]
     names = tuple(node.node for node in nodes if node.wave)
-    batch, seconds = 2 * order.batch, estimate_of_plan(plan).total
+    batch, seconds = 2 * max(1, order.batch), estimate_of_plan(plan).total
     while seconds > LONG_ROLLOUT_SECONDS and batch <= max(2, len(names) // 4):
         waves = waves_of(replace(order, batch=batch), names, site)
         turn = {name: number for number, wave in enumerate(waves, 1) for name in wave}

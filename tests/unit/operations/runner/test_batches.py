@@ -32,6 +32,7 @@ def planned(count, voters=0, batch=1):
     [
         (3, {}, None),
         (5, {}, (2, 3 * 240)),
+        (5, {"batch": 0}, (2, 3 * 240)),
         (5, {"voters": 5}, None),
         (20, {"voters": 3}, (4, 8 * 240)),
         (20, {"batch": 4}, None),
