@@ -20,7 +20,7 @@ from plasmatui.backups.manifest import (
     find_backups,
     read_backup,
 )
-from plasmatui.inventory.inventory import Service
+from plasmatui.inventory.inventory import NO_UNIT, Service
 from plasmatui.model.operation import NodePlan, Order, RestoreOrder, Step
 from plasmatui.model.step import Case, Effect, Phase
 from plasmatui.operations.backup import consul_snapshots
@@ -271,7 +271,11 @@ def _complete_plan(order: RestoreOrder, plan: NodePlan, site: SiteAccess) -> Nod
         manifest = read_node_manifest(order.backup, node, site)
         parts = parts_to_restore(manifest, order.services)
         for part in parts:
-            service_of(part, site)
+            if service_of(part, site).unit == NO_UNIT:
+                raise BackupError(
+                    f"{node}: systemd does not run {part.service}, so it cannot be stopped. Stop it and unpack "
+                    f"{part.file} yourself, or choose other services with --service"
+                )
     except BackupError as error:
         return NodePlan(node, skipped=str(error))
     snapshots = [part.service for part in manifest.parts if part.codec == SNAPSHOT_CODEC]
