@@ -30,7 +30,7 @@ from plasmatui.backups.manifest import (
     write_json,
 )
 from plasmatui.base.files import write_atomic
-from plasmatui.inventory.inventory import Service
+from plasmatui.inventory.inventory import NO_UNIT, Service
 from plasmatui.model.operation import BackupOrder
 from plasmatui.model.words import StepResult
 from plasmatui.operations.backup import consul_snapshots, marker_key
@@ -168,7 +168,8 @@ async def _back_up_service(
     """Copy the data of one service. A service that was running is always started again."""
     name = service.name
     active = data.active or await temporary_service_stop.is_running_now(work, service)
-    quiesce, quiesced = active and not order.live, not (active and order.live)
+    quiesce = active and not order.live
+    quiesced = not (active and order.live) and service.unit != NO_UNIT
     raft = await work.run_cached_read_step(
         f"read-group-{name}", lambda: _read_raft_state(work, order, name), RaftStateAtBackup | None
     )

@@ -15,7 +15,7 @@ import msgspec
 from plasmatui import units
 from plasmatui.backups.manifest import ETC_NIXOS_PART
 from plasmatui.cluster.request_descriptions import describe_member_list_requests
-from plasmatui.inventory.inventory import Service
+from plasmatui.inventory.inventory import NO_UNIT, Service
 from plasmatui.model.command import CommandError
 from plasmatui.model.operation import BackupOrder, NodePlan, Order, Step
 from plasmatui.model.step import Effect, Phase
@@ -211,11 +211,14 @@ async def _complete_plan(order: BackupOrder, plan: NodePlan, site: SiteAccess, l
         return NodePlan(node, skipped=message_with_remedy(error), cause=error.id)
 
     notes = [f"{node}: {each.service} {units.size(each.bytes)} in {each.path}" for each in found.data]
-    notes += [
-        f"{node}: {each.service} is not running, and the backup will not start it"
-        for each in found.data
-        if not each.active
-    ]
+    without_unit = {service.name for service in services if service.unit == NO_UNIT}
+    for name in (each.service for each in found.data if not each.active):
+        if name not in without_unit:
+            notes.append(f"{node}: {name} is not running, and the backup will not start it")
+        elif name not in order.snapshots:
+            notes.append(
+                f"{node}: systemd does not run {name}, so it is not stopped, and its copy is only crash-consistent"
+            )
     if node in leads and not order.live:
         notes.append(
             f"{node}: it leads {leads[node]}, so it goes last. Another leader will be elected during its backup"

@@ -1,15 +1,16 @@
 """What a backup, a restore and a recovery decide about a node's data."""
 
+from pathlib import Path
 from types import SimpleNamespace
-from unittest.mock import Mock
+from unittest.mock import AsyncMock, Mock
 
 import pytest
 
 from plasmatui.backups.manifest import BackupPart, NodeManifest
 from plasmatui.inventory.inventory import NO_UNIT, Service
-from plasmatui.model.operation import NodePlan, RestoreOrder
-from plasmatui.operations.backup import restore_plan
-from tests.support.stepwork import answer
+from plasmatui.model.operation import BackupOrder, NodePlan, RestoreOrder
+from plasmatui.operations.backup import backup, backup_plan, node_data, restore_plan
+from tests.support.stepwork import StepWork, answer
 
 PART = BackupPart("app", "/srv/app", "", "app.tar.gz", 1, "0" * 64, 1, True, "", "")
 MANIFEST = NodeManifest("prod", "n1", "", True, "", 1, "", "", False, (PART,))
@@ -21,3 +22,19 @@ def test_only_a_service_that_systemd_runs_is_restored(monkeypatch, unit):
     site = Mock(inventory=lambda: SimpleNamespace(services={"app": Service("app", 80, unit=unit)}))
     plan = restore_plan._complete_plan(RestoreOrder("/backup"), NodePlan("n1"), site)
     assert ("systemd does not run app" in plan.skipped) is (unit == NO_UNIT)
+
+
+@pytest.mark.parametrize("unit", ["", NO_UNIT])
+async def test_service_without_a_unit_is_not_backed_up_as_stopped(monkeypatch, unit):
+    service, data = Service("app", 80, unit=unit), node_data.ServiceData("app", "/srv/app", 1, active=False)
+    found = node_data.NodeData("gzip", "", (data,))
+    answer(monkeypatch, backup.temporary_service_stop, is_running_now=False)
+    answer(monkeypatch, backup, _read_raft_state=None)
+    record = AsyncMock()
+    monkeypatch.setattr(backup._ArchiveStream, "_write_archive", lambda self: record(self._part))
+    await backup._back_up_service(StepWork(), BackupOrder(), found, data, service, Path())
+    assert record.call_args.args[0].quiesced is (unit != NO_UNIT)
+
+    answer(monkeypatch, backup_plan, services_to_back_up=(service,), read_data_to_back_up=found, plan_steps=())
+    plan = await backup_plan._complete_plan(BackupOrder(), NodePlan("n1"), Mock(), {})
+    assert ("crash-consistent" if unit == NO_UNIT else "is not running") in plan.notes[-1]
