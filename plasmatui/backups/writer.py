@@ -6,14 +6,26 @@ import asyncio
 import hashlib
 import os
 import shutil
+import threading
 from pathlib import Path
 from typing import Final
 
-from plasmatui.backups.manifest import HEADER_FILE, NODE_MANIFEST_FILE, BackupHeader, BackupPart, read_json, write_json
+from msgspec.structs import replace
+
+from plasmatui.backups.manifest import (
+    HEADER_FILE,
+    NODE_MANIFEST_FILE,
+    BackupError,
+    BackupHeader,
+    BackupPart,
+    read_json,
+    write_json,
+)
 from plasmatui.base.files import sync_directory
 from plasmatui.paths import make_directory
 
 PARTIAL_SUFFIX: Final = ".part"
+_HEADER_LOCK: Final = threading.Lock()
 
 
 class ArchiveWriter:
@@ -60,7 +72,7 @@ class ArchiveWriter:
 
 
 def prepare_node_directory(directory: Path, header: BackupHeader, node: str) -> Path:
-    """Create a node's directory in a backup, and `backup.json` if it is missing.
+    """Create a node's directory in a backup, and list the header's nodes in `backup.json`.
 
     Remove incomplete archives. Return the node's directory.
 
@@ -69,8 +81,16 @@ def prepare_node_directory(directory: Path, header: BackupHeader, node: str) -> 
     """
     node_directory = directory / node
     make_directory(node_directory)
-    if not (directory / HEADER_FILE).exists():
-        write_json(directory / HEADER_FILE, header)
+    with _HEADER_LOCK:
+        try:
+            first = read_json(directory / HEADER_FILE, BackupHeader)
+        except BackupError:
+            first = replace(header, nodes=())
+        # Backups that are planned in the same second have the same name, and a node that is not listed is never read.
+        if not set(header.nodes) <= set(first.nodes):
+            nodes = tuple(sorted({*first.nodes, *header.nodes}))
+            live, secrets = first.live or header.live, first.secrets or header.secrets
+            write_json(directory / HEADER_FILE, replace(first, nodes=nodes, live=live, secrets=secrets))
     for left in node_directory.glob(f"*{PARTIAL_SUFFIX}"):
         left.unlink()
     return node_directory

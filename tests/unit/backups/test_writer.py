@@ -78,3 +78,10 @@ def test_manifest_and_archives_outlast_the_entries(tmp_path):
 
 def test_free_space_is_known_before_the_directory_exists(tmp_path):
     assert 0 < free_bytes(tmp_path / "backups" / "monday") <= shutil.disk_usage(tmp_path).total
+
+
+def test_backups_planned_in_the_same_second_list_the_nodes_of_both(tmp_path):
+    prepare_node_directory(tmp_path, HEAD, "node01")
+    prepare_node_directory(tmp_path, BackupHeader("prod", "monday", WHEN, ("node02", "node03"), True, True), "node02")
+    both = BackupHeader("prod", "monday", WHEN, ("node01", "node02", "node03"), live=True, secrets=True)
+    assert read_json(tmp_path / "backup.json", BackupHeader) == both
