@@ -160,7 +160,12 @@ class Backup(msgspec.Struct, frozen=True):
         """Return the newest snapshot of an etcd with its node. All members are recreated from the same one."""
         found = [(node, part) for node, manifest in self.nodes.items() if (part := manifest.part(service)) is not None]
         snapshots = [(node, part) for node, part in found if part.codec == SNAPSHOT_CODEC]
-        return max(snapshots, key=lambda each: (each[1].end, each[0]), default=None)
+        # The revision counts first, because a member that is cut off from its group still gives a snapshot.
+        return max(
+            snapshots,
+            key=lambda each: (each[1].raft.revision if each[1].raft else 0, each[1].end, each[0]),
+            default=None,
+        )
 
     @property
     def is_complete(self) -> bool:

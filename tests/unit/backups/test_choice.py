@@ -2,6 +2,7 @@
 
 import click
 import pytest
+from msgspec.structs import replace
 
 from plasmatui.backups.choose import choose_recovery_backup
 from plasmatui.backups.manifest import (
@@ -117,3 +118,12 @@ def test_all_members_are_restored_from_the_newest_snapshot_of_their_service(tmp_
     backup = chosen(tmp_path)
     assert backup.newest_snapshot("etcd") == ("node01", newer)
     assert backup.newest_snapshot(ETC_NIXOS_PART) is None
+
+
+def test_later_snapshot_of_a_member_that_has_fallen_behind_is_not_the_newest(tmp_path):
+    current, stale = (
+        replace(part("etcd", THREE, ".snapshot", end), raft=RaftStateAtBackup(voters=THREE, revision=revision))
+        for end, revision in ((WHEN, 900), ("2026-11-28T04:31:00+00:00", 20))
+    )
+    store(tmp_path, node01=(current,), node02=(current,), node03=(stale,))
+    assert chosen(tmp_path).newest_snapshot("etcd") == ("node02", current)
