@@ -7,6 +7,7 @@ and every service that was restarted is restarted again with them.
 from __future__ import annotations
 
 import asyncio
+from dataclasses import replace
 
 from plasmatui.base.tls import is_pinned_fingerprint
 from plasmatui.certs import rotate as pairs
@@ -26,6 +27,7 @@ from plasmatui.operations.credentials.certificate_state import (
     CertificateState,
     expected_certificate,
     read_certificate_state,
+    read_running_services,
 )
 from plasmatui.operations.credentials.certificates_plan import services_to_rotate
 from plasmatui.operations.runner.errors import NodeCancelledError, NodeFailedError, message_with_remedy
@@ -117,6 +119,14 @@ async def _deploy(work: NodeWork, paths: CertificatePaths, state: CertificateSta
     """Upload the files and let the services load them. On a failure, restore the earlier state."""
     host = system_host(work)
     taken: list[str] = []
+
+    async def place() -> None:
+        nonlocal state
+        # A service may have been stopped or started while the node waited for this step.
+        running = await read_running_services(work.node, work.site, services_to_rotate(work.node, work.site))
+        state = replace(state, running_services=running)
+        await _swap_in_and_verify(work, paths, pair)
+
     try:
         await work.run_change_step(
             "upload",
@@ -125,7 +135,7 @@ async def _deploy(work: NodeWork, paths: CertificatePaths, state: CertificateSta
         await work.run_change_step("verify-files", lambda: _verify_upload(work, paths, state, pair))
         await work.run_change_step(
             "place",
-            lambda: _swap_in_and_verify(work, paths, pair),
+            place,
             took_effect=lambda: certificate_files.are_new_files_in_place(host, paths, pair),
         )
         shows = expected_certificate(state, pair)

@@ -84,7 +84,7 @@ async def read_certificate_state(
         raise NodeFailedError("secrets", f"{node}: {paths.certificate} holds no certificate")
     before = await read_certificate(host, paths.backup_path(paths.certificate))
     services = services_to_rotate(node, site)
-    running = await _read_running_services(node, site, services)
+    running = await read_running_services(node, site, services)
     shown = dict(
         zip(
             services, await asyncio.gather(*(presented_certificate(site, node, each) for each in services)), strict=True
@@ -137,7 +137,7 @@ def _is_foreign_certificate(shown: bytes, current: Certificate, trusted: tuple[C
     return found.subject != current.subject or not any(found.is_issued_by(ca) for ca in trusted)
 
 
-async def _read_running_services(node: str, site: SiteAccess, services: tuple[str, ...]) -> frozenset[str]:
+async def read_running_services(node: str, site: SiteAccess, services: tuple[str, ...]) -> frozenset[str]:
     """Return the services that nobody has stopped. One that has crashed counts, since its certificate may be why."""
     if not services:
         return frozenset()

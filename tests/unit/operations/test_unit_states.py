@@ -48,7 +48,7 @@ async def test_operations_agree_on_a_unit(monkeypatch, unit, meaning):
     assert await drain.is_drained_and_stopped("n1", site) is not is_running
     assert await plasmavmc.PlasmaVmcDrain._is_stopped_without_vms(vms, "n1") is not is_running
     assert await node_data._read_service_data(Mock(), APP) == node_data.ServiceData("app", APP.data, 1, is_running)
-    assert bool(await certificate_state._read_running_services("n1", site, ("app",))) is (meaning != "stopped")
+    assert bool(await certificate_state.read_running_services("n1", site, ("app",))) is (meaning != "stopped")
     problems = why_not_working(HealthSample("n1", {"app": "app.service"}, {}, (), snapshot))
     assert bool(problems) is (unit is not None and meaning != "up")
 

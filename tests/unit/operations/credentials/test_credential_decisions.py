@@ -8,13 +8,15 @@ import pytest
 from plasmatui.certs.sshkeys import create_key_if_missing
 from plasmatui.inventory.inventory import SshEntry
 from plasmatui.operations.credentials import (
+    certificate_files,
     certificate_rotation,
     certificate_services,
+    certificate_state,
     provisioning_key_checks,
     set_bmc_password,
     ssh_key_rotation,
 )
-from tests.support.stepwork import answer, failure_of
+from tests.support.stepwork import StepWork, answer, failure_of
 
 
 class NextStepError(Exception):
@@ -118,3 +120,15 @@ async def test_expired_certificate_of_the_vm_service_undoes_no_rotation(monkeypa
     )
     expected = certificate_services.ExpectedCertificate("new", frozenset({service}))
     assert bool(await failure_of(certificate_services.check_all_services(Mock(), expected))) is fails
+
+
+@pytest.mark.parametrize(("at_first", "at_its_turn"), [({"app"}, set()), (set(), {"app"}), ({"app"}, {"app"})])
+async def test_service_stopped_while_the_node_waited_is_not_restarted(monkeypatch, at_first, at_its_turn):
+    answer(monkeypatch, certificate_files, upload=None)
+    answer(monkeypatch, certificate_state, parse_pem=(Mock(),), _fingerprint="new", services_to_rotate=("app",))
+    answer(monkeypatch, certificate_state, read_units=Mock(get_or_inactive=lambda _: Mock(is_stopped=not at_its_turn)))
+    answer(monkeypatch, certificate_rotation, system_host=None, _verify_upload=None, _swap_in_and_verify=None)
+    answer(monkeypatch, certificate_rotation, services_to_rotate=("app",), load_certificate="", check_all_services=())
+    state = certificate_state.CertificateState(Mock(), Mock(), "old", "", {}, frozenset(at_first), frozenset())
+    await certificate_rotation._deploy(StepWork(), Mock(), state, Mock())
+    assert certificate_rotation.load_certificate.call_args.args[2].running_services == at_its_turn
