@@ -25,6 +25,7 @@ from plasmatui.operations.credentials.certificate_services import (
 )
 from plasmatui.operations.credentials.certificate_state import (
     CertificateState,
+    describe_pair,
     expected_certificate,
     read_certificate_state,
     read_running_services,
@@ -112,7 +113,7 @@ async def rotate(work: NodeWork, order: CertsRotateOrder) -> None:
     await work.run_change_step("adopt", lambda: _save_new_pair_in_secrets(work))
     await work.run_change_step("remove-old", lambda: certificate_files.remove_leftover_files(system_host(work), files))
     pairs.discard_next_pair(inventory, work.node)
-    work.update_record(after=(await read_certificate_state(work.node, work.site, files)).description)
+    work.update_record(after=found.description if pair is None else describe_pair(pair))
 
 
 async def _deploy(work: NodeWork, paths: CertificatePaths, state: CertificateState, pair: CertificatePair) -> None:

@@ -124,6 +124,11 @@ def expected_certificate(state: CertificateState, pair: CertificatePair) -> Expe
     return ExpectedCertificate(new, state.running_services, state.with_own_certificate)
 
 
+def describe_pair(pair: CertificatePair) -> str:
+    """Return a pair's certificate in words, as in `CertificateState.description`."""
+    return _describe_certificate(parse_pem(pair.certificate)[0])
+
+
 def _is_foreign_certificate(shown: bytes, current: Certificate, trusted: tuple[Certificate, ...]) -> bool:
     """Whether the certificate `shown` by a service was not issued for this node.
 

@@ -7,6 +7,7 @@ import pytest
 
 from plasmatui.certs.sshkeys import create_key_if_missing
 from plasmatui.inventory.inventory import SshEntry
+from plasmatui.model.command import CommandError
 from plasmatui.operations.credentials import (
     certificate_files,
     certificate_rotation,
@@ -132,3 +133,15 @@ async def test_service_stopped_while_the_node_waited_is_not_restarted(monkeypatc
     state = certificate_state.CertificateState(Mock(), Mock(), "old", "", {}, frozenset(at_first), frozenset())
     await certificate_rotation._deploy(StepWork(), Mock(), state, Mock())
     assert certificate_rotation.load_certificate.call_args.args[2].running_services == at_its_turn
+
+
+async def test_finished_rotation_does_not_depend_on_one_more_reading(monkeypatch):
+    lost = CommandError("ssh-lost", "n1: the connection broke")
+    answer(monkeypatch, certificate_rotation, read_certificate_state=[Mock(why_rotation_useless=""), lost])
+    answer(monkeypatch, certificate_rotation, _deploy=None)
+    answer(monkeypatch, certificate_rotation.pairs, read_next_pair=Mock(), discard_next_pair=None)
+    answer(monkeypatch, certificate_state, parse_pem=(Mock(expires_at=0.0),), _fingerprint="sha256:new")
+    work = StepWork()
+    work.run_change_step = AsyncMock()
+    await certificate_rotation.rotate(work, Mock())
+    assert work.record.after.endswith("sha256:new")
