@@ -22,9 +22,11 @@ from plasmatui.certs.sshkeys import (
     create_key_if_missing,
     next_key_path,
     public_key_line,
+    public_key_or_empty,
     read_provisioning_key,
 )
 from plasmatui.flake.regeneration import uses_generated_flake
+from plasmatui.inventory.inventory import SshEntry
 from plasmatui.inventory.nodesets import fold
 from plasmatui.inventory.text.edit import EditError
 from plasmatui.model.command import CommandError
@@ -58,11 +60,11 @@ async def complete_plans(
     if key and not (order.old and order.new):
         new = order.new or await asyncio.to_thread(next_key_path, key, units.file_timestamp()[:8])
         order = SshKeysRotateOrder(key, new)
-    problem = await asyncio.to_thread(_why_cannot_rotate, order)
+    problem = await asyncio.to_thread(lambda: _why_cannot_rotate(order) or _why_locked_out(order, plans, site))
     if problem:
         return order, tuple(NodePlan(plan.node, skipped=problem) for plan in plans)
     looked = await asyncio.gather(*(_complete_plan(order, plan, site) for plan in plans))
-    unreachable = tuple(plan.node for plan in looked if plan.skipped)
+    unreachable = tuple(plan.node for plan in looked if plan.skipped and not _own_key(site, plan.node))
     notes = _plan_notes(order, site, frozenset(plan.node for plan in plans), unreachable)
     first = next((plan for plan in looked if not plan.skipped), None)
     return order, tuple(replace(plan, notes=(*plan.notes, *notes)) if plan is first else plan for plan in looked)
@@ -87,11 +89,24 @@ def _why_cannot_rotate(order: SshKeysRotateOrder) -> str:
     return ""
 
 
+def _own_key(site: SiteAccess, node: str) -> str:
+    return site.inventory().ssh_entries.get(node, SshEntry()).key
+
+
+def _why_locked_out(order: SshKeysRotateOrder, plans: tuple[NodePlan, ...], site: SiteAccess) -> str:
+    """Return which nodes would lose the key that their own entry names, or ""."""
+    old = public_key_line(order.old)
+    nodes = [plan.node for plan in plans if (key := _own_key(site, plan.node)) and public_key_or_empty(key) == old]
+    if not nodes:
+        return ""
+    return f"the old key is also the own ssh.key of {fold(nodes)}, which would be locked out. Remove that setting first"
+
+
 async def _complete_plan(order: SshKeysRotateOrder, plan: NodePlan, site: SiteAccess) -> NodePlan:
     """Read a node's authorized keys and add a note to its plan.
 
     Skip an unreachable node, which would otherwise block the others. A node that refuses the old key stays in the plan,
-    where it fails and prevents the key switch.
+    where it fails and prevents the key switch, unless it has its own key.
     """
     from plasmatui.remote.connection_errors import ConnectError, ConnectFailure
 
@@ -106,6 +121,8 @@ async def _complete_plan(order: SshKeysRotateOrder, plan: NodePlan, site: SiteAc
             ConnectFailure.DROPPED,
         ):
             return NodePlan(plan.node, skipped=message_with_remedy(error), cause=error.id)
+        if isinstance(error, ConnectError) and error.why is ConnectFailure.DENIED and _own_key(site, plan.node):
+            return NodePlan(plan.node, skipped=f"{plan.node}: it has its own ssh.key, which is not rotated")
         return NodePlan(
             plan.node, steps, notes=(*plan.notes, f"{error.message}. Until that is fixed, the key will not be changed")
         )

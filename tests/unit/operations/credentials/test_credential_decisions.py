@@ -8,6 +8,7 @@ import pytest
 from plasmatui.certs.sshkeys import create_key_if_missing
 from plasmatui.inventory.inventory import SshEntry
 from plasmatui.model.command import CommandError
+from plasmatui.model.operation import NodePlan, SshKeysRotateOrder
 from plasmatui.operations.credentials import (
     certificate_files,
     certificate_rotation,
@@ -17,6 +18,7 @@ from plasmatui.operations.credentials import (
     set_bmc_password,
     ssh_key_rotation,
 )
+from plasmatui.remote.connection_errors import ConnectError, ConnectFailure
 from tests.support.stepwork import StepWork, answer, failure_of
 
 
@@ -145,3 +147,21 @@ async def test_finished_rotation_does_not_depend_on_one_more_reading(monkeypatch
     work.run_change_step = AsyncMock()
     await certificate_rotation.rotate(work, Mock())
     assert work.record.after.endswith("sha256:new")
+
+
+@pytest.mark.parametrize(
+    ("own_key", "is_denied", "skipped"),
+    [("", True, []), ("other", False, []), ("other", True, ["n2"]), ("old", False, ["n1", "n2"])],
+)
+async def test_node_with_its_own_key_in_the_set(tmp_path, monkeypatch, own_key, is_denied, skipped):
+    for name in ("old", "other"):
+        create_key_if_missing(str(tmp_path / name), name)
+    denied = ConnectError("ssh-refused", "n2: the login is denied", ConnectFailure.DENIED)
+    answer(monkeypatch, ssh_key_rotation, _read_node_keys=["", denied if is_denied else ""])
+    answer(monkeypatch, ssh_key_rotation, uses_generated_flake=False, _jump_and_log_hosts=())
+    inventory = Mock(nodes=("n1", "n2"), ssh_entries={"n2": SshEntry(key=own_key and str(tmp_path / own_key))})
+    order = SshKeysRotateOrder(str(tmp_path / "old"), str(tmp_path / "new"))
+    site = Mock(inventory=lambda: inventory)
+    _, plans = await ssh_key_rotation.complete_plans(order, (NodePlan("n1"), NodePlan("n2")), site)
+    assert [plan.node for plan in plans if plan.skipped] == skipped
+    assert "SSH does not answer" not in str(plans[0].notes)
