@@ -67,7 +67,7 @@ async def read_node_data(host: Host, services: Sequence[Service]) -> NodeData:
     codec = "zstd" if has.status == 0 and shutil.which("zstd") else "gzip"
     link = await host.run(("readlink", SYSTEM_PROFILE), timeout=COMMAND_TIMEOUT)
     found = [await _read_service_data(host, service) for service in services]
-    nixos = await real_path(host, NIXOS_CONFIG_DIR) or ""
+    nixos = await real_path(host, NIXOS_CONFIG_DIR, min_depth=1) or ""
     return NodeData(codec, link.out.decode(errors="replace").strip()[:80], tuple(found), nixos)
 
 
@@ -83,14 +83,14 @@ async def _read_service_data(host: Host, service: Service) -> ServiceData:
     return ServiceData(service.name, path, size, unit.is_running)
 
 
-async def real_path(host: Host, path: str) -> str | None:
+async def real_path(host: Host, path: str, min_depth: int = 2) -> str | None:
     """Return a directory's path with links resolved, or None if it does not exist.
 
     Some links are created by systemd's DynamicUser.
     """
     ran = await host.run(("realpath", "-e", "--", path), timeout=COMMAND_TIMEOUT)
     found = ran.out.decode(errors="replace").strip()
-    return found if ran.status == 0 and re.fullmatch(r"(/[^/\0\n]+){2,}", found) else None
+    return found if ran.status == 0 and re.fullmatch(rf"(/[^/\0\n]+){{{min_depth},}}", found) else None
 
 
 async def directory_bytes(host: Host, path: str) -> int:

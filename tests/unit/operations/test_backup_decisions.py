@@ -8,6 +8,7 @@ import pytest
 
 from plasmatui.backups.manifest import BackupPart, NodeManifest
 from plasmatui.inventory.inventory import NO_UNIT, Service
+from plasmatui.model.command import Completed
 from plasmatui.model.operation import BackupOrder, NodePlan, RestoreOrder
 from plasmatui.operations.backup import backup, backup_plan, node_data, restore_plan
 from tests.support.stepwork import StepWork, answer
@@ -38,3 +39,9 @@ async def test_service_without_a_unit_is_not_backed_up_as_stopped(monkeypatch, u
     answer(monkeypatch, backup_plan, services_to_back_up=(service,), read_data_to_back_up=found, plan_steps=())
     plan = await backup_plan._complete_plan(BackupOrder(), NodePlan("n1"), Mock(), {})
     assert ("crash-consistent" if unit == NO_UNIT else "is not running") in plan.notes[-1]
+
+
+@pytest.mark.parametrize(("target", "found"), [("/config", "/config"), ("/srv/config", "/srv/config"), ("/", "")])
+async def test_configuration_may_be_a_link_to_a_directory_below_the_root(target, found):
+    host = AsyncMock(run=AsyncMock(return_value=Completed(0, f"{target}\n".encode())))
+    assert (await node_data.read_node_data(host, ())).nixos == found
