@@ -323,8 +323,9 @@ class _ArchiveUpload:
             return
         top = item.contents.top_directory  # --strip-components removes it
         await host.run(("chown", f"{top.uid}:{top.gid}", "--", item.staging_path), timeout=COMMAND_TIMEOUT, check=True)
+        # With fewer than five digits, chmod keeps a set-group-ID bit that the directory has inherited.
         await host.run(
-            ("chmod", f"{top.mode & 0o7777:04o}", "--", item.staging_path), timeout=COMMAND_TIMEOUT, check=True
+            ("chmod", f"{top.mode & 0o7777:05o}", "--", item.staging_path), timeout=COMMAND_TIMEOUT, check=True
         )
 
 

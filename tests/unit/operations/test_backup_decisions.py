@@ -1,5 +1,6 @@
 """What a backup, a restore and a recovery decide about a node's data."""
 
+import subprocess
 from pathlib import Path
 from types import SimpleNamespace
 from unittest.mock import AsyncMock, Mock
@@ -7,11 +8,13 @@ from unittest.mock import AsyncMock, Mock
 import pytest
 
 from plasmatui.backups.manifest import BackupPart, NodeManifest
+from plasmatui.backups.verify import ArchiveContents, ArchiveMember
 from plasmatui.inventory.inventory import NO_UNIT, Service
 from plasmatui.model.command import Completed
 from plasmatui.model.operation import BackupOrder, NodePlan, RestoreOrder
-from plasmatui.operations.backup import backup, backup_plan, node_data, restore_plan
-from tests.support.stepwork import StepWork, answer
+from plasmatui.operations.backup import backup, backup_plan, node_data, restore, restore_plan
+from plasmatui.remote.host import MAX_OUTPUT_BYTES
+from tests.support.stepwork import StepWork, answer, failure_of
 
 PART = BackupPart("app", "/srv/app", "", "app.tar.gz", 1, "0" * 64, 1, True, "", "")
 MANIFEST = NodeManifest("prod", "n1", "", True, "", 1, "", "", False, (PART,))
@@ -45,3 +48,27 @@ async def test_service_without_a_unit_is_not_backed_up_as_stopped(monkeypatch, u
 async def test_configuration_may_be_a_link_to_a_directory_below_the_root(target, found):
     host = AsyncMock(run=AsyncMock(return_value=Completed(0, f"{target}\n".encode())))
     assert (await node_data.read_node_data(host, ())).nixos == found
+
+
+class LocalHost:
+    async def run(self, argv, *, input=b"", most=MAX_OUTPUT_BYTES, **_):  # noqa: A002
+        ran = subprocess.run(argv, input=input, capture_output=True, check=False)
+        return Completed(ran.returncode, ran.stdout[:most], ran.stderr)
+
+    async def run_with_streamed_input(self, argv, source, **_):
+        return await self.run(argv, input=b"".join([data async for data in source]))
+
+
+@pytest.mark.parametrize(("parent_mode", "mode"), [(0o755, 0o750), (0o2775, 0o750), (0o2775, 0o2750)])
+async def test_unpacked_directory_has_the_mode_of_the_backup(tmp_path, monkeypatch, parent_mode, mode):
+    data, file = tmp_path / "app", tmp_path / PART.file
+    data.mkdir()
+    data.chmod(mode)
+    tmp_path.chmod(parent_mode)
+    file.write_bytes(subprocess.check_output(node_data.tar_create_argv(str(data), "gzip")))
+    contents = ArchiveContents((ArchiveMember("", "directory", mode, data.stat().st_uid, data.stat().st_gid, 0),))
+    item = restore.RestoreItem(PART, contents, restore.RestoreTarget("app", str(data), False), "", "mark", file)
+    answer(monkeypatch, restore, system_host=LocalHost())
+    work = StepWork()
+    work.pace = SimpleNamespace(bandwidth=0)
+    assert await failure_of(restore.unpack_and_verify(work, "", item)) is None
