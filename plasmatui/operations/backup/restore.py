@@ -348,11 +348,12 @@ async def _verify_unpacked_files(work: NodeWork, item: RestoreItem) -> None:
             lines = last_lines(ran.out + ran.err)
             text = f"{work.node}: the received files differ from the backup: {lines[0] if lines else 'sha256sum fails'}"
             raise NodeFailedError("restore-failed", text, lines)
+    wanted = {_format_as_find_entry(member) for member in item.contents.members}
+    most = 4 * sum(map(len, wanted)) + CHUNK_BYTES  # a character has up to four bytes
     ran = await host.run(
-        ("find", item.staging_path, "-printf", "%y %m %U %G %P\\0"), timeout=FILE_COMMAND_TIMEOUT, check=True
+        ("find", item.staging_path, "-printf", "%y %m %U %G %P\\0"), timeout=FILE_COMMAND_TIMEOUT, check=True, most=most
     )
     found = set(filter(None, ran.out.decode("utf-8", "surrogateescape").split("\0")))
-    wanted = {_format_as_find_entry(member) for member in item.contents.members}
     wrong = sorted({entry for entry in found ^ wanted if not entry.startswith("l ")})
     if wrong:
         text = (

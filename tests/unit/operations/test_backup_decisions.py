@@ -1,5 +1,6 @@
 """What a backup, a restore and a recovery decide about a node's data."""
 
+import asyncio
 import subprocess
 from pathlib import Path
 from types import SimpleNamespace
@@ -52,7 +53,7 @@ async def test_configuration_may_be_a_link_to_a_directory_below_the_root(target,
 
 class LocalHost:
     async def run(self, argv, *, input=b"", most=MAX_OUTPUT_BYTES, **_):  # noqa: A002
-        ran = subprocess.run(argv, input=input, capture_output=True, check=False)
+        ran = await asyncio.to_thread(subprocess.run, argv, input=input, capture_output=True, check=False)
         return Completed(ran.returncode, ran.stdout[:most], ran.stderr)
 
     async def run_with_streamed_input(self, argv, source, **_):
@@ -65,10 +66,20 @@ async def test_unpacked_directory_has_the_mode_of_the_backup(tmp_path, monkeypat
     data.mkdir()
     data.chmod(mode)
     tmp_path.chmod(parent_mode)
-    file.write_bytes(subprocess.check_output(node_data.tar_create_argv(str(data), "gzip")))
+    file.write_bytes((await LocalHost().run(node_data.tar_create_argv(str(data), "gzip"))).out)
     contents = ArchiveContents((ArchiveMember("", "directory", mode, data.stat().st_uid, data.stat().st_gid, 0),))
     item = restore.RestoreItem(PART, contents, restore.RestoreTarget("app", str(data), False), "", "mark", file)
     answer(monkeypatch, restore, system_host=LocalHost())
     work = StepWork()
     work.pace = SimpleNamespace(bandwidth=0)
     assert await failure_of(restore.unpack_and_verify(work, "", item)) is None
+
+
+async def test_listing_of_very_many_restored_files_is_read_whole(monkeypatch):
+    members = tuple(ArchiveMember(f"{number:04000}", "directory", 0o700, 0, 0, 0) for number in range(4200))
+    listing = "".join(f"d 700 0 0 {member.path}\0" for member in members).encode()
+    assert len(listing) > MAX_OUTPUT_BYTES
+    run = AsyncMock(side_effect=lambda _, most=MAX_OUTPUT_BYTES, **__: Completed(0, listing[:most]))
+    answer(monkeypatch, restore, system_host=Mock(run=run))
+    item = Mock(part=PART, contents=ArchiveContents(members))
+    assert await failure_of(restore._verify_unpacked_files(StepWork(), item)) is None
