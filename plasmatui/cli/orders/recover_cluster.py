@@ -24,7 +24,8 @@ def _nodes_of_backup(order: RecoverClusterOrder) -> str:
     inventory = load_inventory(settings)
     voters = [node.name for node in inventory.nodes.values() if node.voter]
     try:
-        return fold(choose_recovery_backup(Path(order.backup), inventory.cluster, inventory.nodes, voters).head.nodes)
+        backup = choose_recovery_backup(Path(order.backup), inventory.cluster, inventory.nodes, voters)
+        return fold([node for node in backup.head.nodes if node in inventory.nodes])
     except UnsuitableBackupsError:
         return fold(voters) or ALL_NODES  # the plan says why each of them is skipped
     except BackupError as error:

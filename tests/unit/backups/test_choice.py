@@ -127,3 +127,11 @@ def test_later_snapshot_of_a_member_that_has_fallen_behind_is_not_the_newest(tmp
     )
     store(tmp_path, node01=(current,), node02=(current,), node03=(stale,))
     assert chosen(tmp_path).newest_snapshot("etcd") == ("node02", current)
+
+
+def test_node_that_has_left_the_inventory_is_no_default_node_of_a_recovery(tmp_path):
+    inventory = tmp_path / "inventory.yaml"
+    inventory.write_text("version: 1\ncluster: {name: prod}\nnodes:\n  node[01-02]: {}\n")
+    store(tmp_path / "backup", **dict.fromkeys(THREE, (ETCD,)))
+    with click.Context(recover_cluster.recover_cluster, obj=Settings(inventory)):
+        assert recover_cluster._nodes_of_backup(RecoverClusterOrder(str(tmp_path / "backup"))) == "node[01-02]"
