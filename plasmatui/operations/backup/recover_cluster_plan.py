@@ -19,9 +19,10 @@ from plasmatui.backups.manifest import Backup, BackupError, BackupPart
 from plasmatui.cluster.request_descriptions import describe_member_list_requests
 from plasmatui.inventory.inventory import NO_UNIT
 from plasmatui.model.consequences import GuardName, GuardRefusal, GuardVerdict
-from plasmatui.model.operation import NodePlan, Order, RecoverClusterOrder, Step
+from plasmatui.model.operation import BackupOrder, NodePlan, Order, RecoverClusterOrder, Step
 from plasmatui.model.step import Effect, Phase
 from plasmatui.operations.backup import restore_plan
+from plasmatui.operations.backup.backup_plan import services_to_back_up
 from plasmatui.operations.backup.node_data import default_backup_directory
 from plasmatui.operations.runner.interfaces import GuardJudgement
 from plasmatui.operations.runner.rollout import Waves
@@ -141,6 +142,10 @@ def _complete_plan(order: RecoverClusterOrder, plan: NodePlan, backup: Backup, s
         *plan.notes,
         *restore_plan.restore_notes(node, manifest, parts, alone=False),
     ]
+    if lacking := [
+        each.name for each in services_to_back_up(BackupOrder(), node, site) if not manifest.part(each.name)
+    ]:
+        notes.append(f"{node}: this backup has no data of {', '.join(lacking)}, which will not be recovered")
     if others:
         notes.append(
             f"not in the backup: {', '.join(others)}. Afterwards, make them new members with `plasmatui replace`"

@@ -8,12 +8,12 @@ from unittest.mock import AsyncMock, Mock
 
 import pytest
 
-from plasmatui.backups.manifest import BackupPart, NodeManifest
+from plasmatui.backups.manifest import Backup, BackupPart, NodeManifest
 from plasmatui.backups.verify import ArchiveContents, ArchiveMember
 from plasmatui.inventory.inventory import NO_UNIT, Service
 from plasmatui.model.command import Completed
-from plasmatui.model.operation import BackupOrder, NodePlan, RestoreOrder
-from plasmatui.operations.backup import backup, backup_plan, node_data, restore, restore_plan
+from plasmatui.model.operation import BackupOrder, NodePlan, RecoverClusterOrder, RestoreOrder
+from plasmatui.operations.backup import backup, backup_plan, node_data, recover_cluster_plan, restore, restore_plan
 from plasmatui.remote.host import MAX_OUTPUT_BYTES
 from tests.support.stepwork import StepWork, answer, failure_of
 
@@ -83,3 +83,16 @@ async def test_listing_of_very_many_restored_files_is_read_whole(monkeypatch):
     answer(monkeypatch, restore, system_host=Mock(run=run))
     item = Mock(part=PART, contents=ArchiveContents(members))
     assert await failure_of(restore._verify_unpacked_files(StepWork(), item)) is None
+
+
+@pytest.mark.parametrize(("services", "warns"), [(("app",), False), (("app", "etcd"), True)])
+def test_recovery_names_the_services_that_its_backup_lacks(monkeypatch, services, warns):
+    answer(monkeypatch, recover_cluster_plan, _steps_for_parts=())
+    inventory = SimpleNamespace(
+        services={name: Service(name, 80, data=f"/srv/{name}") for name in services},
+        nodes={"n1": Mock(profile="voter")},
+        profiles={"voter": Mock(services=services)},
+    )
+    found, site = Backup("/backup", Mock(), {"n1": MANIFEST}, ()), Mock(inventory=lambda: inventory)
+    plan = recover_cluster_plan._complete_plan(RecoverClusterOrder("/backup"), NodePlan("n1"), found, site)
+    assert any("no data of etcd" in note for note in plan.notes) is warns
