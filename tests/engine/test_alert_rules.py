@@ -13,7 +13,7 @@ from plasmatui.engine.alerts.scheduler import MAX_WAIT_FOR_CAUSE, AlertScheduler
 from plasmatui.engine.health.machine_findings import MachineMonitor
 from plasmatui.engine.health.part_faults import NodeParts
 from plasmatui.model.failed import FailedOperation
-from plasmatui.model.health import NodeServices, ServiceState
+from plasmatui.model.health import GroupState, NodeServices, ServiceState
 from plasmatui.model.node import BmcState
 from plasmatui.model.operation import NodeRecord, RebootOrder
 from plasmatui.model.orders.bmc import RestartBmcOrder
@@ -118,7 +118,7 @@ async def test_operation_hides_only_what_it_may_have_caused(site, order, state, 
     ],
 )
 async def test_fault_is_resolved_only_if_its_subject_is_seen_to_be_well(site, fault, then, ending):
-    site.store.raft_group_states = (group("n1", "n2", "n3", readable=False),)
+    site.store.raft_group_states = (group("n1", "n2", "n3", readable=False, voters=3),)
     assert await site.alerts(200, findings=[fault])
     assert await site.alerts(findings=[], **then) == {ending} - {None}
 
@@ -138,6 +138,13 @@ async def test_service_and_majority_are_resolved_by_their_own_answers(site):
         assert await site.alerts(findings=[]) == expected
     await site.alerts(findings=["quorum-lost"])
     assert await site.alerts(findings=[]) == {FaultEnding.RESOLVED}
+
+
+async def test_group_that_was_never_read_does_not_keep_the_lost_quorum_of_another_open(site):
+    site.store.raft_group_states = (group("n1", "n2", "n3", voters=3), GroupState("consul"))
+    await site.alerts(200, findings=["quorum-lost"])
+    assert await site.alerts(findings=[]) == {FaultEnding.RESOLVED}
+    assert await site.alerts(findings=["quorum-lost"]) == {"quorum-lost"}
 
 
 @pytest.mark.parametrize("fault", ["certificate-expired", "certificate-untrusted"])

@@ -377,7 +377,8 @@ class AlertScheduler:
             known = self._store.services.get(subject.node)
             if known is not None and any(each.finding == "service-silent" for each in known.services):
                 return FaultEnding.OUT_OF_SERVICE if is_meant_to_be_away else None
-        if subject.id == "quorum-lost" and not all(group.readable for group in self._store.raft_group_states):
+        groups = self._store.raft_group_states  # one without voters was never read, so it cannot be the lost one
+        if subject.id == "quorum-lost" and any(group.voters and not group.readable for group in groups):
             return None
         if subject.id in _BMC_FINDINGS and state.bmc.status is not BmcStatus.UP:
             return FaultEnding.PART_REMOVED if state.bmc.status is BmcStatus.NONE else None
