@@ -209,7 +209,7 @@ class SystemInspector:
         subjects = (part for finding in state.findings for part in finding.subjects)
         services = {part.name for part in subjects if part.kind is PartKind.SERVICE}
         profile = inventory.profiles.get(self._store.nodes[node].profile)
-        if state.lifecycle is Lifecycle.DRAINED and profile is not None:
+        if (state.is_drained or state.lifecycle is Lifecycle.DRAINING) and profile is not None:
             services.update(profile.services)  # a drain stops them, and some end with an error
         explained = {inventory.services[name].unit_name for name in services if name in inventory.services}
         if any(fault.finding == STORAGE_MISSING for reading in storage.readings for fault in reading.faults):
