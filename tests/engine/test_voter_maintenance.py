@@ -21,6 +21,7 @@ nodes:
   n001: {profile: cp, production_ip: 192.0.2.1}
   n002: {profile: cp, production_ip: 192.0.2.2}
 """
+PEER_PORT = "192.0.2.2/2380"
 
 
 @pytest_asyncio.fixture
@@ -48,3 +49,21 @@ async def test_service_that_a_drain_has_stopped_is_no_failed_unit_during_an_oper
     site.store.apply_event("n001", "test", change)
     site.rack["n001"].failed_units = json.dumps([{"unit": "kv.service", "active": "failed"}])
     assert await site.told(300) == [["PROBLEM n001: unit-failed"]] * is_sent
+
+
+async def test_blocked_port_is_not_resolved_while_its_voter_is_away(site):
+    site.rack["n001"].outputs[PEER_PORT] = f"{PEER_PORT} status 124\n"
+    assert await site.told(300) == [["PROBLEM n001: peer-unreachable"]]
+    site.store.apply_event("n002", "test", LifecycleChanged(Lifecycle.DRAINED))
+    assert await site.told(200) == []
+    site.store.apply_event("n002", "test", LifecycleChanged(Lifecycle.ACTIVE))
+    site.rack["n001"].outputs[PEER_PORT] = f"{PEER_PORT} open\n"
+    assert await site.told(200) == [["RESOLVED n001: peer-unreachable"]]
+
+
+async def test_voter_that_has_just_died_is_no_blocked_port(site):
+    site.rack["n001"].outputs[PEER_PORT] = f"{PEER_PORT} status 124\n"
+    await site.told(90)
+    assert site.store.states["n001"].finding("peer-unreachable")
+    site.store.apply_event("n002", "test", HealthSeen(Health.UNKNOWN))
+    assert await site.told(300) == []

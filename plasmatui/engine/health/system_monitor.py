@@ -14,7 +14,7 @@ import contextlib
 import importlib
 import time
 from collections import Counter
-from collections.abc import Awaitable, Callable, Coroutine
+from collections.abc import Awaitable, Callable, Collection, Coroutine
 from dataclasses import dataclass
 from typing import TYPE_CHECKING, Any, Final
 
@@ -74,6 +74,9 @@ FAULTY_CHECK_INTERVAL: Final = 60.0
 
 UNREACHABLE_CHECK_INTERVAL: Final = 30.0
 """Seconds between two checks of a node that gives no answer at all."""
+
+LASTING_PEER_FAULT_SECONDS: Final = 110.0
+"""Seconds after which a voter's port counts as blocked, and not as lost with its voter: three readings."""
 
 MAX_NODES_KEPT_CONNECTED: Final = 200
 """On a site of up to this size, connections stay open between two checks. Their keepalives show within a minute that
@@ -649,10 +652,26 @@ class SystemMonitor:
         return _CheckResult(system, examination, logged_in_at=login, clock_offset=clock)
 
     def _unreachable_peers(self, node: str, probe: Completed | None, ports: list[PeerPort]) -> tuple[str, ...]:
-        if probe is not None:
-            return unreachable_lines(parse_probe(output_of(probe), ports))[:MAX_FAILURES_SHOWN]
         before = self._store.systems.get(node)
-        return () if before is None else before.unreached
+        if probe is None and before is not None and not before.problem:
+            return before.unreached
+        found = parse_probe(output_of(probe), ports)
+        lines = (*unreachable_lines(found), *self._lasting_faults_of_untried_ports(node, found))
+        return tuple(sorted(lines))[:MAX_FAILURES_SHOWN]
+
+    def _lasting_faults_of_untried_ports(self, node: str, tried: Collection[PeerPort]) -> list[str]:
+        """Return the lines of `peer-unreachable` that this reading could not check, as while their voter reboots.
+
+        A young finding is dropped, because a voter that has just died counts as healthy for a moment.
+        """
+        inventory, states, before = self._inventory(), self._store.states, self._store.systems.get(node)
+        known = states[node].finding("peer-unreachable") if node in states and node in inventory.nodes else None
+        if known is None or (before.at if before else time.time()) - known.since < LASTING_PEER_FAULT_SECONDS:
+            return []
+        members = {name for name, state in states.items() if state.lifecycle is not Lifecycle.RETIRED}
+        needed = required_peer_ports(inventory, node, running_voters(inventory, members))
+        untried = tuple(f"{port}: " for port in needed if port not in tried)
+        return [line for line in known.evidence if line.startswith(untried)]
 
     async def _add_declared_system(self, node: str) -> None:
         """Evaluate the system that the flake declares for a node, and add it to the node's last reading.
