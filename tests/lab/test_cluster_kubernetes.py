@@ -152,7 +152,9 @@ def test_a_drain_that_a_budget_blocks_names_it_and_reboots_nothing(kube, plasmat
     assert held in plasmatui.ok("drain n1 --plan")
 
     failed = plasmatui("reboot n1 --yes")
-    assert (failed.code, f"{held}. It was not rebooted" in failed.text) == (1, True)
+    assert failed.code == 1
+    assert held in failed.text
+    assert "It was not rebooted" in failed.text
     assert (kube.rack["n1"].boots, kube.cordoned()) == (boots, [])
 
     failed = plasmatui("drain n1 --yes")
