@@ -260,14 +260,21 @@ def _settings_from_url(
 
 
 def without_shared_fallbacks(bmcs: dict[str, BmcEntry]) -> dict[str, BmcEntry]:
-    """Drop IPMI as the second driver of systems that share a BMC. It cannot name one, so it would switch another."""
-    endpoints = {
-        name: (canonical_host(bmc.address), bmc.console.port or DEFAULT_BMC_PORTS["ipmi"])
+    """Drop second drivers whose endpoint is another node's too, because they would switch another machine."""
+    counts = Counter(_endpoint(bmc, driver) for bmc in bmcs.values() for driver in DRIVERS)
+    return {
+        name: replace(bmc, fallback="") if bmc.fallback and counts[_endpoint(bmc, bmc.fallback)] > 1 else bmc
         for name, bmc in bmcs.items()
-        if bmc.system and bmc.fallback == "ipmi"
     }
-    counts = Counter(endpoints.values())
-    return bmcs | {name: replace(bmcs[name], fallback="") for name, each in endpoints.items() if counts[each] > 1}
+
+
+def _endpoint(bmc: BmcEntry, driver: str) -> tuple[str, str, int, str]:
+    """Return what one of `DRIVERS` would reach. `port` belongs to the first driver, and IPMI cannot name a system."""
+    if driver == "redfish":
+        port, system = bmc.port if bmc.driver == "redfish" else None, bmc.system
+    else:
+        port, system = bmc.console.port if bmc.driver == "redfish" else bmc.port, ""
+    return driver, canonical_host(bmc.address), port or DEFAULT_BMC_PORTS[driver], system
 
 
 def with_host(address: str, host: str) -> str:

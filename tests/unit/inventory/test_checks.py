@@ -169,6 +169,27 @@ def test_several_systems_of_one_bmc_are_never_switched_over_ipmi(tmp_path: Path)
     assert "b: found bmc 127.0.0.1 port 623, which is a.bmc already" in str(report(tmp_path, nodes).errors)
 
 
+@pytest.mark.parametrize(
+    ("driver", "a", "b", "fallbacks"),
+    [
+        ("auto", "port: 8441", "port: 8442", ["", ""]),
+        ("auto", "port: 8441, console: {port: 6231}", "port: 8442, console: {port: 6232}", ["ipmi", "ipmi"]),
+        ("auto", "system: A", "system: B, driver: redfish", ["", ""]),
+        ("auto", "port: 8441", "driver: ipmi", ["", ""]),
+        ("auto", "port: 8441", "driver: pyghmi, port: 6232", ["ipmi", ""]),
+        ("[ipmi, redfish]", "port: 6231", "port: 6232", ["", ""]),
+        ("[ipmi, redfish]", "port: 6231, system: A", "port: 6232, system: B", ["redfish", "redfish"]),
+    ],
+)
+def test_a_second_driver_never_reaches_another_node(
+    tmp_path: Path, driver: str, a: str, b: str, fallbacks: list[str]
+) -> None:
+    nodes = f"nodes:\n  a: {{bmc: {{address: gate, {a}}}}}\n  b: {{bmc: {{address: gate, {b}}}}}\n"
+    inventory = report(tmp_path, f"bmc_defaults: {{driver: {driver}}}\n{nodes}").inventory
+    assert inventory is not None
+    assert [bmc.fallback for bmc in inventory.bmcs.values()] == fallbacks
+
+
 def test_a_good_inventory_passes_every_check(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setenv("PLASMATUI_BMC_PASSWORD", "correct horse")
     path = tmp_path / "inventory.yaml"
