@@ -352,7 +352,13 @@ class NodeReader:
         if isinstance(node, Sequence) and len(node.items) == len(bmcs):
             one = zip(node.items, inherited, strict=True)
             return [read_consoles(item, label, self.problems, base, self.directory, 1)[0] for item, base in one]
-        return read_consoles(node, label, self.problems, inherited[0], self.directory, len(bmcs))
+        consoles = read_consoles(node, label, self.problems, inherited[0], self.directory, len(bmcs))
+        counts_up = consoles[0].port != consoles[-1].port
+        for index, base in enumerate(inherited):
+            if base != inherited[0]:
+                (own,) = read_consoles(node, label, self.problems, base, self.directory, 1)
+                consoles[index] = replace(own, port=consoles[index].port) if counts_up else own
+        return consoles
 
     def _with_console(
         self, name: str, bmc: BmcEntry | None, console: BmcConsole, placeholder_values: dict[str, str], at: Node

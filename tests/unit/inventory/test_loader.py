@@ -395,6 +395,20 @@ def test_consoles_that_are_none(tmp_path: Path, console: str, why: str) -> None:
     assert [each for each in found if why in each]
 
 
+@pytest.mark.parametrize(("console", "ports"), [("username: sol", [6231, 6232]), ("port: 7001+", [7001, 7002])])
+def test_the_console_of_a_range_adds_to_each_nodes_own_bmc(tmp_path: Path, console: str, ports: list[int]) -> None:
+    text = f"""nodes:
+  n[1-2]:
+    bmc:
+      - {{address: "gate:8441", driver: redfish, console: {{port: 6231, password: {{env: A}}}}}}
+      - {{address: "gate:8442", driver: redfish, console: {{port: 6232, password: {{env: B}}}}}}
+    console: {{{console}}}
+"""
+    consoles = [bmc.console for bmc in load_text(tmp_path, HEAD + text).bmcs.values()]
+    assert [each.port for each in consoles] == ports
+    assert [each.password.env for each in consoles] == ["A", "B"]
+
+
 def test_power_by_programs(tmp_path: Path) -> None:
     text = """bmc_defaults:
   tags: {vm: {power: {status: [s, "{node}"], on: [set, on], off: [set, off], is_on: up}}}
