@@ -23,7 +23,7 @@ ENGINE_NODES = 1000
 _BRACKETS_PATTERN = r"\[([^\[\]]*)\]"
 _BRACES_PATTERN = r"\{([^{}\[\]]*)\}"
 _SHELL_RANGE_PATTERN = r"([0-9]+)(\.\.|:)([0-9]+)(?:\2([0-9]+))?"
-_RANGE_ITEM_PATTERN = r"[0-9]{1,9}(?:-[0-9]{1,9}(?:/[0-9]{1,9})?)?"
+_RANGE_ITEM_PATTERN = r"[0-9]{1,18}(?:-[0-9]{1,18}(?:/[0-9]{1,9})?)?"
 _LAST_NUMBER_PATTERN = r"(?s)(.*?)([0-9]{1,18})([^0-9]*)"
 
 _UNBRACKETED_RANGE_PATTERN = r"(.*?)([0-9]{1,9})(?:-|\.{2,3}|:|~)(?:\1)?([0-9]{1,9})"

@@ -140,6 +140,12 @@ def test_expand_agrees_with_clustershell(head: str, body: str, tail: str) -> Non
     assert set(expand(pattern)) == {str(n) for n in NodeSet(pattern, resolver=RESOLVER_NOGROUP)}
 
 
+@pytest.mark.parametrize("digits", [9, 12, 18, 25])
+def test_folded_names_with_long_numbers_resolve(digits: int) -> None:
+    names = tuple(f"m{'5' * (digits - 1)}{last}" for last in (1, 2, 4))
+    assert resolve(fold(names), [Node(name) for name in names]) == names
+
+
 def test_a_thousand_nodes_resolve_and_fold() -> None:
     nodes = [Node(f"n{i:04}", profile="worker", rack=f"r{i // 40}") for i in range(1000)]
     assert len(resolve("n[0000-0999]!@rack:r3,n012*", nodes)) == 1000 - 40 + 10
