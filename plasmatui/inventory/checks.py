@@ -119,6 +119,19 @@ def _check_duplicate_addresses(inventory: Inventory, places: Places, problems: P
                 problems.error(at, f"{name}: found {key} {address}, which is {owner} already, expected another")
     _check_shared_consoles(inventory, places, problems)
     _check_host_spellings(inventory, places, problems)
+    _check_bmcs_across_drivers(inventory, places, problems)
+
+
+def _check_bmcs_across_drivers(inventory: Inventory, places: Places, problems: Problems) -> None:
+    """Warn of two nodes that reach one BMC, one over IPMI and one over Redfish. Only their default ports differ."""
+    owners: dict[tuple[str, str], tuple[str, int]] = {}
+    for name, bmc in inventory.bmcs.items():
+        port = DEFAULT_BMC_PORTS[bmc.driver]
+        if bmc.port in (None, port):
+            owner, owner_port = owners.setdefault((canonical_host(bmc.address), bmc.jump), (name, port))
+            if owner_port != port:
+                message = f"{name}: found bmc {bmc.address}, which {owner} has with another driver, expected another"
+                problems.warning(place_of(places, "nodes", name, "bmc"), message)
 
 
 def _check_host_spellings(inventory: Inventory, places: Places, problems: Problems) -> None:

@@ -190,6 +190,13 @@ def test_a_second_driver_never_reaches_another_node(
     assert [bmc.fallback for bmc in inventory.bmcs.values()] == fallbacks
 
 
+def test_one_bmc_under_two_drivers_is_a_warning(tmp_path: Path) -> None:
+    text = "bmc_defaults: {username: u, password: {command: [x]}}\nnodes: {a: {bmc: 'https://gate'}, b: {bmc: %s}}\n"
+    (same,) = messages(report(tmp_path, text % "gate"))
+    assert same.endswith("warning b: found bmc gate, which a has with another driver, expected another")
+    assert messages(report(tmp_path, text % "'gate:6232'")) == []
+
+
 def test_a_good_inventory_passes_every_check(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setenv("PLASMATUI_BMC_PASSWORD", "correct horse")
     path = tmp_path / "inventory.yaml"
