@@ -118,6 +118,7 @@ def _check_duplicate_addresses(inventory: Inventory, places: Places, problems: P
                 at = place_of(places, "nodes", name, key)
                 problems.error(at, f"{name}: found {key} {address}, which is {owner} already, expected another")
     _check_shared_consoles(inventory, places, problems)
+    _check_shared_power(inventory, places, problems)
     _check_host_spellings(inventory, places, problems)
     _check_bmcs_across_drivers(inventory, places, problems)
 
@@ -177,6 +178,18 @@ def _check_shared_consoles(inventory: Inventory, places: Places, problems: Probl
                     "{node} in a command is the node's name",
                     name,
                 )
+    same.report()
+
+
+def _check_shared_power(inventory: Inventory, places: Places, problems: Problems) -> None:
+    """Warn of nodes with the same power programs. A program learns the node only from its arguments."""
+    owners: dict[tuple[object, ...], str] = {}
+    same = Gathered(problems, "warning")
+    for name, power in inventory.power.items():
+        owner = owners.setdefault((power.on, power.off), name)
+        if owner != name:
+            message = f"the power programs `on` and `off` are those of {owner} already, so they switch the same machine"
+            same.add(place_of(places, "nodes", name, "power"), message, name)
     same.report()
 
 

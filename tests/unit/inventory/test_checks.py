@@ -197,6 +197,13 @@ def test_one_bmc_under_two_drivers_is_a_warning(tmp_path: Path) -> None:
     assert messages(report(tmp_path, text % "'gate:6232'")) == []
 
 
+def test_nodes_with_the_same_power_programs_get_a_warning(tmp_path: Path) -> None:
+    text = "nodes:\n  n[1-3]: {power: {status: [qm, status, ID], on: [qm, start, ID], off: [qm, stop, ID]}}\n"
+    (same,) = messages(report(tmp_path, text))
+    assert "warning n[2-3]: the power programs `on` and `off` are those of n1 already" in same
+    assert messages(report(tmp_path, text.replace("ID", "'{node}'"))) == []
+
+
 def test_a_good_inventory_passes_every_check(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setenv("PLASMATUI_BMC_PASSWORD", "correct horse")
     path = tmp_path / "inventory.yaml"
