@@ -227,6 +227,8 @@ class NextStepAdvisor:
         if cause is None or (state.expected is Expected.DRAINED and not self._needs_help_while_drained(state, cause)):
             return None
         failure = None if state.operation else self._last_failure_by_node.get(state.name)
+        if cause is Cause.SERVICE and failure is not None and self._has_just_rolled_back(state, failure):
+            return None  # its raft groups were last read while the new system ran
         may_be_half_done = cause is Cause.CORDON or cause.is_of_service
         if may_be_half_done and failure is not None and failure.has_unfinished_command(state.name):
             return step_after_failed_operation(state, failure, recipe_after_failure(failure))
@@ -243,6 +245,11 @@ class NextStepAdvisor:
             else self._last_failure_by_node.get(state.name)
         )
         return step_for_cause(state, cause, behind, is_rented=self._is_rented(state.name))
+
+    def _has_just_rolled_back(self, state: NodeState, failure: FailedOperation) -> bool:
+        """Whether a node has passed the checks of its rollback a moment ago, and has no finding against that."""
+        is_recent = self.now - failure.end < MAX_RECHECK_DELAY
+        return is_recent and state.name in failure.went_back and not is_in_trouble(state)
 
     def _failure_blocking_undrain(self, state: NodeState) -> FailedOperation | None:
         """Return the newest failed operation that blocks undraining the node, or None.

@@ -152,7 +152,7 @@ def _step_instead_of_retry(state: NodeState, failure: FailedOperation, recipe: R
     others = (*failure.went_back, *failure.not_back)
     if not failure.changes_system or not others or state.name in others:
         return None
-    what = f"Then repeat the command for {state.name} alone: a retry would undo the rollback of {fold(others)}."
+    what = f"Then repeat the command for {state.name} alone: a retry would also try {fold(others)} again."
     return with_remedy(_manual_step(state, failure, what, recipe), remedy_of_failure(state.name, failure))
 
 

@@ -392,7 +392,7 @@ def _problems_of_running_operation(
             late,
             Finding("waiting", Severity.WARNING, cause, remedy, step.begin),
         )
-    if late := [row for row in rows if _is_reboot_overdue(row, now)]:
+    if late := [row for row in rows if _is_reboot_overdue(row, states[row.node], now)]:
         step = late[0].steps[-1]
         cause = step.progress or f"Operation {number} ({words}) is waiting for it to come back."
         remedy = f"Check its console. The wait {timeout_warning(step, now)}."
@@ -417,9 +417,9 @@ def _is_health_check_overdue(row: NodeRecord, state: NodeState, now: float) -> b
     return step is not None and step.phase is Phase.CHECK and bool(timeout_warning(step, now))
 
 
-def _is_reboot_overdue(row: NodeRecord, now: float) -> bool:
+def _is_reboot_overdue(row: NodeRecord, state: NodeState, now: float) -> bool:
     """Whether an operation's reboot of a node is taking long. Monitoring reports nothing about that either."""
     step = running_step(row)
-    if step is None or step.phase is not Phase.REBOOT:
+    if step is None or step.phase is not Phase.REBOOT or state.bmc.finding:  # it may be the BMC that restarts
         return False
     return now - step.begin >= MIN_OVERDUE_REBOOT_SECONDS and bool(timeout_warning(step, now))

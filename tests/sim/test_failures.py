@@ -52,6 +52,7 @@ def test_failure_is_told_once_and_truly(name, causes, words):
     [
         ("update", (Fault("switch-fails"),), "problems of node02", "not healthy there either", "Failed units"),
         ("rollback", (Fault("switch-fails"),), "pane of node02", "the other generation may have", "the update"),
+        ("update", (Fault("update-unhealthy"),), "command", "Next: Correct the configuration", "recover"),
         ("undrain", (Fault("certificate-expired"),), "problems of node05", "Undrain #2 failed here", "to fix:"),
         ("reboot", (Fault("service-silent"),), "problems of node05", "failed here: plasmavmc: timed out", "to fix:"),
         ("certs rotate", (Fault("ssh-refused"),), "alerts of node03", "see login-lost", "Check that sshd runs"),
@@ -61,6 +62,7 @@ def test_failure_is_told_once_and_truly(name, causes, words):
         ("reprovision a voter", (Fault("disko-device-missing"),), "pane of node03", "cannot rejoin", "--disk"),
         ("reprovision a voter", (Fault("no-dhcp-answer"),), "problems of node03", "cannot rejoin", "start the unit"),
         ("update", (Fault("update-unhealthy"), Fault("switch-locked")), "pane of node07", "node07 alone", "F retry"),
+        ("update", (Fault("switch-fails=2"), Fault("switch-locked")), "command", "a retry would also", "undo the"),
         ("certs rotate", (Fault("certificate-refused"),), "pane of node03", "KEY_VALUES_MISMATCH", "Listening"),
         ("undrain", (Fault("machine-down"),), "problems of node05", "Undrain #2 failed here: ssh", "dismiss"),
         ("update", (Fault("ssh-hostkey-changed"),), "alerts of node02", "see login-lost", "@@@@"),

@@ -22,10 +22,12 @@ from plasmatui.cli.show.next_steps import next_step_lines, with_next_steps_json
 from plasmatui.inventory.ranges import fold
 from plasmatui.model.failed import UNEXPECTED_RESET_ERROR
 from plasmatui.model.hazards import is_skip_for_lost_storage
+from plasmatui.model.health import IN_INSTALLER
 from plasmatui.model.messages import group_messages
 from plasmatui.model.node import NodeState
 from plasmatui.model.operation import NodeRecord, OperationRecord, Plan, StepRecord
 from plasmatui.model.order import traits_of
+from plasmatui.model.position import Machine
 from plasmatui.model.retries import failed_nodes
 from plasmatui.model.system import flake_of
 from plasmatui.model.words import OperationState, without_node
@@ -146,6 +148,8 @@ def _next_step_lines(number: int, nodes: Collection[NodeRecord], advisor: NextSt
     """Return the next steps, without repeating why the nodes have failed or what state they are in."""
     not_done = [node.node for node in nodes if node.state is not OperationState.DONE]
     shown = {id_ for node in nodes if node.state is OperationState.FAILED for id_ in (node.error, node.machine_fault)}
+    if any(node.position is not None and node.position.machine is Machine.IN_INSTALLER for node in nodes):
+        shown.add(IN_INSTALLER)
     return next_step_lines(advisor, not_done, shown, (number,))
 
 

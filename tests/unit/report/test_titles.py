@@ -141,3 +141,11 @@ def test_operation_that_has_stalled_beside_an_unreachable_bmc_is_shown_with_that
     state = node("n1", STALLED, "bmc-unreachable", bmc=BmcState(finding="bmc-unreachable"))
     row = NodeRecord("n1", OperationState.FAILED, error="stalled")
     assert finding_behind_node_failure(state, row, 200.0).id == "bmc-unreachable"
+
+
+def test_wait_for_a_bmc_that_has_a_fault_adds_no_entry():
+    step = StepRecord("wait-bmc", "Wait", "", 100.0, limit=1800.0, usual=60.0, phase=Phase.REBOOT)
+    rows = (NodeRecord("n1", OperationState.RUNNING, (step,)),)
+    record = OperationRecord(1, RebootOrder(), "ada", "", 100.0, OperationState.RUNNING, rows, Pace())
+    state = node("n1", "bmc-auth", bmc=BmcState(finding="bmc-auth"))
+    assert [each.finding.id for each in list_problems({"n1": state}, (), (record,), (), (), 700.0)] == ["bmc-auth"]
