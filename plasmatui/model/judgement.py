@@ -116,7 +116,8 @@ def boot_fault_behind_outage(state: NodeState) -> Fault | None:
     """Return `boot_fault`, or else a stalled boot that keeps the node unreachable. That alone is only a warning."""
     if (fault := boot_fault(state)) is not None or state.stage is None or state.stage.outcome != "stopped":
         return fault
-    if not (state.finding(NODE_DOWN) or state.finding(LOGIN_LOST)):
+    has_lost_its_disk = state.holds_system and state.stage.nothing_boots
+    if not (has_lost_its_disk or state.finding(NODE_DOWN) or state.finding(LOGIN_LOST)):
         return None
     return next((fault for fault in judge(state).faults if fault.finding.id == "stalled"), None)
 

@@ -120,4 +120,7 @@ async def _confirm_off(work: NodeWork) -> None:
         {ANSWER_OFF: "confirm that it is switched off or unplugged", **STOP_CHOICE},
     )
     if answer == ANSWER_STOP:
-        raise NodeCancelledError("the answer was stop, so the node is left as it is. It may still be on")
+        text = "the answer was stop. It may still be on"
+        if any(step.result is StepResult.DONE for step in work.history.steps_with_effect(Effect.LEAVES_GROUP)):
+            text += ", but it has left its raft groups. To finish, repeat the command"
+        raise NodeCancelledError(text)

@@ -8,6 +8,7 @@ from plasmatui.engine.health.sensor_faults import SensorSample
 from plasmatui.model.bmc import SensorReading
 from plasmatui.model.catalogue import entries
 from plasmatui.model.health import LOGIN_REFUSED
+from plasmatui.model.judgement import boot_fault_behind_outage
 from plasmatui.model.life_signs import LifeSigns, Passphrase
 from plasmatui.model.node import BmcState, Finding, StageState
 from plasmatui.model.operation import NodeRecord, OperationRecord, Pace, RebootOrder, StepRecord
@@ -149,3 +150,10 @@ def test_wait_for_a_bmc_that_has_a_fault_adds_no_entry():
     record = OperationRecord(1, RebootOrder(), "ada", "", 100.0, OperationState.RUNNING, rows, Pace())
     state = node("n1", "bmc-auth", bmc=BmcState(finding="bmc-auth"))
     assert [each.finding.id for each in list_problems({"n1": state}, (), (record,), (), (), 700.0)] == ["bmc-auth"]
+
+
+@pytest.mark.parametrize(("holds_system", "explains"), [(True, True), (False, False)])
+def test_installed_node_with_nothing_to_boot_has_its_cause_before_it_counts_as_down(holds_system, explains):
+    stage = StageState(Stage.FIRMWARE, 100.0, outcome="stopped", nothing_boots=True)
+    state = node("n1", STALLED, stage=stage, holds_system=holds_system)
+    assert (boot_fault_behind_outage(state) is not None) is explains
