@@ -357,7 +357,7 @@ async def test_resumed_rotation_knows_the_old_certificate_with_another_subject(m
         read_certificate=[parse_pem(made[name].public_bytes(PEM))[0] for name in ("new", "old")],
         services_to_rotate=("iam",),
         uncheckable_services=(),
-        _read_running_services=frozenset({"iam"}),
+        read_running_services=frozenset({"iam"}),
         presented_certificate=made[shown].public_bytes(DER),
         _read_trusted_cas=parse_pem(certificate("CA", key).public_bytes(PEM)),
     )
