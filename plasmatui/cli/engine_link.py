@@ -288,8 +288,6 @@ class EngineStateWatcher:
     async def checked_next_step_advisor(self, just_failed: Collection[str] = ()) -> NextStepAdvisor:
         """Return the next-step advisor, after waiting for the failed nodes to be read and the steps to be checked.
 
-        The planner checks the steps.
-
         `just_failed` are the nodes on which an operation has just failed. Neither a slow node nor a slow guard is
         waited for.
         """

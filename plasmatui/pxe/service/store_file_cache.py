@@ -79,7 +79,7 @@ class StoreFolder(Generic[T]):
         self._needs_scan = True
 
     async def refresh(self) -> bool:
-        """Rescan the folder if its files have changed."""
+        """Rescan the folder if its files have changed. If none has, this costs one system call."""
         if self._watcher.has_changed():
             self._needs_scan = True
         if not self._needs_scan and not self._lock.locked():
