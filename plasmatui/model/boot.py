@@ -70,9 +70,8 @@ class SignalKind(StrEnum):
     OUT_OF_MEMORY = "out-of-memory"
     EMERGENCY = "emergency"
     TROUBLE = "trouble"  # a known error; `code`: the kind of cause; `text`: who reports it (`ConsoleCause.by`)
-    SUSPECT = (
-        "suspect"  # a line that may explain a failure; `status`: how alarming it is (`knowledge/line_suspicion.py`)
-    )
+    # A line that may explain a failure; `status`: how alarming it is (`knowledge/line_suspicion.py`).
+    SUSPECT = "suspect"
     RECOVERED = "recovered"  # an earlier error is solved
     UNIT_FAILED = "unit-failed"
     REBOOT = "reboot"

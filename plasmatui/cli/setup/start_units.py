@@ -70,9 +70,8 @@ def start_services(
             files.inventory, files.environment_file, capabilities=capabilities, opening=firewall_opening
         )
         _refuse_foreign_units(units)
-        if (
-            systemd_units.SERVE_UNIT not in units.orphaned_units()
-        ):  # otherwise that unit has the port, until it is replaced
+        # An orphaned unit has the port until it is replaced.
+        if systemd_units.SERVE_UNIT not in units.orphaned_units():
             _refuse_taken_port(pxe, files)
         has_new_variables = save_download_settings(
             files, questions, http_proxy, has_units=bool(units.installed_units())
