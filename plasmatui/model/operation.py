@@ -255,6 +255,8 @@ class NodeRecord(msgspec.Struct, frozen=True):
         served: `ServiceHistory.times` when its steps began. None in records of older versions.
         machine_fault: id of the finding for a fault of the machine that made it fail, and that `message` describes.
         position: where it stood when it failed. None unless it has failed in its steps, and in records of 0.13.0.
+        notes: until it ends: its `message` without what it waits for, which the next engine continues with.
+        is_being_cancelled: a cancel waits for the end of its running step.
     """
 
     node: str
@@ -280,6 +282,8 @@ class NodeRecord(msgspec.Struct, frozen=True):
     destroying: tuple[str, ...] = ()
     machine_fault: str = ""
     position: NodePosition | None = None
+    notes: str = ""
+    is_being_cancelled: bool = False
 
     @property
     def whole_question(self) -> str:

@@ -387,18 +387,59 @@ async def test_an_engine_that_is_stopped_leaves_it_to_the_next(rig: Rig) -> None
 
 
 @pytest.mark.parametrize("is_cancelled", [True, False])
-async def test_the_next_engine_does_not_continue_what_was_cancelled(rig: Rig, is_cancelled: bool) -> None:
+@pytest.mark.parametrize("is_killed", [True, False])
+async def test_the_next_engine_does_not_continue_what_was_cancelled(rig: Rig, is_cancelled, is_killed) -> None:
     rig.world.gates["copy"] = asyncio.Event()
     rig.runner.start(ORDER, ("n1",), "anna")
     await until(lambda: rig.world.done == {"n1": ["wipe", "copy"]})
     if is_cancelled:
         rig.runner.cancel(1, "anna")
+    before_stop = rig.record()
     await rig.runner.close(0.1)
     second = Rig(rig.world)
-    second.runner.resume(rig.record(), 5.0)
+    second.runner.resume(before_stop if is_killed else rig.record(), 5.0)
     await until(lambda: second.record().state in (HELD, DONE))
     assert ("reboot" in rig.world.done["n1"]) is not is_cancelled
     await second.runner.close(0.1)
+
+
+@pytest.mark.parametrize("is_cancelled", [True, False])
+async def test_a_cancel_during_the_last_question_to_the_coordinator_stops_the_step(
+    rig: Rig, monkeypatch: pytest.MonkeyPatch, is_cancelled: bool
+) -> None:
+    async def confirm(*_, **__):
+        if is_cancelled:
+            rig.runner.cancel(1, "anna")
+        return ""
+
+    monkeypatch.setattr(rig.site.coordinator, "confirm_reservation", confirm)
+    rig.runner.start(ORDER, ("n1",), "anna")
+    await rig.ended()
+    assert ("wipe" in rig.world.done.get("n1", ())) is not is_cancelled
+    if is_cancelled:
+        assert rig.node().message == "cancelled by anna; nothing had been changed"
+
+
+@pytest.mark.parametrize("waiting_reason", ["", "waiting for chainfire"])
+async def test_a_warning_survives_an_engine_restart_and_a_reason_for_waiting_does_not(
+    world: World, monkeypatch: pytest.MonkeyPatch, waiting_reason: str
+) -> None:
+    async def act(work: NodeWork, order: RollbackOrder) -> None:
+        if not work.history.was_started_earlier("prepare"):
+            work.add_to_message("its boot order was not changed")
+            work.show_waiting_reason(waiting_reason)
+        await world.act(work, order)
+
+    kinds = kind_registry.KINDS_BY_ORDER_TYPE
+    monkeypatch.setitem(kinds, RollbackOrder, replace(kinds[RollbackOrder], run_node=act))
+    world.gates["copy"] = asyncio.Event()
+    first = Rig(world)
+    first.runner.start(ORDER, ("n1",), "anna")
+    kept = await _dies_in(first, world, "copy")
+    second = Rig(world)
+    second.runner.resume(kept, 5.0)
+    await second.ended()
+    assert second.node().message == "its boot order was not changed"
 
 
 async def test_a_failure_names_its_finding_and_stays_alone(rig: Rig) -> None:

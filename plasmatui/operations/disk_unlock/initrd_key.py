@@ -107,4 +107,4 @@ async def _warn_if_key_differs(work: NodeWork) -> None:
         f"the host that installed it, or from {initrd.HOST_KEY_PATH} on the node"
     )
     work.log(warning)
-    work.update_record(message="; ".join(filter(None, (work.record.message, warning))))
+    work.add_to_message(warning)

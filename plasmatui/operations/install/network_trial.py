@@ -269,7 +269,7 @@ def add_trial_warning(work: NodeWork) -> None:
         and (outcome := work.saved_step_value(TRY_NETWORK_STEP.id, TrialOutcome))
         and outcome.warning
     ):
-        work.update_record(message=f"{work.record.message} {outcome.warning}".strip())
+        work.add_to_message(outcome.warning)
 
 
 async def end_interrupted_trial(work: NodeWork) -> None:

@@ -88,6 +88,10 @@ async def _assume_no_effect() -> bool:
     return False
 
 
+class _CancelledBeforeStartError(Exception):
+    """The operation was cancelled after a step was journaled, and before it had sent anything."""
+
+
 class _SentCommands:
     """Collects the commands that one step has sent, for the audit log.
 
@@ -385,6 +389,8 @@ class NodeWork:
                 )
             if refused and not self._context.is_guard_overridden:
                 raise NodeFailedError("refused", f"{self.node}: {step.text} was not started: {refused}")
+            if self._is_cancel_in_effect():
+                raise _CancelledBeforeStartError
             with with_fencing_token(self.node, self.site.coordinator.fencing_token(self.node)):
                 return await action()
 
@@ -690,6 +696,9 @@ class NodeWork:
             raise self._record_failure(
                 started, failure.id, failure.message, changes_node, failure.evidence, failure.remedy
             ) from None
+        except _CancelledBeforeStartError:
+            self._end_step(started, StepResult.FAILED, f"not started: {self._cancel_reason}")  # a retry must run it
+            raise NodeCancelledError(self._cancel_message()) from None
         except NodeCancelledError as error:
             self._end_step(started, StepResult.UNCERTAIN, str(error))
             self._audit(step, f"left: {error}")
@@ -827,6 +836,7 @@ class NodeWork:
         Finish a command that was already sent, interrupt waits and queries, and start nothing new.
         """
         self._cancel_reason = reason
+        self.update_record()  # or the next engine would continue with this node
         if self._must_finish and self._pending_answer is not None and self._cancel_answers_question:
             self.answer(ANSWER_STOP)
         if self._task is None or self._must_finish:
@@ -1021,7 +1031,13 @@ class NodeWork:
         Otherwise a further engine restart would lose those steps, such as that a disk was wiped.
         """
         steps = (*self.history.unreached_steps(), *self.record.steps)
-        return msgspec.structs.replace(self.record, steps=steps, phases=self._phases.of(steps, self.record.state))
+        return msgspec.structs.replace(
+            self.record,
+            steps=steps,
+            phases=self._phases.of(steps, self.record.state),
+            notes=self.record.message if self._message_before_waiting is None else self._message_before_waiting,
+            is_being_cancelled=self.is_cancelled and not self.committed,
+        )
 
     def skip_step(self, id_: str, message: str, value: str = "") -> None:
         """Record that a planned step is not needed."""

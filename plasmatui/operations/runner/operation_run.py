@@ -311,12 +311,6 @@ class OperationRun:
         if not self._kind.is_resumable:
             self.cancel("the engine was stopped")
             return
-        if any(work.is_cancelled and not work.committed for work in self._work_by_node.values()):
-            # A cancel is not stored, so the next engine would continue with these nodes.
-            self.hold(
-                "the engine stopped before a cancel had taken effect. Repeat it, or resume the operation with "
-                f"`plasmatui ops release {self.header.number}`"
-            )
         self._is_suspended = True
         for work in self._work_by_node.values():
             work.suspend()
@@ -409,7 +403,9 @@ class OperationRun:
         else:
             if name in self._queued_nodes:
                 self._save_record(
-                    msgspec.structs.replace(node, message="", behind=0, basis=self._plan_basis_after_queueing(node))
+                    msgspec.structs.replace(
+                        node, message=node.notes, behind=0, basis=self._plan_basis_after_queueing(node)
+                    )
                 )
             if not had:
                 self.on_node_acquired(name)
@@ -678,6 +674,7 @@ class OperationRun:
         node = _with_appended_problem(node, self._eject_problems.pop(node.node, ""))
         node = msgspec.structs.replace(node, basis=None, behind=0, phases=ended(node.phases))
         node = msgspec.structs.replace(node, question="", answers=(), meanings=(), destroying=())
+        node = msgspec.structs.replace(node, notes="", is_being_cancelled=False)
         self._save_record(node)
         self._audit_end(node)
         self._turns.mark_ended(node)

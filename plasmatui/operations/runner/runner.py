@@ -330,6 +330,11 @@ class Runner:
         if record.program != __version__:  # each version writes commands and digests in its own way
             nodes = tuple(map(_without_plan_digests, nodes))
         held = record.held
+        if not held and any(node.is_being_cancelled and not node.state.ended for node in record.nodes):
+            held = (
+                "the engine stopped before a cancel had taken effect. Repeat it, or resume the operation with "
+                f"`plasmatui ops release {record.number}`"
+            )
         if downtime > MAX_DOWNTIME_FOR_RESUME and not held:
             gone = (
                 f"{downtime / 60:.0f} min"
@@ -614,9 +619,8 @@ def _reset_to_waiting(node: NodeRecord) -> NodeRecord:
         else msgspec.structs.replace(step, progress="interrupted when the engine ended", percent=None)
         for step in node.steps
     )
-    return msgspec.structs.replace(
-        node, state=OperationState.WAITING, steps=steps, question="", answers=(), message="", error="", behind=0
-    )
+    node = msgspec.structs.replace(node, question="", answers=(), error="", behind=0, is_being_cancelled=False)
+    return msgspec.structs.replace(node, state=OperationState.WAITING, steps=steps, message=node.notes)
 
 
 def _without_plan_digests(node: NodeRecord) -> NodeRecord:

@@ -189,7 +189,7 @@ async def force_boot_default(work: NodeWork, target: TargetSystem, runs: str) ->
         remark += ' Before another tool updates the node, run `bootctl set-default ""` there.'
     if not is_default(await read_boot_loader(work, target.system)):
         raise failure
-    work.update_record(message=remark)
+    work.add_to_message(remark)
 
 
 async def _overwrite_grub_default(work: NodeWork, entry_id: str) -> None:

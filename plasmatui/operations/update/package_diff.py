@@ -104,7 +104,7 @@ async def log_package_changes(
         )
         warned = _downgrade_warnings(work.node, work.site, toplevel) + warned
         if warned := warned + await node_warnings(work.node, work.site, known):
-            work.update_record(message="; ".join(warned))  # with -y nobody has read the plan
+            work.add_to_message("; ".join(warned))  # with -y nobody has read the plan
         return message
 
     await work.run_cached_read_step("see-changes", compare_closures, str)
