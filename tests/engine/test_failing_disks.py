@@ -83,6 +83,19 @@ async def test_failing_disks_may_be_pulled_after_both_new_ones_have_come(site, m
         assert await faults(site) == expected
 
 
+@pytest.mark.parametrize(("device", "hangs"), [("sdc", False), ("sdc", True), ("nvme0", True)])
+async def test_failing_disk_that_sleeps_or_hangs_beside_a_new_one_is_not_replaced(site, machine, device, hangs):
+    fit(machine, sdd=ASLEEP, **{device: disk("A", passed=False)})
+    machine.outputs["lsblk"] = machine.outputs["lsblk"].replace('"nvme0"', '"nvme0n1"')
+    assert await faults(site) == {"disk-failing": ("A",)}
+    await asyncio.sleep(10)
+    fit(machine, sdd=ASLEEP, sde=disk("NEW"), **{device: ASLEEP})
+    machine.hanging = {f"/dev/{device}"} if hangs else set()
+    assert await faults(site) == {"disk-failing": ("A",)}
+    fit(machine, sdd=ASLEEP, sde=disk("NEW"))
+    assert await faults(site) == {}
+
+
 @pytest.mark.parametrize("first", ["smart", "md", "bmc"])
 async def test_a_disk_that_smart_md_and_the_bmc_report_is_one_alert_and_another_disk_is_another(site, machine, first):
     drive = SensorReading("Drive 1", "drive", None, "", "critical", serial="WCC4E1234")

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 from collections.abc import Callable, Collection, Mapping, Sequence
 from typing import Final
 
@@ -112,10 +113,12 @@ def build_smart_reading(
     problems: Sequence[str],
     *,
     has_sleeping_disks: bool,
+    unread_devices: Collection[str] = (),
 ) -> Reading:
     """Return a `Reading` with the faults of `disks`.
 
     An earlier fault of a disk that did not answer is kept, marked as unknown, or ended if the disk was replaced.
+    `unread_devices` names the devices that sleep or hang.
     """
     faults = []
     for disk in filter(has_fault, disks):
@@ -123,7 +126,7 @@ def build_smart_reading(
     answered = {stable_name_of(disk) for disk in disks}
     earlier = _earlier_faults(parts)
     absent = [fault for fault in earlier if _disk_name_of(fault) not in answered]
-    replaced = set(_replacement_by_disk(parts, answered))
+    replaced = set(_replacement_by_disk(parts, answered, unread_devices))
     unknown = set()
     for fault in absent:
         name = _disk_name_of(fault)
@@ -145,6 +148,11 @@ def _disk_name_of(fault: PartFault) -> str:
     return fault.part.serial or fault.part.name
 
 
+def _smart_device_of(part: Part) -> str:
+    """Return smartctl's name of a disk, which for an NVMe drive lacks the namespace."""
+    return re.sub(r"(?<=\d)n\d+$", "", part.label)
+
+
 def _failure_part_name(disk: str) -> str:
     """Return the part name under which a worn-out disk's later failure is reported.
 
@@ -157,13 +165,17 @@ def _earlier_faults(parts: NodeParts) -> list[PartFault]:
     return [each for each in parts.faults if each.part.source == SMART_SOURCE and each.part.kind is PartKind.DISK]
 
 
-def _replacement_by_disk(parts: NodeParts, answered: Collection[str]) -> dict[str, str]:
+def _replacement_by_disk(
+    parts: NodeParts, answered: Collection[str], unread_devices: Collection[str]
+) -> dict[str, str]:
     """Return the name of the new disk for each absent faulty disk that counts as replaced.
 
-    It counts as replaced because a new disk has appeared since its fault began.
+    It counts as replaced because a new disk has appeared since its fault began. A disk whose device is among
+    `unread_devices` is still there.
     """
     absent = (fault for fault in _earlier_faults(parts) if _disk_name_of(fault) not in answered)
-    latest_first = sorted(absent, key=lambda each: each.part.since, reverse=True)
+    gone = (fault for fault in absent if _smart_device_of(fault.part) not in unread_devices)
+    latest_first = sorted(gone, key=lambda each: each.part.since, reverse=True)
     faulty_since = {_disk_name_of(fault): fault.part.since for fault in latest_first}
     arrivals = sorted((parts.disks[name].first_seen, name) for name in answered)
     replacements: dict[str, str] = {}
@@ -174,9 +186,10 @@ def _replacement_by_disk(parts: NodeParts, answered: Collection[str]) -> dict[st
     return replacements
 
 
-def with_replacements_used(parts: NodeParts, answered: Collection[str]) -> NodeParts:
+def with_replacements_used(parts: NodeParts, answered: Collection[str], unread_devices: Collection[str]) -> NodeParts:
     """Return `parts` in which a disk that has just replaced a faulty one is not new, and so replaces no second one."""
-    used = {new: replace(parts.disks[new], first_seen=0.0) for new in _replacement_by_disk(parts, answered).values()}
+    replacements = _replacement_by_disk(parts, answered, unread_devices)
+    used = {new: replace(parts.disks[new], first_seen=0.0) for new in replacements.values()}
     return replace(parts, disks=parts.disks | used)
 
 

@@ -204,10 +204,12 @@ class DiskMonitor:
         )
 
         known = replace(self._machine_monitor.known_parts(name), disks=remembered)
+        hanging = [each.health for each in reports if each.answer is SmartQueryOutcome.TIMED_OUT]
+        unread = {disk.device for disk in (*sleeping, *hanging)}
         reading = disk_faults.build_smart_reading(
-            answered, known, layout.contents_of, problems, has_sleeping_disks=bool(sleeping)
+            answered, known, layout.contents_of, problems, has_sleeping_disks=bool(sleeping), unread_devices=unread
         )
-        known = disk_faults.with_replacements_used(known, answers)
+        known = disk_faults.with_replacements_used(known, answers, unread)
         self._machine_monitor.add_readings(name, known, (reading,), MAX_UNREADABLE_SECONDS)
         if (system := self._store.systems.get(name)) is not None and not system.problem:
             self._store.update_system(replace(system, disks=node.disks))
