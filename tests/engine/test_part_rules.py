@@ -99,13 +99,16 @@ def test_only_findings_of_parts_are_converted_from_an_old_version():
         ({0: 0, 1: 8, 9: 8}, "ok"),
         ({0: 0, 1: 8, 2: 0, 3: 8, 4: 0, 5: 8}, "warning"),
         ({0: 0, 1: 40, 9: 40}, "failing"),
+        ({0: 0, 1: 40, 2: None}, "failing"),
+        ({0: 0, 1: 40, 2: None, 3: 40}, "failing"),
+        ({0: 0, 1: 8, 9: None}, "ok"),
     ],
 )
 def test_disk_fails_only_if_it_keeps_losing_sectors(counts_by_day, condition):
     disk, known = DiskHealth("sda", DiskCondition.OK), {}
     for day, count in counts_by_day.items():
         reports = [
-            SmartReport(SmartQueryOutcome.STATUS, disk, {"sectors": count}, True),
+            SmartReport(SmartQueryOutcome.STATUS, disk, {} if count is None else {"sectors": count}, True),
             SmartReport(SmartQueryOutcome.ASLEEP, DiskHealth("sdb")),
         ]
         known = update_known_disks(known, worst_report_by_disk(reports), day * 86400.0)

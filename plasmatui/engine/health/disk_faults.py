@@ -62,10 +62,9 @@ def update_known_disks(
     disks = {name: disk for name, disk in known.items() if name not in answers}
     for name, report in answers.items():
         before = known.get(name) or KnownDisk(first_seen=now)
-        counters = {
-            what: _updated_counter(before.counters.get(what), count, now)
-            for what, count in report.damage_counts.items()
-        }
+        # smartctl still prints a disk's status if the command that reads its attributes has failed.
+        counts = report.damage_counts or {what: each.last for what, each in before.counters.items()}
+        counters = {what: _updated_counter(before.counters.get(what), count, now) for what, count in counts.items()}
         is_only_worn_out = report.is_only_worn_out and not any(map(_keeps_growing, counters.values()))
         disks[name] = KnownDisk(before.first_seen, counters, before.was_worn_out or is_only_worn_out, is_only_worn_out)
     return dict(list(disks.items())[-MAX_DISKS:])
