@@ -260,10 +260,12 @@ def _settings_from_url(
 
 
 def without_shared_fallbacks(bmcs: dict[str, BmcEntry]) -> dict[str, BmcEntry]:
-    """Drop second drivers whose endpoint is another node's too, because they would switch another machine."""
+    """Drop second drivers that could switch another machine: at another node's endpoint, or past the jump host."""
     counts = Counter(_endpoint(bmc, driver) for bmc in bmcs.values() for driver in DRIVERS)
     return {
-        name: replace(bmc, fallback="") if bmc.fallback and counts[_endpoint(bmc, bmc.fallback)] > 1 else bmc
+        name: replace(bmc, fallback="")
+        if bmc.fallback and (counts[_endpoint(bmc, bmc.fallback)] > 1 or (bmc.jump and bmc.fallback == "ipmi"))
+        else bmc
         for name, bmc in bmcs.items()
     }
 

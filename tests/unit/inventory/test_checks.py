@@ -176,6 +176,8 @@ def test_several_systems_of_one_bmc_are_never_switched_over_ipmi(tmp_path: Path)
         ("auto", "port: 8441, console: {port: 6231}", "port: 8442, console: {port: 6232}", ["ipmi", "ipmi"]),
         ("auto", "system: A", "system: B, driver: redfish", ["", ""]),
         ("auto", "port: 8441", "driver: ipmi", ["", ""]),
+        ("auto", "port: 8441, console: {port: 6231}, jump: far", "port: 8442, console: {port: 6232}", ["", "ipmi"]),
+        ("[ipmi, redfish]", "port: 6231, system: A, jump: far", "port: 6232, system: B", ["redfish", "redfish"]),
         ("auto", "port: 8441", "driver: pyghmi, port: 6232", ["ipmi", ""]),
         ("[ipmi, redfish]", "port: 6231", "port: 6232", ["", ""]),
         ("[ipmi, redfish]", "port: 6231, system: A", "port: 6232, system: B", ["redfish", "redfish"]),
