@@ -405,6 +405,9 @@ class RedfishController:
             BmcError: "console-silent": IPMI is disabled, does not answer or refuses; "unsupported": the BMC does not
                 report that it has IPMI; otherwise as the IPMI driver.
         """
+        if self.target.jump:  # in the local network, its address may be another machine's
+            why = "its console needs IPMI, which cannot use a jump host. Set `console: {command: [...]}` instead"
+            raise BmcError("unsupported", f"{self.message_prefix}: {why}")
         now = asyncio.get_running_loop().time()
         if self._console_login_error is not None and not takeover and now < self._console_retry_at:
             raise self._console_login_error

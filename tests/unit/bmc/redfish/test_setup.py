@@ -179,6 +179,13 @@ async def test_redfish_goes_through_the_jump_host(stub, certificate, tmp_path, m
         await jump.close()
 
 
+async def test_console_of_a_bmc_behind_a_jump_host_is_not_opened_on_the_local_network(make):
+    bmc = make(ipmi=lambda target: pytest.fail(f"IPMI went straight to {target.address}"), jump="far")
+    with pytest.raises(BmcError, match="cannot use a jump host") as caught:
+        await bmc.open_console(print, print, takeover=True)
+    assert caught.value.id == "unsupported"
+
+
 async def test_discover_makes_a_machine_of_each_system(stub, certificate):
     second = "/redfish/v1/Systems/2"
     stub.resources["/redfish/v1/Systems"]["Members"].append(link(second))
