@@ -54,7 +54,7 @@ async def check_reachable(context: CheckContext) -> SiteCheckResult:
         entry = context.inventory.bmcs.get(node)
         keys = (
             await suggest_driver_settings(target_of(node, entry))
-            if entry is not None and bmc.finding in _FINDINGS_SUGGESTING_OTHER_DRIVER
+            if entry is not None and not entry.jump and bmc.finding in _FINDINGS_SUGGESTING_OTHER_DRIVER
             else ""
         )
         if shown := _FINGERPRINT_RE.search(reason):
@@ -196,7 +196,7 @@ async def check_console_open(context: CheckContext) -> SiteCheckResult:
         if state.status is ConsoleStatus.HELD:
             return SiteCheckResult(FAILED, reason, f"plasmatui console {node} --steal")
         entry = None if node in context.inventory.consoles else context.inventory.bmcs.get(node)
-        key = await suggest_console_setting(entry.address) if entry is not None else ""
+        key = await suggest_console_setting(entry.address) if entry is not None and not entry.jump else ""
         return SiteCheckResult(
             FAILED, reason, f"add to it in the inventory: {key}" if key else f"plasmatui console {node}"
         )

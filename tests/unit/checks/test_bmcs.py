@@ -62,6 +62,15 @@ async def test_a_bmc_that_cannot_be_used_is_asked_what_else_it_speaks() -> None:
     assert (await bmcs.check_reachable(context(entry("redfish"), strange))).fix.endswith(f"verify_tls: {pin}")
 
 
+async def test_address_behind_a_jump_host_is_not_probed_on_the_local_network() -> None:
+    far = entry("redfish", jump="far")
+    away = BmcState(BmcStatus.WAITING, 0.0, "bmc-unreachable", "no answer within 4 s")
+    assert (await bmcs.check_reachable(context(far, away))).fix == "plasmatui explain bmc-unreachable"
+    closed = ConsoleState(ConsoleStatus.WAITING, message="no answer")
+    found = await bmcs.check_console_open(context(far, BmcState(BmcStatus.UP, 0.0), console=closed))
+    assert found.fix == "plasmatui console n1"
+
+
 @pytest.mark.parametrize(
     ("made", "uefi", "state"),
     [
