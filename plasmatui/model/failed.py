@@ -76,6 +76,7 @@ class FailedOperation(msgspec.Struct, frozen=True):
         not_back: those whose old system was not healthy either, or was not reached. Empty there, too.
         achieved: those on which a `reboot` had done what a retry would do again: its command had succeeded, or the
             node was back from its reboot. Empty there, too.
+        former_names: what the nodes of `retried` were called in the operation, if a name has changed since.
     """
 
     number: int
@@ -91,6 +92,7 @@ class FailedOperation(msgspec.Struct, frozen=True):
     disturbed: tuple[str, ...] = ()
     not_back: tuple[str, ...] = ()
     achieved: tuple[str, ...] = ()
+    former_names: tuple[str, ...] = ()
 
     @property
     def traits(self) -> Traits:

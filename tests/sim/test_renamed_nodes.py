@@ -13,7 +13,9 @@ from plasmatui.client import EngineError
 from plasmatui.flake.regeneration import update_generated_flake
 from plasmatui.inventory.loader import load
 from plasmatui.model import wire
-from plasmatui.model.operation import UpdateOrder
+from plasmatui.model.failed import RUN_FAILED
+from plasmatui.model.operation import NodeRecord, OperationRecord, Pace, RebootOrder, UpdateOrder
+from plasmatui.model.words import OperationState
 from plasmatui.paths import engine_paths
 from plasmatui.remote.installed_host_keys import HostKeyFile
 from tests.support import manual
@@ -360,6 +362,28 @@ def test_what_operations_have_noted_of_a_machine_follows_it(capfd):
         for prefix in prefixes:
             assert memory.get(f"{prefix}a") is None
             assert int(memory.get(f"{prefix}x")) >= 7  # `served:` counts on
+
+
+@pytest.mark.parametrize(("first", "second"), [("x", "b"), ("b", "a")], ids=["rename", "exchange"])
+def test_a_failed_operation_follows_its_machine_and_is_not_retried_on_another(capfd, first, second):
+    with Folder(capfd) as site:
+        store = site._engines.engine._store
+        row = NodeRecord("a", OperationState.FAILED, error=RUN_FAILED, message="exit status 1")
+        record = OperationRecord(7, RebootOrder(run="flash"), "me", "", 1.0, row.state, (row,), Pace(), end=2.0)
+
+        async def fail():
+            store.update_operation(record)
+
+        site.do(fail())
+        (failure,) = store.failed_operations
+        site.write({first: WITH_MACS["a"], second: WITH_MACS["b"]})
+        site.type("engine reload")
+        assert [name for name in store.nodes if store.failed_operations[0].has_unfinished_command(name)] == [first]
+        with pytest.raises(EngineError, match="renamed or replaced"):
+            Operator(site).ask(wire.RetryOperation(7, break_lock=True))
+        site.write(WITH_MACS)
+        site.restart()
+        assert site._engines.engine._store.failed_operations == (failure,)
 
 
 def test_a_reload_without_an_engine_says_how_the_folders_move(capfd):

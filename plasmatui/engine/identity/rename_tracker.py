@@ -37,6 +37,7 @@ from plasmatui.engine.identity.folder_moves import (
     replaced_machines_in_flake,
 )
 from plasmatui.engine.identity.known_machines import ACCEPTED_KEY_PREFIX
+from plasmatui.engine.operations.failed_operations import rename_failed_nodes
 from plasmatui.engine.operations.lifecycles import ADOPTED_KEY_PREFIX
 from plasmatui.engine.process.previous_engine import LIFECYCLE_KEY_PREFIX
 from plasmatui.engine.state.installed_system_flag import HOLDS_SYSTEM_KEY_PREFIX
@@ -226,6 +227,7 @@ class RenameTracker:
             keys[MACHINE_KEY_PREFIX + old] = MACHINE_KEY_PREFIX + new
             keys |= {_journal_key(prefix, old): _journal_key(prefix, new) for prefix in _PER_MACHINE_KEY_PREFIXES}
         self._memory.rename_keys(keys)
+        rename_failed_nodes(moves, self._store, self._memory)
         due = combine_moves(decode_pending_moves(self._memory.get(PENDING_MOVES_KEY)), moves)
         self._memory.put(PENDING_MOVES_KEY, msgspec.msgpack.encode(due))
 

@@ -70,6 +70,29 @@ class FailedOperations:
             self._memory.put(JOURNAL_KEY, msgspec.msgpack.encode(failed))
 
 
+def rename_failed_nodes(moves: Mapping[str, str], store: Store, memory: JournalKeyValueStore) -> None:
+    """Make the failures follow their machines. `moves` maps old names to new ones."""
+    stored = memory.get_decoded(JOURNAL_KEY, _DECODER.decode, tuple[FailedOperation, ...]())
+    failed = tuple(_renamed(each, moves) for each in stored or ())
+    store.set_failed_operations(failed)
+    memory.put(JOURNAL_KEY, msgspec.msgpack.encode(failed))
+
+
+def rename_refusal(number: int, store: Store) -> str:
+    """Return why a rename prevents a retry, which would use the operation's old names, or "" if none does."""
+    if any(each.number == number and each.former_names for each in store.failed_operations):
+        return f"a node of operation {number} was renamed or replaced, so it cannot be retried. Run the command again"
+    return ""
+
+
+def _renamed(failure: FailedOperation, moves: Mapping[str, str]) -> FailedOperation:
+    fields = ("went_back", "not_begun", "retried", "disturbed", "not_back", "achieved")
+    names = {field: tuple(moves.get(node, node) for node in getattr(failure, field)) for field in fields}
+    rows = tuple(replace(row, node=moves.get(row.node, row.node)) for row in failure.nodes)
+    former = failure.former_names or failure.retried
+    return replace(failure, nodes=rows, former_names=() if former == names["retried"] else former, **names)
+
+
 def _kind_name_of(record: OperationRecord) -> str:
     return str(record.order.__struct_config__.tag)
 

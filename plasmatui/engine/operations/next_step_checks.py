@@ -15,6 +15,7 @@ from typing import Final
 from msgspec.structs import replace
 
 from plasmatui.base.background import log_crash
+from plasmatui.engine.operations.failed_operations import rename_refusal
 from plasmatui.engine.state.store import Store
 from plasmatui.journal.journal import JournalStore
 from plasmatui.model.busy import Blocker
@@ -150,7 +151,9 @@ class PlanChecks:
         effects: dict[str, tuple[Effect, ...] | None] = {}
         blockers: dict[str, tuple[Blocker, ...]] = {}
         try:
-            order = step.order or await self._command_for_retry(step.retry_of)
+            order = (
+                step.order or rename_refusal(step.retry_of, self._store) or await self._command_for_retry(step.retry_of)
+            )
             found = (
                 dict.fromkeys(nodes, Problem("refused", order))
                 if isinstance(order, str)

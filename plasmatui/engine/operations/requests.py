@@ -10,7 +10,7 @@ import msgspec
 
 from plasmatui.engine.identity.node_folder_mover import NodeFolderMover
 from plasmatui.engine.interfaces import ProblemError, require_known_nodes
-from plasmatui.engine.operations.failed_operations import FailedOperations
+from plasmatui.engine.operations.failed_operations import FailedOperations, rename_refusal
 from plasmatui.engine.operations.incompatible_operations import IncompatibleOperations
 from plasmatui.engine.operations.pending_plans import PendingPlans, TextCallback
 from plasmatui.engine.operations.step_logs import StepLogs
@@ -296,7 +296,7 @@ class OperationRequests:
         override = self._validate_overrides(body)
         record = await self._load_record(body.number)
         self._require_role_for(session, record)
-        if isinstance(order := order_again(record), str):
+        if isinstance(order := rename_refusal(record.number, self._store) or order_again(record), str):
             raise ProblemError("refused", order)
         if not record.state.ended:
             raise ProblemError("refused", f"operation {body.number} has not ended")
