@@ -39,7 +39,7 @@ _BOM = "\ufeff"
 SECRET_FIELDS = ("password", "token", "kg")
 """Keys whose value may be a literal secret. (`fields` of a secret are keys of their own.)"""
 _COMMENTED_SECRET_RE = re.compile(
-    rf"(#[^\n]{{0,500}}?\b(?:{'|'.join(SECRET_FIELDS)})\b['\"]?[ \t]*[:=][ \t]*)[^\s#][^\n]*"
+    rf"(?i)(#[^\n]{{0,500}}?(?<![a-z])(?:{'|'.join(SECRET_FIELDS)})\b['\"]?[ \t]*[:=][ \t]*)[^\s#][^\n]*"
 )
 
 

@@ -448,8 +448,10 @@ def test_secrets_that_are_written_in_the_file_are_masked_in_a_diff(tmp_path: Pat
     path.write_text(
         "version: 1\ncluster: {name: c, token: marker1}\n# password: marker2\nbmc_defaults: {password: marker3}\n"
         "nodes:\n  node01: {}   # old: {password: 'marker4'}\n"
+        "  # Password: marker5\n  # BMC_PASSWORD=marker6\n  # pkg: ipmitool\n"
     )
     editor = Editor(path)
     editor.set_field("node01", "unit", 3)
     assert "marker" not in editor.edit().diff()
     assert "{unit: 3}" in editor.edit().diff()
+    assert "# pkg: ipmitool" in editor.edit().diff()
