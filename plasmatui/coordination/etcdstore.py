@@ -20,6 +20,7 @@ carries out late does not remove it.
 from __future__ import annotations
 
 import asyncio
+import contextlib
 import secrets
 import time
 from collections.abc import Awaitable, Callable, Mapping
@@ -154,6 +155,9 @@ class EtcdCoordinator:
         await self._session.refresh()
 
     async def close(self) -> None:
+        if not self.store_problem:  # the queue is in memory only
+            with contextlib.suppress(CoordinationError):
+                await self.facts.flush()
         await self._session.close()
 
     # --- nodes ----------------------------------------------------------------------------------------------------

@@ -223,3 +223,14 @@ async def test_facts_reach_every_engine_once(servers: EtcdServers) -> None:
         assert told[2:] == [("audit", f"order {number}") for number in range(3, 250, 2)]
         assert await b.coordinator.facts.put_if_unchanged("lock/node01", b"ben")
         await b.coordinator.close()
+
+
+async def test_an_engine_that_stops_shares_what_it_has_queued(servers: EtcdServers) -> None:
+    a, b = (Engine(servers, name, "stopping").coordinator for name in "ab")
+    await a.refresh()
+    a.facts.queue_fact("lifecycle/node01", b"drained")
+    await a.close()
+    await b.refresh()
+    await b.close()
+    assert b.facts.is_published("lifecycle/node01")
+    assert not b.other_engines
