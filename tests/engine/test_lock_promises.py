@@ -4,18 +4,20 @@ import asyncio
 import time
 from types import SimpleNamespace
 
+import msgspec
 import pytest
 
 from plasmatui.coordination.coordinator import CoordinationError, SingleEngineCoordinator
 from plasmatui.engine.interfaces import ProblemError
 from plasmatui.engine.state import notes_and_locks
 from plasmatui.engine.state.reducer import reduce
+from plasmatui.engine.team.shared_facts import SharedFacts
 from plasmatui.journal.memory import JournalKeyValueStore
 from plasmatui.model import wire
-from plasmatui.model.event import Event
+from plasmatui.model.event import Event, LifecycleChanged
 from plasmatui.model.node import NodeLock, NodeState
 from plasmatui.model.operation import DrainOrder, NodePlan, Origin, Pace, Plan
-from plasmatui.model.words import Role
+from plasmatui.model.words import Lifecycle, Role
 
 NODES = ("n1", "n2", "n3", "n4")
 
@@ -188,3 +190,13 @@ async def test_notes_have_limits_and_survive_a_race_with_another_host(team):
         assert await team.ask(ANNA, wire.PutNote("n1", text)) == "refused"
     assert [await team.ask(ANNA, wire.PutNote("n1", "loud")) for _ in range(21)] == [""] * 20 + ["refused"]
     assert (await team.ask(BEN, wire.PutNote("n1", "", clear=True)), team.states["n1"].notes) == ("", ())
+
+
+@pytest.mark.parametrize("installed", [["n5"], []])
+async def test_a_node_that_another_host_has_drained_is_drained_when_our_inventory_gets_it(team, installed):
+    facts = SharedFacts(team, team.memory, None, lambda: None)
+    facts.on_fact("lifecycle", "n5", "other", msgspec.msgpack.encode(LifecycleChanged(Lifecycle.DRAINED)))
+    facts.apply_lifecycles_of_added_nodes(installed)  # a reload that does not add it
+    team.states["n5"] = NodeState("n5")
+    facts.apply_lifecycles_of_added_nodes(installed)
+    assert (team.states["n5"].lifecycle is Lifecycle.DRAINED) == bool(installed)

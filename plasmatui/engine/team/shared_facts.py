@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import time
-from collections.abc import Callable
+from collections.abc import Callable, Collection
 
 import msgspec
 
@@ -46,6 +46,7 @@ class SharedFacts(FactListener):
         self.is_applying_remote_fact = False
         self._store = store
         self._last_shared_stages: dict[str, tuple[str, ...]] = {}
+        self._lifecycles_of_unknown_nodes: dict[str, tuple[str, bytes]] = {}  # with the host that shared each
         self._memory = memory
         self._rename_tracker = rename_tracker
         self._expire_locks = expire_locks
@@ -72,6 +73,10 @@ class SharedFacts(FactListener):
             self._memory.put(f"lock:{node}", msgspec.msgpack.encode(payload.lock))
         elif isinstance(payload, NotesChanged):
             self._memory.put(f"notes:{node}", msgspec.msgpack.encode(payload.notes))
+        elif isinstance(payload, LifecycleChanged):
+            self._lifecycles_of_unknown_nodes.pop(node, None)
+            if node not in self._store.states:
+                self._lifecycles_of_unknown_nodes[node] = host, value
         if node not in self._store.states:  # its lock and notes are restored when our inventory gets the node
             return
         if isinstance(payload, StageSeen) and self._has_console(node):
@@ -83,6 +88,16 @@ class SharedFacts(FactListener):
             self.is_applying_remote_fact = False
         if isinstance(payload, LockChanged) and payload.lock is not None and payload.lock.until:
             self._expire_locks()
+
+    def apply_lifecycles_of_added_nodes(self, installed: Collection[str]) -> None:
+        """Apply the lifecycles that other engines shared before our inventory had these nodes.
+
+        Only `installed` nodes get them: any other may be a new machine with an old name.
+        """
+        for node in self._lifecycles_of_unknown_nodes.keys() & self._store.states.keys():
+            host, value = self._lifecycles_of_unknown_nodes.pop(node)
+            if node in installed:
+                self.on_fact("lifecycle", node, host, value)
 
     def share_stage(self, node: str, payload: StageSeen, facts: FactSharing) -> None:
         """Share a node's changed boot stage with the other engines.
