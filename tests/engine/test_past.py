@@ -14,6 +14,7 @@ from msgspec.structs import replace
 from plasmatui.client import EngineClient, EngineError
 from plasmatui.engine.consoles.recording_segments import Recording, SegmentFiles
 from plasmatui.engine.state import store as stores
+from plasmatui.engine.state.fault_history import past_faults_from_events
 from plasmatui.engine.state.past_state_requests import ReplayedState, replay_events
 from plasmatui.engine.state.records_as_of import boot_at, boots_at, operation_at
 from plasmatui.engine.state.reducer import persistent_node_state
@@ -335,3 +336,12 @@ def test_of_an_operation_only_what_was_known_is_told() -> None:
     assert (first.steps[0].result, first.steps[1].result, first.steps[1].end) == (StepResult.DONE, None, 0.0)
     assert (second.state, second.steps, second.error) == (OperationState.WAITING, (), "")
     assert operation_at(record, 20.5).nodes == nodes
+
+
+@pytest.mark.parametrize(("later", "end", "count"), [(Severity.WARNING, 20.0, 1), (Severity.ERROR, 40.0, 2)])
+def test_a_later_warning_does_not_prolong_a_past_fault(later: Severity, end: float, count: int) -> None:
+    first, second = (events.FindingRaised(Finding("disk-full", each, "", "", 0.0)) for each in (Severity.ERROR, later))
+    cleared = events.FindingCleared("disk-full")
+    history = zip((first, cleared, second, cleared), (10.0, 20.0, 30.0, 40.0), strict=True)
+    found = past_faults_from_events(Event("n1", "health", payload, at, at) for payload, at in history)
+    assert found == (wire.PastFault("n1", "disk-full", 10.0, end, count),)

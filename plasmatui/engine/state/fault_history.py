@@ -25,7 +25,7 @@ def past_faults_from_events(events: Iterable[Event]) -> tuple[PastFault, ...]:
                     faults[event.node, finding.id] = PastFault(event.node, finding.id, begin)
                 elif earlier.end:
                     faults[event.node, finding.id] = replace(earlier, end=0.0, count=earlier.count + 1)
-            case FindingCleared(id=id_) if (event.node, id_) in faults:
+            case FindingCleared(id=id_) if (event.node, id_) in faults and not faults[event.node, id_].end:
                 faults[event.node, id_] = replace(faults[event.node, id_], end=event.wall)
             case _:
                 continue
