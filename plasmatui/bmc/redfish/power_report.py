@@ -92,7 +92,7 @@ def power_event_of(entry: Json) -> PowerEvent | None:
 
     IPMI event data takes precedence over the vendor's message text.
     """
-    message, code = parse.text_at(entry, "Message"), parse.text_at(entry, "EntryCode")
+    message, code = parse.text_at(entry, "Message", max_chars=parse.MAX_TEXT_CHARS), parse.text_at(entry, "EntryCode")
     is_deasserted = code.startswith("Deassert")
     sensor_type = ipmi_event_decoding.sensor_type_code(parse.text_at(entry, "SensorType"))
     data = _EVENT_DATA_RE.fullmatch(parse.text_at(entry, "MessageId")) or _EVENT_DATA_RE.fullmatch(message)

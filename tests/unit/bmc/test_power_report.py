@@ -17,6 +17,14 @@ SUPPLY = "Power Supply / Converter"
         ("", "Assert", "0xA0FFFF", "[PWR-0020] First AC Power on", PowerEvent.MAINS_LOST),
         (SUPPLY, "Assert", "0xF3FFFF", "[PWR-0003] PS5 Status, Power Supply input lost (AC/DC)", None),
         ("", "", "", "Power supply AC power loss detected power bay 1", None),
+        (
+            "",
+            "",
+            "",  # from the message registry of an iLO
+            "The device CPU 1 is missing or improperly seated. The server was shut down due to a power fault that "
+            "occurred while it was powered on.",
+            PowerEvent.POWER_FAULT,
+        ),
         ("", "", "35.1", "Server power removed.", None),
         ("PowerUnit", "Assert", "", "0x04FFFF", PowerEvent.MAINS_LOST),
         ("PowerUnit", "Deassert", "", "0x04FFFF", None),
