@@ -261,7 +261,8 @@ def restore_policy(word: str) -> RestorePolicy | None:
 
 
 def chassis_flags(chassis: Json) -> dict[ChassisFlag, bool]:
-    intrusion = text_at(chassis, "PhysicalSecurity", "IntrusionSensor")
+    # OpenBMC reports its D-Bus value, such as "xyz.openbmc_project.Chassis.Intrusion.Status.Normal".
+    intrusion = text_at(chassis, "PhysicalSecurity", "IntrusionSensor").rpartition(".")[2]
     return {ChassisFlag.INTRUSION: intrusion != "Normal"} if intrusion else {}
 
 

@@ -6,6 +6,7 @@ import pytest
 
 from plasmatui.bmc.controller import BmcError
 from plasmatui.bmc.redfish.controller import RedfishController
+from plasmatui.bmc.redfish.parse import chassis_flags
 from plasmatui.bmc.redfish.tls import TlsContexts
 from plasmatui.model.power_report import ChassisFlag
 from tests.unit.bmc.redfish.stub import error
@@ -41,3 +42,17 @@ async def test_unreadable_chassis_or_log_gives_no_power_report(stub, make, path)
     stub.on("GET", path, error(500))
     with pytest.raises(BmcError, match="HTTP 500"):
         await bmc.power_report()
+
+
+@pytest.mark.parametrize(
+    ("value", "is_open"),
+    [
+        ("Normal", False),
+        ("TamperingDetected", True),
+        # OpenBMC: bmcweb (redfish-core/lib/chassis.hpp) passes on the D-Bus value of dbus-sensors.
+        ("xyz.openbmc_project.Chassis.Intrusion.Status.Normal", False),
+        ("xyz.openbmc_project.Chassis.Intrusion.Status.HardwareIntrusion", True),
+    ],
+)
+def test_intrusion_sensor_values(value, is_open):
+    assert chassis_flags({"PhysicalSecurity": {"IntrusionSensor": value}}) == {ChassisFlag.INTRUSION: is_open}
