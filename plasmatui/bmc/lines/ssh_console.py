@@ -143,7 +143,7 @@ class _ShellConsole:
         await self.stream.wait_until_open()
         self._started = True
         output, self._recent_output = self._recent_output, b""
-        self.stream.on_output(output)
+        self.on_output(output)  # the BMC's prompt may have returned meanwhile
 
     async def _enter_console_from_cli(self, enter: tuple[str, ...], takeover: bool) -> None:
         patterns = (_ANY_PROMPT_RE,) if enter else tuple(each.prompt for each in _VENDOR_CLIS)

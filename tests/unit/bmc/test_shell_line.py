@@ -141,6 +141,20 @@ async def test_keys_that_leave_the_console_do_not_reach_it() -> None:
     assert bytes(bmc.typed) == b"ls\x1ba\x1bb"
 
 
+async def test_prompt_that_returns_while_the_console_opens_ends_it(monkeypatch: pytest.MonkeyPatch) -> None:
+    bmc = Bmc("hpiLO-> ", {"vsp": ""})
+    wait_until_open = console_stream.ConsoleStream.wait_until_open
+
+    async def refuse_late(stream: console_stream.ConsoleStream) -> None:
+        bmc.say(b"Virtual Serial Port is currently in use by another session.\r\nhpiLO-> ")
+        await wait_until_open(stream)
+
+    monkeypatch.setattr(console_stream.ConsoleStream, "wait_until_open", refuse_late)
+    _, _, ends = await opened(bmc)
+    await until(lambda: bool(ends))
+    assert ends[0][0] == "sol-in-use"
+
+
 async def test_a_login_that_is_refused_is_told() -> None:
     async def refuse(password: str, say: object, end: object) -> Bmc:
         raise CommandError("ssh-refused", "it refuses the password of admin")
