@@ -63,11 +63,13 @@ _SESSION_RETRY_DELAYS: Final = (0.05, 0.1, 0.2, 0.4, 0.8, 1.6)
 
 _KILL_SCRIPT: Final = (
     'found() { grep -la "$1" /proc/[0-9]*/environ 2>/dev/null; }; '
-    'for signal in TERM KILL; do n=0; while [ "$n" -lt "$2" ]; do all=$(found "$1"); [ -n "$all" ] || exit 0; '
+    'for signal in TERM KILL; do n=0; while [ "$n" -lt "$3" ]; do all=$(found "$1$2"); [ -n "$all" ] || exit 0; '
     'if [ "$n" -eq 0 ]; then for e in $all; do p=${e#/proc/}; kill -s "$signal" "${p%/environ}" 2>/dev/null; done; fi; '
     "sleep 0.2 || sleep 1; n=$((n + 1)); done; done; exit 1"
 )
-"""Send TERM to all processes with `$1` in their environment, then KILL if some are left after `$2` checks."""
+"""Send TERM to all processes with `$1$2` in their environment, then KILL if some are left after `$3` checks.
+
+The mark comes in two parts, or the script would find itself: sudo copies the arguments into `SUDO_COMMAND`."""
 _KILL_CHECKS: Final = 15  # attempts of 0.2 s for each of the two signals
 _KILL_TIMEOUT: Final = 10.0
 
@@ -512,7 +514,8 @@ class Host:
         """
         running.terminate()
         killer = RunningProgram(str(self._target), lambda data, error: None)
-        argv = [*prefix, "sh", "-c", _KILL_SCRIPT, "sh", mark, str(_KILL_CHECKS)]
+        name, _, value = mark.partition("=")
+        argv = [*prefix, "sh", "-c", _KILL_SCRIPT, "sh", f"{name}=", value, str(_KILL_CHECKS)]
         try:
             async with asyncio.timeout(_KILL_TIMEOUT):
                 await self._start_session(connection, killer, quote_for_login_shell(argv))

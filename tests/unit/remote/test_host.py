@@ -262,6 +262,15 @@ async def test_sudo_where_the_inventory_says_so(as_ops: Rig) -> None:
     assert await host.run(["sh", "-c", "echo no >&2; exit 1"], timeout=10) == Completed(1, err=b"no\n")
 
 
+async def test_cancel_ends_a_program_that_runs_with_sudo(as_ops: Rig) -> None:
+    put_sudo(as_ops, 'shift 2; SUDO_COMMAND="$*" exec "$@"')  # sudo(8), ENVIRONMENT
+    task, pid = await started(as_ops.hosts.system("node01"), WAITS)
+    task.cancel()
+    with pytest.raises(asyncio.CancelledError, match="it was ended there"):
+        await task
+    await gone(pid)
+
+
 @pytest.mark.parametrize(
     "script", ["echo 'sudo: a password is required' >&2; exit 1", "echo 'sh: 1: sudo: not found' >&2; exit 127"]
 )

@@ -133,7 +133,7 @@ async def _shell(call: Call) -> int:
 
 async def _end_marked(call: Call, words: list[str]) -> int:
     """Run a script that finds programs by a variable in their environment and kills them."""
-    found = call.host.marked.get(words[0] if words else "")
+    found = call.host.marked.get("".join(words[:2]))
     if found is not None and not found.done():
         found.cancel()
         await asyncio.wait([found])
