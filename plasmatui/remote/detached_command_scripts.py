@@ -31,10 +31,10 @@ MAX_READ_BYTES: Final = 3 * OUTPUT_PART_BYTES
 """Maximum bytes of output that one read returns. It is more than the two output files can hold."""
 
 SAVE_ENVIRONMENT_SCRIPT: Final = """
-unset "$2"; { export -p; echo "umask $(umask)"; } >"$1/environment" && pwd >"$1/directory"
+unset "$2" SUDO_COMMAND; { export -p; echo "umask $(umask)"; } >"$1/environment" && pwd >"$1/directory"
 """
 """Saves the SSH login's environment, umask and working directory for the command. Arguments: the command's directory,
-and a variable that the command must not inherit."""
+and a variable that the command must not inherit. `SUDO_COMMAND` has a copy of that variable."""
 
 SUPERVISOR_SCRIPT: Final = f"""
 cd "${{0%/*}}" || exit
