@@ -86,10 +86,12 @@ def _parse_networkctl_table(text: str) -> Iterator[SwitchPort]:
     ASCII.
     """
     header, *rows = text.partition("\n\n")[0].splitlines()
-    starts = [header.index(column) for column in _NETWORKCTL_COLUMNS]
+    # systemd 250 and older have spaces in the headings, and "n/a" in empty cells.
+    starts = [header.replace(" ", "-").index(column) for column in _NETWORKCTL_COLUMNS]
     for row in rows:
         cells = (row[start:end].strip() for start, end in zip(starts, (*starts[1:], None), strict=True))
-        link, chassis_id, switch, capabilities, port, description = ("" if cell == "-" else cell for cell in cells)
+        texts = ("" if cell in ("-", "n/a") else cell for cell in cells)
+        link, chassis_id, switch, capabilities, port, description = texts
         if "a" not in capabilities:  # its letter for a station
             yield _make_switch_port(link, chassis_id, port, switch, description)
 

@@ -51,6 +51,11 @@ def test_table_of_systemd_252_has_cells_with_spaces_and_empty_ones():
     assert second == SwitchPort("eno2", "02:00:00:00:00:02", "7")
 
 
+def test_table_of_older_systemd_has_spaces_in_its_headings():
+    older = TABLE.replace("-", " ", TABLE.partition("\n")[0].count("-")).replace(" -  ", " n/a")
+    assert parse_switch_ports(output(older)) == parse_switch_ports(output(TABLE))
+
+
 def test_port_that_both_daemons_know_is_listed_once():
     assert parse_switch_ports(output(of_networkd(PORT), of_lldpd(PORT))) == [PORT]
 
