@@ -36,13 +36,14 @@ _SENTENCE_CONTEXT_RE: Final = re.compile(r"(?:^|(?:^|\s)[A-Za-z][\w']*[,;]? )$")
 
 _URL_SECRET_RE: Final = re.compile(
     r"(://[^\s/:@]{0,200}:|(?<=https)://(?=[^\s/:@]{20,400}@))([^\s/?#]{1,400})(?=@[\w\[])"
-    r"|([?&](?:[\w.-]{0,40}(?:signature|token|password|passwd|secret|credential|api[_-]?key)|sig|key|auth|jwt|pass|pwd)=)"
+    r"|([?&](?:[\w.-]{0,40}(?:signature|token|password|passwd|secret|credential|api[_-]?key|\*{8})"
+    r"|sig|key|auth|jwt|pass|pwd)=)"
     r"((?:(?!\.\.\.)[^\s\"'&#)…])+)",
     re.IGNORECASE,
 )
 """The password of a URL, a token in the place of its user, and a value in its query that grants access.
 
-iPXE prints dots right after a URL.
+iPXE prints dots right after a URL. The value's name is masked already if a known password is a word such as `secret`.
 """
 
 _MAX_FORMS_WITHOUT_INDEX: Final = 64
@@ -122,8 +123,14 @@ def mask_secrets(text: str, *, is_own_message: bool = False) -> str:
         is_own_message: it is a message of ours, and what it quotes was masked when it came in. A secret that is an
             ordinary word is then left where it stands in a sentence: stars there would give it away.
     """
+    # Known secrets come first, because a URL's value ends at a `&` or `#` that may be a part of one.
+    text = _mask_known_secrets(text, is_own_message=is_own_message)
     if "?" in text or ("@" in text and "://" in text):
         text = _URL_SECRET_RE.sub(_mask_url_secret, text)
+    return text
+
+
+def _mask_known_secrets(text: str, *, is_own_message: bool) -> str:
     if not _registry.encodings_by_secret or len(text) < MIN_SECRET_CHARS:
         return text
     index = _current_index()

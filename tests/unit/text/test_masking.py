@@ -80,3 +80,15 @@ def test_a_password_that_is_a_word_leaves_our_sentences_alone():
 )
 def test_token_in_the_place_of_the_user_of_a_url_is_masked(url, shown):
     assert clean_line(url) == shown
+
+
+@pytest.mark.parametrize("secret", ["Xk#9fLq2", "Xk&9fLq2", "Xk)9fLq2", "Xk 9fLq2", "Xk9fLq2"])
+def test_known_secret_in_the_query_of_a_url_is_masked_whole(secret):
+    secret_masking.add_secret(secret)
+    line = "+ curl 'http://pdu/set?password={}&token={}&port=1'"
+    assert clean_line(line.format(secret, "unknown")) == line.format("********", "********")
+
+
+def test_password_that_is_the_name_in_a_query_does_not_uncover_its_value():
+    secret_masking.add_secret("secret")
+    assert "unknown" not in clean_line("http://pdu/set?secret=unknown")
