@@ -39,6 +39,8 @@ _VARIABLE_WIDTH_RE: Final = re.compile("[\ufe00-\ufe0f\U000e0100-\U000e01ef\U000
 # Candidates only: printable characters among them stay unchanged.
 _NOT_PRINTABLE_ASCII_RE: Final = re.compile(r"[^ -~]")
 _TAB_WIDTH: Final = 8
+_TAIL_BYTES: Final = 8192
+_CUT_MARGIN_CHARS: Final = 1024
 
 UTF8_CHARACTER: Final = rb"[\xc2-\xdf][\x80-\xbf]|[\xe0-\xef][\x80-\xbf]{2}|[\xf0-\xf4][\x80-\xbf]{3}"
 UTF8_INCOMPLETE: Final = rb"[\xc2-\xdf]|[\xe0-\xef][\x80-\xbf]?|[\xf0-\xf4][\x80-\xbf]{0,2}"
@@ -186,7 +188,11 @@ def _printable_replacement(match: re.Match[str]) -> str:
 
 def last_lines(data: bytes, most: int = 20) -> tuple[str, ...]:
     """Return the last lines of untrusted output, cleaned, each with at most 500 characters."""
-    lines = clean_text(decode(data[-8192:]), 500).split("\n")
+    text = decode(data[-_TAIL_BYTES:])
+    if len(data) >= _TAIL_BYTES:  # it was cut, here or by the SSH channel, and the rest of a secret is not recognised
+        first, newline, rest = text.partition("\n")
+        text = clean_columns(first)[_CUT_MARGIN_CHARS:] + newline + rest
+    lines = clean_text(text, 500).split("\n")
     return tuple(line for line in lines if line.strip())[-most:]
 
 

@@ -10,7 +10,8 @@ from urllib.parse import quote
 import pytest
 
 from plasmatui.base import secret_masking
-from plasmatui.text import clean_line
+from plasmatui.remote.channel import TAIL_BYTES
+from plasmatui.text import clean_line, last_lines
 
 SECRET = 'it\'s a "Pass42"/ü'
 
@@ -92,3 +93,18 @@ def test_known_secret_in_the_query_of_a_url_is_masked_whole(secret):
 def test_password_that_is_the_name_in_a_query_does_not_uncover_its_value():
     secret_masking.add_secret("secret")
     assert "unknown" not in clean_line("http://pdu/set?secret=unknown")
+
+
+@pytest.mark.parametrize("kept_by_caller", [TAIL_BYTES, 2 * TAIL_BYTES])
+@pytest.mark.parametrize("line_end", [b"\n", b" "])
+def test_last_lines_do_not_begin_inside_a_secret(kept_by_caller, line_end):
+    secret_masking.add_secret("Pass42-long")
+    output = b"login with Pass42-long" + line_end + b"error ".ljust(TAIL_BYTES - len(b"42-long\n"), b".")
+    [line] = last_lines(output[-kept_by_caller:])
+    assert "long" not in line
+    assert line.startswith("error") == (line_end == b"\n")
+
+
+def test_last_lines_of_short_output_begin_at_its_start():
+    secret_masking.add_secret("Pass42-long")
+    assert last_lines(b"login with Pass42-long\nerror\n") == ("login with ********", "error")
