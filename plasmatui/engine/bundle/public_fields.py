@@ -58,6 +58,7 @@ _PUBLIC_FIELDS: Final[Mapping[type, str]] = {
 variable or a file."""
 
 _WITHHELD_FIELDS: Final[Mapping[type, str]] = {
+    operation.NodeRecord: "notes",  # a copy of `message`, which is sometimes withheld
     operation.RebootOrder: "run",
     operation.StepRecord: "value",  # whatever a step has found on the node
 }
