@@ -378,7 +378,7 @@ class EtcdClient:
 
         The answer is returned before its body is read.
         """
-        names = self._certificate_names_by_endpoint.get(member_url, [])
+        names = self._certificate_names_by_endpoint.get(member_url, [])  # other requests share it, so it is not changed
         for tries in range(len(names), -1, -1):
             if names:
                 request.extensions["sni_hostname"] = names[0]
@@ -387,7 +387,7 @@ class EtcdClient:
             except httpx.ConnectError as error:
                 if tries <= 1 or not _is_certificate_name_mismatch(error):
                     raise
-                names.append(names.pop(0))
+                names = self._certificate_names_by_endpoint[member_url] = [*names[1:], names[0]]
         raise AssertionError
 
     async def _stream_messages(

@@ -155,6 +155,11 @@ async def test_a_member_shows_one_of_its_names_and_wants_a_certificate(issuer: I
             for _ in range(5):  # the alert that ends a handshake without a certificate must reach no other connection
                 assert await fetch_server_certificate("127.0.0.1", server.port, "n1.lab", client_tls(str(issuer.file)))
                 await etcd.call("kv/put", put)
+        async with EtcdClient([url], tls=with_certificate, certificate_names={url: ("other.lab", "n1.lab")}) as etcd:
+            await asyncio.gather(*(etcd.call("maintenance/status") for _ in range(4)))  # each must try both names
+        async with EtcdClient([url], tls=with_certificate, certificate_names={url: ("other.lab", "n2.lab")}) as etcd:
+            with pytest.raises(EtcdError, match="Hostname mismatch"):
+                await etcd.call("kv/put", put)
         async with EtcdClient([url], tls=with_certificate) as etcd:
             with pytest.raises(EtcdError, match="IP address mismatch") as caught:
                 await etcd.call("kv/put", put)
