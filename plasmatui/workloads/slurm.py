@@ -133,7 +133,11 @@ class SlurmWorkload:
         return make_drain_and_undrain_steps(self._service, out, self._runner.format_command(*_resume_argv(node)))
 
     async def read_facts(self, nodes: Collection[str] | None = None) -> Mapping[str, WorkloadFacts]:
-        listing = await self._get_nodes()
+        return await self._read_facts_of_listed(await self._get_nodes(), nodes)
+
+    async def _read_facts_of_listed(
+        self, listing: MemberListing[_SlurmNode], nodes: Collection[str] | None
+    ) -> Mapping[str, WorkloadFacts]:
         jobs, now = await self._get_jobs(), time.time()
         return {
             node: self._facts_of_node(found, jobs.running_on(found.name), now)
@@ -149,13 +153,15 @@ class SlurmWorkload:
 
         All nodes may be drained together: jobs then wait in the queue.
         """
-        found = {node: require_known_facts(facts) for node, facts in (await self.read_facts(sorted(nodes))).items()}
+        listing = await self._get_nodes()
+        facts_by_node = await self._read_facts_of_listed(listing, sorted(nodes))
+        found = {node: require_known_facts(facts) for node, facts in facts_by_node.items()}
         return tuple(
             WorkloadBlocker(
                 f"{node} is running {some(facts.work, 1)}; a drain will wait for its jobs", is_permanent=True
             )
             for node, facts in found.items()
-            if is_abrupt and facts.ready and facts.count
+            if is_abrupt and facts.count and listing.member_by_node[node].is_responding
         )
 
     async def cordon(self, node: str) -> tuple[str, ...]:

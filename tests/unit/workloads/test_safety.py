@@ -187,6 +187,12 @@ async def test_a_job_is_waited_for_and_not_killed_unless_its_node_is_dead(answer
     assert await cluster.find_blockers(N1, NOBODY, is_abrupt=False) == ()
 
 
+@pytest.mark.parametrize(("flags", "refused"), [("", True), ("+NOT_RESPONDING", False)])
+async def test_jobs_outlive_an_invalid_registration_and_are_not_killed(answers, cluster_of, flags, refused):
+    slurm(answers, f"MIXED+DRAIN+INVALID_REG{flags}", "7|ada|RUNNING|N/A|n1\n")
+    assert bool(await cluster_of("slurm").find_blockers(N1, NOBODY, is_abrupt=True)) is refused
+
+
 async def test_a_list_of_jobs_that_is_not_understood_is_not_empty(answers, cluster_of):
     slurm(answers, jobs="JOBID PARTITION NAME\n")
     with pytest.raises(WorkloadError, match="not understood"):
