@@ -15,7 +15,7 @@ from plasmatui.nix.running_network import Address, KernelRoute, Link, RunningNet
 from plasmatui.text import clean_line
 from plasmatui.units import join_first_few
 
-_AUTOMATIC_ROUTE_PROTOCOLS: Final = ("kernel", "dhcp", "ra", "redirect")
+_AUTOMATIC_ROUTE_PROTOCOLS: Final = ("dhcp", "ra", "redirect")
 """Origins of routes that a new system gets by itself."""
 _DAEMON_ROUTE_PROTOCOLS: Final = (
     *("gated", "mrt", "zebra", "bird", "xorp", "keepalived", "babel", "openr"),
@@ -227,6 +227,8 @@ class _NetworkConverter:
         A route that it cannot express is recorded as an omission.
         """
         if route.table == "local" or route.protocol in _AUTOMATIC_ROUTE_PROTOCOLS:
+            return False
+        if route.protocol == "kernel" and route.next_hop is None:  # ifupdown2 gives its gateways this origin, too
             return False
         if route.protocol in _DAEMON_ROUTE_PROTOCOLS:
             self._omissions.append(

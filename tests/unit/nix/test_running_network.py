@@ -86,6 +86,10 @@ NETWORKS = {
         ONLY_IPV6,
         [{"mac": A, "addresses": [f"{V6}/64"], "gateways": ["fe80::1"], "dns": ["2001:db8::53"]}],
     ),
+    "the gateway of ifupdown2, as on Proxmox": (
+        running([STATIC], [default(GATEWAY, protocol="kernel"), SUBNET | {"protocol": "kernel"}]),
+        [{"mac": A, "addresses": [f"{V4}/26"], "gateways": [GATEWAY], **DNS}],
+    ),
     "dhclient": (LEASED, [{"mac": A, "dhcp": True}]),
     "a static route beside a lease": (
         leased(default("203.0.113.1", protocol="static")),
