@@ -61,6 +61,10 @@ class _NetworkConverter:
         for link in self._network.links:
             if addresses := [each for each in link.addr_info if each.local and each.scope not in ("link", "host")]:
                 self._add_link(link, addresses)
+        for link in self._network.links:
+            # The entry of a bridge is its uplink, which a VLAN may have recorded too.
+            if link.master in self._interfaces and all(each.scope == "link" for each in link.addr_info):
+                self._interfaces.pop(link.ifname, None)
         for version in (4, 6):
             self._add_routes(version)
         if self._omitted_routes:

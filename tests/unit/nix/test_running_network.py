@@ -281,6 +281,16 @@ def test_passwords_and_a_missing_firewall_are_named_only_on_a_public_address(mon
     ) == (2, [])
 
 
+@pytest.mark.parametrize("order", [1, -1])
+@pytest.mark.parametrize("of_bridge", [[address("10.0.0.2/24")], []])
+def test_bond_below_a_bridge_and_a_vlan_is_listed_once(tmp_path, order, of_bridge):
+    *members, uplink = bond()
+    above = [link("br0", *of_bridge, kind="bridge"), link("v", address(f"{V4}/24"), link="bond0", **VLAN)]
+    network = running([*members, uplink | {"master": "br0"}, *above[::order]], [default(GATEWAY, "v")])
+    assert [len(each.addresses) for each in network_as_interfaces(network).interfaces if each.bond] == [len(of_bridge)]
+    assert login_obstacles(generated(tmp_path, network), network, "root") == []
+
+
 def test_name_server_of_a_tunnel_and_routes_of_a_daemon_are_not_copied():
     tunnel = link("tailscale0", address("100.101.1.2/32"), kind="tun")
     routes = [default(GATEWAY, protocol="bird"), {"dst": "100.100.100.100", "dev": "tailscale0", "table": "52"}]
