@@ -575,6 +575,12 @@ class Inventory:
         query = parse_qs(self.flake.partition("#")[0].partition("?")[2])
         return Path(*query.get("dir", [])[:1], "flake.nix")
 
+    @property
+    def flake_nix_directory(self) -> Path | None:
+        """Return the directory on this host that has `flake.nix` and `flake.lock`, or None as `flake_directory`."""
+        directory = self.flake_directory
+        return None if directory is None else directory / self.flake_file.parent
+
 
 NODE_TABLES = tuple(
     each.name

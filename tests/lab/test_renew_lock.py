@@ -1,6 +1,7 @@
 """Real nix renews the lock in a copy of the flake, and the flake's own lock stays until it is written."""
 
 import asyncio
+import contextlib
 import dataclasses
 import subprocess
 from types import SimpleNamespace
@@ -138,3 +139,27 @@ async def test_flake_elsewhere_is_not_renewed(site, monkeypatch):
     assert "Run `nix flake update` where" in flake_lock_update.why_lock_not_renewed(
         (await plan(site, renew_lock=True))[0]
     )
+
+
+@pytest.mark.parametrize("site", ["in a subdirectory"], indirect=True)
+@pytest.mark.parametrize("reference", ["./f/os", "git+file:./f?dir=os"])
+async def test_renewed_lock_is_saved_beside_flake_nix(site, tmp_path, reference):
+    inventory = dataclasses.replace(site.inventory(), flake=reference)
+    site.inventory = lambda: inventory
+    await plan(site)
+    commit(tmp_path / "nixpkgs", "version", "new")
+    order, _ = await plan(site, renew_lock=True)
+    messages = []
+    work = SimpleNamespace(
+        site=site,
+        flake=order.flake,
+        is_planned=lambda _: True,
+        defer_cancel=contextlib.nullcontext,
+        run_change_step=lambda _, step: step(),
+        add_to_message=messages.append,
+    )
+
+    await flake_lock_update.save_renewed_lock(work, changed=True)
+
+    assert (messages, version_in((await plan(site))[0].flake.reference)) == ([], "new")
+    assert not (tmp_path / "f/flake.lock").exists()

@@ -305,7 +305,7 @@ async def _with_renewed_lock(flake: LockedFlake, site: SiteAccess) -> LockedFlak
     from plasmatui.nix import lockfile
 
     inventory = site.inventory()
-    directory = inventory.flake_directory
+    directory = inventory.flake_nix_directory
     try:
         if directory is None:
             raise ValueError(

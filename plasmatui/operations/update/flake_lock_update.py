@@ -122,7 +122,7 @@ async def save_renewed_lock(work: NodeWork, *, changed: bool) -> None:
 
 
 def _flake_directory(site: SiteAccess) -> Path:
-    directory = site.inventory().flake_directory
+    directory = site.inventory().flake_nix_directory
     if directory is None:
         raise FileNotFoundError("the inventory names no flake on this host any more")
     return directory
