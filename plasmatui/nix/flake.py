@@ -112,7 +112,7 @@ def default_nix_file(inventory: Inventory) -> str:
 
     Otherwise return "".
     """
-    directory = inventory.flake_directory
+    directory = inventory.flake_nix_directory
     if directory is None or os.path.exists(directory / "flake.nix") or not os.path.exists(directory / "default.nix"):
         return ""
     return str(directory / "default.nix")

@@ -147,6 +147,15 @@ def test_references(tmp_path: Path, given: str, reference: str, directory: str |
     assert inventory.flake_directory == found
 
 
+@pytest.mark.parametrize(("given", "is_file"), [("path:./f", True), ("path:./f?dir=os", False)])
+def test_default_nix_above_the_named_flake_is_not_used(tmp_path: Path, given: str, is_file: bool) -> None:
+    (tmp_path / "f/os").mkdir(parents=True)
+    (tmp_path / "f/default.nix").touch()
+    (tmp_path / "f/os/flake.nix").touch()
+    inventory = load(write(tmp_path, f"flake: {given!r}\n"))
+    assert flake.configuration_location(inventory, "node01").is_file is is_file
+
+
 def test_secrets_do_not_lie_in_the_flake(tmp_path: Path) -> None:
     with pytest.raises(InventoryError, match=r":5:10: error: secrets: found .*f/secrets, which is inside the flake"):
         load(write(tmp_path, "flake: ./f\nsecrets: f/secrets\n"))
