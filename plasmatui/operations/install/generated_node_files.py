@@ -40,7 +40,7 @@ async def add_node_files_to_locked_flake(work: NodeWork, *, written: bool) -> bo
     Args:
         written: one of these files has just changed. This is the result if the flake is not locked.
     """
-    directory, flake = work.site.inventory().flake_directory, work.flake
+    directory, flake = work.site.inventory().flake_nix_directory, work.flake
     if flake is None or directory is None:
         return written
     copy = work.site.jobs_dir / str(work.operation_number) / work.node / "flake"

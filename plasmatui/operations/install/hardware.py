@@ -69,7 +69,7 @@ async def read_hardware(node: str, host: Host, inventory: Inventory) -> Detected
 
 
 def _hardware_file_to_write(node: str, inventory: Inventory) -> Path | None:
-    directory = inventory.flake_directory
+    directory = inventory.flake_nix_directory
     if directory is None:
         return None
     own = directory / "nodes" / node
