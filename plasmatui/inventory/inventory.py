@@ -9,7 +9,7 @@ from functools import cached_property
 from ipaddress import IPv4Address, IPv4Network
 from pathlib import Path
 from typing import Any
-from urllib.parse import parse_qs
+from urllib.parse import parse_qs, unquote
 
 from plasmatui.inventory.diagnostics import Diagnostic, InventoryError, Place
 from plasmatui.inventory.interfaces import Interface
@@ -562,7 +562,7 @@ class Inventory:
         uri = self.flake.partition("#")[0].partition("?")[0]
         for scheme in ("path:", "git+file:"):
             if uri.startswith(scheme):
-                uri = uri.removeprefix(scheme).removeprefix("//")
+                uri = unquote(uri.removeprefix(scheme).removeprefix("//"))
                 break
         else:
             if not uri.startswith(("/", ".", "~")):
