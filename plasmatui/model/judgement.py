@@ -123,7 +123,8 @@ def boot_fault_behind_outage(state: NodeState) -> Fault | None:
 
 
 def _is_of_cluster_or_machine(id_: str) -> bool:
-    return bool(machine_word(id_)) or id_ in ("quorum-lost", "identity-mismatch", "service-silent", "service-unhealthy")
+    others = ("quorum-lost", "identity-mismatch", "override-reverted", "service-silent", "service-unhealthy")
+    return bool(machine_word(id_)) or id_ in others
 
 
 def describe(finding: Finding, now: float) -> str:

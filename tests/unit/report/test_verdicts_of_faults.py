@@ -40,9 +40,13 @@ def test_silenced_part_does_not_count_and_only_parts_with_a_name_can_be_silenced
 
 
 def test_only_a_fault_of_the_boot_explains_a_boot_that_has_stopped():
-    others = ("quorum-lost", "bmc-unreachable", finding("kernel-panic", DISK))
+    others = ("quorum-lost", "bmc-unreachable", "override-reverted", finding("kernel-panic", DISK))
     assert boot_fault(node("n1", *others, stage=STOPPED, bmc=DEAD_BMC)) is None
     assert boot_fault(node("n1", "kernel-panic", stage=BOOTED)) is None
+    assert (
+        boot_fault(node("n1", *others, "storage-unavailable", stage=STOPPED, bmc=DEAD_BMC)).finding.id
+        == "storage-unavailable"
+    )
 
 
 def test_only_an_old_reading_is_shown_with_its_age():
