@@ -7,6 +7,7 @@ No recommended step wipes a system, or disrupts a working node in order to help 
 
 from __future__ import annotations
 
+import dataclasses
 from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass, field
 from functools import cached_property
@@ -150,16 +151,7 @@ class NextStepAdvisor:
 
         This includes the repairs and retries that follow a manual step.
         """
-        unchecked = NextStepAdvisor(
-            self.state_by_node,
-            self.raft_groups,
-            self.running_operations,
-            self.failed_operations,
-            self.now,
-            self.inventory_nodes,
-            "",
-            True,
-        )
+        unchecked = self._unchecked
         steps: list[NextStep | None] = []
         for node, state in self.state_by_node.items():
             warnings = (each.id for each in state.findings if each.severity is Severity.WARNING)
@@ -366,6 +358,10 @@ class NextStepAdvisor:
         return self._with_hazards(step, own)
 
     @cached_property
+    def _unchecked(self) -> NextStepAdvisor:
+        return dataclasses.replace(self, skips_planner_check=True)
+
+    @cached_property
     def _retry_step_cache(self) -> dict[Run, NextStep]:
         return {}
 
@@ -375,8 +371,13 @@ class NextStepAdvisor:
         Otherwise return a wait or a manual step, since each node has only one next step.
         """
         nodes = self._known_nodes_of(retry)
-        own_steps = {node: self._step_for_node(self.state_by_node[node]) for node in nodes}
-        others = {node: step for node, step in own_steps.items() if step is not None and not _is_same(step, retry)}
+        # The step for a lost majority may be this very retry. It does not show that a retry suits the other voters.
+        own_steps = {node: self._unchecked._step_for_node(self.state_by_node[node]) for node in nodes}
+        others = {
+            node: step
+            for node, step in own_steps.items()
+            if step is not None and (step is self._unchecked._step_for_quorum or not _is_same(step, retry))
+        }
         if not others:
             return self._command_if_accepted(retry)
         if (wait := next((step for step in others.values() if isinstance(step, Wait)), None)) is not None:

@@ -776,3 +776,14 @@ def test_remedy_keeps_a_name_that_contains_the_placeholder(name):
     failed = FailedOperation(7, "reboot", "reboot", 200.0, (row,))
     text = describe_next_step(site(node(name), failed=(failed,)).next_step(name))
     assert f"See `plasmatui logs {name}` and `plasmatui console {name}`." in text
+
+
+@pytest.mark.parametrize(
+    ("retried", "expected"), [(("n1", "n2"), "ops retry 7"), (("n1", "n2", "n3"), "by hand, ops retry 7")]
+)
+def test_retry_that_brings_voters_back_is_left_to_a_person_if_it_includes_the_installed_one(retried, expected):
+    blank = [node(name, "quorum-lost", "kernel-missing", stage=STOPPED, holds_system=False) for name in ("n1", "n2")]
+    rows = tuple(NodeRecord(name, OperationState.FAILED, error="timeout") for name in retried)
+    failed = FailedOperation(7, "provision", "provision", 200.0, rows, retried=retried)
+    situation = site(*blank, node("n3", "quorum-lost"), failed=(failed,))
+    assert {gist(step) for step in situation.next_steps()} == {expected}
