@@ -528,6 +528,8 @@ def _quorum_rows(glyph: Glyphs, plan: Plan, taking: list[NodePlan]) -> list[Row]
 
 def spares_quorum(plan: Plan) -> bool:
     """Whether the guards accept all of a plan. That of `recover-cluster` accepts it because quorum is already lost."""
+    if isinstance(plan.order, RecoverOrder) and not plan.judged:  # they are not asked about nodes that are down
+        return False
     return not (plan.refused or plan.verdict.refused or isinstance(plan.order, RecoverClusterOrder))
 
 

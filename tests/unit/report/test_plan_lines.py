@@ -2,7 +2,16 @@
 
 import pytest
 
-from plasmatui.model.operation import NodePlan, Pace, Plan, RebootOrder, RecoverClusterOrder, Step, Summary
+from plasmatui.model.operation import (
+    NodePlan,
+    Pace,
+    Plan,
+    RebootOrder,
+    RecoverClusterOrder,
+    RecoverOrder,
+    Step,
+    Summary,
+)
 from plasmatui.model.step import Effect
 from plasmatui.model.system import Disk
 from plasmatui.report.glyphs import PLAIN_GLYPHS
@@ -32,3 +41,12 @@ def test_quorum_of_a_lost_cluster_is_not_called_safe(lines_of, order, is_safe):
     text = to_plain_text(lines_of(PLAIN_GLYPHS, Plan(order, (voter,), Pace(), "", 2, notes=notes, judged=notes)))
     assert notes[0] in text
     assert ("Quorum is safe." in text) == is_safe
+
+
+@pytest.mark.parametrize("lines_of", [plan_summary_lines, plan_overview_lines])
+@pytest.mark.parametrize("notes", [(), ("etcd: 2 of 3 voters are left",)])
+def test_recover_calls_quorum_safe_only_if_the_guard_was_asked(lines_of, notes):
+    step = Step("reset", "Reset", "-", 60.0, disruptive=True, effect=Effect.STOPS_MACHINE)
+    voter = NodePlan("n1", (step,), summary=Summary(votes=("etcd",)))
+    plan = Plan(RecoverOrder(), (voter,), Pace(), "", 2, notes=notes, judged=notes)
+    assert ("Quorum is safe." in to_plain_text(lines_of(PLAIN_GLYPHS, plan))) == bool(notes)
