@@ -136,14 +136,14 @@ members = st.builds(
     id=st.sampled_from("abcde"),
     node=st.sampled_from(["a", "b", "c", ""]),
     status=st.sampled_from(["healthy", "down", ""]),
-    voter=st.booleans(),
+    is_voter=st.booleans(),
 )
 views = st.lists(
     st.builds(
         MemberView,
         node=st.sampled_from("abc"),
         members=st.lists(members, max_size=5, unique_by=lambda m: m.id).map(tuple),
-        leader=st.sampled_from([*"abcde", ""]),
+        leader_id=st.sampled_from([*"abcde", ""]),
     ),
     max_size=4,
     unique_by=lambda v: v.node,
