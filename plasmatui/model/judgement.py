@@ -109,7 +109,7 @@ def boot_fault(state: NodeState) -> Fault | None:
     if state.stage is None or state.stage.outcome != "stopped":
         return None
     failures = (fault for fault in judge(state).faults if fault.verdict is Verdict.FAILED and fault.part is None)
-    return next((fault for fault in failures if not _is_of_cluster_or_machine(fault.finding.id)), None)
+    return next((fault for fault in failures if not _is_unrelated_to_boot(fault.finding)), None)
 
 
 def boot_fault_behind_outage(state: NodeState) -> Fault | None:
@@ -122,9 +122,9 @@ def boot_fault_behind_outage(state: NodeState) -> Fault | None:
     return next((fault for fault in judge(state).faults if fault.finding.id == "stalled"), None)
 
 
-def _is_of_cluster_or_machine(id_: str) -> bool:
+def _is_unrelated_to_boot(finding: Finding) -> bool:
     others = ("quorum-lost", "identity-mismatch", "override-reverted", "service-silent", "service-unhealthy")
-    return bool(machine_word(id_)) or id_ in others
+    return finding.is_polled or bool(machine_word(finding.id)) or finding.id in others
 
 
 def describe(finding: Finding, now: float) -> str:

@@ -1,6 +1,7 @@
 """What each finding means for its node."""
 
 import pytest
+from msgspec.structs import replace
 
 from plasmatui.model.facts import NodeFacts, SystemFacts, SystemKind
 from plasmatui.model.health import LOGIN_REFUSED, LOGIN_SILENT
@@ -47,6 +48,12 @@ def test_only_a_fault_of_the_boot_explains_a_boot_that_has_stopped():
         boot_fault(node("n1", *others, "storage-unavailable", stage=STOPPED, bmc=DEAD_BMC)).finding.id
         == "storage-unavailable"
     )
+
+
+@pytest.mark.parametrize("is_polled", [True, False])
+def test_an_expired_certificate_explains_a_stopped_boot_only_if_the_boot_has_shown_it(is_polled):
+    expired = replace(finding("certificate-expired"), is_polled=is_polled)
+    assert (boot_fault(node("n1", expired, stage=STOPPED)) is None) is is_polled
 
 
 def test_only_an_old_reading_is_shown_with_its_age():
