@@ -115,12 +115,13 @@ def _retry_plan_of_node(plan: NodePlan, row: NodeRecord) -> NodePlan:
     """Return one node's plan for a retry.
 
     A node that a new order would skip takes part, since the earlier try may be the reason. That cannot be so if the
-    node has been in service since, or if it is refused a wipe that was never prepared.
+    node has failed before its first step, has been in service since, or is refused a wipe that was never prepared.
     """
     kept = kept_steps(plan.steps, row, plan.service)
     must_start_over = not kept and bool(kept_steps(plan.steps, replace(row, served=0), ServiceHistory()))
     is_refused_unprepared_wipe = not kept and plan.error == "refused" and _destroys_data(plan.steps)
-    if plan.skipped and (not plan.steps or must_start_over or is_refused_unprepared_wipe):
+    was_not_admitted = row.state is OperationState.FAILED and not row.steps
+    if plan.skipped and (not plan.steps or was_not_admitted or must_start_over or is_refused_unprepared_wipe):
         return replace(plan, steps=())
     done = [step.id for step in kept if step.result is StepResult.DONE and step.effect.changes]
     steps = tuple(step for step in plan.steps if step.id not in done)

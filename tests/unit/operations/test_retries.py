@@ -23,7 +23,7 @@ from plasmatui.model.operation import (
 from plasmatui.model.retries import kept_steps, order_of_retry, plan_of_retry
 from plasmatui.model.step import Effect, Step, record_of
 from plasmatui.model.system import Disk
-from plasmatui.model.words import StepResult
+from plasmatui.model.words import OperationState, StepResult
 
 STEPS = {
     name: Step(name, name, name, 1.0, effect=effect, settles=name in ("leave", "reboot"))
@@ -107,6 +107,12 @@ def test_a_node_that_a_new_order_would_skip(last, service, steps, error, takes_p
     (node,) = plan.nodes
     assert (not node.skipped, bool(node.steps), "not ready now: no" in node.notes) == (takes_part, takes_part, warns)
     assert takes_part or not plan.phrase
+
+
+@pytest.mark.parametrize("skipped", ["n1: others would be locked out", ""])
+def test_a_node_that_was_never_admitted_is_judged_as_in_a_new_order(skipped):
+    (node,) = retry(NodeRecord("n1", OperationState.FAILED, error="refused"), "join", 2, skipped=skipped).nodes
+    assert (node.skipped, bool(node.steps)) == (skipped, not skipped)
 
 
 def test_a_retry_takes_the_disks_that_its_plan_has_shown():
