@@ -31,7 +31,7 @@ from plasmatui.report.lines import TextLine, text_line, to_plain_text
 if TYPE_CHECKING:
     from plasmatui.watch.identity import NodeIdentity
 
-_EVIDENCE_LOCATION_RE = re.compile(r"(.+?):(\d+): ?(.*)", re.DOTALL)
+_EVIDENCE_LOCATION_RE = re.compile(r"(.+?):(\d+): (.*)", re.DOTALL)
 _MAX_PREVIEW_BOOTS = 10
 """Boots shown before all logs are read."""
 

@@ -298,6 +298,16 @@ def test_json_has_the_documented_shape(capsys: pytest.CaptureFixture[str]) -> No
     assert node["findings"][0].keys() == {"id", "severity", "cause", "remedy", "evidence"}
 
 
+@pytest.mark.parametrize("name", ["node07.log", "node07-2026-11-21T14:30:00.log", "52:54:00:12:34:57"])
+def test_json_has_the_place_of_evidence(name: str, tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> None:
+    text = "[    1.000000] Kernel panic - not syncing: Attempted to kill init! main.c:12: exit"
+    (tmp_path / name).write_text(f"{text}\n")
+    assert run(["replay", str(tmp_path / name), "--json"]) == 0
+    (node,) = json.loads(capsys.readouterr().out)["nodes"].values()
+    (evidence,) = node["findings"][0]["evidence"]
+    assert (Path(evidence["file"]).name, evidence["line"], evidence["text"]) == (name, 1, text)
+
+
 def test_people_read_stages_and_causes(capsys: pytest.CaptureFixture[str]) -> None:
     assert run(["replay", str(BUNDLES / "fail-kernel-404")]) == 0
     text = capsys.readouterr().out
