@@ -178,7 +178,8 @@ def _check_before_start(path: Path) -> None:
     from plasmatui.paths import engine_paths
 
     paths = engine_paths(path)
-    if not any(socket.exists() for socket in (paths.socket, paths.state_socket, paths.shared)):
+    # `Path.exists` raises for a user who may not enter the directory of shared engines.
+    if not any(map(os.path.exists, (paths.socket, paths.state_socket, paths.shared))):
         load_valid_inventory(path)
 
 

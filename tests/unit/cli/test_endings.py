@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import gc
 import json
 import os
 import stat
@@ -9,6 +10,7 @@ import subprocess
 import sys
 import threading
 from pathlib import Path
+from typing import Any
 
 import click
 import pytest
@@ -18,7 +20,7 @@ from plasmatui.cli.main import cli as program
 from plasmatui.cli.main import run
 from plasmatui.cli.orders import run_operation
 from plasmatui.model import wire
-from plasmatui.paths import crash_dir, make_private
+from plasmatui.paths import crash_dir, make_private, shared_root
 from tests.unit.cli.conftest import Cli
 from tests.unit.cli.program import command, environment
 from tests.unit.cli.served import Served
@@ -179,6 +181,22 @@ def test_screen_needs_a_terminal(cli: Cli) -> None:
     outcome = cli()
     assert outcome.code == 2
     assert "plasmatui nodes" in outcome.err
+
+
+def test_screen_opens_for_a_user_outside_the_group_of_shared_engines(cli: Cli, monkeypatch: pytest.MonkeyPatch) -> None:
+    real_stat = os.stat
+
+    def refuse_shared(path: Path, **how: Any) -> os.stat_result:
+        if str(path).startswith(f"{shared_root()}/"):
+            raise PermissionError(13, "Permission denied", str(path))
+        return real_stat(path, **how)
+
+    monkeypatch.setattr("plasmatui.ui.start.check_terminal", lambda: None)
+    monkeypatch.setattr("plasmatui.ui.start.start", lambda _: 0)
+    monkeypatch.setattr(gc, "disable", lambda: None)
+    monkeypatch.setattr(os, "stat", refuse_shared)
+    outcome = cli()
+    assert (outcome.code, outcome.err) == (0, "")
 
 
 def test_unexpected_error_leaves_a_private_redacted_file(
