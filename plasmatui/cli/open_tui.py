@@ -19,7 +19,7 @@ if TYPE_CHECKING:
     from plasmatui.ui.options import EngineClientProtocol, EngineConnector
     from plasmatui.ui.welcome import StartupProblem
 
-_SECRET_WORD_RE = re.compile(r"passw|token|secret|passphrase", re.I)
+_SECRET_WORD_RE = re.compile(r"passw|token|secret|passphrase|\bkg\b", re.I)
 
 
 def open_screen(settings: Settings) -> int:

@@ -11,6 +11,7 @@ import sys
 import threading
 from pathlib import Path
 from typing import Any
+from unittest.mock import Mock
 
 import click
 import pytest
@@ -197,6 +198,21 @@ def test_screen_opens_for_a_user_outside_the_group_of_shared_engines(cli: Cli, m
     monkeypatch.setattr(os, "stat", refuse_shared)
     outcome = cli()
     assert (outcome.code, outcome.err) == (0, "")
+
+
+@pytest.mark.parametrize(("key", "is_shown"), [("password", False), ("kg", False), ("username", True)])
+def test_screen_shows_an_invalid_line_unless_it_has_a_secret(
+    cli: Cli, inventory: Path, monkeypatch: pytest.MonkeyPatch, key: str, is_shown: bool
+) -> None:
+    from plasmatui.ui.welcome import WelcomeChoice
+
+    welcome = Mock(return_value=WelcomeChoice.LEAVE)
+    monkeypatch.setattr("plasmatui.ui.start.check_terminal", lambda: None)
+    monkeypatch.setattr("plasmatui.ui.start.prepare_environment", lambda: None)
+    monkeypatch.setattr("plasmatui.ui.welcome.run_welcome_screen", welcome)
+    inventory.write_text(f"version: 1\nnodes:\n  node01:\n    bmc:\n      {key}: *hunter2\n")
+    assert cli().code == 2
+    assert any(f"{key}: *hunter2" in line for line in welcome.call_args.args[0].lines) == is_shown
 
 
 def test_unexpected_error_leaves_a_private_redacted_file(
