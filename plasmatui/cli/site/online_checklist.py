@@ -78,7 +78,7 @@ async def _probe_dhcp_servers(settings: Settings, interface: str) -> CheckAnswer
     This runs here and not in the engine: it needs root, and root would have another engine.
     """
     from plasmatui.cli.inventories import load_inventory
-    from plasmatui.pxe.builtin.status import DhcpMode, last_status
+    from plasmatui.pxe.addresses import is_own_dhcp_server
     from plasmatui.pxe.preflight.dhcp import probe_dhcp_servers
 
     inventory = load_inventory(settings)
@@ -102,7 +102,7 @@ async def _probe_dhcp_servers(settings: Settings, interface: str) -> CheckAnswer
         # Root has another state directory, and so may not find the status of the built-in servers.
         gives_addresses = any(offer.server == our_address and int(offer.address) for offer in offers)
         is_proxy = inventory.pxe.dhcp == "dnsmasq-proxy" or (
-            inventory.pxe.builtin and not gives_addresses and last_status(inventory.pxe).mode is not DhcpMode.DHCP
+            inventory.pxe.builtin and not gives_addresses and not is_own_dhcp_server(inventory)
         )
         others = [offer for offer in offers if our_address is not None and offer.server != our_address]
         others.sort(key=lambda offer: not int(offer.address))

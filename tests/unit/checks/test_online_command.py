@@ -107,6 +107,8 @@ def test_dhcp_servers_are_named_without_an_engine(
         ("builtin", {10: 120}, "ok", 0),
         ("builtin", {10: 120, 66: 121}, "failed", 66),
         ("builtin", {10: 0, 1: 121}, "ok", 0),
+        ("builtin, proxy: true", {1: 121}, "ok", 0),
+        ("builtin, proxy: false", {66: 121}, "failed", 66),
         ("dnsmasq-proxy", {10: 0, 66: 0, 1: 121}, "failed", 66),
         ("dnsmasq-proxy", {10: 0, 66: 0}, "warning", 0),
     ],
