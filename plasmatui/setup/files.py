@@ -40,6 +40,7 @@ class SetupRecord(msgspec.Struct):
         created: files and directories. added: lines of the inventory.
         servers: it brought the built-in boot servers. linger: it enabled lingering for the user.
         opened: its rules in the host's firewall.
+        needs_restart: it changed the engine's variables, and has not restarted the engine since.
     """
 
     created: list[str] = []
@@ -47,6 +48,7 @@ class SetupRecord(msgspec.Struct):
     servers: bool = False
     linger: bool = False
     opened: list[HostFirewallOpening] = []
+    needs_restart: bool = False
 
 
 class SetupFiles:
@@ -142,6 +144,7 @@ class SetupFiles:
 
     def create_environment(self, variables: Mapping[str, str]) -> None:
         """Write the engine's variables for `EnvironmentFile=` (systemd.exec(5))."""
+        self.record.needs_restart = True
         self.record_new_paths(self.environment_file)
         EnvironmentFile(self.environment_file).write(variables)
 

@@ -76,6 +76,8 @@ def _remove_download_settings(files: SetupFiles) -> bool:
         return False
     removed = EnvironmentFile(files.environment_file).remove_download_settings()
     if removed:
+        files.record.needs_restart = True
+        files.save_record()
         print_note(
             sanitise(f"removed {', '.join(removed)} from {files.environment_file}. The engine reads it when it starts.")
         )

@@ -73,11 +73,9 @@ def start_services(
         # An orphaned unit has the port until it is replaced.
         if systemd_units.SERVE_UNIT not in units.orphaned_units():
             _refuse_taken_port(pxe, files)
-        has_new_variables = save_download_settings(
-            files, questions, http_proxy, has_units=bool(units.installed_units())
-        )
+        save_download_settings(files, questions, http_proxy, has_units=bool(units.installed_units()))
         # The engine gets them, and the group of nix's users, by a restart.
-        if packages_script or has_new_variables or not units.are_current():
+        if packages_script or files.record.needs_restart or not units.are_current():
             try:
                 _install_units(units, firewall_opening, packages_script, settings, files, questions)
             except RootScriptDeclinedError:
@@ -118,10 +116,8 @@ def _start_engine_only(
     if wants_units and systemd_units.SYSTEMD_RUNTIME_DIRECTORY.is_dir():
         units = systemd_units.SystemdUnits(files.inventory, files.environment_file, has_boot_servers=False)
         _refuse_foreign_units(units)
-        has_new_variables = save_download_settings(
-            files, questions, http_proxy, has_units=bool(units.installed_units())
-        )
-        if packages_script or has_new_variables or not units.are_current():
+        save_download_settings(files, questions, http_proxy, has_units=bool(units.installed_units()))
+        if packages_script or files.record.needs_restart or not units.are_current():
             _install_units(units, None, packages_script, settings, files, questions)
         return True
     if http_proxy is not None:
@@ -179,6 +175,7 @@ def _install_units(
     files.save_record()
     run_as_root(script)
     files.record.opened = needed
+    files.record.needs_restart = False
     files.save_record()
 
 

@@ -151,6 +151,26 @@ def test_undo_removes_the_units_and_keeps_key_and_password_aside(host):
     assert host.setup(*OPTIONS) == 0
 
 
+@pytest.mark.parametrize("option", ["--http-proxy", "--no-http-proxy"])
+def test_changed_proxy_still_restarts_the_engine_after_a_failed_attempt(host, monkeypatch, option):
+    monkeypatch.setenv("https_proxy", "http://old.example:3128")
+    assert host.setup(*OPTIONS, "--installer", "none") == 0
+    monkeypatch.setenv("https_proxy", "http://new.example:3128")
+    for sudo, code, restarts in (("exit 1", 1, 1), ('exec "$@"', 0, 2), ("exit 1", 0, 2)):
+        host.program("sudo", sudo)
+        assert host.setup(option, "--installer", "none", "--yes") == code
+        assert sum("systemctl restart" in line for line in host.ran()) == restarts
+
+
+def test_new_secret_variable_restarts_the_engine(host):
+    write_own(host, OWN.replace("{env: SECRET}", "{command: [echo, secret]}"))
+    assert host.setup("--interface", "lan0", "--installer", "none", "--yes") == 0, host.output
+    host.inventory.write_text(host.inventory.read_text().replace("{command: [echo, secret]}", "{env: SECRET}"))
+    assert host.setup("--installer", "none", "--yes") == 0, host.output
+    assert "with SECRET" in host.output
+    assert sum("systemctl restart" in line for line in host.ran()) == 2
+
+
 def test_an_inventory_that_exists_gets_only_what_it_lacks_and_undo_gives_it_back(host):
     write_own(host)
     assert host.setup("--interface", "lan0", "--proxy", "--yes") == 0

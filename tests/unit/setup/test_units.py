@@ -52,7 +52,7 @@ SUMMARY, NO_SYSTEMD, MODULE = "lan0: proxyDHCP", "does not run systemd", "runs N
 def test_what_root_runs_and_what_the_user_reads(tmp_path, monkeypatch, capsys, facts, works, root, texts):
     usual = {"wanted": True, "systemd": True, "nixos": False, "current": False, "packages": "", "opening": None}
     facts, scripts, slept = SimpleNamespace(**usual | {"status": READY} | facts), [], []
-    record = SimpleNamespace(opened=[], linger=False)
+    record = SimpleNamespace(opened=[], linger=False, needs_restart=hasattr(facts, "proxy"))
     files = SimpleNamespace(inventory=tmp_path, environment_file=tmp_path, record=record, save_record=lambda: None)
     for owner, name, value in (
         (systemd_units, "UNITS_DIRECTORY", tmp_path),
@@ -64,7 +64,7 @@ def test_what_root_runs_and_what_the_user_reads(tmp_path, monkeypatch, capsys, f
         (step.nixos, "render_module_settings", lambda *_: ""),
         (step, "required_firewall_opening", lambda _: facts.opening),
         (step, "read_status", lambda _: facts.status),
-        (step, "save_download_settings", lambda *_, **__: hasattr(facts, "proxy")),
+        (step, "save_download_settings", lambda *_, **__: None),
         (step, "run_as_root", scripts.append),
         (step, "stop_idle_engine", lambda _: None),
         (step, "time", SimpleNamespace(monotonic=lambda: 10 * len(slept), sleep=slept.append)),
