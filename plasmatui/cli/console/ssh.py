@@ -38,7 +38,7 @@ class _CommandWithOptionsAfterSet(click.Command):
             if name.startswith("-") and name in word_count_by_option:
                 count = 1 if equals else word_count_by_option[name]
                 options, rest = options + rest[:count], rest[count:]
-            elif not node_set and re.search(r"[@,*?\[]", rest[0]):
+            elif not node_set and re.search(r"[@,*?\[{]", rest[0]):
                 node_set = [rest.pop(0)]
             else:
                 break
