@@ -167,7 +167,7 @@ async def check_boot_override(context: CheckContext) -> SiteCheckResult:
         answer = await query_bmc(context, node, "bootdev")
         if isinstance(answer, SiteCheckResult):
             return answer
-        if answer.boot is not None and answer.boot.device is Device.PXE and answer.boot.persistent:
+        if answer.boot is not None and answer.boot.device in (Device.PXE, Device.HTTP) and answer.boot.persistent:
             return SiteCheckResult(FAILED, "it boots from the network every time", f"plasmatui bootdev none {node}")
         return SiteCheckResult(OK)
 

@@ -85,6 +85,20 @@ async def test_a_firmware_mode_that_nobody_knows(made: BmcEntry, uefi: bool | No
     assert (await bmcs.check_boot_device(context(made, up, boot=BootDevice(Device.NONE, uefi=uefi)))).state is state
 
 
+@pytest.mark.parametrize(
+    ("device", "persistent", "state"),
+    [
+        (Device.PXE, True, CheckState.FAILED),
+        (Device.HTTP, True, CheckState.FAILED),
+        (Device.HTTP, False, CheckState.OK),
+        (Device.DISK, True, CheckState.OK),
+    ],
+)
+async def test_a_permanent_network_boot_fails(device: Device, persistent: bool, state: CheckState) -> None:
+    made = context(entry("redfish"), BmcState(BmcStatus.UP, 0.0), boot=BootDevice(device, persistent=persistent))
+    assert (await bmcs.check_boot_override(made)).state is state
+
+
 async def test_a_console_is_looked_at_wherever_it_comes_from() -> None:
     none, up = BmcState(BmcStatus.NONE, 0.0), BmcState(BmcStatus.UP, 0.0)
     closed = ConsoleState(ConsoleStatus.WAITING, message="no answer")
