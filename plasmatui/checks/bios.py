@@ -80,8 +80,9 @@ def installation_problems(bios: Bios, firmware: str) -> list[str]:
     if same_value(bios.settings.get(SECURE_BOOT), "Enabled"):
         found.append("Secure Boot is on, and refuses iPXE and NixOS unless you sign them")
     modes = [value.lower() for name, value in bios.settings.items() if _BOOT_MODE_SETTING_RE.fullmatch(name)]
-    uefi = ("uefi" in modes[0] or "dual" in modes[0]) if modes else bios.uefi
-    if uefi is not None and uefi != (firmware != "bios"):
+    uefi = "uefi" in modes[0] if modes else bios.uefi
+    boots_both_ways = bool(modes) and "dual" in modes[0]
+    if uefi is not None and not boots_both_ways and uefi != (firmware != "bios"):
         found.append("it boots by UEFI, but the inventory says bios" if uefi else "it boots in BIOS mode, not by UEFI")
     return found
 

@@ -125,6 +125,14 @@ def test_needs_by_the_names_of_vendors(settings, problem):
 
 
 @pytest.mark.parametrize(
+    ("mode", "firmware", "fits"),
+    [("DUAL", "bios", True), ("DUAL", "uefi", True), ("UEFI", "bios", False), ("LEGACY", "uefi", False)],
+)
+def test_dual_boot_mode_fits_either_firmware(mode, firmware, fits):
+    assert (not installation_problems(Bios(settings={"BootModeSelect": mode}), firmware)) is fits
+
+
+@pytest.mark.parametrize(
     ("body", "words"),
     [
         ({"BootProgress": {"LastState": "MemoryInitializationStarted"}}, "memory initialization started"),
