@@ -395,7 +395,9 @@ async def check_clock(context: CheckContext) -> SiteCheckResult:
     except _NothingToCheckError as nothing:
         return skipped(str(nothing))
     answer = await _fetch_head(context, BOOT_SCRIPT_PATH)
-    if isinstance(answer, SiteCheckResult) or answer.clock_skew is None:
+    if isinstance(answer, SiteCheckResult):
+        return SiteCheckResult(UNKNOWN, answer.reason, "see http-script")
+    if answer.clock_skew is None:
         return SiteCheckResult(UNKNOWN, "its HTTP server sends no Date header", "see http-script")
     return check_clock_skew(answer.clock_skew, 1.0, f"timedatectl on {site.server}")
 

@@ -131,6 +131,14 @@ async def test_odd_servers_fail_the_check_and_no_more(raw: Any, tmp_path: Path, 
         assert "\x1b" not in found.reason
 
 
+@pytest.mark.parametrize(("status", "reason"), [(b"404 Not Found", "HTTP 404"), (b"200 OK", "no Date header")])
+async def test_an_unread_clock_has_its_true_reason(raw: Any, tmp_path: Path, status: bytes, reason: str) -> None:
+    port = await raw(b"HTTP/1.1 " + status + b"\r\nContent-Length: 0\r\n\r\n")
+    found = await http_boot_files.check_clock(context(tmp_path, port))
+    assert found.state is UNKNOWN
+    assert reason in found.reason
+
+
 async def test_a_server_that_sends_for_ever_is_cut_off(raw: Any) -> None:
     port = await raw(b"HTTP/1.1 200 OK\r\n\r\n" + b"x" * 5_000_000)
     async with http_client.make_client() as client:
