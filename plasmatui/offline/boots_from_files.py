@@ -53,6 +53,7 @@ _UNRECOGNISED_TEXT: Final = RecognisedFormat(CONSOLE_FORMAT, sure=False)
 _TIMING_SUFFIXES: Final = (".timing", ".time")
 _FORMAT_ORDER: Final = tuple(log_formats())
 _ROTATED_NAME_RE: Final = re.compile(r"(.+)\.([0-9]{1,4})(?:\.(?:gz|xz|bz2|zst|lz4))?")
+_ROTATION_NUMBER_RE: Final = re.compile(r"(?<=\.log)\.[0-9]{1,4}\b")
 
 MessageCallback = Callable[[str], None]
 
@@ -337,7 +338,7 @@ def _detect_installation_output(path: Path) -> RecognisedFormat | None:
 
 def _machine_of_console(name: str, macs: Sequence[str], known_nodes: Sequence[NodeIdentity]) -> str:
     """Return the machine of a console file: by a MAC in its text, by the file's name or folder, or else a new one."""
-    stem = _without_compression_suffix(Path(name)).name
+    stem = _without_compression_suffix(Path(_ROTATION_NUMBER_RE.sub("", name))).name
     for node in known_nodes:
         if set(node.macs) & set(macs) or node.name == stem:
             return node.name

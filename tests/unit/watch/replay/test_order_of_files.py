@@ -73,6 +73,22 @@ def test_consoles_of_the_same_name_in_different_folders_are_different_machines(t
 
 
 @pytest.mark.parametrize(
+    ("older", "newer", "outcomes"),
+    [
+        ("n1.log.1", "n1.log", {"n1": ["stopped", "healthy"]}),
+        ("n1.log.10", "n1.log.9", {"n1": ["stopped", "healthy"]}),
+        ("10.0.0.1.log", "10.0.0.2.log", {"10.0.0.1": ["stopped"], "10.0.0.2": ["healthy"]}),
+    ],
+)
+def test_a_rotated_console_is_the_past_of_the_same_machine(tmp_path, older, newer, outcomes):
+    kernel = "[    0.000000] Linux version 6.6.1 (nixbld@localhost)\n"
+    panic = "[    1.500000] Kernel panic - not syncing: Attempted to kill init!\n"
+    texts = {older: kernel + panic, newer: kernel + "<<< NixOS Stage 2 >>>\nn1 login: \n"}
+    boots = found_in(written(tmp_path, **texts))
+    assert {name: [boot.outcome for boot in each] for name, each in boots.items()} == outcomes
+
+
+@pytest.mark.parametrize(
     ("panics", "starts", "is_stopped"),
     [("b", (), True), ("a", (), False), ("a", (1795229000, 1795221000), True)],
 )
