@@ -149,7 +149,8 @@ async def _summarise_cluster(client: EngineClient, inventory: str) -> ClusterLin
 def what_is_wrong(seen: wire.Snapshot) -> tuple[str, ...]:
     """Return a cluster's problems, the worst first.
 
-    First come unhealthy raft groups, then findings by their number of nodes, then the engine's own problems.
+    First come unhealthy raft groups, then findings by their number of nodes, then failed operations and the engine's
+    own problems.
     """
     groups = [
         f"{group.name}: {group.healthy} of {group.voters} voters healthy"
@@ -164,4 +165,10 @@ def what_is_wrong(seen: wire.Snapshot) -> tuple[str, ...]:
     named += [f"{more} more kinds of findings"] if more > 0 else []
     failed = sum(state.health is Health.FAILED for state in seen.states)
     services = [f"services failed on {failed} {'node' if failed == 1 else 'nodes'}"] if failed else []
-    return (*groups, *services, *named, *seen.notices)
+    names = {state.name for state in seen.states}
+    operations = [
+        f"{each.words} #{each.number} failed"
+        for each in reversed(seen.failed)
+        if any(row.node in names for row in each.nodes)
+    ]
+    return (*groups, *services, *named, *operations, *seen.notices)

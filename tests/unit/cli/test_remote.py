@@ -10,6 +10,10 @@ from msgspec.structs import replace
 from plasmatui.cli.main import run
 from plasmatui.cli.orders import run_operation
 from plasmatui.client import EngineUnreachableError, engines
+from plasmatui.model import wire
+from plasmatui.model.failed import FailedOperation
+from plasmatui.model.node import NodeState
+from plasmatui.model.operation import NodeRecord
 from plasmatui.model.words import OperationState
 from plasmatui.paths import config_dir, engine_paths
 from plasmatui.paths.remote import Remote
@@ -120,3 +124,9 @@ async def test_an_engine_is_listed_once_whatever_its_runtime_directory(monkeypat
         socket.touch()
     assert [line.inventory for line in await engines.all_clusters()] == [paths.key]
     assert asked == [getattr(paths, sockets[0])]
+
+
+@pytest.mark.parametrize(("node", "wrong"), [("node01", ("update #7 failed",)), ("removed", ())])
+def test_a_failed_operation_is_a_problem_of_its_cluster(node, wrong):
+    failed = FailedOperation(7, "update", "update", 0.0, (NodeRecord(node, OperationState.FAILED),))
+    assert engines.what_is_wrong(wire.Snapshot(1, (), (NodeState("node01"),), (), (), failed=(failed,))) == wrong
