@@ -149,8 +149,8 @@ async def _summarise_cluster(client: EngineClient, inventory: str) -> ClusterLin
 def what_is_wrong(seen: wire.Snapshot) -> tuple[str, ...]:
     """Return a cluster's problems, the worst first.
 
-    First come unhealthy raft groups, then findings by their number of nodes, then failed operations and the engine's
-    own problems.
+    First come unhealthy raft groups, then errors and warnings by their number of nodes, then failed operations and the
+    engine's own problems.
     """
     groups = [
         f"{group.name}: {group.healthy} of {group.voters} voters healthy"
@@ -160,7 +160,9 @@ def what_is_wrong(seen: wire.Snapshot) -> tuple[str, ...]:
     findings = Counter(
         finding.id for state in seen.states for finding in state.findings if finding.severity is not Severity.INFO
     )
-    named = [f"{id_} on {count} {'node' if count == 1 else 'nodes'}" for id_, count in findings.most_common(MOST)]
+    errors = {finding.id for state in seen.states for finding in state.findings if finding.severity is Severity.ERROR}
+    worst = sorted(findings.most_common(), key=lambda each: each[0] not in errors)[:MOST]
+    named = [f"{id_} on {count} {'node' if count == 1 else 'nodes'}" for id_, count in worst]
     more = len(findings) - MOST
     named += [f"{more} more kinds of findings"] if more > 0 else []
     failed = sum(state.health is Health.FAILED for state in seen.states)

@@ -12,9 +12,9 @@ from plasmatui.cli.orders import run_operation
 from plasmatui.client import EngineUnreachableError, engines
 from plasmatui.model import wire
 from plasmatui.model.failed import FailedOperation
-from plasmatui.model.node import NodeState
+from plasmatui.model.node import Finding, NodeState
 from plasmatui.model.operation import NodeRecord
-from plasmatui.model.words import OperationState
+from plasmatui.model.words import OperationState, Severity
 from plasmatui.paths import config_dir, engine_paths
 from plasmatui.paths.remote import Remote
 
@@ -130,3 +130,12 @@ async def test_an_engine_is_listed_once_whatever_its_runtime_directory(monkeypat
 def test_a_failed_operation_is_a_problem_of_its_cluster(node, wrong):
     failed = FailedOperation(7, "update", "update", 0.0, (NodeRecord(node, OperationState.FAILED),))
     assert engines.what_is_wrong(wire.Snapshot(1, (), (NodeState("node01"),), (), (), failed=(failed,))) == wrong
+
+
+def test_widespread_warnings_do_not_hide_an_error_of_one_node():
+    warnings = tuple(Finding(id_, Severity.WARNING, "", "", 0.0) for id_ in "abc")
+    down = Finding("node-down", Severity.ERROR, "", "", 0.0)
+    states = (NodeState("n1", findings=warnings[1:]), NodeState("n2", findings=warnings))
+    states += (NodeState("n3", findings=(*warnings, down)),)
+    wrong = engines.what_is_wrong(wire.Snapshot(1, (), states, (), ()))
+    assert wrong[:3] == ("node-down on 1 node", "b on 3 nodes", "c on 3 nodes")
