@@ -13,6 +13,7 @@ from typing import Any
 
 import click
 
+from plasmatui.base.secret_masking import mask_secrets
 from plasmatui.model.order import BaseOrder, Option, Setting, filled, settings
 from plasmatui.model.orders import ORDERS
 
@@ -165,7 +166,8 @@ def _parse_path_option(ctx: click.Context, _param: click.Parameter, text: str | 
 
 def _parse_image_option(_ctx: click.Context, _param: click.Parameter, text: str | None) -> str | None:
     if text and not re.fullmatch(r"https?://[^\s/@]+/\S+", text):
-        raise click.BadParameter(f"found {text!r}, expected http://HOST/NAME.iso, without user and password")
+        found = mask_secrets(text)
+        raise click.BadParameter(f"found {found!r}, expected http://HOST/NAME.iso, without user and password")
     return text or None
 
 
