@@ -120,18 +120,27 @@ def libvirt_node_defaults(uri: str) -> dict[str, dict[str, Value]]:
     return {"power": power, "console": {"command": virsh("console")}}
 
 
-class _VirtualBmc(msgspec.Struct, rename={"domain": "Domain name", "port": "Port"}):
+class _VirtualBmc(msgspec.Struct, rename={"domain": "Domain name", "port": "Port", "status": "Status"}):
     domain: str
     port: int
+    status: str = "running"
 
 
 def virtual_bmc_names() -> dict[int, str]:
-    """Return the domains of this host's VirtualBMC by port. IPMI itself does not tell them."""
+    """Return the domains of this host's VirtualBMC by port. IPMI itself does not tell them.
+
+    A port that several domains use, each on its own address, has the name "".
+    """
     try:
         listed = output_of("vbmc", "--no-daemon", "list", "-f", "json") or "[]"
-        return {each.port: each.domain for each in msgspec.json.decode(listed, type=list[_VirtualBmc], strict=False)}
+        bmcs = msgspec.json.decode(listed, type=list[_VirtualBmc], strict=False)
     except msgspec.DecodeError:
         return {}
+    names: dict[int, str] = {}
+    for bmc in bmcs:
+        if bmc.status == "running":
+            names[bmc.port] = "" if bmc.port in names else bmc.domain
+    return names
 
 
 def _xml_attribute(element: ElementTree.Element, path: str, name: str) -> str:

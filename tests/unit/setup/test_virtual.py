@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import json
 from dataclasses import replace
 from pathlib import Path
 from types import SimpleNamespace
@@ -14,6 +15,7 @@ from plasmatui.inventory.loader import load
 from plasmatui.model.words import Power
 from plasmatui.offline.discovery import DiscoveredBmc
 from plasmatui.pxe.builtin import survey_scheduler
+from plasmatui.setup.vm_discovery import virtual_bmc_names
 from tests.unit.setup.conftest import CARDS
 
 URI = "qemu:///system"
@@ -128,6 +130,16 @@ def test_virtual_bmcs_on_ports_of_one_address_keep_the_names_of_their_domains(ho
     inventory = load(host.inventory)
     assert {name: bmc.port for name, bmc in inventory.bmcs.items()} == {"web-1": 6230, "db": 6231}
     assert inventory.consoles["db"].kind == "none"
+
+
+@pytest.mark.parametrize(("status", "names"), [("running", {623: ""}), ("down", {623: "db"})])
+def test_a_virtual_bmc_is_not_named_after_another_domain_with_its_port(host, status, names):
+    listed = [
+        {"Domain name": "db", "Status": "running", "Port": 623},
+        {"Domain name": "web", "Status": status, "Port": 623},
+    ]
+    host.program("vbmc", f"echo '{json.dumps(listed)}'")
+    assert virtual_bmc_names() == names
 
 
 @pytest.mark.parametrize(("answer", "setting"), [("", "strict"), ("y", "accept-new")])
