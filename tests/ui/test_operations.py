@@ -27,7 +27,7 @@ from plasmatui.model.operation import (
     UpdateOrder,
 )
 from plasmatui.model.rows import brief
-from plasmatui.model.step import Phase
+from plasmatui.model.step import Effect, Phase
 from plasmatui.model.words import OperationState, PowerAction, StepResult
 from plasmatui.ui.commands.operations import undo_action_of
 from plasmatui.ui.dialogs import base
@@ -385,6 +385,39 @@ async def test_undo_asks_for_the_nodes_where_it_was_done(cockpit) -> None:
         await ui.settle(lambda: ui.world.of(wire.PlanOrder))
         asked = ui.world.of(wire.PlanOrder)[-1]
         assert (asked.order, asked.nodes) == (UndrainOrder(), ("node01",))
+
+
+def done_row(node: str, effect: Effect, before: str, after: str, result: StepResult = StepResult.DONE) -> NodeRecord:
+    return NodeRecord(node, DONE, (step("last", 9, 8, result, effect=effect),), before, after)
+
+
+@pytest.mark.parametrize(
+    ("order", "changed", "unchanged"),
+    [
+        (
+            PowerOrder(PowerAction.ON),
+            done_row("node01", Effect.POWERS_ON, "off", "on"),
+            done_row("node02", Effect.POWERS_ON, "on", "on", StepResult.SKIPPED),
+        ),
+        (
+            DrainOrder(),
+            done_row("node01", Effect.STOPS_SERVICE, "", "drained"),
+            done_row("node02", Effect.LOOKS, "", "drained"),
+        ),
+        (
+            UpdateOrder(),
+            done_row("node01", Effect.STOPS_MACHINE, "generation 4", "generation 4"),
+            done_row("node02", Effect.HARMLESS, "generation 4", "generation 4"),
+        ),
+    ],
+)
+async def test_undo_skips_a_node_that_was_already_in_the_wanted_state(cockpit, order, changed, unchanged) -> None:
+    made = FakeWorld()
+    made.operations = {7: OperationRecord(7, order, "anna", "", NOW, DONE, (changed, unchanged), Pace(), NOW + 9)}
+    async with cockpit(made) as ui:
+        await ui.press("4", "Z")
+        await ui.settle(lambda: len(ui.app.screen_stack) > 1)
+        assert ui.dialog.targets == ("node01",)
 
 
 @pytest.mark.parametrize(("reached", "asked"), [(Phase.BOOT, True), (Phase.WIPE, False), (Phase.REBOOT, False)])

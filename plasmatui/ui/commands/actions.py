@@ -250,7 +250,7 @@ ACTIONS: tuple[Action, ...] = (
        help="Disks that were wiped are not wiped again. On a node that an update has not reached, it skips the failed "
             "nodes."),
     _a("operations.undo", "Z", "Undo the operation ...", "undo", confirm=2, dialog="ActDialog",
-       help="For drain, undrain, update and power: opens the opposite operation for the nodes that are done."),
+       help="For drain, undrain, update and power: opens the opposite operation for the nodes that it changed."),
     _a("operations.console", "c", "Open the node's console", "console", footer="console"),
     shell_action("operations", ""),
     _a("operations.timeline", "b", "Boot timeline of the node", "boot_tab"),

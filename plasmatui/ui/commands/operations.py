@@ -7,7 +7,7 @@ from typing import TYPE_CHECKING
 
 from plasmatui.inventory.nodesets import fold
 from plasmatui.model import wire
-from plasmatui.model.operation import OperationRecord, Order, PowerOrder, UnknownOrder
+from plasmatui.model.operation import NodeRecord, OperationRecord, Order, PowerOrder, UnknownOrder
 from plasmatui.model.order import traits_of
 from plasmatui.model.retries import can_start_anew, order_again
 from plasmatui.model.words import OperationState, PowerAction
@@ -139,8 +139,8 @@ class OperationActions:
             self.retry(record, is_loaded=True, only=only)
 
     def undo(self, record: OperationRecord) -> None:
-        """Open the dialog of the operation that undoes this one, for the nodes where it succeeded."""
-        done = tuple(node.node for node in record.nodes if node.state is OperationState.DONE)
+        """Open the dialog of the operation that undoes this one, for the nodes that it has changed."""
+        done = tuple(row.node for row in record.nodes if row.state is OperationState.DONE and not _is_unchanged(row))
         opposite = undo_action_of(record.order)
         if not record.state.ended:
             self._refuse(record, "is still running: cancel it first")
@@ -239,6 +239,13 @@ _OPPOSITE_POWER_ACTION = {
     PowerAction.OFF: PowerAction.ON,
     PowerAction.SOFT: PowerAction.ON,
 }
+
+
+def _is_unchanged(row: NodeRecord) -> bool:
+    """Whether the node was already in the state that the operation asked for."""
+    if row.before and row.before == row.after:
+        return not row.disturbed  # an update copies its system before it finds that the node runs it
+    return bool(row.steps) and not any(step.effect.changes for step in row.steps)
 
 
 def undo_action_of(order: Order | UnknownOrder) -> tuple[str, PowerOrder | None] | None:
