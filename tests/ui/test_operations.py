@@ -28,7 +28,7 @@ from plasmatui.model.operation import (
 )
 from plasmatui.model.rows import brief
 from plasmatui.model.step import Effect, Phase
-from plasmatui.model.words import OperationState, PowerAction, StepResult
+from plasmatui.model.words import OperationState, PowerAction, Role, StepResult
 from plasmatui.ui.commands.operations import undo_action_of
 from plasmatui.ui.dialogs import base
 from plasmatui.ui.dialogs.commandlog import CommandLogDialog, predicate_for_word
@@ -430,6 +430,20 @@ async def test_a_node_is_provisioned_anew_while_others_run_only_if_its_disks_wer
     async with cockpit(made) as ui:
         await ui.press("4", "F")
         assert isinstance(ui.dialog, RetryDialog) is asked
+
+
+async def test_a_refused_next_step_leaves_no_warning_in_the_next_dialog(cockpit) -> None:
+    made = world()
+    made.role = Role.OPERATOR
+    failed = pipelines.failed(pipelines.row("node01", INSTALL, NOW - 900), INSTALL, Phase.BOOT, "timeout", "too late")
+    made.operations[7] = replace(install(), order=ProvisionOrder(), nodes=(failed, NodeRecord("node02", RUNNING)))
+    async with cockpit(made, grid=True) as ui:
+        await ui.press("F")
+        await ui.settle(lambda: any("needs the role admin" in toast for toast in ui.toasts()))
+        await ui.press("right", "right", "D")
+        await ui.settle(lambda: ui.act == "drain" and ui.world.of(wire.PlanOrder))
+        assert "you have not selected" not in ui.dialog.body.unwrapped_text
+        assert "node01" not in ui.dialog.body.unwrapped_text
 
 
 @pytest.mark.parametrize(("reached", "is_retried"), [(Phase.BOOT, True), (Phase.WIPE, False)])

@@ -86,6 +86,7 @@ class CommandLine:
             if words := self._split_command(text):
                 self._run_command(words[0], words[1:], marked)
         except ValueError as error:
+            self._context.forget_next_step()
             kind = kind_named(words)
             advice = missing_quotes(kind, words) if kind is not None else ""
             return f"{advice} ({error})" if advice else str(error)
