@@ -176,6 +176,21 @@ async def test_an_answer_that_may_wipe_wants_the_nodes_name(cockpit, no_guard) -
         await ui.settle(lambda: "needs an answer" not in ui.text())
 
 
+@pytest.mark.parametrize("is_same_question", [True, False])
+async def test_an_answer_is_not_given_to_a_later_question(cockpit, no_guard, is_same_question) -> None:
+    async with cockpit(world()) as ui:
+        await open_view(ui)
+        await ui.press("Q", "a")
+        later = {} if is_same_question else {"question": "node02: Wipe the other disk?"}
+        nodes = tuple(replace(node, **later) if node.question else node for node in install().nodes)
+        ui.world.push(operations=(replace(install(), nodes=nodes),))
+        await ui.settle(lambda: ui.context.store.operations[7].nodes == nodes)
+        await ui.type("node02")
+        await ui.press("enter")
+        await ui.settle(lambda: ui.world.of(wire.ReleaseOperation) or "no longer open" in ui.text())
+        assert bool(ui.world.of(wire.ReleaseOperation)) is is_same_question
+
+
 async def test_other_answers_take_y(cockpit, no_guard) -> None:
     async with cockpit(world()) as ui:
         await open_view(ui)

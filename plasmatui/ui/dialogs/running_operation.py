@@ -31,6 +31,8 @@ from plasmatui.ui.operations.node_lookup import unstarted_nodes_of
 MAX_SHOWN_FAILURE_REASONS = 3
 """Most reasons of a failure that the dialog of its retry repeats."""
 
+QUESTION_CLOSED_MESSAGE = "This question is no longer open. Your answer was not sent."
+
 _RESERVED_LETTERS = frozenset("nyqjk")
 """Letters with a meaning in every dialog."""
 
@@ -101,7 +103,11 @@ class AnswerDialog(Confirm[wire.ReleaseOperation]):
         return await super().handle_dialog_key(key)
 
     def handle_confirmation(self) -> None:
-        if self.answer_option.chosen_index >= 0:
+        record, asked = self.context.store.operations.get(self._operation_number), self._node_record
+        rows = record.nodes if record is not None else ()
+        if any(row.node == asked.node and row.question != asked.question for row in rows):
+            self.show_question(self._question_lines(), 1, blocked_reason=QUESTION_CLOSED_MESSAGE)
+        elif self.answer_option.chosen_index >= 0:
             answer = self._node_record.answers[self.answer_option.chosen_index]
             self.dismiss(wire.ReleaseOperation(self._operation_number, self._node_record.node, answer))
 
