@@ -249,6 +249,15 @@ async def test_keys_typed_while_the_view_is_made_reach_it(cockpit) -> None:
         assert ui.main.view.zoomed
 
 
+@pytest.mark.parametrize("marked", ["node01", "node05"])
+async def test_zoom_after_the_marks_have_changed_shows_a_marked_node(cockpit, marked) -> None:
+    async with cockpit() as ui:
+        await ui.press("2", "colon")
+        await ui.type(f"mark {marked}")
+        await ui.press("enter", "enter")
+        await ui.settle(lambda: ui.world.engine.open == {marked})
+
+
 async def test_after_an_order_the_consoles_begin_at_its_first_node(cockpit) -> None:
     async with cockpit() as ui:
         order = wire.StartOrder(PowerOrder(PowerAction.ON), ("node04", "node06"))

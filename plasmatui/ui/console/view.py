@@ -298,7 +298,8 @@ class ConsolesView(View):
             return
         name = self.focused_console_tile.node
         self.zoomed = is_zoomed
-        place = self.node_names().index(name)
+        names = self.node_names()
+        place = names.index(name) if name in names else 0
         self.first_shown_index = place - place % self.tiles_per_page
         self.focused_tile_index = place - self.first_shown_index
         self._assign_nodes_to_tiles()
