@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import asyncio
 import shlex
 
 import pytest
@@ -360,3 +361,16 @@ async def test_an_abandoned_rollback_leaves_no_warning_in_the_next_dialog(cockpi
         await ui.press("escape")
         await command(ui, "drain node05")
         assert (ui.act, "you have not selected" in ui.text()) == ("drain", False)
+
+
+async def test_more_options_keep_the_chosen_ones_while_there_is_no_plan(cockpit):
+    async def plan_forever(*_):
+        await asyncio.Event().wait()
+
+    async with cockpit() as ui:
+        ui.world.engine.plan = plan_forever
+        await command(ui, "update node01 --next-boot")
+        await ui.settle(lambda: ui.act == "update")
+        await ui.press("colon")
+        await ui.settle(lambda: "--settle" in ui.text() and ui.act == "")
+        assert "update node01 --next-boot --settle" in ui.text()

@@ -362,8 +362,8 @@ class ActDialog(OrderDialog):
         if key != COMMAND_LINE_KEY or self._chosen_order_type is None or not (flags := self._flags_with_typed_values()):
             return await super().handle_dialog_key(key)
         words = f"{ORDERS[self._chosen_order_type].words} {fold(self.targets)}"
-        if self._active_command_option is not None and (order := self.selected_order()) is not None:
-            words = command_line(order, fold(self.targets))  # the typed command must not get lost
+        if (order := self.selected_order()) is not None:
+            words = command_line(order, fold(self.targets))  # the chosen options must not get lost
         line = words if self.plan is None else self.plan.cli.removeprefix("plasmatui ")
         if command is None:  # the other flags of a reboot are rare, and would take the next option as their value
             line = f"{line} {flags[0]}"
