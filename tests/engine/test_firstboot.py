@@ -11,6 +11,8 @@ import pytest
 
 from plasmatui.cluster.raft import RaftGroup, RaftGroupMember
 from plasmatui.inventory.loader import load
+from plasmatui.model.node import NodeState
+from plasmatui.model.words import Lifecycle
 from plasmatui.operations.install import bootstrap_or_join
 from plasmatui.operations.install.bootstrap_or_join import (
     cluster_exists_without_node,
@@ -92,6 +94,7 @@ def test_leader_without_a_production_address_is_joined_at_its_provisioning_addre
         ("", RaftGroup("chainfire"), True),
         ("leave-etcd", RaftGroup("chainfire"), True),
         ("leave-chainfire", RaftGroup("chainfire"), False),
+        ("check-join", RaftGroup("chainfire"), False),
         ("leave-chainfire", group("chainfire", "n2", "n3"), False),
     ],
 )
@@ -100,5 +103,32 @@ async def test_node_that_has_left_a_cluster_does_not_start_a_second_one(monkeypa
     monkeypatch.setattr(bootstrap_or_join, "_read_chainfire_groups", AsyncMock(return_value=(found,)))
     work = Mock(node="n1")
     work.history.started_at = lambda id_: float(id_ == left)
+    with contextlib.nullcontext() if may_bootstrap else pytest.raises(NodeFailedError, match="start a new cluster"):
+        assert await bootstrap_or_join.secrets_adapted_for_join(work, Mock()) == {}
+
+
+@pytest.mark.simulated_time
+@pytest.mark.parametrize(
+    ("lifecycle", "is_voter", "nodes", "override", "may_bootstrap"),
+    [
+        (Lifecycle.ACTIVE, True, ("n1",), False, False),
+        (Lifecycle.DRAINED, True, ("n1",), False, False),
+        (Lifecycle.ENROLLED, True, ("n1",), False, True),
+        (Lifecycle.JOINING, True, ("n1",), False, True),
+        (Lifecycle.ACTIVE, False, ("n1",), False, True),
+        (Lifecycle.ACTIVE, True, ("n1", "n2"), False, True),
+        (Lifecycle.ACTIVE, True, ("n1",), True, True),
+    ],
+)
+async def test_silent_voter_that_was_in_service_shows_that_a_cluster_exists(
+    monkeypatch, lifecycle, is_voter, nodes, override, may_bootstrap
+):
+    silent = RaftGroup("chainfire", error_by_node={"n1": "refused", "n2": "timed out"})
+    monkeypatch.setattr(bootstrap_or_join, "_read_config_text", lambda _: '{"bootstrap": true}')
+    monkeypatch.setattr(bootstrap_or_join, "_read_chainfire_groups", AsyncMock(return_value=(silent,)))
+    work = Mock(node="n1", all_nodes=nodes, is_guard_overridden=override)
+    work.history.started_at = lambda _: 0.0
+    work.site.state = lambda node: NodeState(node, lifecycle=lifecycle)
+    work.site.inventory().nodes = {"n1": Mock(voter=True), "n2": Mock(voter=is_voter)}
     with contextlib.nullcontext() if may_bootstrap else pytest.raises(NodeFailedError, match="start a new cluster"):
         assert await bootstrap_or_join.secrets_adapted_for_join(work, Mock()) == {}

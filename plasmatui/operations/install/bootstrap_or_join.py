@@ -13,6 +13,7 @@ from pathlib import Path
 from typing import TYPE_CHECKING
 
 from plasmatui.inventory.inventory import Inventory
+from plasmatui.model.words import INSTALLED
 from plasmatui.operations.runner.errors import NodeFailedError
 from plasmatui.operations.runner.node_work import NodeWork
 from plasmatui.operations.runner.polling import PollLoop
@@ -45,7 +46,8 @@ async def secrets_adapted_for_join(work: NodeWork, secrets: NodeSecrets) -> dict
         return {}
     async for poll in PollLoop(POLL_INTERVAL, ELECTION_TIMEOUT):
         groups = await _read_chainfire_groups(work.site)
-        if not cluster_exists_without_node(groups, work.node) and not _has_left_silent_group(work, groups):
+        is_silent = any(_is_silent_but_exists(work, group) for group in groups)
+        if not cluster_exists_without_node(groups, work.node) and not is_silent:
             return {}
         leader = leader_to_join(groups, work.node)
         if leader:
@@ -93,9 +95,21 @@ def cluster_exists_without_node(groups: tuple[RaftGroup, ...], node: str) -> boo
     return any(group.member_on_node(node) is None for group in others)
 
 
-def _has_left_silent_group(work: NodeWork, groups: tuple[RaftGroup, ...]) -> bool:
-    """Whether no member answers of a group that exists, since this operation has removed the node from it."""
-    return any(not group.is_readable and work.history.started_at(f"leave-{group.name}") for group in groups)
+def _is_silent_but_exists(work: NodeWork, group: RaftGroup) -> bool:
+    """Whether no member of a group answers, although the group is known to exist.
+
+    It exists if this operation has seen its leader or removed the node from it, or if another voter went into service.
+    """
+    if group.is_readable:
+        return False
+    if work.history.started_at("check-join") or work.history.started_at(f"leave-{group.name}"):
+        return True
+    known = work.site.inventory().nodes
+    voters = (
+        node for node in group.error_by_node if node not in work.all_nodes and node in known and known[node].voter
+    )
+    # `--override-quorum` forms a new cluster in place of a lost one.
+    return not work.is_guard_overridden and any(work.site.state(node).lifecycle in INSTALLED for node in voters)
 
 
 def leader_to_join(groups: tuple[RaftGroup, ...], node: str) -> str:
