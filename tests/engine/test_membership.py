@@ -32,9 +32,11 @@ from plasmatui.model.operation import (
 from plasmatui.model.words import OperationState, Power
 from plasmatui.nix.disks.layout import Layout
 from plasmatui.nix.install_configuration import Configuration
+from plasmatui.operations.drain import drain
 from plasmatui.operations.install import prerequisites
 from plasmatui.operations.members.membership_checks import why_not_join
 from plasmatui.operations.runner.interfaces import RaftAbsence
+from plasmatui.operations.runner.node_work import NodeWork
 from plasmatui.operations.runner.runner import Runner
 from plasmatui.operations.runner.site_access import InventoryEdit
 from tests.engine.conftest import until
@@ -239,6 +241,20 @@ async def test_a_machine_that_runs_is_asked_to_shut_down_first(rig: Rig) -> None
     record = await rig.ended(rig.start(DecommissionOrder(), "w1"))
     assert record.nodes[0].state is DONE, record.nodes[0]
     assert [call for call in machine.calls if call.startswith("order")] == ["order soft"]
+
+
+@pytest.mark.parametrize("warning", ["", "not checked: flaredb does not answer"])
+async def test_decommission_keeps_the_warnings_of_its_drain(
+    rig: Rig, monkeypatch: pytest.MonkeyPatch, warning: str
+) -> None:
+    async def take_out_of_service(work: NodeWork) -> None:
+        work.add_to_message(warning)
+
+    monkeypatch.setattr(drain, "take_out_of_service", take_out_of_service)
+    rig.backend.machines["w1"].power_is = Power.ON
+    (node,) = (await rig.ended(rig.start(DecommissionOrder(), "w1"))).nodes
+    assert node.message.startswith(warning or "The disks keep their data.")
+    assert "The disks keep their data. To do by hand: " in node.message
 
 
 async def test_plans_leave_out_what_cannot_be_done(rig: Rig) -> None:

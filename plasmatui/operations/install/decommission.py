@@ -187,8 +187,8 @@ async def decommission(work: NodeWork, order: DecommissionOrder) -> None:
     seen = work.history.last_record("see-leftovers")
     account = erase_summary_of(work)
     chores = f"To do by hand: {seen.message}." if seen is not None and seen.message else ""
-    message = f"{account if order.erase else order.danger()} {chores}".strip()
-    work.update_record(after=account.outcome if order.erase else "retired", message=message, remedy=chores)
+    work.add_to_message(f"{account if order.erase else order.danger()} {chores}".strip())
+    work.update_record(after=account.outcome if order.erase else "retired", remedy=chores)
 
 
 async def _leave_cluster(work: NodeWork) -> None:
