@@ -94,7 +94,7 @@ def matrix(orders, faults, *usual):
     return [pytest.param(*pair, marks=() if pair in usual else pytest.mark.many) for pair in pairs]
 
 
-def assert_ends_as_its_timeline(rig, row, step, seconds, error=""):
+def assert_ends_as_its_timeline(rig, row, step, seconds, error="", advice=""):
     wait = step_of(row, step)
     boot = rig.boot_at_end_of[step]
     finding = boot.error
@@ -105,7 +105,7 @@ def assert_ends_as_its_timeline(rig, row, step, seconds, error=""):
     assert row.error == (error or finding.id)
     assert finding.cause.rstrip(".") in row.message
     if row.position.footprint.rollback is not Rollback.DONE:  # which ends the fault that the remedy is for
-        assert row.remedy == finding.remedy.replace("NODE", NODE)
+        assert row.remedy == f"{finding.remedy.replace('NODE', NODE)} {advice}".strip()
     assert set(row.evidence) & set(finding.evidence)
     assert wait.end - wait.begin < seconds
 
@@ -164,7 +164,8 @@ def test_boot_of_a_recovery_that_stops_ends_it_within_a_minute(step, fault, monk
         # As with --yes. A person would be asked before the downgrade.
         started = rig.operator.ask(StartOrder(plan.order, (NODE,), plan.pace, unattended=True))
         (row,) = rig.operator.ended(started.operation.number, 4000).nodes
-        assert_ends_as_its_timeline(rig, row, step, 60, error="not-recovered")
+        advice = last_good_generation.MANUAL_RECOVERY_ADVICE if step == "wait-installer" else ""
+        assert_ends_as_its_timeline(rig, row, step, 60, error="not-recovered", advice=advice)
 
 
 @pytest.mark.parametrize(
