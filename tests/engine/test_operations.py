@@ -6,6 +6,7 @@ import asyncio
 import itertools
 from collections.abc import AsyncIterator
 from dataclasses import replace
+from unittest.mock import AsyncMock
 
 import msgspec
 import pytest
@@ -16,6 +17,7 @@ from plasmatui.model.bmc import BootDevice, Device
 from plasmatui.model.event import BootDeviceSeen, FindingCleared, FindingRaised, IdentifySeen, OperationTouched, Payload
 from plasmatui.model.operation import (
     BootDeviceOrder,
+    BootOrder,
     IdentifyOrder,
     NodeRecord,
     OperationRecord,
@@ -28,6 +30,7 @@ from plasmatui.model.rows import Rows
 from plasmatui.model.words import OperationState, Power, PowerAction, StepResult
 from plasmatui.operations.power import bootdev, identify
 from plasmatui.operations.power import power as power_module
+from plasmatui.operations.runner.errors import NodeFailedError, NotNeededError
 from plasmatui.operations.runner.runner import EngineStoppingError, Runner, UnknownOperationError, mark_interrupted
 from plasmatui.text import is_clean
 from tests.engine.conftest import until
@@ -416,6 +419,43 @@ async def test_cancel_leaves_waits_and_begins_nothing(rig: Rig) -> None:
     assert rig.machine("n3").calls == []
     assert rig.locks.holders_by_node() == {}
     assert ("ben", "", "cancel operation 7", "begun") in rig.ledger.audited
+
+
+@pytest.mark.parametrize(
+    ("during", "image", "can_clear", "left", "ending"),
+    [
+        ("boot_device", "", True, Device.DISK, "nothing had been changed"),
+        ("set_boot pxe", "", True, Device.NONE, "the unused boot override was cleared"),
+        ("power", "", True, Device.NONE, "the unused boot override was cleared"),
+        ("power", "", False, Device.PXE, "run `plasmatui bootdev none n1`"),
+        ("power", "http://192.0.2.1/a.iso", True, Device.CD, "run `plasmatui bootdev none n1 --eject`"),
+        ("order on", "", True, Device.PXE, "without waiting for its effect"),
+    ],
+)
+async def test_cancelled_boot_clears_or_names_its_unused_override(
+    rig: Rig, during: str, image: str, can_clear: bool, left: Device, ending: str
+) -> None:
+    machine = rig.machine()
+    machine.boot, machine.delay = BootDevice(Device.DISK, persistent=True), 0.001
+
+    class Calls(list):
+        def append(self, name: str) -> None:
+            if name == during:
+                asyncio.get_running_loop().call_soon(rig.runner.cancel, 7, "ben")
+                machine.refuses = None if can_clear else BmcError("rejected", "it refuses")
+
+    machine.calls = Calls()
+    row = node(await rig.run(BootOrder(image=image), "n1"))
+    assert (row.state, machine.boot.device) == (CANCELLED, left), row.message
+    assert row.message.endswith(ending)
+
+
+@pytest.mark.parametrize("error", [NotNeededError("it is healthy again"), NodeFailedError("refused", "no quorum")])
+async def test_boot_whose_power_command_is_not_allowed_keeps_no_override(rig: Rig, monkeypatch, error) -> None:
+    monkeypatch.setattr(rig.site.guard, "admit_node", AsyncMock(side_effect=error))
+    row = node(await rig.run(BootOrder(), "n1"))
+    assert (row.error, results(row)["set-boot"]) == ("refused", StepResult.DONE)
+    assert rig.machine().boot.device is Device.NONE
 
 
 async def test_cancel_during_a_long_stagger_ends_at_once(rig: Rig) -> None:

@@ -3,11 +3,10 @@
 import contextlib
 import time
 from dataclasses import replace
-from unittest.mock import AsyncMock, Mock, call
+from unittest.mock import AsyncMock, Mock
 
 import pytest
 
-from plasmatui.model.bmc import BootDevice, Device
 from plasmatui.model.command import Completed, ProgramTimeoutError
 from plasmatui.model.diagnosis import Boot, Evidence, Installer
 from plasmatui.model.expected import Expected
@@ -20,7 +19,7 @@ from plasmatui.operations.drain.rolling_steps import LeftOutOfServiceError
 from plasmatui.operations.recover import last_good_generation, provider_rescue, recover
 from plasmatui.operations.recover.node_condition import NodeCondition
 from plasmatui.operations.recover.unresponsive_node import MAX_SELF_TEST_SECONDS, Liveness, LivenessReading
-from plasmatui.operations.runner.errors import NodeCancelledError, NodeFailedError, NotNeededError, message_with_remedy
+from plasmatui.operations.runner.errors import NodeCancelledError, NodeFailedError, message_with_remedy
 from plasmatui.operations.update.known_generations import KnownGenerations, SuccessfulBoot
 from tests.support.states import node
 from tests.support.stepwork import StepWork, answer, failure_of, in_turn
@@ -383,14 +382,3 @@ def test_plan_does_not_promise_a_generation_after_the_default_first(monkeypatch,
     site.state().facts.system = SystemFacts(0.0, SystemKind.NIXOS, next="own", profile="own", generation=default)
     note = last_good_generation.describe_planned_attempts("n1", site)
     assert (first in note, "Generation 3 is newer than its default" in note) == (True, is_newer_last)
-
-
-@pytest.mark.parametrize(("done", "calls"), [(("set-boot",), [call(BootDevice(Device.NONE))]), ((), [])])
-async def test_node_that_is_back_before_its_network_boot_keeps_no_boot_override(monkeypatch, done, calls):
-    work = StepWork()
-    work.audit = Mock()
-    work.earlier(*done)
-    answer(monkeypatch, last_good_generation, _select_from_installer=NotNeededError("it is healthy again"))
-    with pytest.raises(NotNeededError):
-        await last_good_generation.boot_last_good(work)
-    assert work.bmc.set_boot_device.call_args_list == calls

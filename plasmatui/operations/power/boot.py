@@ -38,6 +38,7 @@ from plasmatui.operations.power.bootdev import (
     PERSISTENT_OVERRIDE_NOTE,
     REFUSED_IN_POST_NOTE,
     boot_override_steps,
+    clear_unused_override,
     set_and_verify_override,
     with_firmware_mode,
 )
@@ -221,7 +222,6 @@ async def power_up(work: NodeWork, boot_device: BootDevice) -> None:
         await work.wait_until_restart_allowed("power-up")
         await work.recheck_plan()  # a build may have taken hours, and these steps prepare the next boot
     boot_device = _with_node_boot_medium(boot_device, work.node, work.site)
-    own_iso = boot_device.image == iso_url_path(work.node)
     if boot_device.device is not Device.DISK and (
         work.netboot_image or not work.site.inventory().installer_of(work.node)
     ):
@@ -229,6 +229,22 @@ async def power_up(work: NodeWork, boot_device: BootDevice) -> None:
     if is_powered_by_hand(work.node, work.site):
         await work.run_change_step("power-up", lambda: _ask_to_press_power_button(work))
         return
+    times_lent = work.times_lent
+    try:
+        await _power_up_by_bmc(work, boot_device, is_resumed=is_resumed)
+    except (NodeCancelledError, NodeFailedError) as error:
+        if isinstance(error, NodeFailedError) and error.id != "refused":
+            raise
+        note = await clear_unused_override(work, boot_device, was_lent=work.times_lent != times_lent)
+        if isinstance(error, NodeCancelledError):
+            raise NodeCancelledError(f"{error}; {note}".removesuffix("; ")) from None
+        if note:
+            error.message = f"{error.message.removesuffix('.')}; {note}"
+        raise
+
+
+async def _power_up_by_bmc(work: NodeWork, boot_device: BootDevice, *, is_resumed: bool) -> None:
+    own_iso = boot_device.image == iso_url_path(work.node)
 
     async def prepare_boot_device() -> BootDevice:
         if not own_iso:

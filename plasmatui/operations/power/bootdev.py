@@ -2,12 +2,13 @@
 
 from __future__ import annotations
 
+import contextlib
 import time
 from collections.abc import Callable
 
 import msgspec
 
-from plasmatui.bmc.controller import InPostError
+from plasmatui.bmc.controller import BmcError, InPostError
 from plasmatui.model.bmc import BootDevice, Device
 from plasmatui.model.event import BootDeviceSeen, FindingCleared, FindingRaised
 from plasmatui.model.findings import FINDINGS
@@ -18,6 +19,7 @@ from plasmatui.model.words import StepResult
 from plasmatui.operations.kind import implements
 from plasmatui.operations.power import virtual_cd
 from plasmatui.operations.runner.errors import NodeFailedError
+from plasmatui.operations.runner.inserted_iso import find_inserted_iso
 from plasmatui.operations.runner.node_work import NodeWork
 from plasmatui.operations.runner.site_access import SiteAccess
 from plasmatui.operations.runner.timeouts import BMC_CALL_TIMEOUT
@@ -156,6 +158,24 @@ async def set_and_verify_override(
     kind = FINDINGS["override-reverted"]
     work.record_event(FindingRaised(Finding(kind.id, kind.severity, kind.cause, kind.remedy, time.time(), (message,))))
     raise NodeFailedError(kind.id, message, remedy=kind.remedy.replace("NODE", work.node))
+
+
+async def clear_unused_override(work: NodeWork, boot: BootDevice, *, was_lent: bool) -> str:
+    """Clear the override `boot` if no power command has followed it, and return a note for the result, or ""."""
+    set_, power = work.history.last_record("set-boot"), work.history.last_record("power-up")
+    if set_ is None or set_.result is not StepResult.DONE:
+        return ""
+    was_used = power is not None and power.begin >= set_.begin and power.result is not StepResult.FAILED
+    if was_used or find_inserted_iso(work.site, work.node, work.unique_operation_mark):  # the runner ejects that
+        return ""
+    # A borrower may have set its own override, and an iDRAC keeps the choice of its virtual CD elsewhere.
+    if not was_lent and not boot.image:
+        with work.defer_cancel(), contextlib.suppress(BmcError, NodeFailedError):
+            await work.controller().set_boot_device(BootDevice(Device.NONE))
+            work.audit("clear the unused boot override", after="none")
+            return "the unused boot override was cleared"
+    command = f"plasmatui bootdev none {work.node}{' --eject' if boot.image else ''}"
+    return f"its boot override may still be set to {boot.device}. To clear it, run `{command}`"
 
 
 def _firmware_mode_note(chosen: bool | None, seen: BootDevice) -> str:

@@ -16,7 +16,6 @@ from typing import TYPE_CHECKING, Final
 import msgspec
 
 from plasmatui import units
-from plasmatui.bmc.controller import BmcError
 from plasmatui.model.bmc import BootDevice, Device
 from plasmatui.model.boot import OTHER_SYSTEM
 from plasmatui.model.command import CommandError
@@ -364,11 +363,7 @@ async def _boot_next_candidate(work: NodeWork, attempt: BootAttempt) -> BootAtte
 
     Return None if it comes up, or the state for the next attempt if its boot fails.
     """
-    try:
-        choice = await _select_from_installer(work, attempt)
-    except NotNeededError:
-        await _clear_unused_override(work)
-        raise
+    choice = await _select_from_installer(work, attempt)
     await work.run_change_step(
         "boot-good", lambda: _boot_from_disk(work), took_effect=lambda: _has_left_installer(work)
     )
@@ -388,18 +383,6 @@ async def _boot_next_candidate(work: NodeWork, attempt: BootAttempt) -> BootAtte
         work.log(error.message)
         return BootAttempt(failed, attempt.is_allowed)
     return None
-
-
-async def _clear_unused_override(work: NodeWork) -> None:
-    """Clear the boot override of a node that is not restarted after all, or its next boot would use the network."""
-    if not work.history.started_at("set-boot"):
-        return
-    try:
-        await work.controller().set_boot_device(BootDevice(Device.NONE))
-    except BmcError as error:
-        work.log(f"{as_sentence(error.message)} Its next boot may use the network.")
-    else:
-        work.audit("clear the unused boot override", after="none")
 
 
 async def _check_health_and_keep(work: NodeWork, choice: GenerationChoice) -> None:
