@@ -46,7 +46,8 @@ def boot_defaults(monkeypatch):
     return written
 
 
-def test_specialisation_that_has_passed_the_gate_boots_next(boot_defaults):
+@pytest.mark.parametrize("next_boot", [False, True])
+def test_running_specialisation_boots_next(boot_defaults, next_boot):
     with quick_site(nodes=5, on=5, speed=10.0, seed=6) as site:
         site.engine()
         operator = Operator(site)
@@ -56,8 +57,10 @@ def test_specialisation_that_has_passed_the_gate_boots_next(boot_defaults):
         system.current = specialisation_of(system.current)
         release(site, 1, system.booted.kernel)
 
-        record = operator.ended(operator.begin(operator.plan(UpdateOrder(settle=6, soak=1), node)), 4000.0)
+        order = UpdateOrder(settle=6, soak=1, next_boot=next_boot)
+        record = operator.ended(operator.begin(operator.plan(order, node)), 4000.0)
 
         assert record.state is OperationState.DONE, told(record)
         new = system.generations[system.profile].build
-        assert system.current.path == boot_defaults[-1] == specialisation_of(new).path
+        assert boot_defaults[-1] == specialisation_of(new).path
+        assert (system.current.path == boot_defaults[-1]) is not next_boot

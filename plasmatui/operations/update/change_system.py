@@ -477,8 +477,8 @@ async def _write_new_default(work: NodeWork, change: SystemChange, *, live: bool
     good = live and (change.health_before.works or not why_not_working(await read_health_sample(work.node, work.site)))
     await (require_still_on_trial if live else require_no_foreign_change)(work, change)
     await make_boot_default(work, change.new, change.system_to_run)
-    # Else the next boot would leave the specialisation that has passed.
-    if live and change.system_to_run != change.new.system:
+    # Else the next boot would leave the specialisation.
+    if change.system_to_run != change.new.system:
         await activate(work, change.system_to_run, "boot")
     if good:
         cured = change.method.purpose is not ChangePurpose.ROUTINE
