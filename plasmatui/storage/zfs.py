@@ -238,12 +238,16 @@ def _pool_state_with_disk_offline(disk: _Vdev, pool: _Pool) -> ArrayState:
 
 def pool_survives_loss_of(output: str, device: str) -> bool | None:
     """Whether a pool keeps its data without a device such as `sdb1`. None if `zpool status -LP` does not list it."""
-    for group in _parse_vdevs(output):
+    lost = f"/dev/{device}"
+    for group in reversed(_parse_vdevs(output)):  # inner groups first
         # A spare has no counters, and holds no data.
-        if not any(each.name == f"/dev/{device}" and each.errors for each in group.children):
+        if not any(each.name == lost and each.errors for each in group.children):
             continue
-        others = [each for each in group.children if each.name != f"/dev/{device}"]
+        others = [each for each in group.children if each.name != lost]
         complete = sum(each.state == "ONLINE" and not each.needs_resilver for each in others)
+        if group.name.startswith(("replacing-", "spare-")) and not complete:
+            lost = group.name
+            continue
         if group.name.startswith(("mirror-", "replacing-", "spare-")):
             return complete > 0
         parity = re.match(r"(?:raidz|draid)(\d)", group.name)

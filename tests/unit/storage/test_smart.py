@@ -147,6 +147,21 @@ def test_disk_that_is_still_being_resilvered_is_no_copy(remark, survives):
     assert [pool_survives_loss_of(status, f"sd{letter}1") for letter in "acbd"] == [survives, survives, True, True]
 
 
+@pytest.mark.parametrize("group", ["replacing-0", "spare-0"])
+@pytest.mark.parametrize(("partner", "survives"), [("ONLINE", True), ("FAULTED", False)])
+def test_mirror_covers_a_disk_while_it_is_replaced(group, partner, survives):
+    status = (
+        "\ttank             ONLINE  0 0 0\n"
+        "\t  mirror-0       ONLINE  0 0 0\n"
+        f"\t    {group}      ONLINE  0 0 0\n"
+        "\t      /dev/sda1  ONLINE  0 0 0\n"
+        "\t      /dev/sdc1  ONLINE  0 0 0  (resilvering)\n"
+        f"\t    /dev/sdb1    {partner}  0 0 0\n"
+    )
+    assert pool_survives_loss_of(status, "sda1") is survives
+    assert pool_survives_loss_of(status.replace("(resilvering)", ""), "sda1")
+
+
 def test_what_a_disk_holds():
     crypt = {"name": "md0", "children": [{"name": "crypted", "mountpoint": "/"}]}
     parts = [
