@@ -30,7 +30,7 @@ _MIRROR_COVERAGE_TEXT: Final = {
     False: "no mirror covers it",
     None: "it is unknown whether a mirror covers it",
 }
-_BTRFS_DATA_PROFILE_RE: Final = re.compile(r"^Data(?:\+Metadata)?, (\w+):", re.MULTILINE)
+_BTRFS_PROFILE_RE: Final = re.compile(r"^(?:Data|Metadata|Data\+Metadata), (\w+):", re.MULTILINE)
 
 
 class _LsblkDevice(msgspec.Struct, frozen=True):
@@ -171,7 +171,7 @@ def _btrfs_argv(mount: str) -> tuple[str, ...]:
 
 
 def _btrfs_survives_disk_loss(output: str) -> bool | None:
-    profiles = _BTRFS_DATA_PROFILE_RE.findall(output)
+    profiles = _BTRFS_PROFILE_RE.findall(output)
     if not profiles:
         return None
     is_redundant = all(profile.startswith(("RAID1", "RAID5", "RAID6")) for profile in profiles)

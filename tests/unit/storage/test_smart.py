@@ -162,6 +162,15 @@ def test_mirror_covers_a_disk_while_it_is_replaced(group, partner, survives):
     assert pool_survives_loss_of(status.replace("(resilvering)", ""), "sda1")
 
 
+@pytest.mark.parametrize(("metadata", "cover"), [("RAID1", "a mirror"), ("DUP", "no mirror"), ("single", "no mirror")])
+def test_btrfs_is_covered_only_if_its_metadata_is_mirrored_too(metadata, cover):
+    listed = [{"name": "sda", "fstype": "btrfs", "uuid": "u", "mountpoint": "/srv"}]
+    usage = f"Data, RAID1: total=1GiB\nMetadata, {metadata}: total=1GiB\nGlobalReserve, single: total=5MiB\n"
+    disks = msgspec.convert(listed, tuple[disk_contents._LsblkDevice, ...])
+    contents = disk_contents.StorageLayout(disks, "", "", {"/srv": usage}).contents_of(DiskHealth("sda"))
+    assert contents.description == f"it holds /srv ({cover} covers it)"
+
+
 def test_what_a_disk_holds():
     crypt = {"name": "md0", "children": [{"name": "crypted", "mountpoint": "/"}]}
     parts = [
