@@ -626,6 +626,34 @@ async def test_cancel_during_a_wait_for_the_journal_is_no_failure(world: World, 
     assert (rig.node().state, rig.node().error, world.done) == (OperationState.CANCELLED, "cancelled", {})
 
 
+@pytest.mark.parametrize(
+    ("is_in_step", "error", "message"),
+    [
+        (False, "cancelled", "cancelled by ben; nothing had been changed"),
+        (True, "uncertain", 'the engine was stopped during "reboot"'),
+    ],
+)
+async def test_cancel_between_steps_is_no_engine_stop(
+    rig: Rig, monkeypatch: pytest.MonkeyPatch, is_in_step: bool, error: str, message: str
+) -> None:
+    is_waiting = asyncio.Event()
+
+    async def wait() -> None:
+        is_waiting.set()
+        await asyncio.Event().wait()
+
+    async def act(work: NodeWork, order: RollbackOrder) -> None:
+        await (work.run_change_step("reboot", wait) if is_in_step else wait())
+
+    kind = OperationKind(act, rig.world.steps, lambda _: 3, needs_bmc=False, is_resumable=False)
+    monkeypatch.setitem(kind_registry.KINDS_BY_ORDER_TYPE, RollbackOrder, kind)
+    rig.runner.start(ORDER, ("n1",), "anna")
+    await until(is_waiting.is_set)
+    rig.runner.cancel(1, "ben")
+    await (rig.runner.close(0.05) if is_in_step else rig.ended())
+    assert (rig.node().error, rig.node().message) == (error, message)
+
+
 async def test_a_person_may_take_longer_than_the_step(rig: Rig, monkeypatch: pytest.MonkeyPatch) -> None:
     """The step's limit is for what it does; it goes on counting after the answer."""
     steps = (Step("check", "check", "check", 0.05),)

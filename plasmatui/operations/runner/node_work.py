@@ -579,11 +579,16 @@ class NodeWork:
         except NodeCancelledError as error:
             self.update_record(state=OperationState.CANCELLED, error="cancelled", message=str(error))
         except asyncio.CancelledError:
-            if not self._suspended:
+            if self._suspended:
+                raise
+            is_uncertain = bool(self.record.steps) and self.record.steps[-1].result is StepResult.UNCERTAIN
+            if is_uncertain or not self._is_cancel_in_effect():
                 self._end_as_failed(
                     error="uncertain", message=f"the engine was stopped during {self._describe_last_step()}"
                 )
-            raise
+                raise
+            self._uncancel()  # the cancel has interrupted a wait between two steps
+            self.update_record(state=OperationState.CANCELLED, error="cancelled", message=self._cancel_message())
         except Exception as error:
             self._end_as_failed(
                 error="internal",
