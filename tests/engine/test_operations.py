@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import asyncio
 import itertools
+import time
 from collections.abc import AsyncIterator
 from dataclasses import replace
 from unittest.mock import AsyncMock
@@ -390,6 +391,16 @@ async def test_two_operations_never_share_a_node(rig: Rig) -> None:
     await until(lambda: not rig.runner.running_numbers)
     assert rig.ledger.records[first.number].state is DONE
     assert "n1 has booted since the command was run" in node(rig.ledger.records[8]).message
+    assert (await rig.run(power(PowerAction.OFF), "n1")).state is DONE
+
+
+async def test_a_boot_from_before_the_clock_was_set_back_makes_no_command_obsolete(
+    rig: Rig, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    real_time = time.time
+    with monkeypatch.context() as patched:
+        patched.setattr(time, "time", lambda: real_time() + 3600)
+        await rig.run(power(PowerAction.ON), "n1")
     assert (await rig.run(power(PowerAction.OFF), "n1")).state is DONE
 
 

@@ -14,6 +14,7 @@ import msgspec
 
 from plasmatui.bmc.controller import BmcError
 from plasmatui.model.event import OperationTouched
+from plasmatui.model.evidence import unless_future
 from plasmatui.model.operation import (
     Basis,
     NodeRecord,
@@ -456,7 +457,7 @@ class OperationRun:
         """
         if not isinstance(self._order, PowerOrder) or self._order.action is PowerAction.ON:
             return False
-        if self._lending.last_boot(node)[0] > self.header.begin:
+        if unless_future(self._lending.last_boot(node)[0], time.time()) > self.header.begin:
             return True
         marks = (
             zip(self._queued_nodes[node].boot_when_queued, self._boot_number_and_id(node), strict=True)
