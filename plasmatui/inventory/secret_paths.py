@@ -82,6 +82,8 @@ def secret_paths(inventory: Inventory) -> list[Path]:
     paths += [private / name for name in ("id_ed25519", "passwords", "environment", "secrets")]
     paths.append(console_password_file(inventory.path))
     paths += private.glob(ROTATED_KEYS)
+    if inventory.install.directory:
+        paths += {Path(inventory.install.directory.replace("{node}", name)) for name in inventory.nodes}
     # Inside a flake, a folder of this name may as well hold the user's modules and scripts.
     flake, backups = inventory.flake_directory, site / "backups"
     is_in_flake = flake is not None and backups.is_relative_to(flake)

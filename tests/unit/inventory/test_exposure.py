@@ -81,3 +81,12 @@ def test_without_an_answer_of_git_a_secret_in_the_repository_may_be_tracked(tmp_
     assert not is_refused(inventory(tmp_path, ""))
     with pytest.raises(ValueError, match=r"git cannot tell .*/secret\. "):
         configuration_location(inventory(tmp_path, "ssh: {key: secret}"), "n1")
+
+
+@pytest.mark.parametrize(
+    ("content", "refused"), [("-----BEGIN OPENSSH PRIVATE KEY-----\n", True), ("Welcome\n", False)], ids=["key", "motd"]
+)
+def test_a_private_key_in_install_files_is_found(tmp_path, content, refused):
+    (tmp_path / "extra/n1/etc").mkdir(parents=True)
+    (tmp_path / "extra/n1/etc/secret").write_text(content)
+    assert is_refused(inventory(tmp_path, "install: {files: 'extra/{node}'}")) == refused
