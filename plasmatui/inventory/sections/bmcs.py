@@ -107,8 +107,6 @@ class GroupDefaults:
             named = Section(section.at(kind), section.path(kind), section.problems)
             for name, (_, value) in named.entries.items():
                 self._section_by_group[kind, name] = Section(value, named.path(name), section.problems, DEFAULT_KEYS)
-                # Read once to report errors, even if no node belongs to the group.
-                read_bmc_settings(self._section_by_group[kind, name], BmcDefaults(), directory)
 
     def apply(self, base: BmcDefaults, profile: str, rack: str, tags: tuple[str, ...]) -> BmcDefaults:
         """Return the defaults of a node. If several of its tags have defaults, the last one wins."""
@@ -129,10 +127,11 @@ class GroupDefaults:
         """Return the place of a group's password in the file."""
         return self._password_node_by_id.get(id(password))
 
-    def warn_unused(self) -> None:
-        """Warn about groups without a node: their names are probably misspelt."""
+    def warn_unused(self, base: BmcDefaults | None = None) -> None:
+        """Warn about groups without a node: their names are probably misspelt. Report their errors, too."""
         for kind, name in self._section_by_group.keys() - self._used_groups:
             section = self._section_by_group[kind, name]
+            read_bmc_settings(section, base or BmcDefaults(), self._directory)
             if section.node is not None:
                 self._problems.warning(
                     section.node, f"{section.label}: found the {kind[:-1]} {shown(name)}, which no node has"

@@ -135,7 +135,7 @@ class NodeReader:
                 self._check_range(key_text, names, entry, key)
                 self._read_entry(names, entry, key)
         if self.groups is not None:
-            self.groups.warn_unused()
+            self.groups.warn_unused(self.defaults)
 
     def _check_range(self, key_text: str, names: list[str], entry: Section, key: Node) -> None:
         """Report ranges whose values would silently go to other nodes than intended."""

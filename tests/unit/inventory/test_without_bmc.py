@@ -66,3 +66,12 @@ def test_relative_ssh_files_lie_beside_the_inventory(tmp_path):
     inventory = read(tmp_path, f"{text}nodes: {{a: {{ssh: {{key: a.key}}}}, b: {{ssh: {{key: ~/b.key}}}}}}\n")
     assert (inventory.ssh.key, inventory.ssh.known_hosts) == (f"{tmp_path}/keys/all", f"{tmp_path}/hosts")
     assert [entry.key for entry in inventory.ssh_entries.values()] == [f"{tmp_path}/a.key", "~/b.key"]
+
+
+def test_a_group_changes_single_power_programs_and_inherits_the_others(tmp_path):
+    groups = "  tags: {a: {power: {on: [start, '{node}']}}, unused: {power: {soft: [halt]}}}\n"
+    nodes = "nodes: {a: {tags: [a], mac: 52-54-00-00-00-0A, provisioning_ip: 192.0.2.1}}\n"
+    power = read(tmp_path, WAKE + groups + nodes).power["a"]
+    assert (power.on, power.status) == (("start", "a"), ("ping", "192.0.2.1"))
+    with pytest.raises(InventoryError, match=r"(?s)a.power: found no status and no off.*unused.power: found no status"):
+        read(tmp_path, WAKE.partition("  power:")[0] + groups + nodes)
