@@ -131,7 +131,12 @@ class _BmcLogin:
 
 @dataclass(frozen=True)
 class BmcEntry(BmcOptions, _BmcLogin):
-    """How to reach a node's BMC, with defaults applied. `port` None is the driver's default (IPMI 623, Redfish 443)."""
+    """How to reach a node's BMC, with defaults applied. `port` None is the driver's default (IPMI 623, Redfish 443).
+
+    `shares_ipmi`: IPMI at its address and port would reach another node of the inventory just as well.
+    """
+
+    shares_ipmi: bool = field(default=False, kw_only=True)
 
 
 @dataclass(frozen=True)

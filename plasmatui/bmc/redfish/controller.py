@@ -25,6 +25,7 @@ from plasmatui.bmc.redfish.shared_sessions import SharedSessions
 from plasmatui.bmc.redfish.tasks import wait_for_task
 from plasmatui.bmc.redfish.tls import TlsContexts
 from plasmatui.bmc.retries import attempt_timeout, relogin_delay
+from plasmatui.inventory.catalogue import DEFAULT_BMC_PORTS
 from plasmatui.model.bios import Bios
 from plasmatui.model.bmc import BootDevice, Device, FruField, SelEntry, SensorReading
 from plasmatui.model.facts import Identity
@@ -413,6 +414,9 @@ class RedfishController:
             raise self._console_login_error
         self._console_login_error = None
         port = await self._run_exclusive("console", lambda: self._call_with_system(read.read_ipmi_port))
+        if self.target.shares_ipmi and port in (None, DEFAULT_BMC_PORTS["ipmi"]):
+            why = "other nodes have the same address, so the console over IPMI may be another machine's"
+            raise BmcError("unsupported", f"{self.message_prefix}: {why}. Set `console` for each of them")
         if self._make_ipmi is None:
             raise BmcError(
                 "unsupported", f"{self.message_prefix}: Redfish carries no console, and IPMI is not available here"

@@ -261,6 +261,10 @@ def _settings_from_url(
 def without_shared_fallbacks(bmcs: dict[str, BmcEntry]) -> dict[str, BmcEntry]:
     """Drop second drivers that could switch another machine: at another node's endpoint, or past the jump host."""
     counts = Counter(_endpoint(bmc, driver) for bmc in bmcs.values() for driver in DRIVERS)
+    bmcs = {
+        name: replace(bmc, shares_ipmi=True) if counts[_endpoint(bmc, "ipmi")] > 1 else bmc
+        for name, bmc in bmcs.items()
+    }
     return {
         name: replace(bmc, fallback="")
         if bmc.fallback and (counts[_endpoint(bmc, bmc.fallback)] > 1 or (bmc.jump and bmc.fallback == "ipmi"))

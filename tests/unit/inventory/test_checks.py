@@ -190,6 +190,8 @@ def test_a_second_driver_never_reaches_another_node(
     inventory = report(tmp_path, f"bmc_defaults: {{driver: {driver}}}\n{nodes}").inventory
     assert inventory is not None
     assert [bmc.fallback for bmc in inventory.bmcs.values()] == fallbacks
+    if driver == "auto" and not inventory.bmcs["a"].jump:
+        assert inventory.bmcs["a"].shares_ipmi is (fallbacks[0] == "")
 
 
 def test_one_bmc_under_two_drivers_is_a_warning(tmp_path: Path) -> None:

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import contextlib
 import gzip
 import json
 import math
@@ -424,6 +425,15 @@ async def test_a_console_is_opened_over_ipmi_at_the_named_port(stub: Stub, make:
         True,
         False,
     )
+
+
+@pytest.mark.parametrize(("is_shared", "port", "opens"), [(True, 623, False), (True, 9623, True), (False, 623, True)])
+async def test_nodes_that_share_a_bmc_do_not_share_one_machines_console(stub, make, is_shared, port, opens):
+    stub.system["SerialConsole"] = {"IPMI": {"ServiceEnabled": True, "Port": port}}
+    factory = Factory()
+    with contextlib.nullcontext() if opens else pytest.raises(BmcError, match="may be another machine's"):
+        await make(ipmi=factory, shares_ipmi=is_shared).open_console(print, print, takeover=False)
+    assert bool(factory.made) is opens
 
 
 async def test_closing_the_controller_closes_the_ipmi_session(stub: Stub, make: Make) -> None:
