@@ -101,6 +101,16 @@ def test_a_job_that_outlasts_the_timeout_is_named_and_not_killed(operator, slurm
     assert (slurm.rebooted(BUSY), slurm.drained) == (False, set())
 
 
+def test_a_cancelled_drain_keeps_the_cordon_of_an_earlier_failure(operator, slurm):
+    operator.run(RebootOrder(run="exit 1"), IDLE)
+    slurm.jobs.add(IDLE)
+    number = operator.start(REBOOT, IDLE)
+    waits(operator, number, "1 job left", IDLE)
+    operator.ask(wire.CancelOperation(number))
+    operator.ended(number)
+    assert (slurm.drained, operator.states()[IDLE].flags) == ({IDLE}, ("cordoned",))
+
+
 def test_the_guard_refuses_a_busy_node_when_its_turn_has_come(operator, slurm):
     record = operator.run(RebootOrder(soak=1, drain=False), BUSY, IDLE)
     assert f"{BUSY} is running job 7" in node_of(record, BUSY).message

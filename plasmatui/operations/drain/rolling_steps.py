@@ -337,9 +337,11 @@ async def take_out_for_maintenance(
             work.log("It stays out of service, because its services must not start without their storage.")
             raise
         try:
-            with work.defer_cancel():
-                await return_to_service(work)
-            if not work.committed and not resumed:
+            is_unchanged = not work.committed and not resumed
+            if not (is_unchanged and CORDONED_FLAG in found.flags):  # an earlier failure's cordon must stay
+                with work.defer_cancel():
+                    await return_to_service(work)
+            if is_unchanged:
                 work.record_event(
                     LifecycleChanged(
                         found.lifecycle, tuple(each for each in (CORDONED_FLAG, DRAINED_FLAG) if each in found.flags)
