@@ -111,6 +111,13 @@ def test_a_cancelled_drain_keeps_the_cordon_of_an_earlier_failure(operator, slur
     assert (slurm.drained, operator.states()[IDLE].flags) == ({IDLE}, ("cordoned",))
 
 
+@pytest.mark.parametrize(("drain", "command"), [(True, ""), (False, ""), (False, "exit 1")])
+def test_only_a_reboot_that_drains_ends_the_cordon_of_an_earlier_failure(operator, slurm, drain, command):
+    operator.run(RebootOrder(run="exit 1"), IDLE)
+    operator.run(RebootOrder(soak=1, drain=drain, run=command), IDLE)
+    assert (slurm.drained, operator.states()[IDLE].flags) == ((set(), ()) if drain else ({IDLE}, ("cordoned",)))
+
+
 def test_the_guard_refuses_a_busy_node_when_its_turn_has_come(operator, slurm):
     record = operator.run(RebootOrder(soak=1, drain=False), BUSY, IDLE)
     assert f"{BUSY} is running job 7" in node_of(record, BUSY).message

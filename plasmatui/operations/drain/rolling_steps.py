@@ -314,7 +314,8 @@ async def take_out_for_maintenance(
     """
     found, drained = work.site.state(work.node), was_drained_by_user(work.node, work.site)
     resumed, served = bool(work.history.unreached_steps()), times_entered_service(work.node, work.site.memory)
-    flags = (CORDONED_FLAG, DRAINED_FLAG) if drained else (CORDONED_FLAG,) if order.drain else ()
+    is_cordoned = order.drain or CORDONED_FLAG in found.flags
+    flags = (CORDONED_FLAG, DRAINED_FLAG) if drained else (CORDONED_FLAG,) if is_cordoned else ()
     work.record_event(
         LifecycleChanged(lifecycle, (CORDONED_FLAG, DRAINING_FLAG) if _was_draining(work.node, work.site) else flags)
     )
@@ -340,7 +341,7 @@ async def take_out_for_maintenance(
             is_unchanged = not work.committed and not resumed
             if not (is_unchanged and CORDONED_FLAG in found.flags):  # an earlier failure's cordon must stay
                 with work.defer_cancel():
-                    await return_to_service(work)
+                    await return_to_service(work, order)
             if is_unchanged:
                 work.record_event(
                     LifecycleChanged(
@@ -357,7 +358,7 @@ async def take_out_for_maintenance(
             text = f"{failure.message.rstrip('.')}. Its return to service failed too: {second}"
             raise NodeFailedError(failure.id, text, failure.evidence, failure.remedy) from error
         raise
-    await return_to_service(work)
+    await return_to_service(work, order)
 
 
 async def _ask_to_skip_drain(work: NodeWork, error: NodeFailedError) -> bool:
@@ -387,7 +388,7 @@ async def leave_service(work: NodeWork, order: MaintenanceOptions) -> None:
         await work.run_change_step(f"move-leader-{name}", partial(transfer_etcd_leadership, work, name))
 
 
-async def return_to_service(work: NodeWork) -> None:
+async def return_to_service(work: NodeWork, order: MaintenanceOptions) -> None:
     """Put the node back into service, unless it was drained or draining before the operation.
 
     This runs `return_to_service_steps`.
@@ -401,6 +402,10 @@ async def return_to_service(work: NodeWork) -> None:
         return
     if _was_draining(work.node, work.site):
         work.record_event(LifecycleChanged(Lifecycle.DRAINING, (CORDONED_FLAG,)))
+        return
+    if not order.drain and CORDONED_FLAG in work.site.state(work.node).flags and uncordon_steps(work.node, work.site):
+        work.add_to_message(f"it stays cordoned until you run `plasmatui undrain {work.node}`")
+        work.record_event(LifecycleChanged(Lifecycle.ACTIVE, (CORDONED_FLAG,)))
         return
     await uncordon_workloads(work)
     work.record_event(LifecycleChanged(Lifecycle.ACTIVE))
