@@ -12,7 +12,15 @@ from plasmatui.model.command import CommandError
 from plasmatui.model.consequences import Reboot
 from plasmatui.model.facts import SystemFacts, SystemKind
 from plasmatui.model.node import NodeState
-from plasmatui.model.operation import NodePlan, PowerOrder, RebootOrder, RecoverOrder, UndrainOrder, UpdateOrder
+from plasmatui.model.operation import (
+    DrainOrder,
+    NodePlan,
+    PowerOrder,
+    RebootOrder,
+    RecoverOrder,
+    UndrainOrder,
+    UpdateOrder,
+)
 from plasmatui.model.words import OperationState, PowerAction
 from plasmatui.operations.drain import rolling_steps
 from plasmatui.operations.reboot import reboot_need, rolling_reboot
@@ -280,6 +288,18 @@ def test_command_runs_once_although_the_engine_is_killed(rack, step):
     record = operator.ended(number)
     assert record.state is DONE, told(record)
     assert (rebooted(rack), runs(rack, "node04"), runs(rack, "node05")) == (["node04", "node05"], 1, 1)
+
+
+def test_services_that_were_stopped_again_do_not_fail_a_drained_node_after_an_engine_restart(rack):
+    operator = Operator(rack)
+    assert operator.run(DrainOrder(), "node04").state is DONE
+    number = operator.start(order(), "node04")
+    while sum(step.id.startswith("stop-") for step in operator.record(number).nodes[0].steps) < 2:
+        time.sleep(0.001)
+    rack.stop_engine(signal.SIGKILL)
+    rack.engine()
+    record = operator.ended(number)
+    assert record.state is DONE, told(record)
 
 
 def test_start_whose_answer_is_lost_is_repeated_and_the_command_is_not(rack, monkeypatch):
