@@ -263,6 +263,22 @@ async def read_unit(host: Host, name: str, timeout: float) -> Unit:
     return (await read_units(host, (name,), timeout)).get_or_inactive(name)
 
 
+async def read_dependent_units(host: Host, name: str, timeout: float) -> set[str]:
+    """Return the running units that `systemctl stop` stops together with the unit `name`. Raises `CommandError`.
+
+    Jobs that are under way and targets are omitted: starting them would repeat a job, or start all that a target wants.
+    """
+    show = ("systemctl", "show", "--value", "--property=RequiredBy,RequisiteOf,BoundBy,ConsistsOf,PropagatesStopTo")
+    found, new = set[str](), {name}
+    while new:
+        ran = await host.run((*show, "--", *sorted(new)), timeout=timeout, check=True)
+        new = set(shlex.split(ran.out.decode(errors="replace"))) - found  # names with a backslash are quoted
+        found |= new
+    loaded = (await read_units(host, sorted(found), timeout)).loaded if found else {}
+    running = {each for each, unit in loaded.items() if unit.is_up or unit.waits_to_restart}
+    return {each for each in found & running if not each.endswith(".target")}
+
+
 def units_from_result(done: Completed | None) -> UnitsSnapshot | None:
     """Parse the result of `units_argv`. Return None if there is no result, or if it lacks the list of failed units."""
     if done is None or not _split_sections(done.out)[1].strip().startswith(b"["):

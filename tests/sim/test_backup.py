@@ -23,6 +23,7 @@ from plasmatui.model import wire
 from plasmatui.model.operation import BackupOrder, OperationRecord, Pace, RecoverClusterOrder, RestoreOrder
 from plasmatui.model.words import OperationState, StepResult
 from plasmatui.operations.backup import restore
+from plasmatui.sim.host.commands import systemd
 from tests.support.operator import Operator, node_of, step_of, three_facts, told
 from tests.support.quicksite import quick_site
 from tests.support.site import Site
@@ -314,6 +315,63 @@ def test_an_engine_killed_in_the_second_service_of_a_restore_tells_what_is_true(
     assert active(rack, "node03", "flaredb")
     assert not [name for name in names(rack, "node03") if "restoring" in name or "failed" in name]
     assert all(group.losses == [] for group in rack.rack.rack.cluster.groups.values())
+
+
+@pytest.fixture
+def dependents(rack, monkeypatch):
+    """The units of node03. web requires api, which requires Chainfire, as do off, which is stopped, and a target."""
+    units, properties = rack.rack.rack.nodes["node03"].machine.host.units, systemd._properties
+    required_by = {"chainfire.service": "api.service off.service all.target", "api.service": "web.service"}
+    names = " ".join(required_by.values()).split()
+
+    def propagate_stop(name, is_active):  # systemd.unit(5), Requires=: a stop propagates, and a start does not
+        for each in () if is_active else required_by.get(name, "").split():
+            units.stop(each)
+
+    def with_required_by(unit, name):
+        return properties(unit, name) | {"RequiredBy": required_by.get(unit.name, "") if unit else ""}
+
+    def set_up():
+        for name in names:
+            units.define(name)
+            if name != "off.service":
+                units.start(name)
+        units.on_change(propagate_stop)
+
+    monkeypatch.setattr(systemd, "_properties", with_required_by)
+    rack.do(in_rack(set_up))
+    yield units
+    required_by.clear()
+    rack.do(in_rack(lambda: [units.remove(name) for name in names]))
+
+
+async def in_rack(action):
+    action()
+
+
+@pytest.mark.parametrize("case", ["backup", "engine killed", "restore", "rollback"])
+def test_units_that_stop_with_a_service_start_with_it(rack, operator, backup, dependents, tmp_path, case) -> None:
+    order = BackupOrder(str(tmp_path), ("chainfire",))
+    if case in ("restore", "rollback"):
+        order = RestoreOrder(str(shutil.copytree(backup, tmp_path / "copy")), ("chainfire",))
+    if case == "rollback":
+        changed_state(tmp_path / "copy", "node03", b"{]")
+    number = operator.start(order, "node03", pace=SLOW if case == "engine killed" else Pace())
+    if case == "engine killed":
+        operator.wait(number, "the copy", begun("stream-chainfire"))
+        rack.stop_engine(signal.SIGKILL)
+        rack.engine()
+    record = operator.ended(number)
+    assert record.state is (FAILED if case == "rollback" else DONE), told(record)
+    assert [name for name in ("api", "web", "off", "all.target") if dependents.is_active(name)] == ["api", "web"]
+
+
+def test_the_result_names_a_unit_that_does_not_start_with_its_service(operator, backup, dependents) -> None:
+    failing = ["web.service"]
+    dependents.on_change(lambda name, is_active: is_active and name in failing and dependents.fail(failing.pop()))
+    part = node_of(operator.run(RestoreOrder(str(backup), ("chainfire",)), "node03"), "node03")
+    assert part.state is DONE
+    assert "Job for web.service failed" in part.message
 
 
 def test_a_cancelled_backup_starts_the_service_and_is_partial(rack: Site, operator: Operator, tmp_path: Path) -> None:

@@ -72,7 +72,7 @@ async def recover_cluster(work: NodeWork, order: RecoverClusterOrder) -> None:
     for item in items:
         work.skip_step(f"put-back-{item.part.service}", "it is healthy")
     with work.defer_cancel():
-        work.update_record(message=await old_data_cleanup_hint(work, items))
+        work.add_to_message(await old_data_cleanup_hint(work, items))
 
 
 async def _prepare_for_joint_start(work: NodeWork, order: RecoverClusterOrder, items: tuple[RestoreItem, ...]) -> None:

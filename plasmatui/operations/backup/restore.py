@@ -90,7 +90,7 @@ async def restore(work: NodeWork, order: RestoreOrder) -> None:
     for item in items:
         await _restore_service(work, order.backup, item)
     with work.defer_cancel():
-        work.update_record(message=await old_data_cleanup_hint(work, items))
+        work.add_to_message(await old_data_cleanup_hint(work, items))
 
 
 async def old_data_cleanup_hint(work: NodeWork, items: tuple[RestoreItem, ...]) -> str:
@@ -431,6 +431,7 @@ async def roll_back_data(work: NodeWork, item: RestoreItem, *, wait_for_health: 
                 timeout=temporary_service_stop.START_TIMEOUT,
                 check=True,
             )
+            await temporary_service_stop.start_dependents(work, service)
             if wait_for_health:
                 await temporary_service_stop.wait_for_healthy_service(work, service)
 
