@@ -167,7 +167,7 @@ async def _back_up_service(
 ) -> None:
     """Copy the data of one service. A service that was running is always started again."""
     name = service.name
-    active = data.active or await temporary_service_stop.is_running_now(work, service)
+    active = await temporary_service_stop.is_running_now(work, service)
     quiesce = active and not order.live
     quiesced = not (active and order.live) and service.unit != NO_UNIT
     raft = await work.run_cached_read_step(

@@ -15,6 +15,7 @@ from plasmatui.model.command import Completed
 from plasmatui.model.operation import BackupOrder, NodePlan, RecoverClusterOrder, RestoreOrder
 from plasmatui.operations.backup import backup, backup_plan, node_data, recover_cluster_plan, restore, restore_plan
 from plasmatui.remote.host import MAX_OUTPUT_BYTES
+from plasmatui.remote.units import Unit
 from tests.support.stepwork import StepWork, answer, failure_of
 
 PART = BackupPart("app", "/srv/app", "", "app.tar.gz", 1, "0" * 64, 1, True, "", "")
@@ -43,6 +44,18 @@ async def test_service_without_a_unit_is_not_backed_up_as_stopped(monkeypatch, u
     answer(monkeypatch, backup_plan, services_to_back_up=(service,), read_data_to_back_up=found, plan_steps=())
     plan = await backup_plan._complete_plan(BackupOrder(), NodePlan("n1"), Mock(), {})
     assert ("crash-consistent" if unit == NO_UNIT else "is not running") in plan.notes[-1]
+
+
+@pytest.mark.parametrize("still_runs", [False, True])
+async def test_backup_does_not_start_a_service_that_was_stopped_since_the_check(monkeypatch, still_runs):
+    data, work = node_data.ServiceData("app", "/srv/app", 1, active=True), StepWork()
+    answer(monkeypatch, backup.temporary_service_stop, is_running_now=still_runs, read_dependent_units=set())
+    answer(monkeypatch, backup.temporary_service_stop, system_host=AsyncMock(), read_unit=Unit("inactive"))
+    answer(monkeypatch, backup.temporary_service_stop, copy_while_majority_holds=None, start_service=None)
+    answer(monkeypatch, backup, _read_raft_state=None, _check_free_space=None)
+    monkeypatch.setattr(backup._ArchiveStream, "_write_archive", AsyncMock())
+    await backup._back_up_service(work, BackupOrder(), Mock(codec="gzip"), data, Service("app", 80), Path())
+    assert backup.temporary_service_stop.start_service.called is still_runs
 
 
 @pytest.mark.parametrize(("target", "found"), [("/config", "/config"), ("/srv/config", "/srv/config"), ("/", "")])
