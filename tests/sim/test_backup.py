@@ -374,6 +374,18 @@ def test_the_result_names_a_unit_that_does_not_start_with_its_service(operator, 
     assert "Job for web.service failed" in part.message
 
 
+def test_a_service_that_is_started_while_the_engine_is_down_is_not_copied_as_stopped(rack, operator, tmp_path) -> None:
+    number = operator.start(BackupOrder(str(tmp_path)), "node03", pace=SLOW)
+    operator.wait(number, "the copy", begun("stream-chainfire"))
+    rack.stop_engine(signal.SIGKILL)
+    rack.do(in_rack(lambda: rack.rack.rack.nodes["node03"].machine.host.units.start("chainfire")))
+    rack.engine()
+    message = node_of(operator.ended(number), "node03").message
+    chainfire, flaredb, _ = json.loads((only(tmp_path) / "node03" / "manifest.json").read_text())["parts"]
+    assert (chainfire["quiesced"], flaredb["quiesced"]) == (False, True)
+    assert "only crash-consistent" in message
+
+
 def test_a_cancelled_backup_starts_the_service_and_is_partial(rack: Site, operator: Operator, tmp_path: Path) -> None:
     number = operator.start(BackupOrder(str(tmp_path)), "node03", pace=SLOW)
     operator.wait(number, "the copy", begun("stream-chainfire"))

@@ -42,7 +42,13 @@ from plasmatui.operations.backup.backup_plan import (
     read_data_to_back_up,
     services_to_back_up,
 )
-from plasmatui.operations.backup.node_data import NIXOS_CONFIG_DIR, NodeData, ServiceData, tar_create_argv
+from plasmatui.operations.backup.node_data import (
+    COMMAND_TIMEOUT,
+    NIXOS_CONFIG_DIR,
+    NodeData,
+    ServiceData,
+    tar_create_argv,
+)
 from plasmatui.operations.backup.transfer_cancellation import CancellableCopy, StallWatchdog
 from plasmatui.operations.backup.transfer_rate import TransferMeter
 from plasmatui.operations.drain import temporary_service_stop
@@ -51,6 +57,7 @@ from plasmatui.operations.kind import implements
 from plasmatui.operations.runner.errors import NodeCancelledError, NodeFailedError
 from plasmatui.operations.runner.node_work import NodeWork
 from plasmatui.operations.runner.ssh import system_host
+from plasmatui.remote.units import read_unit
 from plasmatui.text import clean_line, last_lines
 
 MIN_FREE_BYTES: Final = 64 * 1024 * 1024
@@ -330,7 +337,7 @@ class _ArchiveStream:
             await self._stream_into(sink)
         await asyncio.to_thread(out.finish)
         whole = msgspec.structs.replace(
-            part,
+            self._part,
             bytes=out.written_bytes,
             sha256=out.sha256,
             begin=format_timestamp(begin),
@@ -350,6 +357,9 @@ class _ArchiveStream:
         if ended.status != 0 and not changed:
             text = f"{work.node}: tar of {part.path} exited with status {ended.status}"
             raise NodeFailedError("backup-failed", f"{text}: {lines[-1] if lines else 'no output'}", lines)
+        if part.quiesced and (await read_unit(system_host(work), part.unit, COMMAND_TIMEOUT)).is_running:
+            self._part = msgspec.structs.replace(part, quiesced=False)
+            work.add_to_message(f"{part.service} was started during its backup, so its copy is only crash-consistent")
 
 
 class _SnapshotStream(_ArchiveStream):
