@@ -134,7 +134,10 @@ def _complete_plan(order: RecoverClusterOrder, plan: NodePlan, backup: Backup, s
         return NodePlan(node, skipped=f"{node}: the backup has no data of its services")
     for part in parts:
         known = site.inventory().services.get(part.service)
-        if known is not None and known.unit == NO_UNIT:
+        if known is None:
+            text = f"the backup has data of {part.service}. Add that service to the inventory again"
+            return NodePlan(node, skipped=f"{node}: {text}")
+        if known.unit == NO_UNIT:
             text = f"systemd does not run {part.service}: restore it by hand with etcdutl snapshot restore"
             return NodePlan(node, skipped=f"{node}: {text}")
     others = sorted({voter for part in parts if part.raft for voter in part.raft.voters} - set(backup.nodes))

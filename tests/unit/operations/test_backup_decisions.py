@@ -109,3 +109,12 @@ def test_recovery_names_the_services_that_its_backup_lacks(monkeypatch, services
     found, site = Backup("/backup", Mock(), {"n1": MANIFEST}, ()), Mock(inventory=lambda: inventory)
     plan = recover_cluster_plan._complete_plan(RecoverClusterOrder("/backup"), NodePlan("n1"), found, site)
     assert any("no data of etcd" in note for note in plan.notes) is warns
+
+
+@pytest.mark.parametrize("name", ["app", "renamed"])
+def test_recovery_needs_the_services_of_its_backup_in_the_inventory(monkeypatch, name):
+    answer(monkeypatch, recover_cluster_plan, _steps_for_parts=(), services_to_back_up=())
+    found = Backup("/backup", Mock(), {"n1": MANIFEST}, ())
+    site = Mock(inventory=lambda: SimpleNamespace(services={name: Service(name, 80)}))
+    plan = recover_cluster_plan._complete_plan(RecoverClusterOrder("/backup"), NodePlan("n1"), found, site)
+    assert ("the backup has data of app" in plan.skipped) is (name != "app")
