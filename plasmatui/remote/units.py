@@ -21,6 +21,7 @@ from plasmatui.remote.inconclusive_results import (
     retry_while_inconclusive,
 )
 from plasmatui.remote.login_shell import CommandNotRunError
+from plasmatui.remote.retrying import run_with_retries
 from plasmatui.text import clean_line
 
 if TYPE_CHECKING:
@@ -271,7 +272,7 @@ async def read_dependent_units(host: Host, name: str, timeout: float) -> set[str
     show = ("systemctl", "show", "--value", "--property=RequiredBy,RequisiteOf,BoundBy,ConsistsOf,PropagatesStopTo")
     found, new = set[str](), {name}
     while new:
-        ran = await host.run((*show, "--", *sorted(new)), timeout=timeout, check=True)
+        ran = await run_with_retries(host, (*show, "--", *sorted(new)), timeout=timeout, check=True)
         new = set(shlex.split(ran.out.decode(errors="replace"))) - found  # names with a backslash are quoted
         found |= new
     loaded = (await read_units(host, sorted(found), timeout)).loaded if found else {}

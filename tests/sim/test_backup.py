@@ -20,7 +20,15 @@ import httpx
 import pytest
 
 from plasmatui.model import wire
-from plasmatui.model.operation import BackupOrder, OperationRecord, Pace, RecoverClusterOrder, RestoreOrder
+from plasmatui.model.operation import (
+    BackupOrder,
+    DrainOrder,
+    OperationRecord,
+    Pace,
+    RecoverClusterOrder,
+    RestoreOrder,
+    UndrainOrder,
+)
 from plasmatui.model.words import OperationState, StepResult
 from plasmatui.operations.backup import restore
 from plasmatui.sim.host.commands import systemd
@@ -363,6 +371,13 @@ def test_units_that_stop_with_a_service_start_with_it(rack, operator, backup, de
         rack.engine()
     record = operator.ended(number)
     assert record.state is (FAILED if case == "rollback" else DONE), told(record)
+    assert [name for name in ("api", "web", "off", "all.target") if dependents.is_active(name)] == ["api", "web"]
+
+
+def test_units_that_a_drain_stops_with_a_service_start_with_undrain(operator, dependents) -> None:
+    assert operator.run(DrainOrder(), "node03").state is DONE
+    assert not dependents.is_active("web")
+    assert operator.run(UndrainOrder(), "node03").state is DONE
     assert [name for name in ("api", "web", "off", "all.target") if dependents.is_active(name)] == ["api", "web"]
 
 

@@ -52,7 +52,11 @@ from plasmatui.model.health import ANSWERED
 from plasmatui.model.words import Lifecycle
 from plasmatui.operations.health_gate.baseline_from_monitoring import PARTS_KEY_PREFIX
 from plasmatui.operations.recover.once_healthy_services import ONCE_HEALTHY_SERVICES_KEY_PREFIX
-from plasmatui.operations.runner.journal_keys import UNPROVEN_LOGIN_KEY_PREFIX, VIRTUAL_CD_KEY_PREFIX
+from plasmatui.operations.runner.journal_keys import (
+    STOPPED_DEPENDENTS_KEY_PREFIX,
+    UNPROVEN_LOGIN_KEY_PREFIX,
+    VIRTUAL_CD_KEY_PREFIX,
+)
 from plasmatui.operations.runner.node_in_use import SERVICE_COUNT_KEY_PREFIX
 from plasmatui.operations.runner.pending_renames_record import (
     PENDING_MOVES_KEY,
@@ -103,6 +107,7 @@ _PER_MACHINE_KEY_PREFIXES: Final = (
     WIPED_KEY_PREFIX,
     SERVICE_COUNT_KEY_PREFIX,
     VIRTUAL_CD_KEY_PREFIX,
+    STOPPED_DEPENDENTS_KEY_PREFIX,
     UNPROVEN_LOGIN_KEY_PREFIX,
     FOLDERS_KEY_PREFIX,
     FOLDER_DOUBT_KEY_PREFIX,

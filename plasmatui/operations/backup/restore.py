@@ -29,6 +29,7 @@ from plasmatui.operations.backup.restore_plan import (
 from plasmatui.operations.backup.transfer_cancellation import CancellableCopy, StallWatchdog
 from plasmatui.operations.backup.transfer_rate import TransferMeter
 from plasmatui.operations.drain import temporary_service_stop
+from plasmatui.operations.drain.dependent_units import start_dependents
 from plasmatui.operations.etcd import snapshots
 from plasmatui.operations.kind import implements
 from plasmatui.operations.runner.errors import NodeCancelledError, NodeFailedError
@@ -431,7 +432,7 @@ async def roll_back_data(work: NodeWork, item: RestoreItem, *, wait_for_health: 
                 timeout=temporary_service_stop.START_TIMEOUT,
                 check=True,
             )
-            await temporary_service_stop.start_dependents(work, service)
+            await start_dependents(work, service.unit_name, temporary_service_stop.START_TIMEOUT)
             if wait_for_health:
                 await temporary_service_stop.wait_for_healthy_service(work, service)
 

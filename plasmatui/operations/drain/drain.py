@@ -25,6 +25,7 @@ from plasmatui.operations.drain.cordon_workloads import (
     uncordon_steps,
     uncordon_workloads,
 )
+from plasmatui.operations.drain.dependent_units import remember_dependents, start_dependents
 from plasmatui.operations.drain.restart_services import (
     NO_SUCH_UNIT_STATUS,
     restart_services_on_failure,
@@ -322,6 +323,7 @@ async def _stop_service(work: NodeWork, step: ServiceStep) -> None:
 
     if work.site.inventory().services[step.service].kind == "etcd":
         await transfer_etcd_leadership(work, step.service)
+    await remember_dependents(work, step.unit, SYSTEMCTL_TIMEOUT)
     if not await _run_systemctl(work, "stop", step):
         return
     raft = work.site.inventory().services[step.service].raft and not work.is_guard_overridden
@@ -367,6 +369,7 @@ async def _start_service(work: NodeWork, step: ServiceStep) -> None:
     clients = work.site.cluster()
     checks = ServiceHealthChecker(clients)
     if await _run_systemctl(work, "start", step):
+        await start_dependents(work, step.unit, SYSTEMCTL_TIMEOUT)
         await _wait_until_cluster_confirms(
             work,
             step,

@@ -13,6 +13,7 @@ from plasmatui.model.operation import Step
 from plasmatui.model.standing import open_clusters_of
 from plasmatui.model.step import Effect
 from plasmatui.model.words import Lifecycle
+from plasmatui.operations.drain.dependent_units import start_dependents
 from plasmatui.operations.runner.errors import NodeCancelledError, NodeFailedError
 from plasmatui.operations.runner.node_work import NodeWork
 from plasmatui.operations.runner.polling import PollLoop
@@ -108,6 +109,7 @@ async def _start_services(work: NodeWork, services: tuple[str, ...]) -> None:
         try:
             await run_with_retries(host, ("systemctl", "start", "--", step.unit), timeout=SYSTEMCTL_TIMEOUT, check=True)
             started.append(step)
+            await start_dependents(work, step.unit, SYSTEMCTL_TIMEOUT)
         except CommandFailedError as error:
             if error.status != NO_SUCH_UNIT_STATUS:  # a missing unit was not stopped either
                 raise

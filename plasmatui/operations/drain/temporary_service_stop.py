@@ -3,20 +3,19 @@
 from __future__ import annotations
 
 import asyncio
-import json
 from collections.abc import Awaitable, Callable
 from typing import Final
 
 from plasmatui.inventory.inventory import Service
 from plasmatui.model.command import CommandError
 from plasmatui.operations.backup.transfer_cancellation import CancellableCopy
+from plasmatui.operations.drain.dependent_units import remember_dependents, start_dependents, stopped_dependents
 from plasmatui.operations.runner.errors import NodeFailedError, error_from_command
 from plasmatui.operations.runner.node_work import NodeWork
 from plasmatui.operations.runner.polling import PollLoop
 from plasmatui.operations.runner.ssh import system_host
 from plasmatui.remote.failed_unit_logs import read_unit_evidence
-from plasmatui.remote.units import read_dependent_units, read_unit
-from plasmatui.text import clean_line
+from plasmatui.remote.units import read_unit
 from plasmatui.trace import private
 
 QUERY_TIMEOUT: Final = 60.0
@@ -50,12 +49,12 @@ async def stop_service(work: NodeWork, service: Service, last_check: Callable[[]
 
     Raises: as `NodeWork.run_change_step`.
     """
-    unit, step, earlier = service.unit_name, f"stop-{service.name}", _stopped_dependents(work, service)
+    unit = service.unit_name
 
     async def do() -> None:
         await last_check()
         host = system_host(work)
-        work.save_step_value(step, sorted({*earlier, *await read_dependent_units(host, unit, QUERY_TIMEOUT)}))
+        await remember_dependents(work, unit, QUERY_TIMEOUT)
         await host.run(("systemctl", "stop", "--", unit), timeout=STOP_TIMEOUT, check=True)
         if (await read_unit(host, unit, QUERY_TIMEOUT)).is_running:
             raise NodeFailedError("service-unhealthy", f"{work.node}: {unit} failed to stop")
@@ -63,21 +62,7 @@ async def stop_service(work: NodeWork, service: Service, last_check: Callable[[]
     async def is_stopped() -> bool:
         return not (await read_unit(system_host(work), unit, QUERY_TIMEOUT)).is_running
 
-    await work.run_change_step(step, do, took_effect=is_stopped, value=json.dumps(earlier))
-
-
-def _stopped_dependents(work: NodeWork, service: Service) -> list[str]:
-    stop = work.history.last_record(f"stop-{service.name}")
-    return json.loads(stop.value) if stop is not None and stop.value else []
-
-
-async def start_dependents(work: NodeWork, service: Service) -> None:
-    """Start the units that were stopped together with the service, which systemd does not do. Raises `CommandError`."""
-    if units := _stopped_dependents(work, service):
-        ran = await system_host(work).run(("systemctl", "start", "--", *units), timeout=START_TIMEOUT)
-        if ran.status != 0:  # no reason to roll back the service's data
-            why = clean_line(ran.err.decode(errors="replace").partition("\n")[0], 200)
-            work.add_to_message(f"a unit that depends on {service.name} did not start again: {why}")
+    await work.run_change_step(f"stop-{service.name}", do, took_effect=is_stopped)
 
 
 async def copy_while_majority_holds(work: NodeWork, service: Service, copying: CancellableCopy) -> None:
@@ -125,11 +110,11 @@ async def start_service(work: NodeWork, service: Service, between: Callable[[], 
         ran = await host.run(("systemctl", "start", "--", unit), timeout=START_TIMEOUT)
         if ran.status != 0:
             raise await start_failure_error(work, unit)
-        await start_dependents(work, service)
+        await start_dependents(work, unit, START_TIMEOUT)
 
     async def is_started() -> bool:
         is_running = (await read_unit(system_host(work), unit, QUERY_TIMEOUT)).is_running
-        return is_running and not _stopped_dependents(work, service)  # starting them twice is harmless
+        return is_running and not stopped_dependents(work).get(unit)  # starting them twice is harmless
 
     with work.defer_cancel():
         await work.run_change_step(f"start-{service.name}", do, took_effect=is_started)

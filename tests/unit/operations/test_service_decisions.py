@@ -80,10 +80,11 @@ async def test_service_that_needs_a_moment_is_waited_for():
 @pytest.mark.parametrize(("kind", "hands_over"), [("etcd", True), ("consul", False)])
 async def test_only_etcd_is_asked_to_move_its_leader_before_it_stops(monkeypatch, kind, hands_over):
     monkeypatch.setattr(drain, "transfer_etcd_leadership", move_leader := AsyncMock())
+    monkeypatch.setattr(drain, "remember_dependents", AsyncMock())
     monkeypatch.setattr(drain, "_run_systemctl", AsyncMock(return_value=False))
     work = Mock(node="n1")
     work.site.inventory().services = {"kv": SimpleNamespace(kind=kind)}
-    await drain._stop_service(work, SimpleNamespace(service="kv"))
+    await drain._stop_service(work, SimpleNamespace(service="kv", unit="kv"))
     assert move_leader.called == hands_over
 
 
@@ -129,7 +130,7 @@ async def test_missing_unit_keeps_no_other_service_from_starting_again(monkeypat
     monkeypatch.setattr("plasmatui.cluster.service_order.confirm_service_started", confirm)
     monkeypatch.setattr("plasmatui.cluster.health.ServiceHealthChecker", Mock())
     answer(monkeypatch, restart_services, system_host=Mock(run=run))
-    await restart_services._start_services(Mock(), ("kv", "app"))
+    await restart_services._start_services(Mock(node="n1", site=Mock(memory={})), ("kv", "app"))
     assert [call.args[-1] for call in confirm.call_args_list] == expected
 
 

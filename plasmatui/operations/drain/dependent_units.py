@@ -1,0 +1,42 @@
+"""Starts again the units that systemd stops together with a service, such as by `Requires=`. systemd does not.
+
+They are stored in the journal, because another operation or another engine may start the service.
+"""
+
+from __future__ import annotations
+
+import json
+
+from plasmatui.operations.runner.journal_keys import STOPPED_DEPENDENTS_KEY_PREFIX
+from plasmatui.operations.runner.node_work import NodeWork
+from plasmatui.operations.runner.ssh import system_host
+from plasmatui.remote.retrying import run_with_retries
+from plasmatui.remote.units import read_dependent_units
+from plasmatui.text import last_lines
+
+
+def stopped_dependents(work: NodeWork) -> dict[str, list[str]]:
+    """Return the units that are to be started again, by the unit with which they were stopped."""
+    return dict(json.loads(work.site.memory.get(STOPPED_DEPENDENTS_KEY_PREFIX + work.node) or "{}"))
+
+
+async def remember_dependents(work: NodeWork, unit: str, timeout: float) -> None:
+    """Store the running units that a stop of `unit` will stop too. Raises `CommandError`."""
+    if running := await read_dependent_units(system_host(work), unit, timeout):
+        _store(work, unit, sorted({*running, *stopped_dependents(work).get(unit, ())}))
+
+
+async def start_dependents(work: NodeWork, unit: str, timeout: float) -> None:
+    """Start the units that were stopped together with `unit`. A failure is only a warning. Raises `CommandError`."""
+    if units := stopped_dependents(work).get(unit):
+        ran = await run_with_retries(system_host(work), ("systemctl", "start", "--", *units), timeout=timeout)
+        if ran.status != 0:
+            work.add_to_message(
+                f"a unit that depends on {unit} did not start again: {''.join(last_lines(ran.err)[:1])}"
+            )
+        _store(work, unit, [])
+
+
+def _store(work: NodeWork, unit: str, dependents: list[str]) -> None:
+    stored = json.dumps(stopped_dependents(work) | {unit: dependents})
+    work.site.memory.put(STOPPED_DEPENDENTS_KEY_PREFIX + work.node, stored.encode())
