@@ -145,10 +145,13 @@ class Network:
     async def _probe(self, _: str, *, listen_seconds: float, transaction: int) -> tuple[dhcp.DhcpOffer, ...]:
         self.probes += 1
         await asyncio.sleep(listen_seconds)
-        servers = [*self.routers, *([str(self._source.site.server)] if self.children else [])]
-        return tuple(
-            dhcp.DhcpOffer(IPv4Address(each), IPv4Address("10.0.100.99"), IPv4Address(0), "") for each in servers
-        )
+        address, none = IPv4Address("10.0.100.99"), IPv4Address(0)
+        offers = {each: dhcp.DhcpOffer(each, address, none, "") for each in map(IPv4Address, self.routers)}
+        if self.children and self.dnsmasq.exit_code is None:
+            ours = self._source.site.server  # the probe joins all offers of one host
+            has_address = ours in offers or ",proxy," not in self.dnsmasq.configuration
+            offers[ours] = dhcp.DhcpOffer(ours, address if has_address else none, ours, "snponly.efi")
+        return tuple(offers.values())
 
     async def _sweep(self, _: str, addresses: list[IPv4Address], wait: float) -> dict[IPv4Address, str]:
         assert len(addresses) <= survey_scheduler.MAX_SWEEP_ADDRESSES

@@ -63,7 +63,7 @@ async def survey_network(
     addresses: Sequence[IPv4Address] = (),
     transaction_id: int = 0,
 ) -> NetworkSurvey:
-    """Listen for other DHCP servers for `listen_seconds` seconds, and see which of `addresses` are in use.
+    """Listen for DHCP servers for `listen_seconds` seconds, and see which of `addresses` are in use.
 
     Raises:
         OSError: the card is down, or port 68 is taken.
@@ -71,8 +71,7 @@ async def survey_network(
     sweeping = asyncio.create_task(sweep_addresses(nic.name, addresses, listen_seconds), name="addresses in use")
     try:
         offers = await probe_dhcp_servers(nic.name, listen_seconds=listen_seconds, transaction=transaction_id)
-        others = tuple(offer for offer in offers if offer.server != nic.address.ip)
-        return NetworkSurvey(nic, others, frozenset(addresses), await sweeping, await _is_dhcp_client(nic))
+        return NetworkSurvey(nic, offers, frozenset(addresses), await sweeping, await _is_dhcp_client(nic))
     except PermissionError:
         return NetworkSurvey(nic, None)
     finally:

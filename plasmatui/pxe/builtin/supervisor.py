@@ -275,7 +275,7 @@ class DnsmasqSupervisor:
         network, surveys = str(nic.address.network), self._surveys
         previous_mode = self._status.mode if self._status.network == network else None
         if previous_mode is None and inventory.pxe.proxy is None:
-            await surveys.survey_now(DhcpMode.DHCP, inventory, self._current_site())
+            await surveys.survey_now(None, inventory, self._current_site())
             if isinstance(surveys.last_result, BootServerFault):
                 raise DnsmasqCannotRunError(surveys.last_result)
         return choose_mode(inventory.pxe.proxy, previous_mode, surveys.last_survey or NetworkSurvey(nic, ()))[

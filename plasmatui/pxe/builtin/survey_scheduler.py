@@ -115,18 +115,19 @@ class SurveyScheduler:
             return max(waiting_since - MAX_SURVEY_AGE_SECONDS, now - BUSY_SURVEY_INTERVAL)
         return now - IDLE_SURVEY_INTERVAL if site.authoritative or site.unreserved else 0.0
 
-    async def survey_now(self, mode: DhcpMode, inventory: Inventory, site: PxeSite) -> None:
-        """Make a survey and wait for it."""
-        if mode is DhcpMode.DHCP:
-            self.last_result = await self._run_survey(site, self._pool_addresses(inventory, site), OFFER_WAIT_SECONDS)
+    async def survey_now(self, mode: DhcpMode | None, inventory: Inventory, site: PxeSite) -> None:
+        """Make a survey and wait for it. `mode`: that of our dnsmasq; None if it does not run yet."""
+        if mode is not DhcpMode.PROXY:
+            addresses = self._pool_addresses(inventory, site)
+            self.last_result = await self._run_survey(site, addresses, OFFER_WAIT_SECONDS, mode)
         elif (self.last_survey is None or self.last_survey.dhcp_servers) and (addresses := _addresses_near_nodes(site)):
-            self.last_result = await self._run_survey(site, addresses, ARP_VERIFY_SECONDS)
+            self.last_result = await self._run_survey(site, addresses, ARP_VERIFY_SECONDS, mode)
         else:
-            self.last_result = await self._run_survey(site, [], OFFER_WAIT_SECONDS)
+            self.last_result = await self._run_survey(site, [], OFFER_WAIT_SECONDS, mode)
         self.last_ended_at = time.time()
 
     async def _run_survey(
-        self, site: PxeSite, addresses: list[IPv4Address], listen_seconds: float
+        self, site: PxeSite, addresses: list[IPv4Address], listen_seconds: float, mode: DhcpMode | None = None
     ) -> NetworkSurvey | BootServerFault:
         if (nic := read_nic(self._pxe.interface)) is None:
             return no_address_fault(self._pxe.interface)
@@ -141,14 +142,18 @@ class SurveyScheduler:
             )
         if result.offers is None:
             return NO_PRIVILEGE_FAULT
-        if not result.offers and not nic.has_carrier:  # silence on a dead link says nothing about the network
+        # Our own dnsmasq answers the probe too, from `pxe.server` if that is a further address of the card.
+        local = [offer for offer in result.offers if offer.server in (nic.address.ip, site.server)]
+        others = [offer for offer in result.offers if offer not in local]
+        if not others and not nic.has_carrier:  # silence on a dead link says nothing about the network
             if not is_empty_bridge(nic.name):
                 return BootServerFault("boot-servers-card", f"{nic.name} has no link.", "Check its cable and switch.")
             if self._pxe.proxy is None:
                 cause = f"No machine runs on the bridge {nic.name}, so its DHCP server cannot be looked for."
                 return BootServerFault("boot-servers-card", cause, _SET_PROXY_REMEDY)
-        # Our own dnsmasq answers the probe too, from `pxe.server` if that is a further address of the card.
-        return replace(result, offers=tuple(offer for offer in result.offers if offer.server != site.server))
+        if mode is not DhcpMode.DHCP:  # an address is then from another server of this host, such as libvirt's
+            others += [replace(offer, boot_file="") for offer in local if int(offer.address)]  # the file may be ours
+        return replace(result, offers=tuple(others))
 
     def _pool_addresses(self, inventory: Inventory, site: PxeSite) -> list[IPv4Address]:
         """Return the addresses that may be given out next. The rest of a large pool waits for a later survey."""

@@ -23,7 +23,7 @@ from plasmatui.pxe.builtin import settings, status
 from plasmatui.pxe.builtin.status import BootServerFault, DhcpMode
 from plasmatui.pxe.installers.unexpected_requests import ArrivalStore
 from plasmatui.pxe.render.site import make_site
-from tests.support.builtin_servers import NAME_SERVER, NEW, NODE, NODES, ROUTER, Network
+from tests.support.builtin_servers import HOST, NAME_SERVER, NEW, NODE, NODES, ROUTER, Network
 
 pytestmark = pytest.mark.simulated_time
 
@@ -54,6 +54,9 @@ def pool(span: str, cidr: str = "10.0.100.0/24") -> str:
         pytest.param(
             "server: 10.0.100.11", [[], []], False, DhcpMode.DHCP, [], id="our own answer is no second server"
         ),
+        pytest.param("", [[HOST]], False, DhcpMode.PROXY, [], id="beside libvirt's server on this host, it is a proxy"),
+        pytest.param("", [[HOST], [HOST]], False, DhcpMode.PROXY, [], id="that server is found beside our proxy"),
+        pytest.param("", [[HOST], []], False, DhcpMode.PROXY, ["no-router"], id="our proxy does not pass for it"),
         pytest.param("proxy: true", [[]], False, DhcpMode.PROXY, [], id="the inventory forces the proxy"),
         pytest.param("proxy: false", [[ROUTER]], True, DhcpMode.DHCP, ["second-dhcp"], id="the inventory forces DHCP"),
     ],
