@@ -212,6 +212,12 @@ class BootTimelineBuilder:
         node_boots = self._boots_by_node.get(node)
         return node_boots.current.boot_number if node_boots is not None and node_boots.current.latest_order else 0
 
+    def has_boot_since(self, node: str, since: float | None) -> bool:
+        """Whether the node has a current boot that is not known to have begun before the Unix time `since`."""
+        if not self.boot_number_of(node):
+            return False
+        return (self._boots_by_node[node].current.began_at or math.inf) >= (since or 0.0)
+
     def past_timelines(self, node: str, after_boot_number: int = 0) -> tuple[BootTimeline, ...]:
         """Return the past boots after boot number `after_boot_number`, the latest last."""
         node_boots = self._boots_by_node.get(node)

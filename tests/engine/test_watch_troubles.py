@@ -14,6 +14,8 @@ from plasmatui.inventory.inventory import Inventory
 from plasmatui.inventory.inventory import LogSource as LogEntry
 from plasmatui.model import wire
 from plasmatui.model.boot import LogFilter, LogLine
+from plasmatui.model.event import PowerSeen
+from plasmatui.model.words import Power
 from tests.engine.bootserver import IPS, KERNEL, MACS, RESET, S, Server, boots, done, following, stage
 from tests.engine.conftest import Running, Start, until
 from tests.unit.watch.sources.test_journal import Fake
@@ -197,3 +199,21 @@ async def test_node_that_comes_back_keeps_its_boot_numbers(start: Start, invento
     watch.boots.record_new_boot_id("n1")
     await until(lambda: watch.boots.current_boot("n1"))
     assert [(boot.number, boot.outcome) for boot in await boots(running, "n1")] == [(2, "healthy"), (1, "installer-up")]
+
+
+@pytest.mark.parametrize("has_begun", [False, True])
+async def test_next_engine_does_not_take_the_boot_before_a_power_on_for_the_new_one(start: Start, has_begun) -> None:
+    running = await start(1, on=("n1",))
+    running.backend.on_console("n1", KERNEL)
+    await until(lambda: stage(running, "n1") is S.INSTALLER_UP)
+    for power in (Power.ON, Power.OFF, Power.ON):
+        running.engine._store.apply_event("n1", "ipmi", PowerSeen(power))
+    await until(lambda: stage(running, "n1") is S.POWERING_ON)
+    if has_begun:
+        running.backend.on_console("n1", RESET.partition(b"\n")[2])
+    await running.close()
+    running = await start(1, on=("n1",))
+    assert [(boot.number, boot.outcome) for boot in await boots(running, "n1")] == [(2, "running"), (1, "installer-up")]
+    running.backend.on_console("n1", RESET.partition(b"\n")[2] + KERNEL)
+    await until(lambda: stage(running, "n1") is S.INSTALLER_UP)
+    assert (await boots(running, "n1"))[0].number == 2

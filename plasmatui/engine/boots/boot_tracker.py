@@ -206,8 +206,8 @@ class BootTracker:
         for node, boot in recalled.boots.items():
             if node not in self._node_lookup.nodes:
                 continue
-            alone = self._power_events.restore(boot)
-            self._boot_number_offset[node] = boot.number - (self._correlator.boot_number_of(node) or int(alone))
+            awaits_signal = self._power_events.restore(boot) and not self._correlator.has_boot_since(node, boot.begin)
+            self._boot_number_offset[node] = boot.number - self._correlator.boot_number_of(node) - int(awaits_signal)
             self._last_ended_boot_number[node] = boot.number - 1
             last = last_signals.get(node)
             if last is not None and (last.kind, last.code) == (SignalKind.POWER_OFF, _CODE_BY_USER):

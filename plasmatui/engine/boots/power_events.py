@@ -164,6 +164,7 @@ class PowerEvents:
         alone = len(found) == len(boot.stages)
         if alone:
             self._unattached_events[boot.node] = prelude
+            self._last_ended_boot[boot.node] = boot.number - 1
         else:
             self._attached_events[boot.node] = (boot.number, prelude)
         return alone
