@@ -13,7 +13,7 @@ import pytest
 from plasmatui.inventory.inventory import Inventory
 from plasmatui.inventory.inventory import LogSource as LogEntry
 from plasmatui.model import wire
-from plasmatui.model.boot import LogFilter, LogLine
+from plasmatui.model.boot import Evidence, LogFilter, LogLine, Signal, SignalKind
 from plasmatui.model.event import PowerSeen
 from plasmatui.model.words import Power
 from tests.engine.bootserver import IPS, KERNEL, MACS, RESET, S, Server, boots, done, following, stage
@@ -217,3 +217,21 @@ async def test_next_engine_does_not_take_the_boot_before_a_power_on_for_the_new_
     running.backend.on_console("n1", RESET.partition(b"\n")[2] + KERNEL)
     await until(lambda: stage(running, "n1") is S.INSTALLER_UP)
     assert (await boots(running, "n1"))[0].number == 2
+
+
+@pytest.mark.parametrize("renewals_by_engine", [(1,), (40,), (10, 10, 10, 10)])
+async def test_lease_renewals_do_not_crowd_a_panic_out_of_the_journal(start: Start, monkeypatch, renewals_by_engine):
+    monkeypatch.setattr("plasmatui.engine.boots.journal_write_buffer.MAX_SIGNALS_PER_BOOT", 30)
+    monkeypatch.setattr("plasmatui.journal.boots.MAX_SIGNALS_PER_BOOT", 30)
+    running = await start(1, on=("n1",))
+    running.backend.on_console("n1", KERNEL)
+    for count in renewals_by_engine:
+        await running.close()
+        running = await start(1, on=("n1",))
+        for line in range(count):
+            renewal = Signal(kind=SignalKind.DHCP_ACK, evidence=Evidence("dhcp", line, ""), node="n1", xid=str(line))
+            running.engine._boot_watch.boots.feed(renewal, time.time())
+    running.backend.on_console("n1", b"\r\n[ 9.000000] Kernel panic - not syncing: Fatal exception\r\n")
+    await running.close()
+    running = await start(1, on=("n1",))
+    assert running.engine._store.states["n1"].finding("kernel-panic")

@@ -198,6 +198,8 @@ class BootTracker:
         begun = time.perf_counter()
         last_signals = {kept.node: kept.signal for kept in recalled.signals}
         for kept in recalled.signals:
+            if kept.node in recalled.boots and kept.boot == recalled.boots[kept.node].number:
+                self._pending_writes.count_signal(kept.node)
             with CatchCrashes(BackgroundJob(JOB_NAME, is_monitoring=True)):
                 self._correlate_signal(kept.signal, kept.heard)
             if time.perf_counter() - begun > TIME_SLICE:

@@ -7,6 +7,7 @@ from collections.abc import Callable
 from plasmatui.engine.boots.backpressure import Backpressure
 from plasmatui.journal.boots import BootJournal, StageDuration, encode_signal
 from plasmatui.model.boot import BootTimeline, Signal, SignalKind
+from plasmatui.watch.facts import DHCP_KINDS
 
 MAX_PENDING_SIGNALS = 10_000
 """Signals that may wait for the journal. Above this, log reading pauses."""
@@ -33,12 +34,12 @@ class PendingWrites:
     def add_signal(self, node: str, received_at: float, signal: Signal) -> None:
         """Buffer a signal, unless its boot has reached `MAX_SIGNALS_PER_BOOT`.
 
-        Signals of kind `SUSPECT` are dropped at half that limit, to leave room for the others.
+        Suspect lines and DHCP messages keep coming while a system runs. They are dropped at half that limit, to leave
+        room for the end of the boot.
         """
-        if self._signal_counts.get(node, 0) < (
-            MAX_SIGNALS_PER_BOOT // 2 if signal.kind is SignalKind.SUSPECT else MAX_SIGNALS_PER_BOOT
-        ):
-            self._signal_counts[node] = self._signal_counts.get(node, 0) + 1
+        keeps_coming = signal.kind is SignalKind.SUSPECT or signal.kind in DHCP_KINDS
+        if self._signal_counts.get(node, 0) < (MAX_SIGNALS_PER_BOOT // 2 if keeps_coming else MAX_SIGNALS_PER_BOOT):
+            self.count_signal(node)
             self.add_unprocessed_signal(node, received_at, signal)
             self.backpressure.set_waiting_count(len(self._signals))
 
@@ -51,6 +52,10 @@ class PendingWrites:
 
     def add_durations(self, found: list[StageDuration]) -> None:
         self._durations += found
+
+    def count_signal(self, node: str) -> None:
+        """Count a stored signal towards the limit of the node's running boot."""
+        self._signal_counts[node] = self._signal_counts.get(node, 0) + 1
 
     def reset_signal_count(self, node: str) -> None:
         """Reset the count of the node's stored signals, for its next boot."""
