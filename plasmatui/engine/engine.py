@@ -630,6 +630,7 @@ class Engine:
         await self._boot_watch.apply_inventory(inventory)
         self._workload_monitor.apply_inventory()
         self._service_monitor.apply_inventory()
+        self._system_monitor.apply_inventory()
         await self._metrics_port.listen_on(inventory.policy.metrics)
         await self._syslog_forwarder.set_server(inventory.policy.syslog)
         self._notes_and_locks.restore()

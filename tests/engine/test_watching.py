@@ -24,7 +24,7 @@ from plasmatui.model.bmc import SUMMARY, SensorReading
 from plasmatui.model.health import DiskUsage, NodeSystem, NodeUsage
 from plasmatui.model.operation import NodeRecord, OperationRecord, Pace, PowerOrder, RebootOrder
 from plasmatui.model.words import OperationState, Power, PowerAction
-from tests.support.watched import Watched, headlines
+from tests.support.watched import Machine, Watched, headlines
 
 pytestmark = pytest.mark.simulated_time
 
@@ -253,3 +253,26 @@ async def test_changes_on_50_nodes_are_read_within_four_ticks(watch):
     watch.tasks.append(asyncio.create_task(rounds.run(lambda: True)))
     await asyncio.sleep(9)
     assert set(checked) == set(changed)
+
+
+async def test_node_that_leaves_the_inventory_is_no_longer_probed(tmp_path, monkeypatch):
+    site, probed = Watched(tmp_path, monkeypatch, 2), set()
+
+    async def probe(machine, *_):
+        probed.add(machine.node)
+        try:
+            await asyncio.Event().wait()
+        finally:
+            probed.remove(machine.node)
+
+    monkeypatch.setattr(Machine, "run_in_background", probe)
+    await site.restart()
+    await asyncio.sleep(100)
+    assert probed == {"n001", "n002"}
+    removed = site.rack.pop("n002")
+    site.edit()
+    site.store.replace_nodes(site.inventory().nodes.values())
+    site.looks.apply_inventory()
+    await asyncio.sleep(700)
+    assert (probed, removed.is_connected) == ({"n001"}, False)
+    site.stop()

@@ -177,6 +177,12 @@ class SystemMonitor:
             self.disk_monitor.close()
             self._machine_monitor.restart_monitor.close()
 
+    def apply_inventory(self) -> None:
+        """Stop probing the nodes that have left the inventory, and disconnect from them."""
+        for node in self._open_connections.keys() - self._store.nodes.keys():
+            self._change_probes.forget(node)
+            self._close_kept_connection(node)
+
     def _should_check(self, node: str) -> bool:
         if not self._is_on_and_undisrupted(node):
             return False
