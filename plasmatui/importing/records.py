@@ -81,8 +81,7 @@ def _list_entries_with_keys(items: Sequence[DocumentValue]) -> Iterator[tuple[st
 
 
 _KEY_VALUE_RE: Final = re.compile(r"[\s*-]*([^:=\n]{1,60}?)\s*(?::|=)\s+(\S.*)|[\s*-]*([\w .-]{1,60}?)\s*[=:](\S.*)")
-
-
+_QUOTED_VALUE_RE: Final = re.compile(r"""(["'])(.*?)\1(?:\s+[#;].*)?""")
 _SHELL_ARRAY_ELEMENT_RE: Final = re.compile(r"""(\w{1,60})\[([0-9]{1,6})\]=["']?([^\s"']{1,200})["']?\s*""")
 """An element of a shell array, `c_mac[3]=...`: those with one index are a record."""
 _SECTION_HEADER_RE: Final = re.compile(r"\s*\[+\s*([^\[\]\n]{1,100}?)\s*\]+\s*(?:[#;].*)?")
@@ -124,7 +123,8 @@ def parse_paragraph_records(source: SourceFile) -> list[tuple[str, MappingValue]
         pair = _KEY_VALUE_RE.fullmatch(line) if len(line) < 500 else None
         if pair:
             current.line = current.line or number
-            current[(pair[1] or pair[3]).strip()] = ScalarValue((pair[2] or pair[4]).strip().strip("\"'"), number)
+            quoted = _QUOTED_VALUE_RE.fullmatch(value := (pair[2] or pair[4]).strip())
+            current[(pair[1] or pair[3]).strip()] = ScalarValue(quoted[2] if quoted else value, number)
         elif not line.strip() and current and not section:
             found.append((machine_name_in(current), current))
             current = MappingValue()
