@@ -50,7 +50,9 @@ def plan_inventory_edit(
     """
     inventory = load(path)
     editor = Editor(path)
-    login = login or _default_login(path, machines)
+    if login is None:
+        login = _default_login(path, machines)
+        machines = [_with_redfish_by_default(each) if login.driver == "redfish" else each for each in machines]
     folder = path.absolute().parent
     references = write.PasswordReferences.for_machines(machines, login, directory, folder)
     known = {name.lower(): name for name in inventory.nodes}
@@ -101,6 +103,12 @@ def plan_inventory_edit(
     for file in [file for file in references.password_by_file if flow({"file": portable(file, folder)}) not in written]:
         del references.password_by_file[file]
     return editor.edit(), references
+
+
+def _with_redfish_by_default(machine: ListedMachine) -> ListedMachine:
+    """Return the machine with the driver `redfish`, unless its list names a driver or a port."""
+    bmc = machine.bmc
+    return replace(machine, bmc=replace(bmc, driver="redfish")) if bmc and not (bmc.driver or bmc.port) else machine
 
 
 def _default_login(path: Path, machines: list[ListedMachine]) -> write.SharedBmcLogin:

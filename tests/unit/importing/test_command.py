@@ -159,3 +159,10 @@ def test_a_bmc_keeps_its_port(capsys: pytest.CaptureFixture[str]) -> None:
     assert run(["import", "ports.csv", "--into", "inventory.yaml", "--write"]) == 0
     bmcs = load(Path("inventory.yaml")).bmcs
     assert [(bmcs[name].address, bmcs[name].port) for name in "ab"] == [("192.0.2.9", 6230), ("bmc.lan", 6231)]
+
+
+def test_into_gives_the_inventorys_driver_to_bmcs_without_one() -> None:
+    Path("inventory.yaml").write_text(OWN + "bmc_defaults: {driver: redfish, username: root, password: {env: P}}\n")
+    Path("new.csv").write_text("name,bmc\na,192.0.2.7\nb,ipmi://192.0.2.8\nc,192.0.2.9:623\n")
+    assert run(["import", "new.csv", "--into", "inventory.yaml", "--write"]) == 0
+    assert [load(Path("inventory.yaml")).bmcs[name].driver for name in "abc"] == ["redfish", "ipmi", "ipmi"]
