@@ -5,6 +5,7 @@ Nothing is overwritten.
 
 from __future__ import annotations
 
+import contextlib
 from collections.abc import Mapping
 from dataclasses import replace
 from ipaddress import IPv4Address
@@ -19,6 +20,7 @@ from plasmatui.inventory.checks import HOMES
 from plasmatui.inventory.fields import Problems, Section
 from plasmatui.inventory.inventory import Inventory
 from plasmatui.inventory.loader import load, read_text
+from plasmatui.inventory.secrets import SecretError
 from plasmatui.inventory.sections.bmcs import BmcDefaults, GroupDefaults, read_bmc_settings
 from plasmatui.inventory.text.edit import Edit, Editor
 from plasmatui.inventory.text.splice import Value, flow
@@ -112,15 +114,14 @@ def _with_redfish_by_default(machine: ListedMachine) -> ListedMachine:
 
 
 def _default_login(path: Path, machines: list[ListedMachine]) -> write.SharedBmcLogin:
-    """Return the inventory's `bmc_defaults`. Their password is taken to be that of most machines."""
+    """Return the inventory's `bmc_defaults`. If their password cannot be read, assume that of most machines."""
     defaults = read_bmc_defaults(path)
     given = defaults.password.given
-    return write.SharedBmcLogin(
-        defaults.driver,
-        defaults.username,
-        write.SharedBmcLogin.most_common_of(machines).password if given else None,
-        given,
-    )
+    password = write.SharedBmcLogin.most_common_of(machines).password if given else None
+    if password is not None and not defaults.password.command:  # a command may prompt, and this may be a preview
+        with contextlib.suppress(SecretError):
+            password = defaults.password.reveal()
+    return write.SharedBmcLogin(defaults.driver, defaults.username, password, given)
 
 
 def read_bmc_defaults(path: Path, tags: tuple[str, ...] = ()) -> BmcDefaults:

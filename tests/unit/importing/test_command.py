@@ -166,3 +166,15 @@ def test_into_gives_the_inventorys_driver_to_bmcs_without_one() -> None:
     Path("new.csv").write_text("name,bmc\na,192.0.2.7\nb,ipmi://192.0.2.8\nc,192.0.2.9:623\n")
     assert run(["import", "new.csv", "--into", "inventory.yaml", "--write"]) == 0
     assert [load(Path("inventory.yaml")).bmcs[name].driver for name in "abc"] == ["redfish", "ipmi", "ipmi"]
+
+
+@pytest.mark.parametrize(("listed", "files"), [("Reed", []), ("Rush", ["bmc-n2"])])
+def test_into_keeps_a_password_that_differs_from_the_inventorys(
+    listed: str, files: list[str], monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setenv("SITE_PASSWORD", "Reed")
+    Path("inventory.yaml").write_text(OWN + "bmc_defaults: {username: root, password: {env: SITE_PASSWORD}}\n")
+    Path("new.csv").write_text(f"name,bmc,bmc password\nn2,192.0.2.2,{listed}\n")
+    assert run(["import", "new.csv", "--into", "inventory.yaml", "--write", "--secrets", "secrets"]) == 0
+    assert load(Path("inventory.yaml")).bmcs["n2"].password.reveal() == listed
+    assert [path.name for path in Path().glob("secrets/*")] == files
