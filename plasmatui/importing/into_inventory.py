@@ -59,6 +59,7 @@ def plan_inventory_edit(
     references = write.PasswordReferences.for_machines(machines, login, directory, folder)
     known = {name.lower(): name for name in inventory.nodes}
     owners = _owner_by_address(inventory)
+    bmc_key_by_endpoint = {key.partition(" system ")[0]: key for key in owners}
     added: dict[str, dict[str, Value]] = {}
     lacking: dict[str, dict[str, Value]] = {}
     for machine in machines:
@@ -71,7 +72,7 @@ def plan_inventory_edit(
             notes.non_machine_names.add(machine.name.lower())
             continue
         machine = _assign_addresses_to_networks(
-            _without_taken_values(machine, node_name, owners, notes), inventory, notes
+            _without_taken_values(machine, node_name, owners, bmc_key_by_endpoint, notes), inventory, notes
         )
         fields = write.node_fields(machine, login, references)
         if not node_name:
@@ -174,7 +175,11 @@ def _bmc_key(address: str, port: int | None, system: str) -> str:
 
 
 def _without_taken_values(
-    machine: ListedMachine, node_name: str, owners: dict[str, str], notes: ImportNotes
+    machine: ListedMachine,
+    node_name: str,
+    owners: dict[str, str],
+    bmc_key_by_endpoint: dict[str, str],
+    notes: ImportNotes,
 ) -> ListedMachine:
     """Return the machine without values that another node of the inventory already has."""
 
@@ -187,8 +192,11 @@ def _without_taken_values(
         return owner == node_name
 
     bmc = machine.bmc
-    if bmc and not is_free(_bmc_key(bmc.address, bmc.port, bmc.system)):
-        bmc = None
+    if bmc:
+        # An entry without a system may mean any system of that BMC.
+        endpoint = _bmc_key(bmc.address, bmc.port, "")
+        similar = endpoint if bmc.system or node_name else bmc_key_by_endpoint.get(endpoint, endpoint)
+        bmc = bmc if is_free(_bmc_key(bmc.address, bmc.port, bmc.system)) and is_free(similar) else None
     return replace(
         machine,
         macs=tuple(filter(is_free, machine.macs)),

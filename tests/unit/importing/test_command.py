@@ -178,3 +178,12 @@ def test_into_keeps_a_password_that_differs_from_the_inventorys(
     assert run(["import", "new.csv", "--into", "inventory.yaml", "--write", "--secrets", "secrets"]) == 0
     assert load(Path("inventory.yaml")).bmcs["n2"].password.reveal() == listed
     assert [path.name for path in Path().glob("secrets/*")] == files
+
+
+@pytest.mark.parametrize(("known", "listed", "is_new"), [("", "1", False), ("1", "", False), ("1", "2", True)])
+def test_into_takes_a_bmc_without_a_system_for_any_of_its_systems(known: str, listed: str, is_new: bool) -> None:
+    system = f", system: '{known}'" if known else ""
+    Path("inventory.yaml").write_text(OWN + f"  n2: {{bmc: {{address: 192.0.2.2, driver: redfish{system}}}}}\n")
+    Path("new.csv").write_text(f"name,bmc\nother,redfish://192.0.2.2/redfish/v1/Systems/{listed}\n")
+    assert run(["import", "new.csv", "--into", "inventory.yaml", "--write"]) == (0 if is_new else 3)
+    assert ("other" in load(Path("inventory.yaml")).bmcs) == is_new
