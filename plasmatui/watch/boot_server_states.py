@@ -11,6 +11,8 @@ from plasmatui.watch.parsers.server_messages import TROUBLE_CANNOT_SEND, TROUBLE
 BOOT_SERVICES = ("dhcp", "tftp", "http")
 MAX_LINES_PER_FAILURE = 3
 """Most lines kept per failure. A daemon gives the reason first and repeats it when it ends."""
+MAX_GAP_IN_FAILURE_SECONDS = 10.0
+"""Longest pause between the lines of one failure. A reason that comes later is that of another start."""
 MAX_TROUBLES = 16
 MAX_SERVER_ADDRESSES = 256
 
@@ -41,6 +43,7 @@ class BootServerStates:
         self._services_with_logs: set[str] = set()
         self._last_line_at = 0.0  # time of the latest line of any server
         self._stop_signals_by_service: dict[str, list[Signal]] = {}
+        self._last_stop_at_by_service: dict[str, float] = {}
         self._troubles: OrderedDict[tuple[str, str, str], Signal] = OrderedDict()  # by service, subject, text
 
     def record_signal(self, signal: Signal) -> None:
@@ -70,6 +73,11 @@ class BootServerStates:
         elif kind is SignalKind.SERVER_DOWN:
             for each in _services_of(signal):
                 lines = self._stop_signals_by_service.setdefault(each, [])
+                if signal.wall is not None:
+                    gap_seconds = signal.wall - self._last_stop_at_by_service.get(each, signal.wall)
+                    self._last_stop_at_by_service[each] = signal.wall
+                    if signal.text and gap_seconds > MAX_GAP_IN_FAILURE_SECONDS:
+                        lines.clear()
                 if len(lines) < MAX_LINES_PER_FAILURE:
                     lines.append(signal)
         elif kind is SignalKind.SERVER_TROUBLE:

@@ -129,6 +129,19 @@ SERVERS = {
         "start the server",
         logs=dnsmasq("failed to bind DHCP server socket: Address already in use", "FAILED to start up"),
     ),
+    "dnsmasq cannot bind after a typing error was corrected": Ending(
+        (AMI, PXE, E18),
+        "firmware",
+        "no-dhcp-answer",
+        "is not running: failed to bind DHCP server socket: Address already in use",
+        never=("bad option",),
+        logs={
+            "dnsmasq": "Nov 28 09:10:00 pxe dnsmasq[8]: bad option at line 7 of /etc/dnsmasq.conf\n"
+            "Nov 28 09:10:00 pxe dnsmasq[8]: FAILED to start up\n"
+            "Nov 28 09:15:00 pxe dnsmasq[9]: failed to bind DHCP server socket: Address already in use\n"
+            "Nov 28 09:15:00 pxe dnsmasq[9]: FAILED to start up\n"
+        },
+    ),
     "dnsmasq with a duplicate reservation": Ending(
         (AMI, PXE, E18),
         "firmware",
