@@ -44,7 +44,8 @@ def read_exported_entries(path: Path, *, with_journal_export: bool = False) -> N
         with_journal_export: also read `journalctl -o export`, which `JournalParser` reads itself.
     """
     with open_lines(path) as lines:
-        head = next((line for line in islice(lines, 20) if line.strip()), "")
+        # Older versions of journalctl begin with `-- Logs begin at ... --`.
+        head = next((line for line in islice(lines, 20) if line.strip() and not line.startswith("-- ")), "")
     start = head.lstrip("\ufeff\x1e \t")
     if start[:1] in ("{", "["):
         return _entries_from_json(path) if _is_json_document(start) else None

@@ -42,6 +42,8 @@ def streams(indent: int | None) -> str:
 
 FORMS = {
     "journalctl -o verbose": "".join(verbose(AT + n, message) for n, message in enumerate(MESSAGES)),
+    "journalctl -o verbose of RHEL 8": "-- Logs begin at Mon 2026-11-02 08:00:01 UTC. --\n"
+    + "".join(verbose(AT + n, message) for n, message in enumerate(MESSAGES)),
     "journalctl -o json-pretty": "\n".join(json.dumps(entry(AT + n, m), indent="\t") for n, m in enumerate(MESSAGES)),
     "journalctl -o export": "".join(
         "".join(f"{name}={value}\n" for name, value in entry(AT + n, m).items()) + "\n" for n, m in enumerate(MESSAGES)
