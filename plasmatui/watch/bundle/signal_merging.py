@@ -12,6 +12,7 @@ from statistics import median
 
 from plasmatui.model.boot import Signal, SignalKind
 from plasmatui.watch.boot_file_names import BootFileRole, file_name_of, role_of, url_path_of
+from plasmatui.watch.boots import MAX_SOURCE_SKEW_SECONDS
 from plasmatui.watch.facts import DHCP_KINDS, SERVER_LOG_KINDS
 
 _IPXE_FETCH_KINDS = frozenset({SignalKind.IPXE_FETCH, SignalKind.IPXE_FETCHED, SignalKind.IPXE_ERROR})
@@ -165,9 +166,10 @@ class _RecordingMerger:
     def _estimate_clock_skew(self, sequence: Sequence[Signal]) -> float | None:
         """Return the seconds by which the base's clock is ahead of this recording's.
 
-        Return None if no common event shows it.
+        Return None if no common event shows it. Events at the same time count first: a log may have older boots, too.
         """
         differences: list[float] = []
+        small_differences: list[float] = []
         last_index_by_key: dict[tuple[str, str], int] = {}
         for signal in sequence:
             key = _event_key(signal)
@@ -178,7 +180,9 @@ class _RecordingMerger:
             wall = walls[turn] if turn < len(walls) else None
             if wall is not None:
                 differences.append(wall - signal.wall)
-        return median(differences) if differences else None
+            gaps = (each - signal.wall for each in walls if each is not None)
+            small_differences += (gap for gap in gaps if abs(gap) <= MAX_SOURCE_SKEW_SECONDS)
+        return median(small_differences or differences) if small_differences or differences else None
 
     def _skip_older_signals(self, signal: Signal) -> bool:
         """At a restart, skip the base's signals that are clearly older, even if no console shows them.

@@ -72,3 +72,20 @@ def test_a_log_of_whole_seconds_gives_way_to_what_comes_before_in_a_boot() -> No
     lease = [Signal(kind=SignalKind.DHCP_ACK, evidence=Evidence("dhcp", 1), wall=5.7)]
     assert merge_signals([web, lease]) == [*lease, *web]
     assert [int(at) for at, _ in with_sort_times(web)] == [5, 5]
+
+
+@pytest.mark.parametrize(
+    ("served_at", "before_console"),
+    [((8200.0,), 0), ((1000.0, 8200.0), 1), ((1000.0, 4600.0, 8201.0), 2), ((1000.0,), 0)],
+    ids=["same boot", "one older boot", "two older boots", "wrong clock"],
+)
+def test_a_console_joins_the_boot_of_its_time(served_at: tuple[float, ...], before_console: int) -> None:
+    web = [
+        Signal(kind=SignalKind.HTTP_REQUEST, evidence=Evidence("http", line), wall=wall, file="/boot.ipxe")
+        for line, wall in enumerate(served_at)
+    ]
+    console = [
+        Signal(kind=SignalKind.FIRMWARE, evidence=Evidence("tty", 1), wall=8180.0),
+        Signal(kind=SignalKind.IPXE_FETCHED, evidence=Evidence("tty", 2), wall=8200.4, file="http://h/boot.ipxe"),
+    ]
+    assert merge_signals([web, console]) == [*web[:before_console], console[0], web[-1], console[1]]
