@@ -24,8 +24,6 @@ from plasmatui.watch.suspect_lines import GoodBootLines
 
 MAX_PAST_BOOTS = 8
 """Past boots that are kept per node."""
-IDLE_AFTER_SECONDS = 10.0
-"""After this many seconds of silence, open requests count as unanswered."""
 
 UsualStageSeconds = Callable[[str, Stage], float | None]
 _NO_NODES: frozenset[str] = frozenset()
@@ -158,8 +156,6 @@ class BootTimelineBuilder:
         self._servers = servers or BootServerStates()
         self._is_live = servers is None
         self._boots_by_node: dict[str, _NodeBoots] = {}
-        self._settled_nodes: set[str] = set()
-        self._reported_finding_ids: dict[str, tuple[str, ...]] = {}
 
     def feed(self, signal: Signal, now: float, node: str = "") -> frozenset[str]:
         """Add a signal that arrived at `now` (Unix seconds).
@@ -197,7 +193,6 @@ class BootTimelineBuilder:
         if _leaves_network_boot(facts, signal):
             facts.error_before_loader = self._build_timeline(node, node_boots, facts, now, is_final=False).error
         changed = facts.record(signal, now)
-        self._settled_nodes.discard(node)
         return frozenset((node,)) if changed else _NO_NODES
 
     def current_timeline(self, node: str, now: float | None = None, *, is_final: bool = False) -> BootTimeline | None:
@@ -239,24 +234,6 @@ class BootTimelineBuilder:
     def forget(self, node: str) -> None:
         """Free the memory for a node's boots."""
         self._boots_by_node.pop(node, None)
-
-    def check_idle_nodes(self, now: float) -> frozenset[str]:
-        """Check nodes without recent signals, and return those whose findings changed as time passed.
-
-        Call this about once a second.
-        """
-        changed: set[str] = set()
-        for node, node_boots in self._boots_by_node.items():
-            if node in self._settled_nodes or now - node_boots.current.last_received_at < IDLE_AFTER_SECONDS:
-                continue
-            timeline = self._build_timeline(node, node_boots, node_boots.current, now, is_final=False)
-            ids = tuple(finding.id for finding in timeline.findings)
-            if self._reported_finding_ids.get(node) != ids:
-                self._reported_finding_ids[node] = ids
-                changed.add(node)
-            if timeline.outcome != "running":
-                self._settled_nodes.add(node)  # its findings no longer change with time alone
-        return frozenset(changed)
 
     def serial_ports(self, node: str) -> frozenset[str]:
         """Names of serial ports that the node's console showed as its own in its current boot."""

@@ -141,7 +141,6 @@ def boots(raw: bytes) -> None:
             elif signal.kind in DHCP_KINDS and signal.mac in _OWNERS:  # other lines are whose address asks
                 assert changed <= {_OWNERS[signal.mac]}
             told.setdefault(name, set()).add(signal.evidence.line)
-    correlator.check_idle_nodes(clock + 100.0)
     for node in NODES:
         current = correlator.current_timeline(node.name, clock)
         for boot in (*correlator.past_timelines(node.name), *((current,) if current is not None else ())):

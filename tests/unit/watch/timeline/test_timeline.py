@@ -271,13 +271,11 @@ def test_a_silent_node_is_stalled_and_says_where() -> None:
     for one in net_boot(A)[:11]:
         correlator.feed(one, one.wall or 0.0)
     correlator.feed(console(K.IPXE_FETCH, 1012.0, file="http://10.0.0.10/bzImage", percent=40.0), 1012.0)
-    assert correlator.check_idle_nodes(1015.0) == frozenset()
-    assert correlator.check_idle_nodes(1090.0) == {"node01"}
+    assert correlator.current_timeline("node01", 1015.0).findings == ()
     boot = correlator.current_timeline("node01", 1090.0)
     assert boot is not None
     assert [finding.id for finding in boot.findings] == ["stalled"]
     assert "http-kernel" in boot.findings[0].cause
-    assert correlator.check_idle_nodes(1091.0) == frozenset()
 
 
 def test_a_rack_that_asks_for_ever_stays_small() -> None:
@@ -335,7 +333,6 @@ def test_any_signals_keep_the_promises(signals: list[Signal], at_end: bool) -> N
     correlator = BootTimelineBuilder([A, B])
     for one in signals:
         assert correlator.feed(one, one.wall or 0.0) <= {"node01", "node02"}
-    correlator.check_idle_nodes(10_000.0)
     for node in ("node01", "node02"):
         boots = list(correlator.past_timelines(node))
         assert len(boots) <= MAX_PAST_BOOTS
