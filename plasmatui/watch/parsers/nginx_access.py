@@ -23,6 +23,7 @@ from plasmatui.watch.parsers.timestamps import parse_any_access_time, parse_comm
 
 QUOTED_STRING_PATTERN: Final = r'"([^"\\]*+(?:\\.[^"\\]*+)*)"'
 _COMBINED_LINE_RE: Final = re.compile(
+    r"(?:[\d.]{7,15}:\d{1,5} )?"  # Apache's vhost_combined names a server that has no name by its address
     r"(?:\S{1,255} )??([0-9a-fA-F:][0-9a-fA-F.:]{1,44}(?:%\w{1,16})?) \S{1,255} [^\[]{1,255}\[([^\]]{20,32})\] "
     + QUOTED_STRING_PATTERN
     + r" (\d{3}) (\d{1,18}|-)(?: "
