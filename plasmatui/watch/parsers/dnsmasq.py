@@ -37,6 +37,8 @@ _ABANDONED_LEASE_RE: Final = re.compile(
     r"abandoning lease to (?:[0-9a-f]{2}-)?((?:[0-9a-f]{2}:){5,15}[0-9a-f]{2}) of ([0-9.]{7,15})", re.ASCII
 )
 _TFTP_CLIENT_ERROR_RE: Final = re.compile(r"error (\d{1,5}) (.*) received from ([0-9a-fA-F.:]{2,45})", re.ASCII)
+_OWN_FILE_ERROR_RE: Final = re.compile(r"dnsmasq(?:\[\d+\])?: cannot ")
+"""About its configuration. The same words about a file of a transfer come from `dnsmasq-tftp`."""
 _SERVER_PROBLEM_RE: Final = re.compile("Error sending|warning: |DHCP packet|no address range")
 _MAX_TRANSACTIONS: Final = 4096
 _MAX_TRACKED_CLIENTS: Final = 1024
@@ -201,7 +203,7 @@ class DnsmasqParser(LineParser):
             file, found, trailing_text = message[5:].rpartition(" not found")
             kind, code = SignalKind.TFTP_ERROR if found else None, "not-found"
             ip = trailing_text[5:] if trailing_text.startswith(" for ") else ""
-        elif message.startswith(("cannot access ", "cannot read ")):
+        elif message.startswith(("cannot access ", "cannot read ")) and _OWN_FILE_ERROR_RE.search(line) is None:
             file, _, text = message[message.index(" ", 7) + 1 :].rpartition(": ")
             kind, code = SignalKind.TFTP_ERROR, "denied" if "denied" in text else ""
         elif message.startswith("abandoning lease "):

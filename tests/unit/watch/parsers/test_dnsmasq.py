@@ -154,6 +154,15 @@ def test_tftp(line: str, told: str) -> None:
     assert read("dnsmasq", f"dnsmasq-tftp[7]: {line}") == ([f"1 {told}"] if told else [])
 
 
+@pytest.mark.parametrize("tag", ["dnsmasq", "dnsmasq[7]"])
+@pytest.mark.parametrize(
+    "reason",
+    ["cannot read /etc/dnsmasq.conf: Permission denied", "cannot access directory /etc/d: No such file or directory"],
+)
+def test_an_unreadable_configuration_is_no_failed_transfer(tag: str, reason: str) -> None:
+    assert read("dnsmasq", f"{tag}: {reason}", f"{tag}: FAILED to start up") == [f"1 server-down text={reason}"]
+
+
 def test_a_transfer_that_the_client_broke_off_did_not_time_out() -> None:
     told = read(
         "dnsmasq",
