@@ -93,7 +93,10 @@ class LogFileFollower:
             OSError: the directory or file cannot be read, except for errors after which `check_rotation` tries again.
         """
         if position.marks:
-            self._resume(position)
+            if (current := self._open(self.path, 0)) is not None:
+                os.close(current.fd)
+            if current is not None or not self.is_access_denied:  # a forbidden file would seem to be another one
+                self._resume(position)
         else:
             self._mark_rotated_files_read()
             self._open_first(start)

@@ -13,7 +13,7 @@ from pathlib import Path
 import msgspec
 import pytest
 
-from plasmatui.watch.sources.base import LogSourceStatus, SourcePosition, SourceStatus, StartPoint
+from plasmatui.watch.sources.base import FileReadMark, LogSourceStatus, SourcePosition, SourceStatus, StartPoint
 from plasmatui.watch.sources.file import FileSource
 from plasmatui.watch.sources.follower import LogFileFollower, is_rotation_of
 from tests.unit.watch.sources.collector import Collector, append, numbered, until
@@ -267,12 +267,17 @@ async def test_a_missing_file_is_waited_for_and_read_from_its_begin(tmp_path: Pa
     ]
 
 
-@pytest.mark.parametrize(("start", "numbers"), [(StartPoint.BEGINNING, [0, 1, 2, 3]), (StartPoint.END, [3])])
+@pytest.mark.parametrize(
+    ("start", "read_before", "numbers"),
+    [(StartPoint.BEGINNING, 0, [0, 1, 2, 3]), (StartPoint.END, 0, [3]), (StartPoint.END, 2, [2, 3])],
+)
 async def test_a_forbidden_file_is_named_with_what_to_do(
-    tmp_path: Path, monkeypatch: pytest.MonkeyPatch, start: StartPoint, numbers: list[int]
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch, start: StartPoint, read_before: int, numbers: list[int]
 ) -> None:
     path, collector, states = tmp_path / "secret.log", Collector(), list[LogSourceStatus]()
     path.write_bytes(numbered(0, 3))
+    marks = (FileReadMark(path.stat().st_ino, len(numbered(0, read_before))),) if read_before else ()
+    position = SourcePosition(read_before, marks=marks)
     real = os.open
 
     def refuse(name: object, *rest: object, **more: object) -> int:
@@ -281,7 +286,7 @@ async def test_a_forbidden_file_is_named_with_what_to_do(
         return real(name, *rest, **more)  # type: ignore[arg-type]
 
     monkeypatch.setattr(os, "open", refuse)  # the tests may run as root, which no mode keeps out
-    reader = source(path, collector, start=start, on_state=lambda _, state: states.append(state))
+    reader = source(path, collector, start=start, position=position, on_state=lambda _, state: states.append(state))
     reader.start()
     await until(lambda: reader.state.status is SourceStatus.FAILED)
     assert "permission denied" in reader.state.reason
