@@ -42,10 +42,9 @@ def make_source(
     Args:
         on_batch, on_state: called on the event loop.
         connect: returns a host's `Commands`; not called for local sources.
-        start: where to begin if there is no position; a float is Unix seconds. A file on another host is then read
-            from its beginning.
+        start: where to begin if there is no position; a float is Unix seconds.
         position: as the last batch reported it.
-        parse_line_time: returns a raw line's time, to start a local file at a time.
+        parse_line_time: returns a raw line's time, to start a file at a time.
     """
     name = source_name(entry)
     if entry.journal:
@@ -53,7 +52,16 @@ def make_source(
         return JournalSource(name, entry.journal, commands, on_batch, on_state=on_state, start=start, position=position)
     if entry.ssh:
         commands = connect(entry.ssh)
-        return RemoteFileSource(name, entry.file, commands, on_batch, on_state=on_state, start=start, position=position)
+        return RemoteFileSource(
+            name,
+            entry.file,
+            commands,
+            on_batch,
+            on_state=on_state,
+            start=start,
+            position=position,
+            parse_line_time=parse_line_time,
+        )
     return FileSource(
         name,
         Path(entry.file),

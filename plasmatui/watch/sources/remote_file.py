@@ -18,6 +18,7 @@ from plasmatui.text import decode
 from plasmatui.watch.sources.base import (
     BatchCallback,
     FileReadMark,
+    LineTimeParser,
     RawLogLine,
     SourcePosition,
     SourceStateCallback,
@@ -48,6 +49,7 @@ _ROTATION_CHECK_INTERVAL: Final = 2.0
 _PARTIAL_LINE_TIMEOUT: Final = 3.0
 _MAX_BATCH_LINES: Final = 256
 _COMMAND_TIMEOUT: Final = 30.0
+_MAX_LOOKBACK_BYTES: Final = 1 << 20
 
 
 class RemoteFile(NamedTuple):
@@ -102,6 +104,7 @@ class RemoteFileSource(SupervisedSource):
         on_state: SourceStateCallback | None = None,
         start: StartPoint | float = StartPoint.END,
         position: SourcePosition | None = None,
+        parse_line_time: LineTimeParser | None = None,
         rotation_check_interval: float = _ROTATION_CHECK_INTERVAL,
         partial_line_timeout: float = _PARTIAL_LINE_TIMEOUT,
         backoff: SourceBackoff | None = None,
@@ -110,6 +113,7 @@ class RemoteFileSource(SupervisedSource):
         self.path = path
         self._commands = commands
         self._start_point = start
+        self._parse_line_time = parse_line_time
         self._rotation_check_interval = rotation_check_interval
         self._partial_line_timeout = partial_line_timeout
         self._gap_reason = ""
@@ -195,7 +199,7 @@ class RemoteFileSource(SupervisedSource):
         """Track the current file last, and read what is left in older files."""
         current, older = listing[0], listing[1:]
         if not self._tracked_files:
-            offset = current.size if self._start_point is StartPoint.END else 0
+            offset = await self._first_offset(current)
             self._tracked_files.append(TrackedRemoteFile(current.inode, LineSplitter(offset)))
             self._deliver_raw_lines([])
             return
@@ -217,6 +221,20 @@ class RemoteFileSource(SupervisedSource):
             self._tracked_files.append(TrackedRemoteFile(current.inode, LineSplitter()))
         self._listed_rotated_inodes = {file.inode for file in older}
         await self._read_rotated_files(older)
+
+    async def _first_offset(self, file: RemoteFile) -> int:
+        """Return where to begin in a file that was never read. A start time is only searched near its end."""
+        if isinstance(self._start_point, StartPoint) or self._parse_line_time is None:
+            return file.size if self._start_point is StartPoint.END else 0
+        begin = max(0, file.size - _MAX_LOOKBACK_BYTES)
+        argv = ["sh", "-c", READ_RANGE_SCRIPT, "sh", str(begin + 1), file.name, str(file.size - begin)]
+        data = await run_for_output(self._commands, argv, _COMMAND_TIMEOUT)
+        offset = begin + data.rfind(b"\n") + 1
+        for line in reversed(split_complete_lines(data, begin)):
+            if (wall := self._parse_line_time(line.raw)) is not None and wall < self._start_point:
+                break
+            offset = line.offset
+        return offset
 
     def _is_newer_rotation(self, file: RemoteFile, old: RemoteFile) -> bool:
         """Whether a rotated file is newer than `old`.

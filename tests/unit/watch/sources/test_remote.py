@@ -118,6 +118,25 @@ async def test_a_quiet_log_is_still_read_after_its_rotation(tmp_path: Path) -> N
     await reader.close()
 
 
+@pytest.mark.parametrize(("written", "first"), [(0, 0), (3, 3), (40_000, 39_995), (40_000, 40_000)])
+async def test_a_first_reading_begins_at_the_start_time(tmp_path: Path, written: int, first: int) -> None:
+    path, collector = tmp_path / "a.log", Collector()
+    path.write_bytes(numbered(0, written) + b"line %d of" % written)
+    reader = make_source(
+        LogEntry(kind="dhcp", format="dhcpd", file=str(path), ssh="pxe01"),
+        collector,
+        connect=lambda _: LocalCommands(),
+        start=float(first),
+        parse_line_time=lambda raw: float(raw.split()[1]),
+    )
+    reader.start()
+    await until(lambda: bool(collector.position.marks))
+    append(path, b" a log\n")
+    await until(lambda: written in collector.numbers[-1:])
+    await reader.close()
+    assert collector.numbers == list(range(first, written + 1))
+
+
 async def test_a_host_that_has_run_out_of_inotify_instances_is_polled(tmp_path: Path) -> None:
     class Exhausted(LocalCommands):
         async def run(self, argv: Sequence[str]) -> CommandStream:
