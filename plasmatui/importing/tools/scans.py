@@ -240,7 +240,7 @@ def read_dhcpd_leases(source: SourceFile, _: ImportNotes) -> Iterator[ListedMach
         name_match = re.search(r'client-hostname\s+"([^"]*)"', lease[2])
         mac_match = re.search(r"hardware ethernet\s+([0-9A-Fa-f:]+)", lease[2])
         found.pop(lease[1], None)
-        if mac_match and not re.search(r"binding state (?:free|backup|abandoned)", lease[2]):
+        if mac_match and not re.search(r"(?<!next )(?<!rewind )binding state (?:free|backup|abandoned)", lease[2]):
             found[lease[1]] = _machine_of_device(
                 source.place_of_line(line + 1), name_match[1] if name_match else "", lease[1], mac_match[1]
             )
