@@ -130,7 +130,7 @@ class _HclParser:
     def _parse_value(self, depth: int) -> DocumentValue:
         """Return a value, up to the end of its line, its comma, or the bracket around it."""
         found: list[DocumentValue] = []
-        simple = True
+        simple, function = True, ""
         while True:
             before = self._position
             kind, text = self._next_token()
@@ -143,13 +143,19 @@ class _HclParser:
             if kind == "mark" and text == "{":
                 found.append(self.parse_body(depth + 1))
             elif kind == "mark" and text in "[(":
-                found.append(self._parse_list(depth + 1))
+                items = self._parse_list(depth + 1)
+                # The key in var.bmcs["a"] and the argument in file("a") are not the value.
+                is_computed = function not in ("", "lower", "upper", "sensitive") and all(
+                    isinstance(item, ScalarValue) for item in items
+                )
+                found.append(ScalarValue("", self._line) if is_computed else items)
             elif kind == "text":
                 found.append(ScalarValue("" if "${" in text or "%{" in text else text, self._line))
             elif kind == "bare" and re.fullmatch(r"[0-9.]+|true|false", text):
                 found.append(ScalarValue(text, self._line))
             else:
                 simple = simple and kind == "bare" and not found  # the name of a function, as in jsonencode({...})
+                function = text
         if len(found) != 1:
             return ScalarValue("", self._line)
         only = found[0]
