@@ -215,5 +215,6 @@ def read_terraform_state(source: SourceFile, notes: ImportNotes) -> list[ListedM
             for key, value in own.items():
                 if isinstance(value, ScalarValue) and value.startswith("{"):  # JSON as text
                     record[key] = next(iter(read_documents(source.name, value)), ScalarValue())
-            records.append((name, record))
+            if contains_address(record):
+                records.append((name, record))
     return machines_of_records(source, records, notes)
