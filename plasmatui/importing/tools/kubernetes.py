@@ -23,7 +23,7 @@ from plasmatui.importing.machine import ImportNotes, ListedBmc, ListedMachine
 from plasmatui.importing.nics import ListedNic, with_nics
 
 _LoginsBySecret = dict[str, tuple[str, str]]
-"""User and password by the name of the secret."""
+"""User and password by `NAMESPACE/NAME` of the secret, and by its name alone."""
 
 
 def _resources_with_kinds(source: SourceFile) -> Iterator[tuple[str, MappingValue]]:
@@ -41,7 +41,8 @@ def _read_login_secrets(source: SourceFile) -> _LoginsBySecret:
                 scalar_at(item, "stringData", key) or _decode_base64(scalar_at(item, "data", key))
                 for key in ("username", "password")
             ]
-            found[scalar_at(item, "metadata", "name")] = pair[0], pair[1]
+            name, namespace = scalar_at(item, "metadata", "name"), scalar_at(item, "metadata", "namespace")
+            found[name] = found[f"{namespace}/{name}"] = pair[0], pair[1]
     return found
 
 
@@ -52,8 +53,8 @@ def _decode_base64(text: str) -> str:
         return ""
 
 
-def _with_login(bmc: ListedBmc, secret: str, logins: _LoginsBySecret) -> ListedBmc:
-    username, password = logins.get(secret, ("", ""))
+def _with_login(bmc: ListedBmc, namespace: str, secret: str, logins: _LoginsBySecret) -> ListedBmc:
+    username, password = logins.get(f"{namespace}/{secret}") or logins.get(secret, ("", ""))
     return values.with_password(replace(bmc, username=username), password)
 
 
@@ -89,7 +90,7 @@ def read_metal3(source: SourceFile, _: ImportNotes) -> Iterator[ListedMachine]:
         specs.add(id(spec))
         bmc = mapping_at(spec, "bmc")
         secret = scalar_at(bmc, "credentialsName") or scalar_at(spec, "bmcCredentialsName", "name")
-        base = _with_login(ListedBmc(driver="ipmi", username=scalar_at(bmc, "username")), secret, logins)
+        base = _with_login(ListedBmc(driver="ipmi"), scalar_at(item, "metadata", "namespace"), secret, logins)
         if not base.username:
             base = values.with_password(replace(base, username=scalar_at(bmc, "username")), scalar_at(bmc, "password"))
         base = replace(base, verify_tls=not _is_true(scalar_at(bmc, "disableCertificateVerification")))
@@ -181,6 +182,5 @@ def _bmc_of_connection(connection: MappingValue, logins: _LoginsBySecret) -> Lis
     if driver == "redfish" and port == 623:
         port = values.parse_port(scalar_at(options, "redfish", "port"))
     base = ListedBmc(driver=driver, port=port, verify_tls=not _is_true(scalar_at(connection, "insecureTLS")))
-    return values.parse_bmc(
-        scalar_at(connection, "host"), _with_login(base, scalar_at(connection, "authSecretRef", "name"), logins)
-    )
+    namespace, secret = (scalar_at(connection, "authSecretRef", key) for key in ("namespace", "name"))
+    return values.parse_bmc(scalar_at(connection, "host"), _with_login(base, namespace, secret, logins))
