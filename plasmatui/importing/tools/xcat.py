@@ -111,11 +111,13 @@ def read_tabdump(source: SourceFile, notes: ImportNotes) -> Iterator[ListedMachi
         return
 
     def read() -> Iterator[ListedMachine]:
+        # A node's own row wins over those of its groups, column by column.
+        own_values = {given["node"]: {key: value for key, value in given.items() if value} for _, given in rows}
         for row, given in rows:
             for node in notes.members_by_group.get(given["node"], [given["node"]]):
                 own = {
                     _ATTRIBUTE_BY_COLUMN.get(key, key): _expand_pattern_for_node(value, node)
-                    for key, value in given.items()
+                    for key, value in (given | own_values.get(node, {})).items()
                     if value
                 }
                 for machine in xcat_node_machines(node, row.place, own, notes):
