@@ -151,7 +151,7 @@ def _split_command(text: str) -> list[str]:
     lexer.commenters = ""
     words: list[str] = []
     for word in lexer:
-        if set(word) <= set("();<>|&") or word.startswith("#"):
+        if (word and set(word) <= set("();<>|&")) or word.startswith("#"):
             break
         words.append(word)
     return words
