@@ -79,6 +79,8 @@ def read_script(source: SourceFile, notes: ImportNotes) -> Iterator[ListedMachin
         except ValueError:
             notes.add_question(place, "found a quotation mark that nothing closes; the command is skipped")
             continue
+        if tool == "ipmitool":  # getopt also takes -Uadmin
+            words = [re.sub(r"^(-[HUPp])(?=.)", r"\1=", word) for word in words]
         options, others = _parse_options(words, number)
         if tool == "ipmitool":
             remark = _TRAILING_COMMENT_RE.search(line)
