@@ -47,7 +47,7 @@ def read_ssh_config(source: SourceFile, notes: ImportNotes) -> Iterator[ListedMa
             continue
         key = setting[1].lower()
         if key not in ("host", "match"):
-            settings.setdefault(key, setting[2].strip('"'))
+            settings.setdefault(key, setting[2].split()[0].strip('"'))
             continue
         yield from _machines_of_ssh_block(names, settings, source.place_of_line(block_line), notes)
         names, settings, block_line = _literal_host_names(setting[2]) if key == "host" else [], {}, number
