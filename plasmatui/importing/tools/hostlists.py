@@ -104,7 +104,11 @@ def read_node_groups(source: SourceFile, notes: ImportNotes) -> Iterator[ListedM
     for group, nodes in _node_groups(source):
         place = source.place_of_line(nodes.line)
         for part in _NODESET_PART_RE.findall(nodes):
-            for name in expand_if_range(part) if not set("@!&^*") & set(part) else ():
+            included, *others = part.split("!")
+            excluded = {name for other in others for name in expand_if_range(other)}
+            for name in expand_if_range(included) if not set("@&^*") & set(part) else ():
+                if name in excluded:
+                    continue
                 if NON_MACHINE_KIND_RE.search(group):
                     notes.skip_non_machine(name, place, f"group {group}")
                 else:
