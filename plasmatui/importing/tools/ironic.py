@@ -45,9 +45,13 @@ def _is_port(item: MappingValue) -> bool:
     return {"address", "node_uuid"} <= keys
 
 
+def _is_without_pxe(item: MappingValue) -> bool:
+    return first_scalar_of(item, "pxe_enabled", "PXE boot enabled").lower() == "false"
+
+
 def read_ironic(source: SourceFile, notes: ImportNotes) -> Iterator[ListedMachine]:
-    """Read the nodes with their ports."""
-    for key, found in walk_mappings(source.documents):
+    """Read the nodes with their ports. Those that a node can boot from come first."""
+    for key, found in sorted(walk_mappings(source.documents), key=lambda each: _is_without_pxe(each[1])):
         if _is_port(found):
             port = _with_api_keys(found)
             macs = values.macs_in(first_scalar_of(port, "address"))
