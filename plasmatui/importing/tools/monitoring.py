@@ -47,6 +47,8 @@ def read_nagios(source: SourceFile, notes: ImportNotes) -> list[ListedMachine]:
 
 _PROMETHEUS_TARGET_RE: Final = re.compile(r"(?:[a-z]+://)?(\[[0-9a-fA-F:]+\]|[^\s/:]+)(?::[0-9]+)?(?:/.*)?")
 _BMC_EXPORTER_RE: Final = re.compile(r"ipmi|redfish|bmc|idrac|(?<![a-z])(?:hpe?)?ilo", re.I)
+_HOST_EXPORTER_PORTS: Final = (":9100", ":9290")
+"""Of node_exporter and ipmi_exporter. A target with such a port is the host that runs the exporter."""
 
 
 def _prometheus_target_groups(source: SourceFile) -> Iterator[MappingValue]:
@@ -78,7 +80,7 @@ def read_prometheus_targets(source: SourceFile, _: ImportNotes) -> Iterator[List
             found = _PROMETHEUS_TARGET_RE.fullmatch(target)
             host = found[1].strip("[]") if found else ""
             name = named if named and len(targets) == 1 else host
-            if bmcs or "__" in host:
+            if (bmcs and not target.endswith(_HOST_EXPORTER_PORTS)) or "__" in host:
                 name = name if values.is_ip_address(name) else machine_name_of_bmc(name)
                 yield ListedMachine(
                     name, source.place_of_line(target.line), bmc=values.parse_bmc(host, ListedBmc()), rack=rack
