@@ -43,7 +43,7 @@ rules:
     example: 'Warning: do not know how to make this configuration bootable; please enable a boot loader.'
 
   - id: bootloader-failed
-    match: cannot copy \S+ to (?P<path>/\S*(?:boot|efi)\S*)
+    match: cannot copy \S+ to (?P<path>/\S*(?:boot|efi)\S*)$
     cause: a kernel cannot be copied to the boot partition, which is probably full
     remedy: >-
       Check the free space on the node: `df -h /boot`. Delete old generations (`nix-collect-garbage --delete-older-than
@@ -213,7 +213,7 @@ rules:
 
   - id: bootloader-failed
     match:
-      - 'cannot (?:create|write to|close|rename) /(?:boot|efi)\b.*: Read-only file system'
+      - 'cannot (?:create|write to|close|rename|copy \S+ to) /(?:boot|efi)\b.*: Read-only file system'
       - 'Read-only file system: ''/(?:boot|efi)\b'
     cause: the boot partition is mounted read-only
     remedy: >-
