@@ -68,8 +68,8 @@ nixos-anywhere reports success."""
 _JOURNAL_LINE_RE: Final = re.compile(rf"^{JOURNAL_STAMP_PATTERN}(?!systemd\[)[\w@.-]+\[\d+\]: ")
 """Journal lines of a unit, printed after its state."""
 _UNITS_FAILED_RE: Final = re.compile(r"warning: the following (?:user )?units failed")
-_RULE_FILES_FOR_UNIT_LOGS: Final = ("secrets", "space", "activation")
-"""The other rules would blame the error of a service on nix, the SSH user or an installer."""
+_RULE_FILES_FOR_UNIT_LOGS: Final = ("secrets", "space", "home-manager")
+"""The other rules would blame the error of a service on nix, the SSH user, an installer or the switch."""
 _STACK_TRACE_LINE_RE: Final = re.compile(r"^\s*(?:\d*\s*\||…|at /|\(stack)")
 """Matches the source locations and evaluation steps in a nix stack trace. Such lines never give the reason for a
 failure."""
