@@ -65,7 +65,7 @@ _BOOT_LOADER_FAILED_RE: Final = re.compile(
 )
 """Matches the messages with which installing a boot loader fails. Older NixOS releases continue after them, and
 nixos-anywhere reports success."""
-_JOURNAL_LINE_RE: Final = re.compile(rf"^{JOURNAL_STAMP_PATTERN}(?!systemd\[)[\w@.-]+\[\d+\]: ")
+_JOURNAL_LINE_RE: Final = re.compile(rf"^{JOURNAL_STAMP_PATTERN}(?!systemd\[)[\w@.()-]+\[\d+\]: ")
 """Journal lines of a unit, printed after its state."""
 _UNITS_FAILED_RE: Final = re.compile(r"warning: the following (?:user )?units failed")
 _RULE_FILES_FOR_UNIT_LOGS: Final = ("secrets", "space", "home-manager")
