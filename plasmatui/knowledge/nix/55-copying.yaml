@@ -66,7 +66,7 @@ rules:
     example: 'error: hash mismatch importing path ''/nix/store/0-etc'';'
 
   - id: install-copy-failed
-    match: 'tar: (?P<why>.+)'
+    match: 'tar: (?!.* in the future$)(?P<why>.+)'
     places: [files]
     cause: 'tar: {why}'
     remedy: 'Check the extra files (`secrets` in the inventory), and the free disk space on the node: `df -h /mnt`.'
