@@ -33,7 +33,7 @@ rules:
     example: '[    0.0] Linux version 6.1.0'
 
   - signal: out-of-memory
-    match: '^(?!.*(?:CONSTRAINT_MEMCG|Memory cgroup)).*(?:Out of memory[: ]|invoked oom-killer|oom-kill:|System is deadlocked on memory)'
+    match: '^(?!.*(?:CONSTRAINT_MEMCG|Memory cgroup)).*(?:Out of memory[: ]|oom-kill:|System is deadlocked on memory)'
     more: true
     example: '[   12.0] Out of memory: Killed process 12 (nix) total-vm:1kB'
 

@@ -460,6 +460,8 @@ def test_what_says_nothing() -> None:
     quiet = (
         "[    0.1] DMI: Dell Inc. PowerEdge R640, BIOS Version 2.1\r\n"
         "Last login: Fri Nov 20 from 10.0.0.1\r\n"
+        "[   99.0] x invoked oom-killer: gfp_mask=0xcc0(GFP_KERNEL), order=0, oom_score_adj=0\r\n"
+        "[   99.1] oom-kill:constraint=CONSTRAINT_MEMCG,nodemask=(null),task=x,pid=7\r\n"
         "[   99.1] Memory cgroup out of memory: Killed process 7 (x)\r\n"
         "sshd[9]: Accepted publickey for root: ED25519 SHA256:" + "a" * 43 + "\r\n"
         "$ dmidecode: Supermicro BIOS Version 3\r\n"
