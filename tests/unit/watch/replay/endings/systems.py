@@ -144,6 +144,16 @@ SYSTEMS = {
         "storage-unavailable",
         "cannot be checked or mounted: mount: /sysroot",
     ),
+    "btrfs lacks a disk": (
+        "[    3.1] BTRFS error (device sda2): devid 2 uuid 0a1b is missing\n[    3.1] BTRFS error (device sda2): failed to read the system array: -2\n[    3.1] BTRFS error (device sda2): open_ctree failed: -2\nYou are in emergency mode.",
+        "storage-unavailable",
+        "cannot be checked or mounted",
+    ),
+    "btrfs is damaged": (
+        "[    3.1] BTRFS error (device sda2): parent transid verify failed on 30408704 wanted 9 found 7\n[    3.1] BTRFS error (device sda2): open_ctree failed: -5\nYou are in emergency mode.",
+        "filesystem-damaged",
+        "transid",
+    ),
     "linuxrc, no repository": (
         "*** Could not find the openSUSE Leap 15 Repository.",
         "http-unreachable",
