@@ -6,7 +6,8 @@ import msgspec
 
 from plasmatui.model import wire
 from plasmatui.model.health import HealthLook, NodeServices, ReplicaSeen, Replication
-from plasmatui.model.words import Health
+from plasmatui.model.node import Finding
+from plasmatui.model.words import Health, Severity
 from tests.ui.clusters import cluster, service, trends
 from tests.ui.fake import FakeWorld
 
@@ -255,3 +256,18 @@ async def test_a_replication_that_was_not_tried_is_not_called_broken(cockpit) ->
         await ui.main.view._check_replication()
         expected = "replication: chainfire is not replicating to all members; flaredb, etcd could not be checked"
         await ui.settle(lambda: expected in ui.toasts())
+
+
+async def test_a_silenced_part_is_no_problem_and_hides_no_new_fault(cockpit) -> None:
+    silenced = Finding("part-silenced", Severity.INFO, "A known fault is silenced.", "", 0.0)
+    new_fault = Finding("unit-warning", Severity.WARNING, "A unit has failed.", "", 0.0)
+    world = cluster()
+    for name, findings in (("node05", (silenced,)), ("node09", (silenced, new_fault))):
+        world.states[name] = msgspec.structs.replace(world.states[name], findings=findings)
+    async with cockpit(world, size=(200, 60)) as ui:
+        await opened(ui)
+        rows = {line[3:9]: line for line in ui.text().splitlines() if line[3:7] == "node"}
+        assert "✓ ok ▲ muted" in rows["node05"]
+        assert "✓ ok ▲ unit" in rows["node09"]
+        await ui.press("x")
+        assert {"node05", "node09"}.intersection(matrix(ui).displayed_keys) == {"node09"}

@@ -84,7 +84,8 @@ def urgency_rank(state: NodeState) -> int:
     other problems, healthy, and out of service on purpose.
     """
     finding_ids = {finding.id for finding in state.findings}
-    verdict = judge(state).verdict
+    judgement = judge(state)
+    verdict = judgement.verdict
     if verdict is Verdict.DOWN:
         return -1
     if verdict is Verdict.NEEDS_PART:
@@ -94,7 +95,7 @@ def urgency_rank(state: NodeState) -> int:
     if state.health is Health.DEGRADED:
         return 2
     if state.health is Health.OK:
-        return 4 if any(map(short_finding_word, finding_ids)) else 5
+        return 4 if any(short_finding_word(each.id) for each in judgement.findings) else 5
     if finding_ids & _NOT_REPORTING_FINDING_IDS:
         return 1
     return 6 if state_word(state) in ON_PURPOSE else 3
@@ -176,8 +177,9 @@ def row_cells(
 
 def _health_summary_cell(state: NodeState, text: str, colour: str, glyph: Glyphs) -> Cell:
     """Return a node's health cell. If its services are ok, add any other problem of the node."""
-    other_problems = list(dict.fromkeys(filter(None, (short_finding_word(finding.id) for finding in state.findings))))
-    worst = judge(state).worst
+    judgement = judge(state)
+    worst, worst_first = judgement.worst, (*judgement.findings, *state.findings)
+    other_problems = list(filter(None, (short_finding_word(finding.id) for finding in worst_first)))
     if worst is not None and worst.verdict in (Verdict.DOWN, Verdict.NEEDS_PART):
         condition = CONDITION_BY_VERDICT[worst.verdict]
         word = "down" if worst.verdict is Verdict.DOWN else short_finding_word(worst.finding.id)
