@@ -280,3 +280,13 @@ def test_a_notice_that_ended_during_a_visit_to_the_past_is_gone(world) -> None:
         store.return_to_present()
         store.load_snapshot(wire.Snapshot(1, world.nodes, (), (), (), notices))
         assert store.notices == notices
+
+
+async def test_a_moment_that_is_shown_again_has_its_boots(cockpit, world) -> None:
+    boot = BootTimeline("node01", 4, NOW - 800, None, "running", ())
+    world.answers[wire.AskTimelineAt] = lambda _, body: wire.Timelines((boot,))
+    async with cockpit(world) as ui:
+        for key, clock in (("<", "22:12:20"), ("<", "22:11:20"), (">", "22:12:20")):
+            await ui.press(key)
+            await at(ui, clock)
+            await ui.settle(lambda: ui.context.store.boots and "boot 4" in ui.text())

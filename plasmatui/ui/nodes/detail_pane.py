@@ -41,8 +41,8 @@ _TOPICS_BY_TAB = {
 }
 AGE_REFRESH_INTERVAL = 2.0
 """Seconds between two updates of ages."""
-SentRequestKey = tuple[wire.RequestBody, float, float]
-"""A request, the connection and the moment that it was sent for."""
+SentRequestKey = tuple[wire.RequestBody, float]
+"""A request, and the connection that it was sent on."""
 
 
 class NodeDetail(Vertical):
@@ -59,6 +59,7 @@ class NodeDetail(Vertical):
         self._drawn_node_and_tab = ("", "")
         self._drawn_boots_and_operations: object = None
         self._sent_requests: set[SentRequestKey] = set()
+        self._requested_past: wire.Past | None = None
         self._fetched_events: tuple[EventLine, ...] = ()
         self._fetched_commands: tuple[AuditLine, ...] = ()
         """The history of the shown node. The store keeps only the newest lines of the whole rack."""
@@ -231,7 +232,9 @@ class NodeDetail(Vertical):
     def _fetch_once(self, request: wire.RequestBody) -> None:
         """Request data that the engine does not push to the store, once per connection and time shown."""
         store = self.context.store
-        asked = (request, store.link.since, store.shown_past_time)
+        if store.past is not self._requested_past:  # the store drops its boots, also for a moment that it had before
+            self._requested_past, self._sent_requests = store.past, set()
+        asked = (request, store.link.since)
         if asked not in self._sent_requests and store.link.online:
             self._sent_requests.add(asked)
             spawn_worker(self, self._fetch_into_store(request), f"ask {type(request).__name__}")
