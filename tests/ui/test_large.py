@@ -11,6 +11,7 @@ from plasmatui.model import wire
 from plasmatui.model.facts import NodeFacts, SystemFacts, SystemKind
 from plasmatui.model.node import PowerState
 from plasmatui.model.operation import BootOrder, NodeRecord, OperationRecord, Pace, StepRecord, UpdateOrder
+from plasmatui.model.rows import settled, tally_of
 from plasmatui.model.words import OperationState, Power
 from plasmatui.report.conditions import activity_by_node
 from plasmatui.ui.nodes.table import NodeTable
@@ -109,3 +110,19 @@ def test_sums_and_work_that_follow_changes_equal_those_of_a_new_screen(seed) -> 
         fresh.update(store, activity_by_node(store.operations))
         sums = [name for name in vars(fresh) if not name.startswith("_")]
         assert [getattr(tally, name) for name in sums] == [getattr(fresh, name) for name in sums]
+
+
+def test_opening_an_old_failure_does_not_bring_it_back_on_a_node_that_has_succeeded_since() -> None:
+    def ended(number: int, state: OperationState, node_set: str, *names: str) -> OperationRecord:
+        rows = tuple(NodeRecord(name, state) for name in names)
+        return OperationRecord(
+            number, BootOrder(), "anna", "", NOW, state, rows, Pace(), tally=tally_of(rows, node_set)
+        )
+
+    failed = ended(1, OperationState.FAILED, "node[01-02]", "node01", "node02")
+    done = ended(2, OperationState.DONE, "db1,node[01,03]", "db1", "node01", "node03")
+    store = EngineStateStore()
+    store.load_snapshot(wire.Snapshot(0, rack(3), (), tuple(settled((failed, done)).values()), ()))
+    assert list(store.work_index.progress_by_node) == ["node02"]
+    store.remember_operation(failed)
+    assert list(store.work_index.progress_by_node) == ["node02"]

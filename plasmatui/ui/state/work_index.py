@@ -2,8 +2,11 @@
 
 from __future__ import annotations
 
+import re
 from collections.abc import Mapping
+from functools import lru_cache
 
+from plasmatui.inventory.ranges import expand
 from plasmatui.model.operation import NodeRecord, OperationRecord
 from plasmatui.model.progress import times_of
 from plasmatui.model.step import Phase
@@ -14,8 +17,8 @@ from plasmatui.report.conditions import NodeProgress, activity_of
 class OperationsByNodeIndex:
     """Indexes the known operations by node.
 
-    After `update`, `progress_by_node` equals `activity_by_node(operations)`. It is replaced when it changes, and never
-    changed in place.
+    After `update`, `progress_by_node` equals `activity_by_node(operations)`, without the failures that a later
+    operation has superseded. It is replaced when it changes, and never changed in place.
     """
 
     def __init__(self) -> None:
@@ -41,9 +44,17 @@ class OperationsByNodeIndex:
             renewed = {
                 name: activity_of(self.operations_of_node(name), self._phase_times_by_number) for name in changed
             }
+            renewed |= {name: None for name, work in renewed.items() if work is not None and self._is_superseded(work)}
             self.progress_by_node = {
                 name: work for name, work in {**self.progress_by_node, **renewed}.items() if work is not None
             }
+
+    def _is_superseded(self, work: NodeProgress) -> bool:
+        """Return whether a later operation has had a failed node. Its summary has no row for a node that is done."""
+        return work.node.state.ended and any(
+            number > work.number and record.tally is not None and work.node.node in _names_in(record.tally.nodes)
+            for number, record in self._record_by_number.items()
+        )
 
     def _remove_record(self, record: OperationRecord) -> set[str]:
         self._phase_times_by_number.pop(record.number, None)
@@ -70,6 +81,11 @@ class OperationsByNodeIndex:
             self._phase_times_by_number[number] = times
             changed.update(row.node for row in record.nodes if row.state is OperationState.RUNNING)
         return changed
+
+
+@lru_cache(maxsize=256)
+def _names_in(folded: str) -> frozenset[str]:
+    return frozenset(name for pattern in re.findall(r"(?:\[.*?\]|[^,])+", folded) for name in expand(pattern))
 
 
 def _differs_only_in_row_content(before: OperationRecord, record: OperationRecord) -> bool:
