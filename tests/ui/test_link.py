@@ -244,6 +244,19 @@ async def test_an_answer_does_not_replace_the_progress_that_arrived_right_behind
         assert context.store.operations[1].nodes[0].steps[-1].progress == "1 job left"
 
 
+async def test_a_reload_keeps_the_change_that_arrived_right_behind_its_answer(cockpit) -> None:
+    async with cockpit() as ui:
+
+        def reload(engine, _):
+            snapshot = ui.world.answer(engine, wire.Watch())
+            ui.world.change("node01", last_event="after the answer")
+            return snapshot
+
+        ui.world.answers[wire.Reload] = reload
+        await ui.main.reload_inventory()
+        assert ui.context.store.states["node01"].last_event == "after the answer"
+
+
 async def test_an_engine_that_hangs_on_a_quiet_rack_is_stale_within_30_seconds(cockpit, monkeypatch) -> None:
     async with cockpit() as ui:
         await ui.pilot.pause(45)
