@@ -133,6 +133,9 @@ async def test_the_filter_finds_the_words_that_the_screen_shows(cockpit):
         "unwatched": ["node03"],
         "!healthy": ["node01", "node02", "node03", "node09"],
         "shutdown": ["node05"],
+        "node02,node04": ["node02", "node04"],
+        "node01,node[03-04]": ["node01", "node03", "node04"],
+        "node0{1,2}2": ["node02"],
     }
     async with cockpit(world, grid=True) as ui:
         for text, names in expected.items():

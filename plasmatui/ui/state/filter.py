@@ -112,12 +112,15 @@ def _parse_word(
         return inverse, _field_predicate(fields[name], value)
     if equals and name.isalpha():
         raise FilterError(f"no field {name!r}; fields: {', '.join(sorted(fields))}")
-    if re.fullmatch(_NODE_SET_PATTERN, body):
+    is_node_set = re.fullmatch(_NODE_SET_PATTERN, body)
+    if is_node_set or "," in body:
         try:
             names = resolve_node_set(body)
         except ValueError as error:
-            raise FilterError(str(error)) from error
-        return inverse, lambda node, state: node.name in names
+            if is_node_set:  # else the comma is part of a text or a regular expression
+                raise FilterError(str(error)) from error
+        else:
+            return inverse, lambda node, state: node.name in names
     if body.lower() in (Power.ON, Power.OFF):  # they occur in many other fields
         return inverse, _field_predicate(FIELD_GETTER_BY_NAME["power"], f"^{body}$")
     if body.lower() in _STATE_ONLY_WORDS and "state" in fields:
