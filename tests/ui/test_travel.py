@@ -11,11 +11,11 @@ import pytest
 from plasmatui.client import EngineError
 from plasmatui.model import wire
 from plasmatui.model.boot import BootTimeline, StageSpan
-from plasmatui.model.event import EventLine
+from plasmatui.model.event import AuditLine, EventLine
 from plasmatui.model.node import NodeState, PowerState
 from plasmatui.model.words import Power, Stage
 from plasmatui.ui.commands.actions import ACTIONS
-from plasmatui.ui.state.store import EngineStateStore
+from plasmatui.ui.state.store import MAX_AUDIT_LINES, EngineStateStore
 from tests.ui.fake import NOW, FakeWorld
 
 
@@ -290,3 +290,11 @@ async def test_a_moment_that_is_shown_again_has_its_boots(cockpit, world) -> Non
             await ui.press(key)
             await at(ui, clock)
             await ui.settle(lambda: ui.context.store.boots and "boot 4" in ui.text())
+def test_the_commands_of_an_old_operation_are_kept_beside_a_full_command_log() -> None:
+    lines = tuple(AuditLine(number, NOW, "ann", "node01", "reboot") for number in range(3 * MAX_AUDIT_LINES))
+    store = EngineStateStore()
+    for first in range(MAX_AUDIT_LINES, len(lines), MAX_AUDIT_LINES):
+        store.remember_audit(lines[first : first + MAX_AUDIT_LINES])
+    store.remember_audit(lines[:2])
+    store.apply_changes(wire.Changes(1, audit=(AuditLine(len(lines), NOW, "ann", "node01", "reboot"),)))
+    assert list(store.audit)[:-1] == [*lines[:2], *lines[-MAX_AUDIT_LINES:]]

@@ -315,13 +315,13 @@ class EngineStateStore(msgspec.Struct, eq=False):
         return whole or bool(changes.services or changes.systems)
 
     def remember_audit(self, lines: tuple[AuditLine, ...]) -> None:
-        """Add stored audit entries from the engine, without duplicates."""
+        """Add stored audit entries from the engine, without duplicates. Old ones have room beside the newest."""
         merged = {
             line.number: line
-            for line in (*lines, *self.audit)
+            for line in (*lines, *list(self.audit)[-MAX_AUDIT_LINES:])
             if not self.shown_past_time or line.wall <= self.shown_past_time
         }
-        self.audit = deque((merged[number] for number in sorted(merged)), maxlen=MAX_AUDIT_LINES)
+        self.audit = deque((merged[number] for number in sorted(merged)), maxlen=2 * MAX_AUDIT_LINES)
         self._notify_watchers(frozenset(), frozenset((ChangeTopic.AUDIT,)))
 
     def remember_events(self, lines: tuple[EventLine, ...]) -> None:
