@@ -15,6 +15,7 @@ from plasmatui.model.event import AuditLine, EventLine
 from plasmatui.model.node import NodeState, PowerState
 from plasmatui.model.words import Power, Stage
 from plasmatui.ui.commands.actions import ACTIONS
+from plasmatui.ui.state.past_moment import request_for_shown_time
 from plasmatui.ui.state.store import MAX_AUDIT_LINES, EngineStateStore
 from tests.ui.fake import NOW, FakeWorld
 
@@ -298,3 +299,10 @@ def test_the_commands_of_an_old_operation_are_kept_beside_a_full_command_log() -
     store.remember_audit(lines[:2])
     store.apply_changes(wire.Changes(1, audit=(AuditLine(len(lines), NOW, "ann", "node01", "reboot"),)))
     assert list(store.audit)[:-1] == [*lines[:2], *lines[-MAX_AUDIT_LINES:]]
+
+
+@pytest.mark.parametrize(("until", "asked"), [(0.0, NOW - 720), (NOW, NOW - 720), (NOW - 900, NOW - 900)])
+def test_the_command_log_is_asked_up_to_the_moment(world, until, asked) -> None:
+    request = wire.ListAudit(nodes=("node01",), until=until)
+    assert request_for_shown_time(request, past(world, NOW - 720)) == wire.ListAudit(nodes=("node01",), until=asked)
+    assert request_for_shown_time(request, None) == request

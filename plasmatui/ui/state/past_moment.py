@@ -20,7 +20,6 @@ _TIME_INDEPENDENT_REQUESTS = (
     wire.ConsoleClose,
     wire.Here,
     wire.Watch,
-    wire.ListAudit,
 )
 """Requests that do not depend on the moment, or whose answer is filtered later."""
 
@@ -46,6 +45,8 @@ def request_for_shown_time(request: wire.RequestBody, past: wire.Past | None) ->
         case wire.ListLogs() | wire.SearchLogs():
             until = min(past.at, request.filter.until or past.at)
             return msgspec.structs.replace(request, filter=msgspec.structs.replace(request.filter, until=until))
+        case wire.ListAudit():
+            return msgspec.structs.replace(request, until=min(past.at, request.until or past.at))
         case wire.FollowLogs():
             return wire.FollowLogs(None)
         case _:
