@@ -12,6 +12,7 @@ from plasmatui.client import EngineError
 from plasmatui.model import wire
 from plasmatui.model.boot import BootTimeline, StageSpan
 from plasmatui.model.event import AuditLine, EventLine
+from plasmatui.model.failed import FailedOperation
 from plasmatui.model.node import NodeState, PowerState
 from plasmatui.model.words import Power, Stage
 from plasmatui.ui.commands.actions import ACTIONS
@@ -306,3 +307,11 @@ def test_the_command_log_is_asked_up_to_the_moment(world, until, asked) -> None:
     request = wire.ListAudit(nodes=("node01",), until=until)
     assert request_for_shown_time(request, past(world, NOW - 720)) == wire.ListAudit(nodes=("node01",), until=asked)
     assert request_for_shown_time(request, None) == request
+
+
+def test_a_failed_operation_is_shown_again_after_a_step_forward(world) -> None:
+    failed = (FailedOperation(7, "reboot", "reboot node01", NOW - 600, ()),)
+    store = EngineStateStore(failed=failed)
+    for moment, shown in ((NOW - 540, failed), (NOW - 660, ()), (NOW - 540, failed)):
+        store.show_past(past(world, moment))
+        assert store.failed == shown

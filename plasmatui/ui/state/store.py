@@ -147,6 +147,7 @@ class EngineStateStore(msgspec.Struct, eq=False):
     boots: dict[str, tuple[BootTimeline, ...]] = field(default_factory=dict)
     clients: tuple[wire.ClientInfo, ...] = ()
     failed: tuple[FailedOperation, ...] = ()
+    _failed_in_present: tuple[FailedOperation, ...] = ()
     pending: tuple[wire.PendingPlan, ...] = ()
     checklist: ChecklistState = field(default_factory=ChecklistState)
     pxe: PxeViewState = field(default_factory=PxeViewState)
@@ -204,13 +205,15 @@ class EngineStateStore(msgspec.Struct, eq=False):
 
     def show_past(self, past: wire.Past) -> None:
         """Show a past moment. Ignore live updates until `return_to_present` is called."""
+        if self.past is None:
+            self._failed_in_present = self.failed
         self.past = past
         self.states = {state.name: state for state in past.states if state.name in self.nodes}
         self.operations = {record.number: record for record in past.operations}
         self.events = deque(past.events, maxlen=MAX_EVENTS)
         self.audit = deque((line for line in self.audit if line.wall <= past.at), maxlen=MAX_AUDIT_LINES)
         self.sources, self.unknown, self.pending = {}, (), ()
-        self.failed = tuple(each for each in self.failed if each.end <= past.at)
+        self.failed = tuple(each for each in self._failed_in_present if each.end <= past.at)
         self.services = {each.node: each for each in past.services if each.node in self.nodes}
         self.groups = past.groups
         self.look, self.systems = HealthLook(), {}
