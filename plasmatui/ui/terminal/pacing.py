@@ -44,7 +44,7 @@ _FIRST_KEY_RESPONSE_SECONDS: Final = 0.5  # the same for the first frame, which 
 _MAX_POSTPONEMENTS: Final = 5  # times that an update gives way to keys; a key that is held down must not stop it
 _FRAME_WRITE_SECONDS: Final = 0.01  # seconds that the thread which writes a frame gets
 _RESPONSE_TIME_SAMPLES: Final = 4  # answers that the limit is taken from
-_MAX_UNANSWERED_QUERIES: Final = 6  # frames or limits in a row without any answer
+_MAX_UNANSWERED_QUERIES: Final = 6  # limits in a row without any answer
 
 
 class FramePacer:
@@ -74,8 +74,11 @@ class FramePacer:
 
     @property
     def should_send_query(self) -> bool:
-        """Return whether to send a query after the next frame. False if the terminal never answers."""
-        return self._does_terminal_answer or self._unanswered_count < _MAX_UNANSWERED_QUERIES
+        """Return whether to send a query after the next frame.
+
+        Only a terminal that has answered gets one: Apple's Terminal prints its `p` into the frame.
+        """
+        return self._does_terminal_answer
 
     def record_frame(self) -> None:
         """Record a frame, with or without a query."""
@@ -89,8 +92,6 @@ class FramePacer:
         if not self._unanswered_sent_at:
             self._deadline = now + self._answer_timeout
         self._unanswered_sent_at.append(now)
-        if not self._does_terminal_answer:
-            self._unanswered_count += 1
 
     def record_answer(self) -> None:
         """Record the terminal's answer to the query after a frame, and how long it took."""

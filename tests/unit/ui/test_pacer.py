@@ -94,6 +94,13 @@ def test_a_terminal_that_never_answers_is_never_waited_for() -> None:
     assert not link.pacer.should_send_query
 
 
+def test_a_terminal_is_asked_only_after_it_has_answered_textual() -> None:
+    pacer = FramePacer()
+    assert not pacer.should_send_query, "Apple's Terminal prints the last character of the query"
+    pacer.record_answer()
+    assert pacer.should_send_query
+
+
 def test_a_terminal_that_stops_answering_is_given_up() -> None:
     link = Link(service=0.001, delay=0.01)
     link.run(1)
