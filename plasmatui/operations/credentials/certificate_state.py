@@ -139,6 +139,8 @@ def _is_foreign_certificate(shown: bytes, current: Certificate, trusted: tuple[C
         found = parse_der(shown)
     except CertificateError:  # the cluster's CA issues none with odd parts
         return True
+    if found.parsed == current.parsed:  # its issuer may be an intermediate CA, which `trusted` need not contain
+        return False
     return found.subject != current.subject or not any(found.is_issued_by(ca) for ca in trusted)
 
 

@@ -364,3 +364,12 @@ async def test_resumed_rotation_knows_the_old_certificate_with_another_subject(m
     site = Mock(**{"hosts.return_value.system.return_value": AsyncMock()})
     state = await certificate_state.read_certificate_state("n1", site, Mock(), strict=False)
     assert bool(state.with_own_certificate) is is_own
+
+
+def test_certificate_from_an_intermediate_ca_is_the_nodes_own() -> None:
+    root, between = (ec.generate_private_key(ec.SECP256R1()) for _ in range(2))
+    trusted = parse_pem(certificate("company", root).public_bytes(PEM))
+    own = certificate("n1", None, ("lab", between), ca=False)
+    (current,) = parse_pem(own.public_bytes(PEM))
+    assert not _is_foreign_certificate(own.public_bytes(DER), current, trusted)
+    assert _is_foreign_certificate(certificate("n1", ca=False).public_bytes(DER), current, trusted)
