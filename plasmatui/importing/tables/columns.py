@@ -264,7 +264,7 @@ def _resolve_bmc_name_columns(
     if not bmc_name_columns or len(bmc_name_columns) == len(names) or "name" in chosen:
         return
     columns_by_role["name"] = [column for column in names if column not in bmc_name_columns]
-    if "bmc" in columns_by_role or "management" in columns_by_role or len(columns_by_role.get("ip", [])) != 1:
+    if {"bmc", "management"} & columns_by_role.keys() or "ip" in chosen or len(columns_by_role.get("ip", [])) != 1:
         columns_by_role.setdefault("bmc_host", []).extend(bmc_name_columns)
     else:
         columns_by_role["bmc"] = columns_by_role.pop("ip")
