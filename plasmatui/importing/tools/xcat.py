@@ -116,7 +116,7 @@ def read_tabdump(source: SourceFile, notes: ImportNotes) -> Iterator[ListedMachi
         for row, given in rows:
             for node in notes.members_by_group.get(given["node"], [given["node"]]):
                 own = {
-                    _ATTRIBUTE_BY_COLUMN.get(key, key): _expand_pattern_for_node(value, node)
+                    _ATTRIBUTE_BY_COLUMN.get(key, key): value
                     for key, value in (given | own_values.get(node, {})).items()
                     if value
                 }
@@ -185,6 +185,7 @@ def xcat_node_machines(
     name: str, place: str, attributes: Mapping[str, str], notes: ImportNotes
 ) -> Iterator[ListedMachine]:
     """Return the machine with these attributes of xCAT, if it is one."""
+    attributes = {key: _expand_pattern_for_node(value, name) for key, value in attributes.items()}
     method = attributes.get("mgt", "").lower()
     kind = attributes.get("nodetype", "").lower()
     if method in (*_VIRTUAL_MGT_METHODS, *_NON_MACHINE_TYPES) or kind in _NON_MACHINE_TYPES or attributes.get("vmhost"):
