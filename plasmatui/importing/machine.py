@@ -103,6 +103,7 @@ class ImportNotes:
         non_machine_names: names, in lower case, of things other than machines.
         matched_roles: roles for which the user's choice (`chosen_column_by_role`) matched a column.
         members_by_group: members of groups that lists name instead of a machine.
+        groups_by_machine: each member's groups, separated by commas; the first one has priority.
         deferred_readers: entries that can only be read when all files are known.
         chosen_column_by_role: the user's column for a role. chosen_format, chosen_sheets: the user's format, and sheets
             of workbooks.
@@ -118,6 +119,7 @@ class ImportNotes:
     open_questions: list[str] = field(default_factory=list)
     non_machine_names: set[str] = field(default_factory=set)
     members_by_group: dict[str, list[str]] = field(default_factory=dict)
+    groups_by_machine: dict[str, str] = field(default_factory=dict)
     deferred_readers: list[Callable[[], Iterable[ListedMachine]]] = field(default_factory=list)
     chosen_column_by_role: dict[str, str] = field(default_factory=dict)
     matched_roles: set[str] = field(default_factory=set)

@@ -107,6 +107,7 @@ def read_tabdump(source: SourceFile, notes: ImportNotes) -> Iterator[ListedMachi
         for row, given in rows:
             for group in given.get("groups", "").split(","):
                 notes.members_by_group.setdefault(group.strip(), []).append(given["node"])
+            notes.groups_by_machine[given["node"]] = given.get("groups", "")
             yield ListedMachine(given["node"], row.place)
         return
 
@@ -115,11 +116,9 @@ def read_tabdump(source: SourceFile, notes: ImportNotes) -> Iterator[ListedMachi
         own_values = {given["node"]: {key: value for key, value in given.items() if value} for _, given in rows}
         for row, given in rows:
             for node in notes.members_by_group.get(given["node"], [given["node"]]):
-                own = {
-                    _ATTRIBUTE_BY_COLUMN.get(key, key): value
-                    for key, value in (given | own_values.get(node, {})).items()
-                    if value
-                }
+                listed = {**own_values.get(node, {}), "groups": notes.groups_by_machine.get(node, "")}
+                merged = given | _with_group_attributes(listed, own_values)
+                own = {_ATTRIBUTE_BY_COLUMN.get(key, key): value for key, value in merged.items() if value}
                 for machine in xcat_node_machines(node, row.place, own, notes):
                     yield replace(machine, proves_existence=not notes.members_by_group)
 
