@@ -12,7 +12,7 @@ import re
 from collections.abc import Collection, Iterator
 from collections.abc import Mapping as Dictionary
 from collections.abc import Sequence as Row
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from itertools import groupby
 from pathlib import Path
 
@@ -20,7 +20,7 @@ from plasmatui.base.files import sync_directory
 from plasmatui.base.macs import parse_mac
 from plasmatui.inventory.cards import cards_after_boot
 from plasmatui.inventory.checks import cross_check
-from plasmatui.inventory.inventory import InventoryError
+from plasmatui.inventory.inventory import Inventory, InventoryError
 from plasmatui.inventory.loader import Reading, decode, read, read_text
 from plasmatui.inventory.ranges import expand
 from plasmatui.inventory.sections.bmcs import with_host
@@ -311,7 +311,7 @@ class Editor:
         With `same_settings`, all that is outside of `nodes` is compared, too.
         """
         reading = checked(self.path, text)
-        old, new = self._reading.inventory, reading.inventory
+        old, new = _without_shared_ipmi(self._reading.inventory), _without_shared_ipmi(reading.inventory)
         for name in sorted((old.nodes.keys() | new.nodes.keys()) - changed):
             if old.entry(name) != new.entry(name) or old.ignore_sensors.get(name) != new.ignore_sensors.get(name):
                 raise EditError(f"this would change {name} as well; edit the inventory by hand")
@@ -381,3 +381,9 @@ def _mask_secrets(texts: list[str]) -> list[str]:
         stars = [(node.start, node.end, "********") for node in hidden if node.start < node.end]
         masked.append(_COMMENTED_SECRET_RE.sub(r"\1********", spliced(text, 0, len(text), stars)))
     return masked
+
+
+def _without_shared_ipmi(inventory: Inventory) -> Inventory:
+    """Clear `shares_ipmi`, which is no setting: it follows from the other nodes at the same BMC."""
+    cleared = {name: replace(bmc, shares_ipmi=False) for name, bmc in inventory.bmcs.items() if bmc.shares_ipmi}
+    return replace(inventory, bmcs={**inventory.bmcs, **cleared})
