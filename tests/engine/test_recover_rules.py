@@ -13,6 +13,7 @@ from plasmatui.model.expected import Expected
 from plasmatui.model.facts import SystemFacts, SystemKind
 from plasmatui.model.life_signs import LifeSigns
 from plasmatui.model.operation import NodePlan, RecoverOrder
+from plasmatui.model.step import StepRecord
 from plasmatui.model.units_down import UnitsDown
 from plasmatui.model.words import Power, StepResult
 from plasmatui.operations.drain.rolling_steps import LeftOutOfServiceError
@@ -203,6 +204,31 @@ async def test_reset_needs_a_whole_silence_or_a_dead_console(work, monkeypatch, 
     work.site.monitoring.seconds_without_sign_of_life = in_turn(quiet)
     await work.run(condition, WELL)
     assert ([step.id for step in work.record.steps].count("wait-silence"), work.repairs) == (waits, repairs)
+
+
+@pytest.mark.parametrize(("life", "after"), [(Liveness.ACCEPTS_LOGIN, "well"), (Liveness.DEAD, "well after: reboot")])
+async def test_result_names_a_reboot_only_if_there_was_one(work, monkeypatch, life, after):
+    answer(monkeypatch, recover, wait_until_up_or_dead=LivenessReading(life), read_condition=[SILENT, WELL])
+    monkeypatch.setattr(work, "require_precondition", contextlib.nullcontext)
+    assert await work.run() is None
+    assert work.record.after == after
+
+
+@pytest.mark.parametrize("has_previous", [True, False])
+async def test_failure_names_a_rollback_only_if_there_was_a_generation_for_it(work, monkeypatch, has_previous):
+    async def choose(_):
+        result = StepResult.DONE if has_previous else StepResult.FAILED
+        work.update_record(
+            steps=(*work.record.steps, StepRecord("read-generations", "", "", time.time(), result=result))
+        )
+        if not has_previous:
+            raise NodeFailedError("generation-missing", "n1 has no generation before 1; it has 1")
+        return None, None
+
+    monkeypatch.setattr(recover, "choose_target_once", choose)
+    error = await work.run(UNHEALTHY)
+    assert "after a drain and a reboot" in error.message
+    assert ("rollback" in error.message) == ("rollback" in work.repairs) == has_previous
 
 
 @pytest.mark.parametrize(

@@ -377,31 +377,45 @@ async def recover(work: NodeWork, order: RecoverOrder) -> None:
     _log_condition(work, now)
     was_serving = now.is_serving
     tried: set[Repair] = set()
-    words: dict[Repair, str] = {}  # what a repair does depends on the condition before it
+    words: dict[Repair, str] = {}  # of the repairs that ran; what one does depends on the condition before it
     for repair in (each for each in Repair if work.is_planned(f"see-{each}")):
         if work.history.was_done_earlier(f"see-{repair}") and not work.history.was_started_earlier(f"see-{repair}"):
             _skip_repair(work, repair, "it would not help")
         elif work.history.was_done_earlier(f"see-{repair}"):
             tried.add(repair)
+            words[repair] = repair
             work.record_as_done_earlier(f"see-{repair}")
         elif _next_repair(now, tried, was_down=was_down) is repair or _was_repair_interrupted(work, repair):
-            words[repair] = _describe_repair(repair, now)
+            description = _describe_repair(repair, now)
             now = await _try_repair(work, order, repair, now, tried, may_downgrade=may_downgrade)
+            if repair in tried and _has_acted(work, repair):
+                words[repair] = description
         else:
             _skip_repair(work, repair, "it is healthy" if now.is_fully_working else "it would not help")
-    done = ", ".join(each for each in Repair if each in tried)
+    done = ", ".join(words)
     # Once it does its work again, a failed unit beside that does not make the repair a failure.
     is_back = not was_serving and not now.evidence.default_is_broken
     if now.is_serving and (now.cause is None or is_back):
         _record_success(work, now, done)
         return
-    repairs = ", then ".join(words.get(each, each) for each in Repair if each in tried)
+    repairs = ", then ".join(words.values())
     if was_down and now.accepts_login and not now.is_serving:
         outcome = f"{work.node} is up again after {repairs or 'the check'}, but not healthy."
     else:
         outcome = f"{work.node} is still unhealthy after {repairs}." if repairs else ""
     reason, remedy = _why_not_recovered(work, order, now, _next_repair(now, tried, was_down=was_down))
     raise NodeFailedError(NOT_RECOVERED, f"{outcome} {reason}".lstrip(), now.lines(), remedy)
+
+
+def _has_acted(work: NodeWork, repair: Repair) -> bool:
+    """Whether the repair that was just tried did anything.
+
+    A node may come up before its reboot, or have no generation to roll back to.
+    """
+    if repair is Repair.ROLLBACK:
+        choice = work.history.last_record("read-generations")
+        return choice is None or choice.result is not StepResult.FAILED
+    return repair is not Repair.REBOOT or bool(work.history.started_at("reboot"))
 
 
 async def _read_condition_after_panic(work: NodeWork, *, needs_stopped_boot: bool = False) -> NodeCondition:
