@@ -151,7 +151,7 @@ def _expand_pattern_for_node(text: str, node: str) -> str:
     made = re.sub(
         r"\$\{?([0-9])\}?",
         lambda match: (found[int(match[1])] or "") if int(match[1]) <= found.re.groups else "",
-        parts[1],
+        re.sub(r"\((\$[0-9])\)", r"\1", parts[1]),  # `($1)` is the group's text, which need not be a number
     )
     for _ in range(5):
         made = re.sub(r"\(([0-9+*/% -]{1,40})\)", lambda match: _evaluate_arithmetic(match[1]), made)
