@@ -34,12 +34,19 @@ rules:
     example: 'kexec_file_load failed: Key was rejected by service'
 
   - id: kexec-failed
-    match: '(?P<why>kexec_(?:file_)?load failed: (?:Cannot allocate memory|Cannot assign|Invalid argument|No space left).*|Could not find a free area of memory.*|Cannot allocate memory|No space left on device)'
+    match: '(?P<why>kexec_(?:file_)?load failed: (?:Cannot allocate memory|Cannot assign|Invalid argument|No space left).*|Could not find a free area of memory.*|Cannot allocate memory)'
     places: [kexec]
     cause: 'the node has too little memory for the installer: {why}'
     remedy: >-
       kexec needs 1.5 GB of memory, without swap. Boot the installer from the network instead: `plasmatui boot NODE`.
     example: 'kexec_load failed: Invalid argument'
+
+  - id: kexec-failed
+    match: No space left on device
+    places: [kexec]
+    cause: the node's disk is full, so the kexec image cannot be unpacked
+    remedy: 'Free space on the node (`df -h /root ~`), or boot the installer from the network: `plasmatui boot NODE`.'
+    example: 'tar: kexec/bzImage: Cannot write: No space left on device'
 
   - id: kexec-failed
     match: '(?P<why>kexec_(?:file_)?load failed: .+|Could not get memory layout.*|Cannot (?:load|open) .*(?:bzImage|initrd).*)'
