@@ -381,3 +381,26 @@ def test_person_decides_about_a_boot_server_that_shows_no_script(site, monkeypat
     else:
         assert "No other generation was tried" in row.message
         assert "set-boot" not in [step.id for step in row.steps]
+
+
+@pytest.mark.many
+@pytest.mark.parametrize(("is_repaired", "restarts_engine"), [(True, False), (True, True), (False, True)])
+def test_node_that_is_repaired_while_recover_waits_is_not_restarted(site, monkeypatch, is_repaired, restarts_engine):
+    monkeypatch.setattr(boot_files, "whole_script", lambda _: None)
+    node = Node(site)
+    node.spoil(3)
+    node.reset()
+    number = node.operator.start(RecoverOrder(), node.name)
+    node.operator.wait(number, "a question", lambda record: record.nodes[0].question, LONG)
+    if is_repaired:
+        node.spoil(3, "")
+        node.reset()
+        site.do(asyncio.sleep(120))
+    if restarts_engine:
+        site.stop_engine(signal.SIGKILL)
+        site.engine()
+        node.operator.wait(number, "the question again", lambda record: record.nodes[0].question, LONG)
+    node.operator.ask(wire.ReleaseOperation(number, node.name, "boot"))
+    record = node.operator.ended(number, LONG)
+    assert record.state is DONE, told(record)
+    node.assert_keeps(3 if is_repaired else 2)

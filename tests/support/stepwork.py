@@ -124,7 +124,7 @@ class StepWork:
         await self.run_read_step(id_, action)
 
     @contextlib.contextmanager
-    def require_precondition(self, why_not):
+    def require_precondition(self, why_not, **_):
         """The evidence has always expired before the next act."""
         self._why_not = why_not
         yield
