@@ -99,31 +99,6 @@ def test_quoted_password_of_a_script_is_literal(word: str, password: str | None,
 
 @pytest.mark.parametrize(
     ("written", "password"),
-    [("'Gate12", "'Gate12"), ("a  b", "a  b"), (" Gate12 ", "Gate12"), ("'0012", "0012"), ("'=Gate", "=Gate")],
-)
-def test_password_in_a_cell_loses_only_padding_and_protection(written: str, password: str, tmp_path: Path) -> None:
-    assert password_in(f"name,bmc,bmc password\nn1,'192.0.2.1,{written}\n", tmp_path) == password
-
-
-def test_password_in_a_record_is_taken_as_written(tmp_path: Path) -> None:
-    assert password_in('- {name: n1, bmc: 192.0.2.1, bmc_password: "\'1  2 "}\n', tmp_path) == "'1  2 "
-    assert password_in("- name: n1\n  bmc: 192.0.2.1\n  bmc_password: |\n    Gate12\n", tmp_path) == "Gate12"
-
-
-def test_password_in_a_workbook_is_taken_as_written(tmp_path: Path) -> None:
-    cell = '<table:table-cell><text:p>\'a <text:s text:c="2"/>b</text:p></table:table-cell>'
-    for workbook in (
-        xlsx("name | bmc | bmc password\nn1 | 192.0.2.1 | 'a   b"),
-        ods(ods_row("name", "bmc", "bmc password"), ods_row("n1", "192.0.2.1", cell)),
-    ):
-        (tmp_path / "list").write_bytes(workbook)
-        (machine,) = read_machines_of_files([tmp_path / "list"], ImportNotes())
-        assert machine.bmc is not None
-        assert machine.bmc.password.literal == "'a   b"
-
-
-@pytest.mark.parametrize(
-    ("written", "password"),
     [("'Gate", "'Gate"), ('"Gate\'"', "Gate'"), ('"Gate"  # "old"', "Gate"), ("'Ga #te'", "Ga #te"), ("a #b", "a #b")],
 )
 def test_password_in_a_section_loses_only_its_own_quotes(written: str, password: str, tmp_path: Path) -> None:

@@ -49,7 +49,7 @@ async def test_service_without_a_unit_is_not_backed_up_as_stopped(monkeypatch, u
 @pytest.mark.parametrize("still_runs", [False, True])
 async def test_backup_does_not_start_a_service_that_was_stopped_since_the_check(monkeypatch, still_runs):
     data, work = node_data.ServiceData("app", "/srv/app", 1, active=True), StepWork()
-    answer(monkeypatch, backup.temporary_service_stop, is_running_now=still_runs, read_dependent_units=set())
+    answer(monkeypatch, backup.temporary_service_stop, is_running_now=still_runs, remember_dependents=None)
     answer(monkeypatch, backup.temporary_service_stop, system_host=AsyncMock(), read_unit=Unit("inactive"))
     answer(monkeypatch, backup.temporary_service_stop, copy_while_majority_holds=None, start_service=None)
     answer(monkeypatch, backup, _read_raft_state=None, _check_free_space=None)
