@@ -358,6 +358,7 @@ async def _try_new_system(work: NodeWork, change: SystemChange) -> str:
             work.skip_step("see-health", "it is running its old system")
         elif work.history.was_started_earlier("check-reboot"):  # it may be rebooting
             work.record_as_done_earlier("see-health")
+            unhealthy = work.saved_step_value("see-health", str) or ""
         else:
             unhealthy = await pass_health_gate(work, change, "see-health", is_last=False)
     if await run_trial_reboot(work, change):
