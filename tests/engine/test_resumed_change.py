@@ -6,7 +6,8 @@ import pytest
 
 from plasmatui.model.words import RebootRule
 from plasmatui.operations.health_gate.verdict import HealthBaseline
-from plasmatui.operations.update import change_system
+from plasmatui.operations.runner.errors import NodeFailedError
+from plasmatui.operations.update import change_system, trial_boot_wait
 from plasmatui.operations.update.system_change_types import ChangeMethod, ChangePurpose, OldSystem, TargetSystem
 from plasmatui.operations.update.trial_reboot import RebootDecision
 from tests.support.stepwork import StepWork, answer, failure_of
@@ -41,3 +42,17 @@ async def test_rollback_that_has_not_helped_still_fails(work, left, message):
     work.save_step_value("check-reboot", RebootDecision(False))
     error = await resume(work, ChangePurpose.RESCUE)
     assert (error and error.message) == message
+
+
+@pytest.mark.parametrize("is_verified", [False, True])
+async def test_node_that_is_down_is_rolled_back_only_during_its_trial(work, monkeypatch, is_verified):
+    work.earlier("boot-once", "read-boot", "reboot", "wait-system", "check-system", "see-health-again")
+    work.earlier(*("delete-old", "switch", "verify-system") * is_verified)
+    work.unplanned = {"force-boot"}
+    for step, value in (("check-reboot", RebootDecision(True)), ("read-boot", "first"), ("check-system", None)):
+        work.save_step_value(step, value)
+    down = NodeFailedError("timeout", "no answer")
+    answer(monkeypatch, trial_boot_wait, wait_for_boot=down)
+    answer(monkeypatch, change_system, roll_back_automatically=down)
+    await resume(work)
+    assert change_system.roll_back_automatically.called is not is_verified

@@ -183,7 +183,10 @@ async def run_trial_reboot(work: NodeWork, change: SystemChange) -> bool:
     await work.run_change_step("boot-once", select_for_one_boot)
     before = await work.run_cached_read_step("read-boot", read_boot, str)
     await work.run_change_step("reboot", send_reboot, took_effect=lambda: has_rebooted_since(work, before))
-    await wait_for_trial_boot(work, change, before)
+    if work.history.was_done_earlier("verify-system") and work.history.was_done_earlier("check-system"):
+        work.record_as_done_earlier("wait-system")  # see `pass_health_gate`
+    else:
+        await wait_for_trial_boot(work, change, before)
     await work.run_cached_read_step("check-system", lambda: _check_booted_system(work, change), SystemAndBootId)
     work.site.boots.record_stage(work.node, Stage.DISK_BOOT, "done", "the new system answers on SSH")
     return True
