@@ -300,3 +300,15 @@ async def test_full_boot_partition_loses_only_our_generation(work, monkeypatch, 
         [[7]] * deletes,
         deletes,
     )
+
+
+@pytest.mark.parametrize(
+    ("after_wait", "reboots"),
+    [(ON_OLD, True), (replace(ON_OLD, boot_id="second"), False), (NodeFailedError("generation-drift", ""), False)],
+)
+async def test_node_that_a_person_has_rebooted_or_deployed_to_is_not_rebooted(work, monkeypatch, after_wait, reboots):
+    work.earlier("go-back", "check-back")
+    work.save_step_value("check-back", "first")
+    answer(monkeypatch, automatic_rollback, require_no_foreign_change=after_wait)
+    await automatic_rollback.roll_back_automatically(work, CHANGE, SILENT)
+    assert automatic_rollback.request_reboot.called is reboots

@@ -257,7 +257,7 @@ async def roll_back_automatically(
         if boot := await work.run_cached_read_step("check-back", lambda: _boot_id_if_reboot_needed(work, change), str):
             await work.run_change_step(
                 "reboot-back",
-                lambda: request_reboot(work, boot),
+                lambda: _reboot_into_old_system(work, change, boot),
                 took_effect=lambda: has_rebooted_since(work, boot),
                 restores=True,
             )
@@ -591,6 +591,12 @@ async def _boot_id_if_reboot_needed(work: NodeWork, change: SystemChange) -> str
         new_kernel and await read_boot_changes(system_host(work), change.old.running)
     )
     return await read_boot_id(work) if needed else ""
+
+
+async def _reboot_into_old_system(work: NodeWork, change: SystemChange, boot: str) -> None:
+    """Reboot the node, unless somebody has ended the boot `boot` while this step waited."""
+    if (await require_no_foreign_change(work, change)).boot_id == boot:
+        await request_reboot(work, boot)
 
 
 async def _verify_rollback(work: NodeWork, change: SystemChange, reason: RollbackReason) -> str:
