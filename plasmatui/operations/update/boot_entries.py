@@ -164,15 +164,17 @@ async def force_boot_default(work: NodeWork, target: TargetSystem, runs: str) ->
     Raises: as `make_boot_default`.
     """
     failure = NodeFailedError("bootloader-failed", f"{work.node}: its boot loader has kept its former default")
+    is_written = False
     try:
         await make_boot_default(work, target, runs)
+        is_written = True
     except NodeFailedError as error:
         failure = error
 
     def is_default(found: BootLoader) -> bool:
-        return found.kind is LoaderKind.OTHER or found.boots_by_default(
-            target.generation or _newest_generation(found), target.system, runs
-        )
+        if found.kind is LoaderKind.OTHER:
+            return is_written
+        return found.boots_by_default(target.generation or _newest_generation(found), target.system, runs)
 
     found = await read_boot_loader(work, target.system)
     if is_default(found):
