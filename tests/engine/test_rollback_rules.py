@@ -19,13 +19,13 @@ from plasmatui.operations.health_gate.verdict import GateFaults, HealthBaseline,
 from plasmatui.operations.recover.unresponsive_node import MAX_SELF_TEST_SECONDS, Liveness, LivenessReading
 from plasmatui.operations.rollback import automatic_rollback
 from plasmatui.operations.runner.errors import NodeFailedError
-from plasmatui.operations.update.system_change_types import ChangeMethod, SystemChange, TargetSystem
+from plasmatui.operations.update.system_change_types import ChangeMethod, OldSystem, SystemChange, TargetSystem
 from tests.support.states import STOPPED, finding, node
 from tests.support.stepwork import StepWork, answer, failure_of
 
 ON_OLD = SystemFacts(1.0, SystemKind.NIXOS, boot_id="first", running="old", booted="old", next="old", profile="old")
 ON_THEIRS = replace(ON_OLD, running="theirs", next="theirs")
-OLD = SimpleNamespace(running="old", default="old", number=5)
+OLD = OldSystem(5, "old", "old")
 CHANGE = SystemChange(
     ChangeMethod(RebootRule.AUTO, True, 300, 90), OLD, TargetSystem("new"), "new", HealthBaseline(), ()
 )
@@ -230,7 +230,7 @@ async def test_node_that_runs_another_system_afterwards_stays_drained(work, monk
 
 
 async def test_specialisation_is_activated_again_after_the_boot(work, monkeypatch):
-    old = SimpleNamespace(running="special", default="old", number=5)
+    old = OldSystem(5, "old", "special", "gpu")
     work.earlier("go-back", "reboot-back")
     answer(monkeypatch, automatic_rollback, read_nixos_facts=[ON_OLD, replace(ON_OLD, running="special")])
     await automatic_rollback.roll_back_automatically(work, dataclasses.replace(CHANGE, old=old), SILENT)

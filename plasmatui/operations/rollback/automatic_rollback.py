@@ -562,6 +562,8 @@ async def restore_boot_default(work: NodeWork, change: SystemChange, cause: str 
         if error.id == ACTIVATION_REFUSED_ERROR or not await _delete_added_generation(work, change, old):
             raise
         await make_boot_default(work, old, change.old.running)
+    if change.old.boots_specialisation:
+        await activate(work, change.old.running, "boot")
 
 
 async def _delete_added_generation(work: NodeWork, change: SystemChange, old: TargetSystem) -> bool:

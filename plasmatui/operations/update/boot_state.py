@@ -9,6 +9,8 @@ from collections.abc import Sequence
 from dataclasses import dataclass
 from typing import TYPE_CHECKING, Final
 
+from msgspec.structs import replace
+
 from plasmatui.model.command import Completed
 from plasmatui.model.consequences import Change
 from plasmatui.model.facts import SystemFacts
@@ -53,7 +55,9 @@ class BootState:
 
     @property
     def running_system(self) -> OldSystem:
-        return OldSystem.from_facts(self.facts, self.generations)
+        old, entry = OldSystem.from_facts(self.facts, self.generations), self.loader.default_entry
+        is_default = entry is not None and entry.init == f"{old.running}/init"
+        return replace(old, boots_specialisation=bool(old.specialisation) and is_default)
 
     def why_no_rollback(self, old: OldSystem, configuration_limit: int | None = None) -> str:
         """Return why the node could not fall back to `old` after a one-time boot of the new system.

@@ -99,12 +99,14 @@ class OldSystem(msgspec.Struct, frozen=True):
         number: the generation that the system profile points to after a rollback.
         default: the system that boots unless the new one is chosen: the running one, if it has a boot entry.
         running: the system that ran. If `specialisation` is set, it is that specialisation of `default`.
+        boots_specialisation: that specialisation was the boot loader's default.
     """
 
     number: int
     default: str
     running: str
     specialisation: str = ""
+    boots_specialisation: bool = False
 
     @classmethod
     def from_facts(cls, facts: SystemFacts, known: Sequence[system_history.HistoryEntry] | None = None) -> OldSystem:

@@ -1,12 +1,17 @@
-"""Which system is a node's boot default after a repair."""
+"""Which system is a node's boot default after a repair or a rollback."""
 
 import pytest
 
+from plasmatui.model.facts import SystemFacts, SystemKind
+from plasmatui.model.words import RebootRule
 from plasmatui.nix.boot_entries import BootEntry
 from plasmatui.nix.boot_loader import BootLoader, LoaderKind
+from plasmatui.operations.health_gate.verdict import HealthBaseline
+from plasmatui.operations.rollback import automatic_rollback
 from plasmatui.operations.runner.errors import NodeFailedError
 from plasmatui.operations.update import boot_entries
-from plasmatui.operations.update.system_change_types import TargetSystem
+from plasmatui.operations.update.boot_state import BootState
+from plasmatui.operations.update.system_change_types import ChangeMethod, SystemChange, TargetSystem
 from tests.support.stepwork import StepWork, answer, failure_of
 
 FULL = NodeFailedError("bootloader-failed", "No space left on device")
@@ -39,3 +44,19 @@ async def test_unreadable_boot_loader_does_not_excuse_a_failed_write(monkeypatch
         run_with_retries=None,
     )
     assert await failure_of(boot_entries.force_boot_default(StepWork(), TargetSystem("old", 5), "old")) is error
+
+
+@pytest.mark.parametrize("default", ["old", "special"])
+async def test_rollback_restores_a_specialisation_only_if_it_was_the_default(monkeypatch, default):
+    systems = {"running": "special", "base": "old", "next": "old", "profile": "old"}
+    facts = SystemFacts(1.0, SystemKind.NIXOS, generation=5, specialisation="gpu", **systems)
+    old = BootState(facts, (), menu(default), (), "new").running_system
+    change = SystemChange(
+        ChangeMethod(RebootRule.AUTO, True, 300, 90), old, TargetSystem("new"), "new", HealthBaseline()
+    )
+    answer(monkeypatch, automatic_rollback, read_nixos_facts=facts, make_boot_default=None, activate=None)
+    work = StepWork()
+    work.earlier("boot-once")
+    await automatic_rollback.restore_boot_default(work, change, "timeout")
+    activations = [call.args[1:] for call in automatic_rollback.activate.call_args_list]
+    assert activations == [("special", "boot")] * (default == "special")
