@@ -157,7 +157,7 @@ class NixosAnywhereRunner:
         if (
             work.history.was_started_earlier("reboot")
             or work.history.was_done_earlier("install")
-            or not work.history.was_done_earlier("disko")
+            or not work.history.was_started_earlier("disko")
         ):
             work.skip_step("mount", "the new root is mounted")
             return

@@ -1,0 +1,72 @@
+"""The engine restarts in the middle of an operation, and a person changes the machine or its entry meanwhile."""
+
+import asyncio
+
+import pytest
+
+from plasmatui.model.operation import ProvisionOrder
+from plasmatui.model.words import OperationState, StepResult
+from plasmatui.operations.runner.node_work import NodeWork
+from tests.support.operator import step_of, told
+from tests.support.rackengine import printing
+from tests.support.rackworld import rack_world
+
+pytestmark = pytest.mark.simulated_time
+
+WORKER, BARE = "node02", "node03"
+
+
+@pytest.fixture
+async def world(private_directories, monkeypatch):
+    async with rack_world(private_directories / "rack", monkeypatch, nodes=3, on=2, voters=1, speed=100.0) as made:
+        await asyncio.sleep(5)
+        yield made
+
+
+async def interrupt(world, order, node, *, before="", during=""):
+    """Start an operation, and stop the engine before a step begins, or before a step's end is recorded."""
+    reached, begin, execute = asyncio.Event(), NodeWork._begin_step, NodeWork._execute_step
+
+    async def stop_if(is_there):
+        if is_there:
+            reached.set()
+            await asyncio.Event().wait()
+
+    async def begin_step(work, step, *arguments, **options):
+        await stop_if(step.id == before)
+        return await begin(work, step, *arguments, **options)
+
+    async def execute_step(work, step, *arguments, **options):
+        result = await execute(work, step, *arguments, **options)
+        await stop_if(step.id == during)
+        return result
+
+    with pytest.MonkeyPatch.context() as patch, printing():
+        patch.setattr(NodeWork, "_begin_step", begin_step)
+        patch.setattr(NodeWork, "_execute_step", execute_step)
+        number = world.engines.begin(await world.engines.plan(order, (node,)))
+        await asyncio.wait_for(reached.wait(), 600)
+        await world.engines.close()
+    return number
+
+
+async def resume(world, number):
+    """Start the next engine, and return the operation's record at its end. Answer "continue", or else "stop"."""
+    with printing():
+        await world.engines.start()
+        while not (record := world.engines.record(number)).state.ended:
+            if (row := record.nodes[0]).question:
+                world.engines.answer(number, row.node, "continue" if "continue" in row.answers else "stop")
+            await asyncio.sleep(0.5)
+    return record
+
+
+@pytest.mark.parametrize("is_unmounted", [True, False])
+async def test_new_root_is_mounted_again_after_an_interrupted_wipe(world, is_unmounted):
+    number = await interrupt(world, ProvisionOrder(), BARE, during="disko")
+    disk = world.rack.machines[BARE].disks[0]
+    for partition in disk.partitions if is_unmounted else ():
+        partition.mountpoint = ""
+    record = await resume(world, number)
+    assert (record.state, disk.wipes) == (OperationState.DONE, 1), told(record)
+    assert (step_of(record.nodes[0], "mount").result is StepResult.DONE) == is_unmounted
