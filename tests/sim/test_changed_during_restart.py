@@ -4,8 +4,8 @@ import asyncio
 
 import pytest
 
-from plasmatui.model.operation import ProvisionOrder
-from plasmatui.model.words import OperationState, StepResult
+from plasmatui.model.operation import DecommissionOrder, PowerOrder, ProvisionOrder
+from plasmatui.model.words import OperationState, PowerAction, StepResult
 from plasmatui.operations.runner.node_work import NodeWork
 from tests.support.operator import step_of, told
 from tests.support.rackengine import printing
@@ -70,3 +70,17 @@ async def test_new_root_is_mounted_again_after_an_interrupted_wipe(world, is_unm
     record = await resume(world, number)
     assert (record.state, disk.wipes) == (OperationState.DONE, 1), told(record)
     assert (step_of(record.nodes[0], "mount").result is StepResult.DONE) == is_unmounted
+
+
+@pytest.mark.parametrize("is_switched_on", [True, False])
+async def test_node_that_was_off_is_drained_if_it_runs_again(world, is_switched_on):
+    await world.engines.run(PowerOrder(PowerAction.OFF), (WORKER,))
+    number = await interrupt(world, DecommissionOrder(), WORKER, before="power-off")
+    machine = world.rack.machines[WORKER]
+    if is_switched_on:
+        machine.order(PowerAction.ON)
+        await asyncio.sleep(30)
+    record = await resume(world, number)
+    assert (record.state, machine.powered) == (OperationState.DONE, False), told(record)
+    results = {step.result for step in record.nodes[0].steps if step.phase == "drain" and step.effect.disturbs}
+    assert results == {StepResult.DONE if is_switched_on else StepResult.SKIPPED}

@@ -201,6 +201,9 @@ async def _leave_cluster(work: NodeWork) -> None:
         _skip_drain(work, idle)
         await leave_groups(work)
     else:
+        if not work.history.was_started_earlier("power-off"):  # it may have booted since its drain was skipped
+            drain_ids = (step.id for step in drain.drain_steps(DrainOrder(), work.node, work.site))
+            work.history.forget(*(id_ for id_ in drain_ids if not work.history.was_started_earlier(id_)))
         async with restart_services_on_failure(work):
             await drain.take_out_of_service(work)
             await leave_groups(work)
