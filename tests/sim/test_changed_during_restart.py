@@ -1,6 +1,7 @@
 """The engine restarts in the middle of an operation, and a person changes the machine or its entry meanwhile."""
 
 import asyncio
+import re
 
 import pytest
 
@@ -84,3 +85,11 @@ async def test_node_that_was_off_is_drained_if_it_runs_again(world, is_switched_
     assert (record.state, machine.powered) == (OperationState.DONE, False), told(record)
     results = {step.result for step in record.nodes[0].steps if step.phase == "drain" and step.effect.disturbs}
     assert results == {StepResult.DONE if is_switched_on else StepResult.SKIPPED}
+
+
+@pytest.mark.parametrize(("step", "is_done"), [("power-off", False), ("edit-inventory", True)])
+async def test_entry_that_was_deleted_by_hand_does_not_finish_a_decommission(world, step, is_done):
+    number, path = await interrupt(world, DecommissionOrder(), WORKER, before=step), world.rack.inventory_path
+    path.write_text(re.sub(rf"(?m)^  {WORKER}:.*\n(    .*\n)*", "", path.read_text()))
+    record = await resume(world, number)
+    assert (record.state is OperationState.DONE, world.rack.machines[WORKER].powered) == (is_done, not is_done)

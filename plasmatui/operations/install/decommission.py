@@ -183,6 +183,9 @@ async def decommission(work: NodeWork, order: DecommissionOrder) -> None:
         await work.run_change_step(FORGET_HOST_KEY_STEP.id, lambda: site.hosts().host_key_file.remove(node))
         await work.run_cached_read_step("see-leftovers", lambda: _log_cleanup_tasks(work), str)
         work.record_event(LifecycleChanged(Lifecycle.RETIRED))
+    elif not work.history.was_done_earlier(FORGET_HOST_KEY_STEP.id):
+        text = f"{node} was removed from the inventory before it was decommissioned"
+        raise NodeFailedError("refused", text, remedy="Put its entry back, and run the command again.")
     await run_inventory_edit(work, _removal_edit(node))
     seen = work.history.last_record("see-leftovers")
     account = erase_summary_of(work)
