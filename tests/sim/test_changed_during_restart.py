@@ -5,7 +5,7 @@ import re
 
 import pytest
 
-from plasmatui.model.operation import DecommissionOrder, PowerOrder, ProvisionOrder
+from plasmatui.model.operation import DecommissionOrder, PowerOrder, ProvisionOrder, ReprovisionOrder
 from plasmatui.model.words import OperationState, PowerAction, StepResult
 from plasmatui.operations.runner.node_work import NodeWork
 from tests.support.operator import step_of, told
@@ -93,3 +93,13 @@ async def test_entry_that_was_deleted_by_hand_does_not_finish_a_decommission(wor
     path.write_text(re.sub(rf"(?m)^  {WORKER}:.*\n(    .*\n)*", "", path.read_text()))
     record = await resume(world, number)
     assert (record.state is OperationState.DONE, world.rack.machines[WORKER].powered) == (is_done, not is_done)
+
+
+@pytest.mark.parametrize("where", [{"during": "disko"}, {"before": "install"}], ids=str)
+async def test_wiped_node_does_not_count_as_drained(world, where):
+    number = await interrupt(world, ReprovisionOrder(), WORKER, **where)
+    await world.rack.set_fault(WORKER, "bootloader-failed")
+    record = await resume(world, number)
+    assert record.nodes[0].steps[-1].id == "install", told(record)
+    state = world.engines.engine._store.states[WORKER]
+    assert (record.state, state.holds_system, state.is_drained) == (OperationState.FAILED, False, False), told(record)

@@ -261,8 +261,13 @@ async def reprovision(work: NodeWork, order: ReprovisionOrder) -> None:
     prepared = await prepare(work)
     await work.check_records_writable()
     with restore_state_unless_wiped(work):
-        async with restart_services_on_failure(work):
-            await take_out_of_service(work)
-            await leave_groups(work)
+        if work.history.steps_with_effect(Effect.DESTROYS):  # a drained node would count as holding a system
+            for step in (*drain_steps(DrainOrder(), work.node, work.site), *leave_steps(work.node, work.site)):
+                if step.effect is not Effect.STARTS_SERVICE:
+                    work.record_as_done_earlier(step.id)
+        else:
+            async with restart_services_on_failure(work):
+                await take_out_of_service(work)
+                await leave_groups(work)
         await boot_and_install(work, ProvisionOrder(order.uefi), prepared)
     await uncordon_workloads(work)
