@@ -2,15 +2,19 @@
 
 import asyncio
 import re
+from types import SimpleNamespace
+from unittest.mock import AsyncMock
 
 import pytest
 
-from plasmatui.model.operation import DecommissionOrder, PowerOrder, ProvisionOrder, ReprovisionOrder
+from plasmatui.model.operation import DecommissionOrder, InstallOrder, PowerOrder, ProvisionOrder, ReprovisionOrder
 from plasmatui.model.words import OperationState, PowerAction, StepResult
+from plasmatui.operations.runner import flake_locking
 from plasmatui.operations.runner.node_work import NodeWork
 from tests.support.operator import step_of, told
 from tests.support.rackengine import printing
 from tests.support.rackworld import rack_world
+from tests.support.rented import GATEWAY, evaluate, rent
 
 pytestmark = pytest.mark.simulated_time
 
@@ -103,3 +107,16 @@ async def test_wiped_node_does_not_count_as_drained(world, where):
     assert record.nodes[0].steps[-1].id == "install", told(record)
     state = world.engines.engine._store.states[WORKER]
     assert (record.state, state.holds_system, state.is_drained) == (OperationState.FAILED, False, False), told(record)
+
+
+@pytest.mark.parametrize("gateway", ["198.51.100.99", GATEWAY])
+async def test_network_is_tried_as_the_resumed_run_will_install_it(world, monkeypatch, gateway):
+    site = SimpleNamespace(inventory=world.rack.inventory_path, rack=SimpleNamespace(rack=world.rack))
+    rent(site, WORKER)
+    await world.engines.engine.reload_inventory()
+    # The simulated flake is not generated, so it follows an edit only if it is not locked.
+    monkeypatch.setattr(flake_locking, "_lock_flake", AsyncMock(side_effect=ValueError("it is not a flake")))
+    number = await interrupt(world, InstallOrder(kexec=True), WORKER, before="disko")
+    evaluate(site, WORKER, lambda text: text.replace(GATEWAY, gateway))
+    record = await resume(world, number)
+    assert world.rack.machines[WORKER].disks[0].wipes == (gateway == GATEWAY), told(record)

@@ -215,6 +215,7 @@ async def try_network(work: NodeWork, configuration: Configuration) -> None:
         else:
             work.skip_step(TRY_NETWORK_STEP.id, "the wipe has already started")
         return
+    work.history.forget(TRY_NETWORK_STEP.id)  # this run has evaluated the system again, perhaps with another network
     trial = NetworkTrial(running_installer_host(work), work.show_progress)
 
     async def run() -> None:
