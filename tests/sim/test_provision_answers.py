@@ -17,6 +17,7 @@ import httpx
 import pytest
 
 from plasmatui.model import wire
+from plasmatui.model.bmc import Device
 from plasmatui.model.operation import (
     AddOrder,
     BootOrder,
@@ -36,6 +37,7 @@ from plasmatui.pxe.service.files import ServedDirectory
 from plasmatui.pxe.service.install_once import InstallStateStore
 from plasmatui.pxe.service.inventory_source import InventorySource
 from plasmatui.pxe.service.server import BootService, open_listening_socket
+from plasmatui.sim.bmc.boot_flags import BootFlags
 from plasmatui.sim.machine.identity import BOOT_SERVER
 from plasmatui.sim.servers.boot_files import make_initrd, make_kernel
 from plasmatui.sim.servers.services import ServiceOptions
@@ -352,6 +354,23 @@ def test_the_next_engine_finishes_what_a_killed_one_began(step: str) -> None:
         lab.site.engine()
         assert_installed(lab, lab.operator.ended(number))
         assert lab.machine.counters.orders == 1
+
+
+def test_old_system_that_is_booted_while_no_engine_runs_is_not_given_up() -> None:
+    with started(cluster=True) as lab:
+        assert_installed(lab, lab.operator.run(ProvisionOrder(), NODE))
+        number = lab.operator.start(ReprovisionOrder(), NODE)
+        lab.operator.wait(number, "the boot", lambda record: step_of(record.nodes[0], "wait-request"))
+        lab.site.stop_engine(signal.SIGKILL)
+        time.sleep(30)
+        assert lab.offers.get(NODE).asked
+        lab.act(lab.machine.set_flags, BootFlags.of(Device.DISK, efi=lab.machine.identity.uefi))
+        lab.act(lab.machine.order, PowerAction.CYCLE)
+        time.sleep(60)
+        lab.site.engine()
+        time.sleep(15)
+        (node,) = lab.operator.record(number).nodes
+        assert (node.steps[-1].id, lab.operator.states()[NODE].holds_system) == ("wait-request", True), node.message
 
 
 def test_a_lost_offer_is_not_made_again() -> None:

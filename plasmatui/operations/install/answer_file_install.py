@@ -46,6 +46,7 @@ from plasmatui.operations.runner.node_work import NodeWork
 from plasmatui.operations.runner.site_access import SiteAccess
 from plasmatui.pxe.installers.answer_files import AnswersError, InstallerAnswers, missing_boot_files, render_answers
 from plasmatui.pxe.installers.offers import InstallerOffer, OfferPhase
+from plasmatui.pxe.installers.unexpected_requests import REQUEST_HOLD_SECONDS
 from plasmatui.pxe.render.site import FALLBACK_IMAGE
 from plasmatui.pxe.service.install_once import StateFileError
 from plasmatui.remote.fingerprints import MAX_FINGERPRINTS, fingerprint_of
@@ -314,9 +315,9 @@ class _BootScriptRequested(NetworkBootGoal):
         assert power_up_step is not None
         offer = _require_boot_offer(work)
         self.obstacle = _refused_request_note(offer)
-        return boot_started_by(work, "power-up") is not None and offer.asked > (
-            power_up_step.end or power_up_step.begin
-        )
+        # A machine that still waits repeats its request. It may have given up while no engine was running.
+        earliest = max(power_up_step.end or power_up_step.begin, time.time() - 2 * REQUEST_HOLD_SECONDS)
+        return boot_started_by(work, "power-up") is not None and offer.asked > earliest
 
     def check_boot(self, work: NodeWork, boot: BootTimeline) -> None:
         if not self.obstacle:
