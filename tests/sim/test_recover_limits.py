@@ -4,6 +4,8 @@ import pytest
 
 from tests.support.days.scene import scene_of
 from tests.support.days.site import Shape
+from tests.support.operator import Operator
+from tests.support.updates import has_begun
 
 WORKER, WORKERS = Shape(has_voters=True, workers=1), Shape(has_voters=True, workers=2)
 
@@ -19,6 +21,11 @@ def systems_run(scene):
     seen = set()
     scene.site.every(0.5, lambda: seen.add(scene.site.system(scene.node).current))
     return seen
+
+
+def kill_engine_at(scene, number, step):
+    Operator(scene.site.quick).wait(number, step, lambda record: has_begun(step, record), 900)
+    scene.site.terminal.kill_engine()
 
 
 def heal_at_next_boot(scene, node):
@@ -112,3 +119,22 @@ def test_machine_that_overheats_again_is_switched_on_once_and_the_result_says_wh
         row = scene.until_it_ends_or_asks(scene.start("recover NODE"), 2400)
         assert (row.error, "overheated" in row.message) == ("not-recovered", True), scene.told
         assert scene.machine.counters.orders == 1
+
+
+@pytest.mark.parametrize("is_repaired", [True, False])
+def test_resumed_rollback_leaves_a_node_alone_that_was_repaired_meanwhile(is_repaired):
+    with scene_of(WORKER) as scene:
+        scene.fault("dependency-down")
+        scene.story.wait(40)
+        assert scene.type("ssh NODE,NODE -y -- nixos-rebuild switch --rollback").code == 0
+        scene.read()
+        seen, number = systems_run(scene), scene.start("recover NODE")
+        kill_engine_at(scene, number, "read-generations")
+        if is_repaired:
+            scene.site.outside(scene.machine.faults.clear, "dependency-down")
+        scene.story.wait(60)
+        scene.site.quick.engine()
+        row = scene.until_it_ends_or_asks(number, 900)
+        assert (row.state.ended, row.after if is_repaired else "", len(seen)) == (
+            (True, "well after: reboot", 1) if is_repaired else (True, "", 2)
+        ), row

@@ -100,7 +100,8 @@ _FIRST_STEP_BY_REPAIR = {
     Repair.ROLLBACK: "read-generations",
     Repair.LAST_GOOD: last_good_generation.CHECK_NETBOOT_STEP,
 }
-_RESTARTING_STEPS_BY_REPAIR = {Repair.REBOOT: ("reboot",), Repair.LAST_GOOD: ("power-up", "boot-good")}
+_ACTING_STEPS_BY_REPAIR = {Repair.ROLLBACK: ("arm",), Repair.LAST_GOOD: ("power-up", "boot-good")}
+"""The steps with which a repair begins to act. Each other repair has one step that is named after it."""
 
 _CHANGE_METHOD = ChangeMethod(
     RebootRule.AUTO,
@@ -506,9 +507,8 @@ async def _try_repair(
         return "it is healthy again" if latest.cause is None else _describe_cause(work.node, latest).rstrip(".")
 
     is_resumed = _was_repair_interrupted(work, repair)
-    # Once a repair has restarted the machine, the node's condition is the repair's own doing.
-    restarts = _RESTARTING_STEPS_BY_REPAIR.get(repair)
-    has_acted = any(map(work.history.was_started_earlier, restarts)) if restarts else is_resumed
+    # Once a repair has acted, the node's condition is the repair's own doing.
+    has_acted = any(map(work.history.was_started_earlier, _ACTING_STEPS_BY_REPAIR.get(repair, (repair,))))
     try:
         with contextlib.nullcontext() if has_acted else work.require_precondition(why_not, has_waited=is_resumed):
             if repair is Repair.LAST_GOOD and not may_downgrade and not is_resumed:
