@@ -138,3 +138,18 @@ def test_resumed_rollback_leaves_a_node_alone_that_was_repaired_meanwhile(is_rep
         assert (row.state.ended, row.after if is_repaired else "", len(seen)) == (
             (True, "well after: reboot", 1) if is_repaired else (True, "", 2)
         ), row
+
+
+def test_node_that_is_repaired_during_its_drain_returns_to_service_after_an_engine_restart():
+    with scene_of(Shape(has_voters=True, workers=2, has_vms=True)) as scene:
+        scene.fault("migration-fails")
+        scene.fault("dependency-down")
+        number = scene.start("recover NODE")
+        assert "could not be drained" in scene.until_it_ends_or_asks(number).question
+        scene.site.terminal.kill_engine()
+        scene.site.outside(scene.machine.faults.clear, "dependency-down")
+        scene.story.wait(60)
+        scene.site.quick.engine()
+        scene.story.wait(30)
+        row = scene.until_it_ends_or_asks(number)
+        assert (row.after, row.message, scene.boots) == ("well", "", 0), row

@@ -96,7 +96,7 @@ time again."""
 
 _REPAIRS_OF_RUNNING_SYSTEM = frozenset((Repair.RESTART, Repair.REBOOT, Repair.ROLLBACK))
 _FIRST_STEP_BY_REPAIR = {
-    Repair.REBOOT: "read-boot",
+    Repair.REBOOT: "wait-others",
     Repair.ROLLBACK: "read-generations",
     Repair.LAST_GOOD: last_good_generation.CHECK_NETBOOT_STEP,
 }
