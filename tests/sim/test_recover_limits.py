@@ -1,7 +1,11 @@
 """`recover` does no more than its evidence justifies. The machines are the judge."""
 
+import asyncio
+
 import pytest
 
+from plasmatui.operations.recover import recover
+from plasmatui.operations.recover.node_condition import read_condition
 from tests.support.days.scene import scene_of
 from tests.support.days.site import Shape
 from tests.support.operator import Operator
@@ -153,3 +157,26 @@ def test_node_that_is_repaired_during_its_drain_returns_to_service_after_an_engi
         scene.story.wait(30)
         row = scene.until_it_ends_or_asks(number)
         assert (row.after, row.message, scene.boots) == ("well", "", 0), row
+
+
+@pytest.mark.parametrize("helps", [True, False])
+def test_next_engine_reboots_no_node_before_it_has_seen_the_result_of_the_last_reboot(monkeypatch, helps):
+    async def read_as_slowly_as_a_real_network(*args, **options):
+        found = await read_condition(*args, **options)
+        await asyncio.sleep(0 if found.accepts_login else 15)
+        return found
+
+    monkeypatch.setattr(recover, "read_condition", read_as_slowly_as_a_real_network)
+    with scene_of(WORKERS) as scene:
+        workers, fewest = WORKERS.nodes[3:], []
+        for node in workers:
+            scene.story.fault(node, "dependency-down")
+            if helps:
+                heal_at_next_boot(scene, node)
+        scene.site.every(1.0, lambda: fewest.append(sum(map(scene.site.runs, workers))))
+        number = scene.start(f"recover {','.join(workers)}")
+        kill_engine_at(scene, number, "see-reboot")
+        scene.story.wait(5)
+        scene.site.quick.engine()
+        Operator(scene.site.quick).ended(number, 900)
+        assert (boots_of_workers(scene), min(fewest)) == ([1, 1] if helps else [0, 1], 1)

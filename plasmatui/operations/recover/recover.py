@@ -370,6 +370,14 @@ async def recover(work: NodeWork, order: RecoverOrder) -> None:
     Raises:
         NodeFailedError: "not-recovered".
     """
+    done_earlier = work.history.was_done_earlier
+    is_rebooting = work.history.was_started_earlier("reboot") and done_earlier("read-boot")
+    # A node that is down is slow to diagnose, and the next one must not take its turn meanwhile.
+    async with work.one_at_a_time.lock if is_rebooting and not done_earlier("see-reboot") else contextlib.nullcontext():
+        await _diagnose_and_repair(work, order)
+
+
+async def _diagnose_and_repair(work: NodeWork, order: RecoverOrder) -> None:
     was_down = bool(work.saved_step_value("diagnose", bool))  # as an earlier engine has found it
     is_resumed = work.history.was_done_earlier("diagnose")
     now = await work.run_read_step("diagnose", lambda: _read_condition_after_panic(work))
@@ -616,14 +624,16 @@ async def _reboot_gently(work: NodeWork, condition: NodeCondition) -> NodeCondit
 async def _one_node_at_a_time(work: NodeWork, *, is_resumed: bool) -> AsyncIterator[None]:
     """Hold a lock so that running nodes are rebooted one at a time.
 
-    Refuse further reboots once one has not helped, because the nodes then probably share a cause.
+    Refuse further reboots once one has not helped, because the nodes then probably share a cause. A node whose
+    reboot `is_resumed` has the lock already.
 
     Raises:
         NodeFailedError: "not-recovered": it has not helped another node.
     """
     shared = work.one_at_a_time
     async with contextlib.AsyncExitStack() as turn:
-        await work.run_read_step("wait-others", lambda: turn.enter_async_context(shared.lock))
+        if not is_resumed:
+            await work.run_read_step("wait-others", lambda: turn.enter_async_context(shared.lock))
         if shared.stopped_by and not is_resumed:
             text = f"{work.node} was not rebooted, because that has not helped {shared.stopped_by}"
             raise NodeFailedError(NOT_RECOVERED, text, remedy="Look for a common cause.")
