@@ -12,6 +12,8 @@ from plasmatui.model import wire
 from plasmatui.model.operation import DrainOrder, RecoverOrder, UpdateOrder
 from plasmatui.model.words import OperationState, PowerAction, RebootRule
 from plasmatui.nix.system_history import SYSTEM_MARKS_DIR
+from plasmatui.operations.recover import last_good_generation
+from plasmatui.operations.recover.boot_menus import select_for_one_boot
 from plasmatui.operations.update.known_generations import load_known_generations
 from plasmatui.sim.host.system import InstalledSystem, make_toplevel
 from plasmatui.sim.servers import boot_files
@@ -404,3 +406,37 @@ def test_node_that_is_repaired_while_recover_waits_is_not_restarted(site, monkey
     record = node.operator.ended(number, LONG)
     assert record.state is DONE, told(record)
     node.assert_keeps(3 if is_repaired else 2)
+
+
+@pytest.mark.many
+@pytest.mark.parametrize(
+    ("step", "restarts_engine"), [("wait-installer", True), ("select-good", True), ("select-good", False)]
+)
+def test_node_that_is_repaired_from_the_installer_is_not_restarted(site, monkeypatch, step, restarts_engine):
+    async def select_slowly(*args):
+        await select_for_one_boot(*args)
+        await asyncio.sleep(5)
+
+    monkeypatch.setattr(last_good_generation, "select_for_one_boot", select_slowly)
+    node = Node(site)
+    node.spoil(3)
+    node.reset()
+    number = node.operator.start(RecoverOrder(), node.name)
+    node.operator.wait(number, step, lambda record: has_begun(step, record), LONG)
+    node.operator.ask(wire.HoldOperation(number))
+    if step == "select-good":
+        node.operator.wait(number, "its end", lambda record: record.nodes[0].steps[-1].end, LONG)
+    if restarts_engine:
+        site.stop_engine(signal.SIGKILL)
+    site.do(asyncio.sleep(120))
+    node.spoil(3, "")
+    node.system.oneshot = None
+    node.reset()
+    site.do(asyncio.sleep(120))
+    boots = node.machine.counters.boots
+    if restarts_engine:
+        site.engine()
+    node.operator.ask(wire.ReleaseOperation(number))
+    record = node.operator.ended(number, LONG)
+    assert (node.machine.counters.boots, record.state, record.nodes[0].message) == (boots, DONE, ""), told(record)
+    node.assert_keeps(3)

@@ -27,12 +27,14 @@ from plasmatui.model.words import PowerAction, Stage, StepResult, without_node
 from plasmatui.nix import system_history, trial_commands
 from plasmatui.nix.boot_loader import BootLoader
 from plasmatui.nix.fallback_boot_entries import fallback_entries, system_of_entry
+from plasmatui.nix.nixos_anywhere import OS_RELEASE_ARGV, is_nixos_installer
 from plasmatui.operations.disk_unlock.encrypted_boot_wait import DISK_LOCKED_FINDING
 from plasmatui.operations.health_gate.gate import health_gate_step, wait_for_healthy_node
 from plasmatui.operations.health_gate.same_boot_check import SystemAndBootId, require_same_system_and_boot
 from plasmatui.operations.health_gate.verdict import HealthBaseline
 from plasmatui.operations.install.disk_checks import check_installer
 from plasmatui.operations.power.boot import (
+    OS_RELEASE_TIMEOUT,
     boot_to_installer,
     installer_boot_device,
     installer_wait_steps,
@@ -363,10 +365,12 @@ async def _boot_next_candidate(work: NodeWork, attempt: BootAttempt) -> BootAtte
 
     Return None if it comes up, or the state for the next attempt if its boot fails.
     """
-    choice = await _select_from_installer(work, attempt)
-    await work.run_change_step(
-        "boot-good", lambda: _boot_from_disk(work), took_effect=lambda: _has_left_installer(work)
-    )
+    with _unless_system_is_up(work, attempt):
+        choice = await _select_from_installer(work, attempt)
+    with _unless_system_is_up(work, attempt):
+        await work.run_change_step(
+            "boot-good", lambda: _boot_from_disk(work), took_effect=lambda: _has_left_installer(work)
+        )
     try:
         await work.run_read_step(
             "wait-good", lambda: wait_for_boot(work, SystemSshGoal(toplevel=choice.toplevel), "boot-good")
@@ -383,6 +387,21 @@ async def _boot_next_candidate(work: NodeWork, attempt: BootAttempt) -> BootAtte
         work.log(error.message)
         return BootAttempt(failed, attempt.is_allowed)
     return None
+
+
+def _unless_system_is_up(work: NodeWork, attempt: BootAttempt) -> contextlib.AbstractContextManager[None]:
+    """Refuse a further restart of a node that a person has brought up. The first has the caller's precondition."""
+
+    async def why_not() -> str:
+        try:
+            ran = await system_host(work).run(OS_RELEASE_ARGV, timeout=OS_RELEASE_TIMEOUT)
+        except CommandError:
+            return ""
+        return "" if is_nixos_installer(ran.out.decode(errors="replace")) else "its system is up again"
+
+    if not attempt.failed and not work.history.started_at("power-up"):
+        return contextlib.nullcontext()
+    return work.require_precondition(why_not, has_waited=work.history.was_started_earlier(CHECK_NETBOOT_STEP))
 
 
 async def _check_health_and_keep(work: NodeWork, choice: GenerationChoice) -> None:
@@ -430,7 +449,7 @@ def describe_outcome(work: NodeWork) -> str:
     Return "" if no other generation was needed.
     """
     choice = work.saved_step_value("choose-good", GenerationChoice)
-    if choice is None:
+    if choice is None or not work.history.started_at("keep-good"):
         return ""
     booted = work.saved_step_value("check-good", BootedGeneration)
     sentences = [f"It is running {choice}, which is now its default."]

@@ -523,6 +523,8 @@ async def _try_repair(
                 await confirm_downgrade(work, condition)
             after = await _run_repair(work, order, repair, condition, lambda: latest)
     except NotNeededError as error:
+        if repair is Repair.LAST_GOOD:  # its later restarts have a precondition of their own
+            latest = await read_condition(work.node, work.site)
         _skip_repair(work, repair, without_node(error.message, work.node))
         _log_condition(work, latest)
         return latest
