@@ -209,7 +209,7 @@ async def test_reset_needs_a_whole_silence_or_a_dead_console(work, monkeypatch, 
 @pytest.mark.parametrize(("life", "after"), [(Liveness.ACCEPTS_LOGIN, "well"), (Liveness.DEAD, "well after: reboot")])
 async def test_result_names_a_reboot_only_if_there_was_one(work, monkeypatch, life, after):
     answer(monkeypatch, recover, wait_until_up_or_dead=LivenessReading(life), read_condition=[SILENT, WELL])
-    monkeypatch.setattr(work, "require_precondition", contextlib.nullcontext)
+    monkeypatch.setattr(work, "require_precondition", lambda *_, **__: contextlib.nullcontext())
     assert await work.run() is None
     assert work.record.after == after
 
