@@ -270,3 +270,37 @@ def test_reboot_waits_for_the_reading_of_a_slow_node(meanwhile, words):
         meanwhile(scene)
         scene.site.until(lambda: scene.boots or scene.row(number).answers, 300)
         assert words in (scene.row(number).question or "rebooted" * scene.boots), scene.told
+
+
+# An engine restart
+
+
+def restart_engine(scene, meanwhile=lambda: None):
+    scene.site.terminal.kill_engine()
+    meanwhile()
+    scene.site.quick.engine()
+    scene.story.wait(5)
+
+
+@pytest.mark.parametrize("by_hook", [False, pytest.param(True, marks=many)])
+def test_resumed_rollout_excuses_only_the_services_that_its_hook_has_stopped(by_hook):
+    with scene_of(WITH_VMS) as scene:
+        number = start_slow_drain(scene, lambda _: by_hook and scene.units.stop("prismnet"))
+        restart_engine(scene, lambda: stop_service(scene))
+        assert ("rebooted" if by_hook else "may have stopped prismnet") in outcome(scene, number)
+
+
+@pytest.mark.parametrize("is_refused", [True, pytest.param(False, marks=many)])
+def test_node_that_was_being_put_back_into_service_is_not_rebooted_by_the_next_engine(is_refused):
+    with scene_of(WITH_VMS) as scene:
+        number = start_slow_drain(scene, lambda _: None)
+        scene.site.patch.setattr(cordon_workloads._CordonStepRunner, "_run_hook", lambda *_: asyncio.sleep(30))
+        if is_refused:
+            stop_service(scene)
+            assert "may have stopped" in outcome(scene, number)
+            scene.type(f"ops release {number} NODE stop")
+        wait_for_step(scene, number, "hook-undrain")
+        restart_engine(scene, lambda: scene.site.outside(scene.units.start, "prismnet"))
+        row = scene.until_it_ends_or_asks(number)
+        assert (row.error, scene.boots, is_cordoned(scene)) == (("refused", 0, False) if is_refused else ("", 1, False))
+        assert ("may have stopped" in row.message) == is_refused

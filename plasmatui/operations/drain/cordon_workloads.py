@@ -107,16 +107,19 @@ async def cordon_and_empty(
             loop.facts_after_drain = None
 
 
-async def uncordon_workloads(work: NodeWork, *, everywhere: bool = False) -> None:
+async def uncordon_workloads(work: NodeWork, *, everywhere: bool = False, value: str = "") -> None:
     """Undo the cordons that this operation has set, or with `everywhere` all that plasmatui has set.
 
-    A cordon that somebody else has set stays, and is reported in the node's record.
+    A cordon that somebody else has set stays, and is reported in the node's record. For `value`, see
+    `NodeWork.run_change_step`.
     """
     loop = _CordonStepRunner(work, frozenset())
     for workload in reversed(work.site.workloads.workloads_of(work.node, loop.drain)):
         out, back = workload.drain_and_undrain_steps(work.node)
         if back is not None and (everywhere or (out is not None and work.history.started_at(out.id))):
-            await work.run_change_step(back.id, partial(loop.uncordon, workload, out, back), stop=loop.stop)
+            await work.run_change_step(
+                back.id, partial(loop.uncordon, workload, out, back), stop=loop.stop, value=value
+            )
 
 
 class _CordonStepRunner:

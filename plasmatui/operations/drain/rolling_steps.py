@@ -29,7 +29,13 @@ from plasmatui.operations.drain.drain import (
     stop_services,
     transfer_etcd_leadership,
 )
-from plasmatui.operations.runner.errors import ANSWER_STOP, STOP_CHOICE, NodeCancelledError, NodeFailedError
+from plasmatui.operations.runner.errors import (
+    ANSWER_STOP,
+    STOP_CHOICE,
+    NodeCancelledError,
+    NodeFailedError,
+    NotNeededError,
+)
 from plasmatui.operations.runner.node_in_use import set_times_entered_service, times_entered_service
 from plasmatui.operations.runner.node_services import services_of
 from plasmatui.operations.runner.node_work import NodeWork
@@ -319,7 +325,10 @@ async def take_out_for_maintenance(
     work.record_event(
         LifecycleChanged(lifecycle, (CORDONED_FLAG, DRAINING_FLAG) if _was_draining(work.node, work.site) else flags)
     )
+    failure_text = _failure_before_uncordon(work)
     try:
+        if failure_text:  # its drain counts as done, but the node may have new work
+            raise NodeFailedError("refused", failure_text)
         try:
             await leave_service(work, order)
         except NodeFailedError as error:
@@ -341,7 +350,7 @@ async def take_out_for_maintenance(
             is_unchanged = not work.committed and not resumed
             if not (is_unchanged and CORDONED_FLAG in found.flags):  # an earlier failure's cordon must stay
                 with work.defer_cancel():
-                    await return_to_service(work, order)
+                    await return_to_service(work, order, "" if _recurs_when_resumed(work, failure) else str(failure))
             if is_unchanged:
                 work.record_event(
                     LifecycleChanged(
@@ -359,6 +368,16 @@ async def take_out_for_maintenance(
             raise NodeFailedError(failure.id, text, failure.evidence, failure.remedy) from error
         raise
     await return_to_service(work, order)
+
+
+def _failure_before_uncordon(work: NodeWork) -> str:
+    """Return the failure or cancel after which an earlier engine began to uncordon the node, or ""."""
+    earlier = (work.history.from_earlier_run(step.id) for step in uncordon_steps(work.node, work.site))
+    return next((msgspec.json.decode(step.value, type=str) for step in earlier if step and step.value), "")
+
+
+def _recurs_when_resumed(work: NodeWork, failure: Exception) -> bool:
+    return isinstance(failure, NotNeededError) or any(step.phase is Phase.GO_BACK for step in work.record.steps)
 
 
 async def _ask_to_skip_drain(work: NodeWork, error: NodeFailedError) -> bool:
@@ -388,10 +407,10 @@ async def leave_service(work: NodeWork, order: MaintenanceOptions) -> None:
         await work.run_change_step(f"move-leader-{name}", partial(transfer_etcd_leadership, work, name))
 
 
-async def return_to_service(work: NodeWork, order: MaintenanceOptions) -> None:
+async def return_to_service(work: NodeWork, order: MaintenanceOptions, failure: str = "") -> None:
     """Put the node back into service, unless it was drained or draining before the operation.
 
-    This runs `return_to_service_steps`.
+    This runs `return_to_service_steps`. `failure` says why the maintenance was given up, for a restarted engine.
     """
     if was_drained_by_user(work.node, work.site):
         try:
@@ -407,5 +426,5 @@ async def return_to_service(work: NodeWork, order: MaintenanceOptions) -> None:
         work.add_to_message(f"it stays cordoned until you run `plasmatui undrain {work.node}`")
         work.record_event(LifecycleChanged(Lifecycle.ACTIVE, (CORDONED_FLAG,)))
         return
-    await uncordon_workloads(work)
+    await uncordon_workloads(work, value=failure and msgspec.json.encode(failure).decode())
     work.record_event(LifecycleChanged(Lifecycle.ACTIVE))
