@@ -304,3 +304,16 @@ def test_node_that_was_being_put_back_into_service_is_not_rebooted_by_the_next_e
         row = scene.until_it_ends_or_asks(number)
         assert (row.error, scene.boots, is_cordoned(scene)) == (("refused", 0, False) if is_refused else ("", 1, False))
         assert ("may have stopped" in row.message) == is_refused
+
+
+def test_node_that_was_rebooted_while_no_engine_ran_is_asked_again_whether_it_needs_a_reboot(monkeypatch):
+    with scene_of(PLAIN) as scene:
+        files = scene.site.system(scene.node).files
+        files.put("/run/reboot-required", b"")
+        with monkeypatch.context() as patch:
+            patch.setattr(rolling_steps, "leave_service", lambda *_: asyncio.sleep(3600))
+            number = scene.start("reboot NODE --if-needed")
+            wait_for_step(scene, number, "see-before")
+            scene.story.wait(10)
+        restart_engine(scene, lambda: files.remove("/run/reboot-required"))
+        assert (scene.until_it_ends_or_asks(number).after, scene.boots) == ("not rebooted", 0), scene.told

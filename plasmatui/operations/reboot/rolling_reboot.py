@@ -199,8 +199,9 @@ async def reboot_in_turn(work: NodeWork, order: RebootOrder) -> None:
         need = await _recheck_reboot_need(work)
         return "" if need.answer is Reboot.YES else str(need)
 
+    still_needed = work.require_precondition(why_not, has_waited=work.history.was_done_earlier("check-reboot-again"))
     try:
-        with work.require_precondition(why_not) if asks_first and not has_begun else contextlib.nullcontext():
+        with still_needed if asks_first and not has_begun else contextlib.nullcontext():
             async with take_out_for_maintenance(work, order):
                 need = await _run_maintenance_steps(
                     work,
