@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import asyncio
 import gzip
 import hashlib
 import io
@@ -399,6 +400,23 @@ def test_a_service_that_is_started_while_the_engine_is_down_is_not_copied_as_sto
     chainfire, flaredb, _ = json.loads((only(tmp_path) / "node03" / "manifest.json").read_text())["parts"]
     assert (chainfire["quiesced"], flaredb["quiesced"]) == (False, True)
     assert "only crash-consistent" in message
+
+
+def test_data_is_not_swapped_under_a_service_that_was_started_while_the_engine_was_down(
+    rack, operator, backup, monkeypatch
+) -> None:
+    with monkeypatch.context() as patch:
+        patch.setattr(restore, "swap_in_restored_data", lambda *_: asyncio.Event().wait())
+        number = operator.start(RestoreOrder(str(backup)), "node03")
+        operator.wait(
+            number, "the stop", lambda record: getattr(step_of(record.nodes[0], "stop-chainfire"), "result", 0)
+        )
+        rack.stop_engine(signal.SIGKILL)
+    rack.do(in_rack(lambda: rack.rack.rack.nodes["node03"].machine.host.units.start("chainfire")))
+    rack.engine()
+    part = node_of(operator.ended(number), "node03")
+    assert (part.error, active(rack, "node03", "chainfire")) == ("restore-failed", True)
+    assert not [name for name in names(rack, "node03") if "restoring" in name]
 
 
 def test_a_cancelled_backup_starts_the_service_and_is_partial(rack: Site, operator: Operator, tmp_path: Path) -> None:

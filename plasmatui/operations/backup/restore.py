@@ -381,6 +381,9 @@ async def swap_in_restored_data(work: NodeWork, item: RestoreItem) -> None:
     async def do() -> None:
         host = system_host(work)
         if await _exists(host, item.staging_path):
+            unit = service_of(item.part, work.site).unit_name
+            if (await read_unit(host, unit, COMMAND_TIMEOUT)).is_running:  # it would keep the old data open
+                raise NodeFailedError("restore-failed", f"{work.node}: {unit} was started before its data was replaced")
             await _rename_if_exists(host, item.target.path, item.old_data_path)
             await _rename_if_exists(host, item.staging_path, item.target.path)
         if not await placed():
