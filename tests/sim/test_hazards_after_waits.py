@@ -2,6 +2,7 @@
 
 import asyncio
 import json
+import signal
 
 import pytest
 
@@ -77,6 +78,25 @@ def test_hazard_that_the_plan_has_named_holds_nothing_after_a_wait(hazard):
         number = scene.start("reboot NODE")
         scene.site.until(lambda: scene.boots or scene.row(number).answers, 300)
         assert scene.boots == 1, scene.told
+
+
+@pytest.mark.parametrize(
+    ("shape", "meanwhile", "words"),
+    [
+        (UNMONITORED, lose_disk, "has lost a file system"),
+        pytest.param(PLAIN, degrade_mirror, "rebooted", marks=many),
+    ],
+)
+def test_resumed_rollout_reads_the_node_again(shape, meanwhile, words):
+    with scene_of(shape) as scene:
+        scene.fault("package-manager")
+        number = scene.start("reboot NODE")
+        scene.story.wait(30)
+        scene.site.quick.stop_engine(signal.SIGKILL)
+        meanwhile(scene)
+        scene.clear("package-manager")
+        scene.site.quick.engine()
+        assert words in outcome(scene, number)
 
 
 def test_node_that_becomes_busy_while_it_waits_for_quorum_is_not_rebooted():

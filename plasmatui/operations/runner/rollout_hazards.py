@@ -7,6 +7,7 @@ read again directly before each disruption. What the rollout itself has done to 
 from __future__ import annotations
 
 import asyncio
+import math
 import time
 from collections.abc import Collection
 from typing import Final, Protocol
@@ -99,7 +100,8 @@ class RolloutHazards:
 
     def __init__(self, work: RolloutNodeWork) -> None:
         self._work = work
-        self._read_at = time.monotonic()  # its plan has just read it
+        # Its plan has just read it, unless the operation is resumed.
+        self._read_at = -math.inf if work.history.unreached_steps() else time.monotonic()
         self._waits_at_last_check: int | None = None
         self._commands_at_last_check = 0
         self._excused_stopped_units: frozenset[str] | None = None
