@@ -157,6 +157,30 @@ def test_service_that_is_stopped_during_a_drain_holds_the_reboot_unless_a_hook_h
         assert ("rebooted" if by_hook else "may have stopped prismnet") in outcome(scene, number)
 
 
+@pytest.mark.parametrize("by_hook", [pytest.param(True, marks=many), False])
+def test_resumed_rollout_excuses_only_the_services_that_it_had_excused_before(by_hook):
+    with scene_of(WITH_VMS) as scene:
+        number = start_slow_drain(scene, lambda _: by_hook and scene.units.stop("prismnet"))
+        scene.site.quick.stop_engine(signal.SIGKILL)
+        stop_service(scene)
+        scene.site.quick.engine()
+        assert ("rebooted" if by_hook else "may have stopped prismnet") in outcome(scene, number)
+
+
+@many
+def test_question_about_a_stopped_service_is_asked_again_after_an_engine_restart():
+    with scene_of(SERVICES) as scene:
+        scene.fault("package-manager")
+        number = scene.start("reboot NODE")
+        scene.story.wait(30)
+        stop_service(scene)
+        scene.clear("package-manager")
+        assert "may have stopped prismnet" in outcome(scene, number)
+        scene.site.quick.stop_engine(signal.SIGKILL)
+        scene.site.quick.engine()
+        assert "may have stopped prismnet" in outcome(scene, number)
+
+
 def test_node_that_loses_its_disk_during_the_drain_stays_out_of_service():
     with scene_of(WITH_VMS) as scene:
         hooks = []

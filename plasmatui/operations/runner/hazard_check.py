@@ -203,6 +203,7 @@ class HazardCheck:
             if is_untouched and not self._work.committed:
                 self._skip_if_storage_is_lost(found)
             if not (hazards := unnamed(found)):
+                self._rollout_hazards.save_excuses()
                 return was_held
             self.has_stopped_for_lost_storage = any(each.kind is HazardKind.LOST_STORAGE for each in hazards)
             await self._hold_and_ask(f"{_describe_hazards(hazards)} The plan did not mention this", hazards, recheck)

@@ -12,6 +12,8 @@ import time
 from collections.abc import Collection
 from typing import Final, Protocol
 
+import msgspec
+
 from plasmatui.model.hazards import Hazard, HazardKind, hazards_of
 from plasmatui.model.health import FILE_SYSTEM_FAILED, STORAGE_MISSING
 from plasmatui.model.node import NodeState
@@ -32,6 +34,9 @@ s, and each of its batches of programs up to 75 s if one of them hangs (`remote/
 SLOW_READING_NOTICE_DELAY: Final = 5.0
 """Seconds after which the node's row shows that it is waiting for a reading of its storage and units."""
 
+EXCUSED_KEY_PREFIX: Final = "excused:"
+"""Prefix of the journal key with what the last rollout has excused on a node. The node's name follows it."""
+
 _DISRUPTIVE_EFFECTS: Final = (Effect.MOVES_WORK, Effect.INTERRUPTS, Effect.STOPS_MACHINE)
 
 _CHANGED_SYSTEM_HAZARDS: Final = (HazardKind.STAGED_SYSTEM, HazardKind.TESTED_SYSTEM)
@@ -51,6 +56,7 @@ class RolloutNodeWork(Protocol):
     record: NodeRecord
     history: StepHistory
     wait_count: int
+    unique_operation_mark: str
 
     def show_waiting_reason(self, text: str) -> None: ...
 
@@ -106,6 +112,18 @@ class RolloutHazards:
         self._commands_at_last_check = 0
         self._excused_stopped_units: frozenset[str] | None = None
         self._excused_mounts: frozenset[str] = frozenset()
+        if stored := work.site.memory.get(EXCUSED_KEY_PREFIX + work.node):
+            mark, commands, units, mounts = msgspec.json.decode(stored)
+            if mark == work.unique_operation_mark:
+                self._commands_at_last_check = commands
+                self._excused_stopped_units, self._excused_mounts = frozenset(units), frozenset(mounts)
+
+    def save_excuses(self) -> None:
+        """Store what a passed check has excused, or the next engine would excuse whatever it finds stopped."""
+        work = self._work
+        excuses = self._commands_at_last_check, self._excused_stopped_units, self._excused_mounts
+        stored = msgspec.json.encode((work.unique_operation_mark, *excuses))
+        work.site.memory.put(EXCUSED_KEY_PREFIX + work.node, stored)
 
     def needs_check_before(self, step: Step, steps: Collection[Step]) -> bool:
         """Whether the hazards must be checked before this step.

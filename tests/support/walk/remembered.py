@@ -13,7 +13,16 @@ from plasmatui.journal.memory import JournalKeyValueStore
 from plasmatui.model.step import Effect
 from plasmatui.model.words import OperationState, StepResult
 
-OBSERVED = ("failed-operations", "attempts:", "findings:", "logged-in:", "parts:", "identity:", "generations:")
+OBSERVED = (
+    "failed-operations",
+    "attempts:",
+    "findings:",
+    "logged-in:",
+    "parts:",
+    "identity:",
+    "generations:",
+    "excused:",
+)
 """The keys of what an operation has only seen, and of the record that it has failed."""
 
 WRITTEN_AHEAD = ("bmc-password-unproven/",)
