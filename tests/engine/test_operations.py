@@ -469,6 +469,24 @@ async def test_boot_whose_power_command_is_not_allowed_keeps_no_override(rig: Ri
     assert rig.machine().boot.device is Device.NONE
 
 
+async def resume_boot(rig: Rig, step: str, downtime: float, meanwhile: BootDevice | None = None) -> None:
+    """Resume a boot as the journal had it when `step` began. The BMC has the override `meanwhile` by then."""
+    rig.runner.start(BootOrder(), ("n1",), "anna")
+    await until(lambda: any(step in results(node(each)) for each in rig.ledger.intents))
+    await rig.runner.close(0.1)
+    kept = next(each for each in rig.ledger.intents if step in results(node(each)))
+    rig.machine().boot = meanwhile or rig.machine().boot
+    rig.machine().calls.clear()
+    rig.runner = Runner(rig.site, InMemoryNodeLocks(), pace=Pace)
+    rig.runner.resume(kept, downtime)
+
+
+async def test_resumed_boot_sets_the_override_again_that_another_boot_has_used_up(rig: Rig) -> None:
+    await resume_boot(rig, "read-power", 5.0, BootDevice(Device.NONE))
+    await until(lambda: "wait-on" in results(node(rig.ledger.records[7])) or not rig.runner.running_numbers)
+    assert (node(rig.ledger.records[7]).error, "set_boot pxe" in rig.machine().calls) == ("", True)
+
+
 async def test_cancel_during_a_long_stagger_ends_at_once(rig: Rig) -> None:
     rig.runner.start(power(PowerAction.ON), ("n1", "n2"), "anna", Pace(1, 60.0))
     await until(lambda: node(rig.ledger.records[7]).state is DONE)

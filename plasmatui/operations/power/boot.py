@@ -258,8 +258,7 @@ async def _power_up_by_bmc(work: NodeWork, boot_device: BootDevice, *, is_resume
         for id_ in ("read-boot", "set-boot", "verify-boot"):
             work.record_as_done_earlier(id_)
     else:
-        if own_iso:
-            work.history.forget("set-boot")  # an earlier engine may have ejected the ISO again
+        work.history.forget("set-boot")  # a boot may have used it up since, or an earlier engine ejected the ISO
         note = await set_and_verify_override(work, await prepare_boot_device(), lambda **_: None, restarts=True)
         if note == PERSISTENT_OVERRIDE_NOTE and own_iso:
             note = ""  # the override is cleared when the ISO is ejected
