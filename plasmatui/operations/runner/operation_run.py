@@ -27,7 +27,7 @@ from plasmatui.model.operation import (
 )
 from plasmatui.model.phases import ended
 from plasmatui.model.retries import kept_steps
-from plasmatui.model.step import Effect, Phase
+from plasmatui.model.step import Effect, Phase, StepRecord
 from plasmatui.model.words import OperationState, PowerAction
 from plasmatui.operations.kind import FinalState
 from plasmatui.operations.kind_registry import command_name_of, kind_of, order_of
@@ -121,6 +121,11 @@ class OperationRun:
         self._nodes_disrupted_earlier: set[str] = set()
         self._status_before_by_node: dict[str, str] = {}
         self._eject_problems: dict[str, str] = {}  # why an ISO was not ejected, by node
+        self._earlier_overrides = {
+            node.node: step
+            for node in record.nodes
+            if resumed and (step := _unused_override(node)) and not has_inserted_iso(site, node.node, record)
+        }
         self._cancel_reason = ""
         self._is_suspended = False
         self._changed = asyncio.Event()
@@ -673,6 +678,9 @@ class OperationRun:
                 node, withdraw_boot_offer(self._site.inventory(), node.node, self.header.mark)
             )
         node = _with_appended_problem(node, self._eject_problems.pop(node.node, ""))
+        if self._earlier_overrides.get(node.node) in node.steps:  # a run that gets that far sets or clears it anew
+            command = f"plasmatui bootdev none {node.node}{' --eject' if getattr(self._order, 'image', '') else ''}"
+            node = _with_appended_problem(node, f"its boot override may still be set. To clear it, run `{command}`")
         node = msgspec.structs.replace(node, basis=None, behind=0, phases=ended(node.phases))
         node = msgspec.structs.replace(node, question="", answers=(), meanings=(), destroying=())
         node = msgspec.structs.replace(node, notes="", is_being_cancelled=False)
@@ -741,6 +749,12 @@ def final_operation_state(nodes: tuple[NodeRecord, ...], *, cancelled: bool) -> 
         if state in states:
             return state
     return OperationState.DONE
+
+
+def _unused_override(node: NodeRecord) -> StepRecord | None:
+    """Return the step that has set the node's boot override, unless a power command has followed it."""
+    steps = [step for step in node.steps if step.id in ("set-boot", "power-up") and was_started(step)]
+    return steps[-1] if steps and steps[-1].id == "set-boot" else None
 
 
 def _with_appended_problem(node: NodeRecord, problem: str) -> NodeRecord:
