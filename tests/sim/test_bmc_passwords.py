@@ -12,8 +12,10 @@ import pytest
 
 from plasmatui.bmc.controller import BmcError
 from plasmatui.inventory.loader import load
+from plasmatui.model.operation import Pace
 from plasmatui.model.orders.bmc import SetBmcPasswordOrder
 from plasmatui.model.words import OperationState
+from tests.support.operator import Operator
 from tests.support.quicksite import quick_site
 from tests.support.rackengine import Bmcs
 
@@ -174,3 +176,16 @@ def test_a_dead_bmc_stops_no_other_and_a_later_failure_does(rack):
     states = [node.state.value for node in rack.change(*NODES).nodes]
 
     assert states == ["failed", "done", "failed", "done", "cancelled", "cancelled"]
+
+
+@pytest.mark.parametrize(("way", "state"), [({"dark": 900}, "cancelled"), ({"dead": True}, "done")])
+def test_a_failed_change_stops_the_rest_across_an_engine_restart(rack, way, state):
+    vars(rack.first).update(way)
+    rack.site.engine()
+    operator = Operator(rack.site)
+    number = operator.start(SetBmcPasswordOrder(), *NODES[:2], pace=Pace(1, 600.0))
+    operator.wait(number, "the first failure", lambda record: record.nodes[0].state.ended, 500)
+    rack.site.stop_engine()
+    rack.site.engine()
+    record = operator.ended(number, 500)
+    assert (record.state.value, record.nodes[1].state.value) == ("failed", state)

@@ -14,8 +14,9 @@ import weakref
 from collections.abc import AsyncIterator
 from typing import Final
 
+from plasmatui.model.operation import NodeRecord
 from plasmatui.model.step import Effect, Step
-from plasmatui.model.words import StepResult
+from plasmatui.model.words import OperationState, StepResult
 from plasmatui.operations.runner.errors import NodeCancelledError, NodeFailedError
 from plasmatui.operations.runner.node_work import NodeWork
 from plasmatui.operations.runner.rollout import WaveScheduler
@@ -52,6 +53,13 @@ def has_stopped(turns: WaveScheduler) -> bool:
     """Whether a failure has stopped the rollout of the operation that `turns` belongs to."""
     canary = _CANARY_BY_OPERATION.get(turns)
     return canary is not None and bool(canary.failed_node)
+
+
+def restore_failure(turns: WaveScheduler, node: NodeRecord) -> None:
+    """Stop the rollout again if `node` failed in its turn before the engine restarted."""
+    had_turn = any(step.id == WAIT_TURN_STEP.id and step.result is StepResult.DONE for step in node.steps)
+    if had_turn and node.state is OperationState.FAILED:
+        _CANARY_BY_OPERATION.setdefault(turns, _Canary()).failed_node = node.node
 
 
 @contextlib.asynccontextmanager

@@ -182,6 +182,7 @@ class OperationRun:
                 if self._resumed and self._site.memory.get(UNTRIED_KEY_PREFIX + node.node) == self.header.mark.encode():
                     self._turns.mark_exempt(node.node)
                 self._turns.mark_ended(node)
+                bmc_canary.restore_failure(self._turns, node)
             elif self._was_disrupted(node):
                 self._nodes_disrupted_earlier.add(node.node)
                 self._site.guard.resume_as_lost(node.node, number)
