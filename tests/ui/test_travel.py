@@ -292,6 +292,8 @@ async def test_a_moment_that_is_shown_again_has_its_boots(cockpit, world) -> Non
             await ui.press(key)
             await at(ui, clock)
             await ui.settle(lambda: ui.context.store.boots and "boot 4" in ui.text())
+
+
 def test_the_commands_of_an_old_operation_are_kept_beside_a_full_command_log() -> None:
     lines = tuple(AuditLine(number, NOW, "ann", "node01", "reboot") for number in range(3 * MAX_AUDIT_LINES))
     store = EngineStateStore()
