@@ -120,7 +120,10 @@ async def start_service(work: NodeWork, service: Service, between: Callable[[], 
         await work.run_change_step(f"start-{service.name}", do, took_effect=is_started)
         if between is not None:
             await between()
-        await work.run_read_step(f"see-{service.name}", lambda: wait_for_healthy_service(work, service))
+        if work.history.was_done_earlier(f"see-{service.name}"):  # a later fault must not undo finished work
+            work.record_as_done_earlier(f"see-{service.name}")
+        else:
+            await work.run_read_step(f"see-{service.name}", lambda: wait_for_healthy_service(work, service))
 
 
 async def wait_for_healthy_service(work: NodeWork, service: Service) -> None:

@@ -13,7 +13,16 @@ from plasmatui.backups.verify import ArchiveContents, ArchiveMember
 from plasmatui.inventory.inventory import NO_UNIT, Service
 from plasmatui.model.command import Completed
 from plasmatui.model.operation import BackupOrder, NodePlan, RecoverClusterOrder, RestoreOrder
-from plasmatui.operations.backup import backup, backup_plan, node_data, recover_cluster_plan, restore, restore_plan
+from plasmatui.operations.backup import (
+    backup,
+    backup_plan,
+    node_data,
+    recover_cluster,
+    recover_cluster_plan,
+    restore,
+    restore_plan,
+)
+from plasmatui.operations.runner.errors import NodeFailedError
 from plasmatui.remote.host import MAX_OUTPUT_BYTES
 from plasmatui.remote.units import Unit
 from tests.support.stepwork import StepWork, answer, failure_of
@@ -118,3 +127,34 @@ def test_recovery_needs_the_services_of_its_backup_in_the_inventory(monkeypatch,
     site = Mock(inventory=lambda: SimpleNamespace(services={name: Service(name, 80)}))
     plan = recover_cluster_plan._complete_plan(RecoverClusterOrder("/backup"), NodePlan("n1"), found, site)
     assert ("the backup has data of app" in plan.skipped) is (name != "app")
+
+
+ITEM = restore.RestoreItem(PART, ArchiveContents(()), restore.RestoreTarget("app", "/srv/app", True), "", "", Path())
+
+
+@pytest.fixture
+def work(monkeypatch):
+    """The restore or recovery of `ITEM`, in which everything succeeds."""
+    for module in (restore, recover_cluster):
+        answer(monkeypatch, module, prepare_restore=(ITEM,), service_of=Service("app", 80), old_data_cleanup_hint="")
+        answer(monkeypatch, module, unpack_and_verify=None, swap_in_restored_data=None, roll_back_data=None)
+        answer(monkeypatch, module, remove_staging_directory=None)
+    answer(monkeypatch, recover_cluster, choose_backup=None, why_cluster_is_alive="")
+    monkeypatch.setattr("plasmatui.cluster.members.read_all_raft_groups", AsyncMock())
+    host = AsyncMock(run=AsyncMock(return_value=Completed(0, b"")))
+    answer(monkeypatch, restore.temporary_service_stop, system_host=host, read_unit=Unit("inactive"))
+    answer(monkeypatch, restore.temporary_service_stop, remember_dependents=None, start_dependents=None)
+    answer(monkeypatch, restore.temporary_service_stop, wait_for_healthy_service=None)
+    work = StepWork()
+    work.turns.wait_for_turn = AsyncMock(return_value="")
+    work.all_nodes, work.is_guard_overridden = {"n1"}, False
+    return work
+
+
+@pytest.mark.parametrize("was_healthy", [False, True])
+async def test_resumed_restore_does_not_roll_back_a_finished_service(monkeypatch, work, was_healthy):
+    work.earlier("stop-app", "place-app", "start-app", *["see-app"] * was_healthy)
+    down = NodeFailedError("service-unhealthy", "n1: app does not answer")
+    answer(monkeypatch, restore.temporary_service_stop, wait_for_healthy_service=down)
+    await failure_of(restore.restore(work, RestoreOrder()))
+    assert restore.roll_back_data.called is not was_healthy
