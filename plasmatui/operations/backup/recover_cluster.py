@@ -23,6 +23,7 @@ from plasmatui.operations.backup.recover_cluster_plan import (
 )
 from plasmatui.operations.backup.restore import (
     RestoreItem,
+    forget_outdated_stop,
     old_data_cleanup_hint,
     prepare_restore,
     remove_staging_directory,
@@ -93,6 +94,7 @@ async def _prepare_for_joint_start(work: NodeWork, order: RecoverClusterOrder, i
                 else unpack_and_verify(work, order.backup, item)
             )
         for item in reversed(items):
+            await forget_outdated_stop(work, item)
             await temporary_service_stop.stop_service(work, service_of(item.part, work.site), _no_op)
         for item in items:
             await swap_in_restored_data(work, item)

@@ -222,6 +222,7 @@ async def _restore_service(work: NodeWork, backup: str, item: RestoreItem) -> No
         await roll_back_and_fail(work, item, NodeFailedError("restore-failed", text))
     await unpack_and_verify(work, backup, item)
     try:
+        await forget_outdated_stop(work, item)
         was_skipped = work.history.was_done_earlier(f"stop-{name}") and not work.history.started_at(f"stop-{name}")
         if item.target.active or (not was_skipped and await temporary_service_stop.is_running_now(work, service)):
             item = replace(item, target=RestoreTarget(name, item.target.path, active=True))
@@ -239,6 +240,14 @@ async def _restore_service(work: NodeWork, backup: str, item: RestoreItem) -> No
             raise
         await roll_back_and_fail(work, item, error)
     work.skip_step(f"put-back-{name}", "it is healthy")
+
+
+async def forget_outdated_stop(work: NodeWork, item: RestoreItem) -> None:
+    """Let the step `stop-NAME` run again if a person or a reboot has started the service before its data is swapped."""
+    name, service = item.part.service, service_of(item.part, work.site)
+    awaits_swap = work.history.was_done_earlier(f"stop-{name}") and not work.history.was_done_earlier(f"place-{name}")
+    if awaits_swap and await temporary_service_stop.is_unit_running(work, service):
+        work.history.forget(f"stop-{name}")
 
 
 async def unpack_and_verify(work: NodeWork, backup: str, item: RestoreItem) -> None:

@@ -36,6 +36,11 @@ async def is_running_now(work: NodeWork, service: Service) -> bool:
     """Whether a service runs, which an earlier step may have seen stopped hours ago. Raises `NodeFailedError`."""
     if work.history.was_started_earlier(f"stop-{service.name}"):
         return True  # it ran, and must be started again
+    return await is_unit_running(work, service)
+
+
+async def is_unit_running(work: NodeWork, service: Service) -> bool:
+    """Whether systemd runs the service at this moment. Raises `NodeFailedError`."""
     try:
         return (await read_unit(system_host(work), service.unit_name, QUERY_TIMEOUT)).is_running
     except CommandError as error:

@@ -158,3 +158,16 @@ async def test_resumed_restore_does_not_roll_back_a_finished_service(monkeypatch
     answer(monkeypatch, restore.temporary_service_stop, wait_for_healthy_service=down)
     await failure_of(restore.restore(work, RestoreOrder()))
     assert restore.roll_back_data.called is not was_healthy
+
+
+@pytest.mark.parametrize("operation", [restore.restore, recover_cluster.recover_cluster])
+@pytest.mark.parametrize(
+    ("done", "state", "stops"), [((), "active", True), ((), "inactive", False), (("place-app",), "active", False)]
+)
+async def test_data_is_not_swapped_under_a_service_that_was_started_again(
+    monkeypatch, work, operation, done, state, stops
+):
+    work.earlier("stop-app", *done)
+    answer(monkeypatch, restore.temporary_service_stop, read_unit=[Unit(state), Unit("inactive")])
+    await operation(work, Mock())
+    assert ("stop-app" in work.acts) is stops
