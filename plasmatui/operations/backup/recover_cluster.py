@@ -93,6 +93,8 @@ async def _prepare_for_joint_start(work: NodeWork, order: RecoverClusterOrder, i
                 if is_consul_snapshot(item.part, work.site)
                 else unpack_and_verify(work, order.backup, item)
             )
+        with work.defer_cancel():  # the copy may have taken hours, and no guard is asked before the stop
+            await _check_cluster_is_lost(work, order, items)
         for item in reversed(items):
             await forget_outdated_stop(work, item)
             await temporary_service_stop.stop_service(work, service_of(item.part, work.site), _no_op)

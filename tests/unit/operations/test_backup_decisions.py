@@ -171,3 +171,10 @@ async def test_data_is_not_swapped_under_a_service_that_was_started_again(
     answer(monkeypatch, restore.temporary_service_stop, read_unit=[Unit(state), Unit("inactive")])
     await operation(work, Mock())
     assert ("stop-app" in work.acts) is stops
+
+
+@pytest.mark.parametrize("after_the_copy", ["", "app is running"])
+async def test_cluster_that_returns_during_the_copy_is_not_recovered(monkeypatch, work, after_the_copy):
+    answer(monkeypatch, recover_cluster, why_cluster_is_alive=["", after_the_copy])
+    error = await failure_of(recover_cluster.recover_cluster(work, RecoverClusterOrder()))
+    assert (error and error.id, work.acts) == (("refused", []) if after_the_copy else (None, ["stop-app", "start-app"]))
