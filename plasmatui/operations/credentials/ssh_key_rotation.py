@@ -348,8 +348,10 @@ async def _remove_old_key(work: NodeWork, order: SshKeysRotateOrder, old: str) -
     back.
 
     Raises:
-        NodeFailedError: "ssh-refused": it is not accepted; the old key was put back.
+        NodeFailedError: "ssh-refused": it is not accepted; the old key was put back. "inventory": it is in use again.
     """
+    if await asyncio.to_thread(public_key_or_empty, work.site.inventory().ssh.key) == old:
+        raise NodeFailedError("inventory", f"{work.node}: ssh.key names the old key again, so that key was not removed")
     async with login_with_key(work.site, work.node, order.new) as host:
         path, text = await read_authorized_keys(host)
         left = without_key(text, old)

@@ -1,11 +1,11 @@
 """What a rotation of keys, certificates or passwords does when it begins again, and what it leaves to do."""
 
 from types import SimpleNamespace
-from unittest.mock import AsyncMock, Mock
+from unittest.mock import AsyncMock, MagicMock, Mock
 
 import pytest
 
-from plasmatui.certs.sshkeys import create_key_if_missing
+from plasmatui.certs.sshkeys import create_key_if_missing, public_key_line
 from plasmatui.inventory.inventory import SshEntry
 from plasmatui.model.command import CommandError
 from plasmatui.model.operation import NodePlan, SshKeysRotateOrder
@@ -165,3 +165,19 @@ async def test_node_with_its_own_key_in_the_set(tmp_path, monkeypatch, own_key, 
     _, plans = await ssh_key_rotation.complete_plans(order, (NodePlan("n1"), NodePlan("n2")), site)
     assert [plan.node for plan in plans if plan.skipped] == skipped
     assert "SSH does not answer" not in str(plans[0].notes)
+
+
+@pytest.mark.parametrize("in_inventory", ["old", "new"])
+async def test_key_that_the_inventory_names_again_is_not_removed(tmp_path, monkeypatch, in_inventory):
+    order = SshKeysRotateOrder(str(tmp_path / "old"), str(tmp_path / "new"))
+    for key in (order.old, order.new):
+        create_key_if_missing(key, "")
+    answer(monkeypatch, ssh_key_rotation, read_authorized_keys=("keys", public_key_line(order.old)))
+    answer(monkeypatch, ssh_key_rotation, login_with_key=MagicMock(), write_authorized_keys=None, accepts_key=False)
+    answer(monkeypatch, ssh_key_rotation, replace_key_in_flake=False, advice_after_rotation="")
+    work = StepWork()
+    work.earlier("make-key", "add-key", "switch-inventory")
+    work.all_nodes, work.turns = {"n1"}, Mock(wait_for_turn=AsyncMock(return_value=""), stop_reason="")
+    work.site.inventory().ssh.key = str(tmp_path / in_inventory)
+    error = await failure_of(ssh_key_rotation.rotate(work, order))
+    assert (error is None) is ssh_key_rotation.write_authorized_keys.called is (in_inventory == "new")
