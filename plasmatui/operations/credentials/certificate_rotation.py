@@ -7,6 +7,7 @@ and every service that was restarted is restarted again with them.
 from __future__ import annotations
 
 import asyncio
+from collections.abc import Awaitable, Callable
 from dataclasses import replace
 
 from plasmatui.base.tls import is_pinned_fingerprint
@@ -121,12 +122,12 @@ async def _deploy(work: NodeWork, paths: CertificatePaths, state: CertificateSta
     host = system_host(work)
     taken: list[str] = []
 
-    async def place() -> None:
+    async def read_expected() -> ExpectedCertificate:
         nonlocal state
         # A service may have been stopped or started while the node waited for this step.
         running = await read_running_services(work.node, work.site, services_to_rotate(work.node, work.site))
         state = replace(state, running_services=running)
-        await _swap_in_and_verify(work, paths, pair)
+        return expected_certificate(state, pair)
 
     try:
         await work.run_change_step(
@@ -136,13 +137,13 @@ async def _deploy(work: NodeWork, paths: CertificatePaths, state: CertificateSta
         await work.run_change_step("verify-files", lambda: _verify_upload(work, paths, state, pair))
         await work.run_change_step(
             "place",
-            place,
+            lambda: _swap_in_and_verify(work, paths, pair),
             took_effect=lambda: certificate_files.are_new_files_in_place(host, paths, pair),
         )
-        shows = expected_certificate(state, pair)
         for service in services_to_rotate(work.node, work.site):
-            if await _run_load_certificate_step(work, service, shows):
+            if await _run_load_certificate_step(work, service, read_expected):
                 taken.append(service)
+        shows = expected_certificate(state, pair)
         left = await work.run_read_step("see-certificates", lambda: check_all_services(work, shows))
         work.update_record(message="; ".join((*_own_certificate_notes(shows), *left)))
     except NodeFailedError as error:
@@ -170,12 +171,14 @@ def _own_certificate_notes(expected: ExpectedCertificate) -> tuple[str, ...]:
     return (f"these services have their own certificates, and were not changed: {names}",) if names else ()
 
 
-async def _run_load_certificate_step(work: NodeWork, service: str, expected: ExpectedCertificate) -> bool:
+async def _run_load_certificate_step(
+    work: NodeWork, service: str, read_expected: Callable[[], Awaitable[ExpectedCertificate]]
+) -> bool:
     """Let one service load the certificate, or note why it is left unchanged. Return whether it was loaded."""
     notes: list[str] = []
 
     async def do() -> None:
-        notes.append(await load_certificate(work, service, expected))
+        notes.append(await load_certificate(work, service, await read_expected()))
 
     await work.run_change_step(f"take-{service}", do)
     if notes and notes[0]:

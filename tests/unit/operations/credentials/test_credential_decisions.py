@@ -181,3 +181,17 @@ async def test_key_that_the_inventory_names_again_is_not_removed(tmp_path, monke
     work.site.inventory().ssh.key = str(tmp_path / in_inventory)
     error = await failure_of(ssh_key_rotation.rotate(work, order))
     assert (error is None) is ssh_key_rotation.write_authorized_keys.called is (in_inventory == "new")
+
+
+@pytest.mark.parametrize("running", [{"db", "app"}, {"db"}])
+async def test_service_stopped_after_the_swap_is_not_restarted(monkeypatch, running):
+    work = StepWork()
+    answer(monkeypatch, certificate_files, upload=None)
+    answer(monkeypatch, certificate_state, parse_pem=(Mock(),), _fingerprint="new")
+    answer(monkeypatch, certificate_rotation, system_host=None, _verify_upload=None, _swap_in_and_verify=None)
+    answer(monkeypatch, certificate_rotation, services_to_rotate=("db", "app"), load_certificate="")
+    answer(monkeypatch, certificate_rotation, check_all_services=(), read_running_services=[{"db", "app"}, running])
+    state = certificate_state.CertificateState(Mock(), Mock(), "old", "", {}, frozenset({"db", "app"}), frozenset())
+    await certificate_rotation._deploy(work, Mock(), state, Mock())
+    assert certificate_rotation.load_certificate.call_args.args[2].running_services == running
+    assert certificate_rotation.check_all_services.call_args.args[1].running_services == running
