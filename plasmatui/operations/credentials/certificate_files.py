@@ -26,7 +26,7 @@ _ALLOWED_KEY_MODES: Final = (0o400, 0o440, 0o600, 0o640)
 
 _BACK_UP_SCRIPT: Final = '[ -e "$2" ] || ln -- "$1" "$2"'
 _REMOVE_SCRIPT: Final = 'rm -f -- "$1".new-* "$1".old-* "$2".new-* "$2".old-*'
-_MOVE_IF_EXISTS_SCRIPT: Final = '[ ! -e "$1" ] || mv -f -- "$1" "$2"'
+_MOVE_IF_EXISTS_SCRIPT: Final = '[ ! -e "$1" ] || [ "$1" -ef "$2" ] || mv -f -- "$1" "$2"'  # mv refuses hard links
 
 
 @dataclass(frozen=True)

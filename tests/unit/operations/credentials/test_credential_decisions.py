@@ -1,5 +1,7 @@
 """What a rotation of keys, certificates or passwords does when it begins again, and what it leaves to do."""
 
+import asyncio
+import subprocess
 from types import SimpleNamespace
 from unittest.mock import AsyncMock, MagicMock, Mock
 
@@ -195,3 +197,17 @@ async def test_service_stopped_after_the_swap_is_not_restarted(monkeypatch, runn
     await certificate_rotation._deploy(work, Mock(), state, Mock())
     assert certificate_rotation.load_certificate.call_args.args[2].running_services == running
     assert certificate_rotation.check_all_services.call_args.args[1].running_services == running
+
+
+@pytest.mark.parametrize("staged", [(), ("key",), ("key", "cert")])
+async def test_old_files_are_put_back_after_a_partial_swap(tmp_path, monkeypatch, staged):
+    monkeypatch.setattr(certificate_files, "NODE_SECRETS_SUBDIR", tmp_path.relative_to("/"))
+    for part in ("key", "cert"):
+        (tmp_path / f"n1-{part}.pem").write_text("old")
+    for part in staged:
+        (tmp_path / f"n1-{part}.pem.new-1").write_text("new")
+    host = Mock(run=lambda argv, **_: asyncio.to_thread(subprocess.run, argv, check=True))
+    paths = certificate_files.CertificatePaths("n1", "1")
+    await certificate_files.swap_in_new_files(host, paths)
+    await certificate_files.restore_old_files(host, paths)
+    assert [path.read_text() for path in tmp_path.iterdir()] == ["old", "old"]
