@@ -85,6 +85,8 @@ _QUOTED_VALUE_RE: Final = re.compile(r"""(["'])(.*?)\1(?:\s+[#;].*)?""")
 _SHELL_ARRAY_ELEMENT_RE: Final = re.compile(r"""(\w{1,60})\[([0-9]{1,6})\]=["']?([^\s"']{1,200})["']?\s*""")
 """An element of a shell array, `c_mac[3]=...`: those with one index are a record."""
 _SECTION_HEADER_RE: Final = re.compile(r"\s*\[+\s*([^\[\]\n]{1,100}?)\s*\]+\s*(?:[#;].*)?")
+_COMMENT_START_RE: Final = re.compile(r"\s*(?!##+ )[#;]")
+"""A heading of Markdown, `## Host: web1`, is no comment."""
 
 
 def has_paragraph_records(source: SourceFile) -> bool:
@@ -120,7 +122,7 @@ def parse_paragraph_records(source: SourceFile) -> list[tuple[str, MappingValue]
             record.line = record.line or number
             record[element[1]] = ScalarValue(element[3], number)
             continue
-        pair = _KEY_VALUE_RE.fullmatch(line) if len(line) < 500 else None
+        pair = _KEY_VALUE_RE.fullmatch(line) if len(line) < 500 and not _COMMENT_START_RE.match(line) else None
         if pair:
             current.line = current.line or number
             quoted = _QUOTED_VALUE_RE.fullmatch(value := (pair[2] or pair[4]).strip())
