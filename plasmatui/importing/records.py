@@ -110,7 +110,7 @@ def parse_paragraph_records(source: SourceFile) -> list[tuple[str, MappingValue]
     section = ""
     for number, line in enumerate([*source.text.split("\n")[:200_000], "", "[]"], 1):
         if header := _SECTION_HEADER_RE.fullmatch(line) or line == "[]":
-            if section and current:
+            if current:
                 name = machine_name_in(current) or section
                 current.setdefault(NAME_KEY, ScalarValue(name, current.line))
                 found.append((name, current))
