@@ -107,15 +107,19 @@ def parse_paragraph_records(source: SourceFile) -> list[tuple[str, MappingValue]
     found: list[tuple[str, MappingValue]] = []
     indexed: dict[str, MappingValue] = {}
     current = MappingValue()
-    section = ""
+    section = table = key_prefix = ""
     for number, line in enumerate([*source.text.split("\n")[:200_000], "", "[]"], 1):
         if header := _SECTION_HEADER_RE.fullmatch(line) or line == "[]":
+            parent, _, last = ("" if header is True else header[1]).rpartition(".")
+            if section and parent == table and is_title(last) and "bmc" in concepts_in(last):  # [node01.bmc]
+                key_prefix = f"{last} "
+                continue
             if current:
                 name = machine_name_in(current) or section
                 current.setdefault(NAME_KEY, ScalarValue(name, current.line))
                 found.append((name, current))
                 current = MappingValue()
-            section = "" if header is True else header[1].split(".")[-1].strip("\"' ")
+            section, table, key_prefix = last.strip("\"' "), f"{parent}.{last}".lstrip("."), ""
             continue
         if element := _SHELL_ARRAY_ELEMENT_RE.fullmatch(line):
             record = indexed.setdefault(element[2], MappingValue())
@@ -126,7 +130,8 @@ def parse_paragraph_records(source: SourceFile) -> list[tuple[str, MappingValue]
         if pair:
             current.line = current.line or number
             quoted = _QUOTED_VALUE_RE.fullmatch(value := (pair[2] or pair[4]).strip())
-            current[(pair[1] or pair[3]).strip()] = ScalarValue(quoted[2] if quoted else value, number)
+            key = key_prefix + (pair[1] or pair[3]).strip()
+            current[key] = ScalarValue(quoted[2] if quoted else value, number)
         elif not line.strip() and current and not section:
             found.append((machine_name_in(current), current))
             current = MappingValue()
