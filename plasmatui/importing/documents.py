@@ -113,7 +113,7 @@ _YAML_OR_JSON_START_RE: Final = re.compile(
     r"""|(?:"[^"\n]*"|'[^'\n]*')[^\S\n]*:|["']?[^\s"',;|=#][^"',;|=#\n]*?(?:["']\s*)?:(?:\s|$))"""
 )
 _BLANK_OR_COMMENT_RE: Final = re.compile(rf"\s+|(?:#|//)[^\n]*|/\*.*?\*/|{KEA_INCLUDE_PATTERN}", re.S)
-_JSON_START_RE: Final = re.compile(r'[\[{]\s*["{\[\]}/<]')
+_JSON_START_RE: Final = re.compile(r'(?!\[\[[A-Za-z_][\w.-]*\]\])[\[{]\s*["{\[\]}/<]')  # `[[nodes]]` is TOML
 _QUOTED_FIRST_KEY_RE: Final = re.compile(r'[\s\[]*\{\s*"')
 _JSON_MEMBER_RE: Final = re.compile(r'"[^"\n]*"\s*:')
 _JSON_LITERAL_RE: Final = re.compile(r"true|false|null|-?[0-9][0-9.eE+-]*")
