@@ -42,7 +42,8 @@ def read_nix(source: SourceFile, notes: ImportNotes) -> Iterator[ListedMachine]:
         if not name:
             continue
         machine = found.setdefault(name, ListedMachine(name, source.place_of_line(line)))
-        if path[-1] in ("targetHost", "hostname") and text and "${" not in text and not machine.ip:
+        is_address = path[-1] == "targetHost" or path[-2:] == (name, "hostname")  # services have a `hostname` too
+        if is_address and text and "${" not in text and not machine.ip:
             address = values.parse_ipv4(text)
             if not address and text.partition(".")[0] != name:
                 notes.add_remark(

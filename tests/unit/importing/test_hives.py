@@ -29,6 +29,13 @@ def test_plain_hive_is_read_without_nix(read_without_nix):
     assert read_without_nix(text) == {"a": "192.0.2.1", "b": "192.0.2.2"}
 
 
+def test_hostname_option_of_a_service_is_not_the_address_of_its_node(read_without_nix):
+    text = """{ colmena = { web = {
+      services.wiki.database.hostname = "192.0.2.9"; deployment.targetHost = "192.0.2.1"; }; };
+      deploy.nodes.db = { hostname = "192.0.2.9"; }; }"""
+    assert read_without_nix(text) == {"web": "192.0.2.1", "db": "192.0.2.9"}
+
+
 @pytest.mark.parametrize("text", [HELPER, MAPPED])
 def test_function_is_never_taken_for_a_node(read_without_nix, text):
     with pytest.raises(UnreadableListError, match="nix is not in PATH"):
