@@ -92,11 +92,14 @@ holders() {
 # The installer assembles the RAID arrays and LVM volumes that it finds, and they might write to the disk again.
 release() {
     local holder
-    for holder in $(holders); do
-        case $holder in
-        /dev/md*) mdadm --stop "$holder" ;;
-        /dev/mapper/*) dmsetup remove --retry "$holder" ;;
-        esac
+    # The container of a firmware RAID stops only after its arrays, which may take a second round.
+    for _ in 1 2; do
+        for holder in $(holders); do
+            case $holder in
+            /dev/md*) mdadm --stop "$holder" ;;
+            /dev/mapper/*) dmsetup remove --retry "$holder" ;;
+            esac
+        done
     done
     holder=$(holders)
     [ -z "$holder" ] || { remark "it is in use by $holder, and was not touched" && return 1; }
@@ -252,8 +255,7 @@ clear_disks() {
     check_disk
     {
         try flock --verbose -w 300 8 || return 1 # also waits for a call whose connection was lost
-        # The container of a firmware RAID stops only after its arrays, which may take a second round.
-        export_pools && { release || release; } >&2 && clear_disks "${@:5}" || return 1
+        export_pools && release >&2 && clear_disks "${@:5}" || return 1
         for device in $(lsblk -npro NAME "$disk" | tac); do try wipefs --all --force "$device" || return 1; done
         for range in ${4//,/ }; do
             try dd if=/dev/zero of="$disk" bs=4M seek="${range%+*}" count="${range#*+}" \

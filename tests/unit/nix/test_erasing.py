@@ -271,3 +271,18 @@ def test_no_disk_is_cleared_if_one_has_changed_or_is_in_use(installer, serial, v
     assert (ran.returncode, b"was not touched" in ran.stdout) == (1, True)
     assert installer.disk.read_bytes() == second.read_bytes() == OLD
     assert "wipefs" not in installer.calls()
+
+
+@pytest.mark.parametrize(("holders", "status"), [("md126", 0), ("md126 md127", 0), ("md0 md126 md127", 1)])
+def test_the_container_of_a_firmware_raid_is_released_after_its_array(tmp_path, holders, status):
+    """md127 is the container, which mdadm does not stop while md126 runs. md0 is busy."""
+    for name in holders.split():
+        (tmp_path / name).touch()
+    functions = read_erase_script().decode().rpartition("\ncase ")[0]
+    script = """
+        job=. disk=/dev/none
+        lsblk() { echo "$disk disk"; for each in md*; do [ ! -e "$each" ] || echo "/dev/$each md"; done; }
+        mdadm() { case $2 in */md126) rm md126 ;; */md127) [ ! -e md126 ] && rm md127 ;; esac; }
+        release"""
+    ran = subprocess.run(["bash", "-c", functions + script], cwd=tmp_path, capture_output=True)
+    assert (ran.returncode, (tmp_path / "remarks").exists()) == (status, bool(status))
