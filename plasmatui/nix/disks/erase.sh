@@ -72,12 +72,15 @@ try() {
 
 # A disk that is reset or plugged in may get the name of another one.
 check_disk() {
-    local found_serial found_bytes mounts
+    local found_serial found_bytes mounts swap
     read -r found_serial < <(lsblk -dno SERIAL "$disk")
     read -r found_bytes < <(lsblk -bdno SIZE "$disk")
     if [ "$found_serial" != "$serial" ] || [ "$found_bytes" != "$bytes" ]; then
         remark "$disk is another disk now (serial '$found_serial', $found_bytes bytes), and was not touched"
         end failed
+    fi
+    if [ "$method" = clear ]; then # the disko of an earlier attempt may have activated the layout's swap
+        for swap in $(lsblk -anpro NAME,MOUNTPOINTS "$disk" | grep ' \[SWAP]$' | cut -d ' ' -f 1); do swapoff "$swap"; done
     fi
     if ! mounts=$(lsblk -anro MOUNTPOINTS "$disk") || [ -n "${mounts//[[:space:]]/}" ]; then
         remark "it is mounted, and was not touched"

@@ -286,3 +286,30 @@ def test_the_container_of_a_firmware_raid_is_released_after_its_array(tmp_path, 
         release"""
     ran = subprocess.run(["bash", "-c", functions + script], cwd=tmp_path, capture_output=True)
     assert (ran.returncode, (tmp_path / "remarks").exists()) == (status, bool(status))
+SWAP_STAND_INS = r"""
+lsblk() {
+    case $2 in
+    SERIAL) echo S1 ;; SIZE) echo 1 ;; MOUNTPOINTS) echo "$MOUNT" ;;
+    NAME,MOUNTPOINTS) printf '%s\n' "/dev/x " "/dev/x1 " "/dev/x2 $MOUNT" ;;
+    esac
+}
+swapoff() { echo "$1"; MOUNT=; }
+"""
+
+
+@pytest.mark.parametrize(
+    ("method", "serial", "mount", "result"),
+    [
+        ("clear", "S1", "[SWAP]", (0, b"/dev/x2\n")),
+        ("clear", "S1", "", (0, b"")),
+        ("clear", "S1", "/srv", (1, b"")),
+        ("clear", "S2", "[SWAP]", (1, b"")),
+        ("overwrite", "S1", "[SWAP]", (1, b"")),
+    ],
+)
+def test_swap_of_an_earlier_attempt_does_not_block_clearing(tmp_path, method, serial, mount, result):
+    functions = read_erase_script().decode().partition("\ncase ${1:-} in")[0]
+    variables = {"job": str(tmp_path), "disk": "/dev/x", "bytes": "1", "serial": serial, "method": method}
+    env = {"PATH": os.environ["PATH"], "MOUNT": mount, **variables}
+    ran = subprocess.run(["bash", "-c", f"{functions}{SWAP_STAND_INS}check_disk"], env=env, capture_output=True)
+    assert (ran.returncode, ran.stdout) == result
