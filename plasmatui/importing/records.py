@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import re
+from collections import Counter
 from collections.abc import Iterator, Sequence
 from dataclasses import dataclass
 from functools import lru_cache
@@ -108,9 +109,13 @@ def parse_paragraph_records(source: SourceFile) -> list[tuple[str, MappingValue]
     indexed: dict[str, MappingValue] = {}
     current = MappingValue()
     section = table = key_prefix = ""
-    for number, line in enumerate([*source.text.split("\n")[:200_000], "", "[]"], 1):
+    lines = source.text.split("\n")[:200_000]
+    paths = {match[1] for match in map(_SECTION_HEADER_RE.fullmatch, lines) if match}
+    endings = Counter(map(_last_key_of, paths))
+    for number, line in enumerate([*lines, "", "[]"], 1):
         if header := _SECTION_HEADER_RE.fullmatch(line) or line == "[]":
-            parent, _, last = ("" if header is True else header[1]).rpartition(".")
+            path = "" if header is True else header[1]
+            parent, _, last = path.rpartition(".")
             if section and parent == table and is_title(last) and "bmc" in concepts_in(last):  # [node01.bmc]
                 key_prefix = f"{last} "
                 continue
@@ -119,7 +124,8 @@ def parse_paragraph_records(source: SourceFile) -> list[tuple[str, MappingValue]
                 current.setdefault(NAME_KEY, ScalarValue(name, current.line))
                 found.append((name, current))
                 current = MappingValue()
-            section, table, key_prefix = last.strip("\"' "), f"{parent}.{last}".lstrip("."), ""
+            is_domain = endings[_last_key_of(path)] > 1  # as in [web1.example.com] and [web2.example.com]
+            section, table, key_prefix = path if is_domain else _last_key_of(path), path, ""
             continue
         if element := _SHELL_ARRAY_ELEMENT_RE.fullmatch(line):
             record = indexed.setdefault(element[2], MappingValue())
@@ -137,6 +143,12 @@ def parse_paragraph_records(source: SourceFile) -> list[tuple[str, MappingValue]
             current = MappingValue()
     found += [(machine_name_in(record), record) for record in indexed.values()]
     return [(name, record) for name, record in found if name and len(record) > 1 and contains_address(record)]
+
+
+def _last_key_of(path: str) -> str:
+    """Return the last key of a dotted path. One in quotes may contain dots."""
+    separator = path[-1] if path.endswith(('"', "'")) else "."
+    return path.removesuffix(separator).rpartition(separator)[2].strip()
 
 
 @dataclass(frozen=True, eq=False)
