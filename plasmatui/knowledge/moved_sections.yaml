@@ -9,8 +9,10 @@ how-it-works:
   which-ports-must-be-open: how-it-works#which-firewall-ports-must-be-open
   from-an-order-to-its-result: how-it-works#from-a-command-to-its-result
 nixos:
+  next-set-up-alerts: nixos#next-step
   what-you-did-before: nixos#equivalents-of-colmena-and-deploy-rs
 real-rack:
+  next-set-up-alerts: real-rack#next-step
   what-setup-looks-at: real-rack#what-setup-checks-on-this-host
 bmcs:
   change-passwords: bmcs#change-bmc-passwords
@@ -85,6 +87,11 @@ extending:
 testing:
   the-generated-system-booted-from-its-disks: testing#what-it-was-tested-on
 rented:
+  next-set-up-alerts: rented#next-step
   what-is-checked-before-the-wipe: network-trial#what-is-checked-before-the-wipe
 diagnosis:
   reasons-against-an-act: diagnosis#what-blocks-an-action
+virtual-machines:
+  next-set-up-alerts: virtual-machines#next-step
+without-bmc:
+  next-set-up-alerts: without-bmc#next-step

@@ -171,7 +171,8 @@ hooks:
     during alerts, plugin, callback, pre-activation check, blocking condition, notify before drain, notification on
     success, remove from load balancer
   send-alerts-by-webhook-or-mail: >-
-    notify on failure, Slack, Discord, Matrix, PagerDuty, SMTP, Microsoft Teams, Gotify, Pushover, test notification
+    set up alerts, notify on failure, Slack, Discord, Matrix, PagerDuty, SMTP, Microsoft Teams, Gotify, Pushover, test
+    notification
   what-an-alert-says: repeat, reminder, message template, notification format
   detect-that-monitoring-has-stopped: healthchecks.io, Uptime Kuma
 install:

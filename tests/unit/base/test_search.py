@@ -124,5 +124,9 @@ def test_excerpt_is_the_row_that_answers_without_its_bars(query, excerpt):
     assert excerpt in [hit.excerpt for hit in search_manual(query)[:3]]
 
 
+def test_a_recipe_comes_before_the_pages_that_point_to_it():
+    assert search_manual("set up alerts")[0].section.heading == "Send alerts by webhook or mail"
+
+
 def test_excerpts_have_no_fences():
     assert not [hit.excerpt for hit in search_manual("No space left on /boot") if "```" in hit.excerpt]
