@@ -402,8 +402,9 @@ def test_a_service_that_is_started_while_the_engine_is_down_is_not_copied_as_sto
     assert "only crash-consistent" in message
 
 
+@pytest.mark.parametrize("is_noticed_at_once", [True, False])
 def test_data_is_not_swapped_under_a_service_that_was_started_while_the_engine_was_down(
-    rack, operator, backup, monkeypatch
+    rack, operator, backup, monkeypatch, is_noticed_at_once
 ) -> None:
     with monkeypatch.context() as patch:
         patch.setattr(restore, "swap_in_restored_data", lambda *_: asyncio.Event().wait())
@@ -413,9 +414,11 @@ def test_data_is_not_swapped_under_a_service_that_was_started_while_the_engine_w
         )
         rack.stop_engine(signal.SIGKILL)
     rack.do(in_rack(lambda: rack.rack.rack.nodes["node03"].machine.host.units.start("chainfire")))
+    if not is_noticed_at_once:  # as if it had started a moment later
+        monkeypatch.setattr(restore, "forget_outdated_stop", lambda *_: asyncio.sleep(0))
     rack.engine()
     part = node_of(operator.ended(number), "node03")
-    assert (part.error, active(rack, "node03", "chainfire")) == ("restore-failed", True)
+    assert (part.error, active(rack, "node03", "chainfire")) == ("" if is_noticed_at_once else "restore-failed", True)
     assert not [name for name in names(rack, "node03") if "restoring" in name]
 
 

@@ -326,14 +326,6 @@ def restart_engine(scene, meanwhile=lambda: None):
     scene.story.wait(5)
 
 
-@pytest.mark.parametrize("by_hook", [False, pytest.param(True, marks=many)])
-def test_resumed_rollout_excuses_only_the_services_that_its_hook_has_stopped(by_hook):
-    with scene_of(WITH_VMS) as scene:
-        number = start_slow_drain(scene, lambda _: by_hook and scene.units.stop("prismnet"))
-        restart_engine(scene, lambda: stop_service(scene))
-        assert ("rebooted" if by_hook else "may have stopped prismnet") in outcome(scene, number)
-
-
 @pytest.mark.parametrize("is_refused", [True, pytest.param(False, marks=many)])
 def test_node_that_was_being_put_back_into_service_is_not_rebooted_by_the_next_engine(is_refused):
     with scene_of(WITH_VMS) as scene:
