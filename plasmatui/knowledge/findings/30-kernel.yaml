@@ -348,8 +348,8 @@ findings:
       - by: kernel
         rank: 135
         match:
-          # Btrfs reports a missing disk (error -2) and any failed mount as errors, too.
-          - '(?:EXT4|XFS|BTRFS|F2FS)(?:-fs)? ?(?:error(?!.*(?:devid .* is missing|: -2$|open_ctree failed))|critical|\([^)]*\): .*(?:[Cc]orrupt|recovery failed|xfs_repair))'
+          # Btrfs reports a missing disk and any failed mount as errors, too.
+          - '(?:EXT4|XFS|BTRFS|F2FS)(?:-fs)? ?(?:error(?!.*(?:devid .* is missing|failed to read (?:the system array|chunk tree)|open_ctree failed))|critical|\([^)]*\): .*(?:[Cc]orrupt|recovery failed|xfs_repair))'
         example:
           - '[    4.2] XFS (dm-0): Metadata corruption detected at xfs_agf_verify, xfs_agf block 0x1'
 
