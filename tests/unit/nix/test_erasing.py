@@ -286,6 +286,8 @@ def test_the_container_of_a_firmware_raid_is_released_after_its_array(tmp_path, 
         release"""
     ran = subprocess.run(["bash", "-c", functions + script], cwd=tmp_path, capture_output=True)
     assert (ran.returncode, (tmp_path / "remarks").exists()) == (status, bool(status))
+
+
 SWAP_STAND_INS = r"""
 lsblk() {
     case $2 in
