@@ -10,6 +10,7 @@ site = test_unattended.site
 
 @pytest.mark.slow
 def test_plan_of_a_reboot_mentions_a_resilver_and_does_not_refuse(site):
+    site.engine()  # or the command would start one in real time, beside a rack that stands still between commands
     site.rack.fault("node02", "zfs-resilver")
     done = site.cli("reboot", "node02", "--plan")
     assert done.code == 0
@@ -18,6 +19,8 @@ def test_plan_of_a_reboot_mentions_a_resilver_and_does_not_refuse(site):
 
 @pytest.mark.slow
 def test_suspended_pool_is_lost_storage_until_it_is_cleared(site):
+    site.engine()
+    test_unattended.wait(site, 600)  # no fault ends while the node counts as booting
     site.rack.fault("node02", "zfs-suspended")
     assert faults(site) == [("storage-missing", "tank")]
     listed = site.cli("ssh", "node02", "--", "zfs", "list", "-H")
