@@ -1,5 +1,8 @@
-"""Draws the real screen on a simulated rack: `python docs/make_screen.py docs/screen.svg [KEYS]` has an installation
-with a fault, and `python docs/make_screen.py docs/pipeline.svg 4 --update --size 140x30` an update."""
+"""Draws the real screen on a simulated rack.
+
+`python docs/make_screen.py docs/screen.svg [KEYS]` has an installation with a fault,
+and `python docs/make_screen.py docs/pipeline.svg 4 --update --size 140x30` an update.
+"""
 
 from __future__ import annotations
 
