@@ -382,6 +382,20 @@ def test_units_that_a_drain_stops_with_a_service_start_with_undrain(operator, de
     assert [name for name in ("api", "web", "off", "all.target") if dependents.is_active(name)] == ["api", "web"]
 
 
+def test_unit_that_a_person_has_stopped_since_an_earlier_drain_stays_stopped(rack, operator, dependents) -> None:
+    assert operator.run(DrainOrder(), "node03").state is DONE
+    rack.do(in_rack(lambda: [dependents.start(name) for name in ("chainfire.service", "api.service")]))
+    assert operator.run(DrainOrder(), "node03").state is DONE
+    assert operator.run(UndrainOrder(), "node03").state is DONE
+    assert [name for name in ("api", "web") if dependents.is_active(name)] == ["api"]
+
+
+def test_second_drain_does_not_forget_the_units_that_the_first_has_stopped(operator, dependents) -> None:
+    for order in (DrainOrder(), DrainOrder(), UndrainOrder()):
+        assert operator.run(order, "node03").state is DONE
+    assert [name for name in ("api", "web") if dependents.is_active(name)] == ["api", "web"]
+
+
 def test_the_result_names_a_unit_that_does_not_start_with_its_service(operator, backup, dependents) -> None:
     failing = ["web.service"]
     dependents.on_change(lambda name, is_active: is_active and name in failing and dependents.fail(failing.pop()))

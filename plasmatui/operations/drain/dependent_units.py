@@ -11,7 +11,7 @@ from plasmatui.operations.runner.journal_keys import STOPPED_DEPENDENTS_KEY_PREF
 from plasmatui.operations.runner.node_work import NodeWork
 from plasmatui.operations.runner.ssh import system_host
 from plasmatui.remote.retrying import run_with_retries
-from plasmatui.remote.units import read_dependent_units
+from plasmatui.remote.units import read_dependent_units, read_unit
 from plasmatui.text import last_lines
 
 
@@ -22,8 +22,12 @@ def stopped_dependents(work: NodeWork) -> dict[str, list[str]]:
 
 async def remember_dependents(work: NodeWork, unit: str, timeout: float) -> None:
     """Store the running units that a stop of `unit` will stop too. Raises `CommandError`."""
-    if running := await read_dependent_units(system_host(work), unit, timeout):
-        _store(work, unit, sorted({*running, *stopped_dependents(work).get(unit, ())}))
+    host, earlier = system_host(work), stopped_dependents(work).get(unit, [])
+    running = await read_dependent_units(host, unit, timeout)
+    # If a person or a boot has started it since the last stop, what is down now is meant to be down.
+    is_still_stopped = bool(earlier) and not (await read_unit(host, unit, timeout)).is_up
+    if running or earlier:
+        _store(work, unit, sorted(running.union(earlier) if is_still_stopped else running))
 
 
 async def start_dependents(work: NodeWork, unit: str, timeout: float) -> None:
