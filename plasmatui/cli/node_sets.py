@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import re
 from collections.abc import Iterable, Sequence
 from typing import TYPE_CHECKING
 
@@ -42,13 +41,9 @@ def select_nodes(text: str, nodes: Sequence[Node]) -> tuple[str, ...]:
 
 def expand_plain_names(text: str) -> tuple[str, ...]:
     """Return the names of a set without groups, even if they are not in the inventory: `node05,old[01-03]`."""
-    from plasmatui.inventory.ranges import MOST_NODES, expand, size
+    from plasmatui.inventory.ranges import MOST_NODES, expand, size, split_list
 
-    parts = [
-        part.strip()
-        for part in re.findall(r"(?:[^,\[]|\[[^\[\]]*\]?)+", text.replace(NODE_SET_SEPARATOR, ","))
-        if part.strip()
-    ]
+    parts = split_list(text.replace(NODE_SET_SEPARATOR, ","))
     try:
         return tuple(name for part in parts for name in expand(part)) if sum(map(size, parts)) <= MOST_NODES else ()
     except ValueError:

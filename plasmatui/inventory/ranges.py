@@ -60,6 +60,11 @@ def expand(pattern: str) -> list[str]:
     ]
 
 
+def split_list(text: str) -> list[str]:
+    """Return the patterns of a comma-separated list, such as `fold` makes. A comma in brackets separates none."""
+    return [part.strip() for part in re.findall(r"(?:[^,\[]|\[[^\[\]]*\]?)+", text) if part.strip()]
+
+
 def _split_pattern(pattern: str) -> list[str]:
     """Split a pattern: text, range, text, range ... text. Ranges are in ClusterShell's syntax."""
     if not set(pattern) & set("[]{}"):

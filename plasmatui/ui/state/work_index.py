@@ -2,11 +2,10 @@
 
 from __future__ import annotations
 
-import re
 from collections.abc import Mapping
 from functools import lru_cache
 
-from plasmatui.inventory.ranges import expand
+from plasmatui.inventory.ranges import expand, split_list
 from plasmatui.model.operation import NodeRecord, OperationRecord
 from plasmatui.model.progress import times_of
 from plasmatui.model.step import Phase
@@ -85,7 +84,7 @@ class OperationsByNodeIndex:
 
 @lru_cache(maxsize=256)
 def _names_in(folded: str) -> frozenset[str]:
-    return frozenset(name for pattern in re.findall(r"(?:\[.*?\]|[^,])+", folded) for name in expand(pattern))
+    return frozenset(name for pattern in split_list(folded) for name in expand(pattern))
 
 
 def _differs_only_in_row_content(before: OperationRecord, record: OperationRecord) -> bool:
