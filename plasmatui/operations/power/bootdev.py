@@ -19,7 +19,7 @@ from plasmatui.model.words import StepResult
 from plasmatui.operations.kind import implements
 from plasmatui.operations.power import virtual_cd
 from plasmatui.operations.runner.errors import NodeFailedError
-from plasmatui.operations.runner.inserted_iso import find_inserted_iso
+from plasmatui.operations.runner.inserted_iso import clear_override_command, find_inserted_iso
 from plasmatui.operations.runner.node_work import NodeWork
 from plasmatui.operations.runner.site_access import SiteAccess
 from plasmatui.operations.runner.timeouts import BMC_CALL_TIMEOUT
@@ -174,7 +174,7 @@ async def clear_unused_override(work: NodeWork, boot: BootDevice, *, was_lent: b
             await work.controller().set_boot_device(BootDevice(Device.NONE))
             work.audit("clear the unused boot override", after="none")
             return "the unused boot override was cleared"
-    command = f"plasmatui bootdev none {work.node}{' --eject' if boot.image else ''}"
+    command = clear_override_command(work.node, ejects=bool(boot.image))
     return f"its boot override may still be set to {boot.device}. To clear it, run `{command}`"
 
 

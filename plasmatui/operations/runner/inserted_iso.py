@@ -37,6 +37,11 @@ def has_inserted_iso(site: SiteAccess, node: str, operation: OperationRecord) ->
     return find_inserted_iso(site, node, operation.mark) is not None
 
 
+def clear_override_command(node: str, *, ejects: bool) -> str:
+    """Return the command with which a person clears a boot override that an operation has left."""
+    return f"plasmatui bootdev none {node}{' --eject' if ejects else ''}"
+
+
 async def eject_leftover_iso(site: SiteAccess, node: str, operation: OperationRecord) -> str:
     """Eject the ISO that `operation` has left in the node's virtual CD drive, if there is one.
 
@@ -49,10 +54,8 @@ async def eject_leftover_iso(site: SiteAccess, node: str, operation: OperationRe
     try:
         await site.bmcs.controller(node, operation.by).set_boot_device(boot_device_for_eject(inserted))
     except BmcError as error:
-        problem = (
-            f"its ISO may still be in the virtual CD ({error.message}). To eject it, run `plasmatui bootdev none "
-            f"{node} --eject`"
-        )
+        command = clear_override_command(node, ejects=True)
+        problem = f"its ISO may still be in the virtual CD ({error.message}). To eject it, run `{command}`"
     if find_inserted_iso(site, node, operation.mark) is not None:  # or the next operation has the node already
         site.memory.put(VIRTUAL_CD_KEY_PREFIX + node, b"")
     site.recorder.audit(

@@ -35,7 +35,7 @@ from plasmatui.operations.runner import bmc_canary
 from plasmatui.operations.runner.context import OperationContext
 from plasmatui.operations.runner.errors import NodeFailedError
 from plasmatui.operations.runner.flake_locking import site_for_order
-from plasmatui.operations.runner.inserted_iso import eject_leftover_iso, has_inserted_iso
+from plasmatui.operations.runner.inserted_iso import clear_override_command, eject_leftover_iso, has_inserted_iso
 from plasmatui.operations.runner.node_claims import Claim, NodeAccess, PauseReason, has_touched_node, last_boot_ended_at
 from plasmatui.operations.runner.node_in_use import times_entered_service
 from plasmatui.operations.runner.node_lending import Claimant, NodeLending
@@ -680,7 +680,7 @@ class OperationRun:
             )
         node = _with_appended_problem(node, self._eject_problems.pop(node.node, ""))
         if self._earlier_overrides.get(node.node) in node.steps:  # a run that gets that far sets or clears it anew
-            command = f"plasmatui bootdev none {node.node}{' --eject' if getattr(self._order, 'image', '') else ''}"
+            command = clear_override_command(node.node, ejects=bool(getattr(self._order, "image", "")))
             node = _with_appended_problem(node, f"its boot override may still be set. To clear it, run `{command}`")
         node = msgspec.structs.replace(node, basis=None, behind=0, phases=ended(node.phases))
         node = msgspec.structs.replace(node, question="", answers=(), meanings=(), destroying=())
