@@ -294,8 +294,10 @@ def test_services_that_were_stopped_again_do_not_fail_a_drained_node_after_an_en
     operator = Operator(rack)
     assert operator.run(DrainOrder(), "node04").state is DONE
     number = operator.start(order(), "node04")
+    deadline = time.monotonic() + 600
     while sum(step.id.startswith("stop-") for step in operator.record(number).nodes[0].steps) < 2:
-        time.sleep(0.001)
+        assert time.monotonic() < deadline, told(operator.record(number))
+        time.sleep(0.001)  # `Operator.wait` looks too seldom to meet that step
     rack.stop_engine(signal.SIGKILL)
     rack.engine()
     record = operator.ended(number)
