@@ -311,7 +311,7 @@ class Editor:
         With `same_settings`, all that is outside of `nodes` is compared, too.
         """
         reading = checked(self.path, text)
-        old, new = _without_shared_ipmi(self._reading.inventory), _without_shared_ipmi(reading.inventory)
+        old, new = _without_bmc_sharing(self._reading.inventory), _without_bmc_sharing(reading.inventory)
         for name in sorted((old.nodes.keys() | new.nodes.keys()) - changed):
             if old.entry(name) != new.entry(name) or old.ignore_sensors.get(name) != new.ignore_sensors.get(name):
                 raise EditError(f"this would change {name} as well; edit the inventory by hand")
@@ -383,7 +383,7 @@ def _mask_secrets(texts: list[str]) -> list[str]:
     return masked
 
 
-def _without_shared_ipmi(inventory: Inventory) -> Inventory:
-    """Clear `shares_ipmi`, which is no setting: it follows from the other nodes at the same BMC."""
-    cleared = {name: replace(bmc, shares_ipmi=False) for name, bmc in inventory.bmcs.items() if bmc.shares_ipmi}
-    return replace(inventory, bmcs={**inventory.bmcs, **cleared})
+def _without_bmc_sharing(inventory: Inventory) -> Inventory:
+    """Clear `shares_ipmi` and `fallback`, which change when another node gets or leaves the BMC's address."""
+    cleared = {name: replace(bmc, shares_ipmi=False, fallback="") for name, bmc in inventory.bmcs.items()}
+    return replace(inventory, bmcs=cleared)

@@ -455,3 +455,18 @@ def test_secrets_that_are_written_in_the_file_are_masked_in_a_diff(tmp_path: Pat
     assert "marker" not in editor.edit().diff()
     assert "{unit: 3}" in editor.edit().diff()
     assert "# pkg: ipmitool" in editor.edit().diff()
+
+
+@pytest.mark.parametrize("driver", ["redfish", "auto", "[ipmi, redfish]"])
+def test_a_second_node_at_the_address_of_a_bmc_is_added_and_removed(tmp_path: Path, driver: str) -> None:
+    path = tmp_path / "inventory.yaml"
+    text = f"version: 1\ncluster: {{name: c}}\nbmc_defaults: {{driver: {driver}}}\n"
+    text += "nodes:\n  n1: {bmc: {address: gate, port: 8441}}\n"
+    path.write_text(text)
+    editor = Editor(path)
+    editor.add_node("n2", {"bmc": {"address": "gate", "port": 8442}})
+    editor.edit().apply()
+    assert load(path).bmcs["n1"].fallback == ""
+    editor = Editor(path)
+    editor.remove_node("n2")
+    assert editor.edit().after.decode() == text
