@@ -402,8 +402,10 @@ async def test_undo_asks_for_the_nodes_where_it_was_done(cockpit) -> None:
         assert (asked.order, asked.nodes) == (UndrainOrder(), ("node01",))
 
 
-def done_row(node: str, effect: Effect, before: str, after: str, result: StepResult = StepResult.DONE) -> NodeRecord:
-    return NodeRecord(node, DONE, (step("last", 9, 8, result, effect=effect),), before, after)
+def done_row(
+    node: str, effect: Effect, before: str, after: str, result: StepResult = StepResult.DONE, message: str = ""
+) -> NodeRecord:
+    return NodeRecord(node, DONE, (step("last", 9, 8, result, effect=effect),), before, after, message=message)
 
 
 @pytest.mark.parametrize(
@@ -417,7 +419,19 @@ def done_row(node: str, effect: Effect, before: str, after: str, result: StepRes
         (
             DrainOrder(),
             done_row("node01", Effect.STOPS_SERVICE, "", "drained"),
-            done_row("node02", Effect.LOOKS, "", "drained"),
+            done_row("node02", Effect.LOOKS, "", "drained", message="already drained"),
+        ),
+        pytest.param(
+            DrainOrder(),
+            done_row("node01", Effect.LOOKS, "", "drained"),
+            done_row("node02", Effect.LOOKS, "", "drained", message="already drained"),
+            id="without-services",
+        ),
+        pytest.param(
+            DrainOrder(off=("node01",)),
+            done_row("node01", Effect.LOOKS, "", "drained", message="it is off, so nothing was moved or stopped"),
+            done_row("node02", Effect.LOOKS, "", "drained", message="already drained"),
+            id="off",
         ),
         (
             UpdateOrder(),

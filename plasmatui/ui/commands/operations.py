@@ -7,7 +7,7 @@ from typing import TYPE_CHECKING
 
 from plasmatui.inventory.nodesets import fold
 from plasmatui.model import wire
-from plasmatui.model.operation import NodeRecord, OperationRecord, Order, PowerOrder, UnknownOrder
+from plasmatui.model.operation import DrainOrder, NodeRecord, OperationRecord, Order, PowerOrder, UnknownOrder
 from plasmatui.model.order import traits_of
 from plasmatui.model.retries import can_start_anew, order_again
 from plasmatui.model.words import OperationState, PowerAction
@@ -140,7 +140,8 @@ class OperationActions:
 
     def undo(self, record: OperationRecord) -> None:
         """Open the dialog of the operation that undoes this one, for the nodes that it has changed."""
-        done = tuple(row.node for row in record.nodes if row.state is OperationState.DONE and not _is_unchanged(row))
+        rows = (row for row in record.nodes if row.state is OperationState.DONE)
+        done = tuple(row.node for row in rows if not _is_unchanged(row, record.order))
         opposite = undo_action_of(record.order)
         if not record.state.ended:
             self._refuse(record, "is still running: cancel it first")
@@ -241,11 +242,14 @@ _OPPOSITE_POWER_ACTION = {
 }
 
 
-def _is_unchanged(row: NodeRecord) -> bool:
+def _is_unchanged(row: NodeRecord, order: Order | UnknownOrder) -> bool:
     """Whether the node was already in the state that the operation asked for."""
     if row.before and row.before == row.after:
         return not row.disturbed  # an update copies its system before it finds that the node runs it
-    return bool(row.steps) and not any(step.effect.changes for step in row.steps)
+    if not isinstance(order, DrainOrder) or row.node in order.off:
+        return False
+    # The drain of a node without services only looks, too. A drain that was needless leaves a message.
+    return bool(row.message) and not any(step.effect.changes for step in row.steps)
 
 
 def undo_action_of(order: Order | UnknownOrder) -> tuple[str, PowerOrder | None] | None:
