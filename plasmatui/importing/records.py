@@ -112,6 +112,9 @@ def parse_paragraph_records(source: SourceFile) -> list[tuple[str, MappingValue]
     lines = source.text.split("\n")[:200_000]
     paths = {match[1] for match in map(_SECTION_HEADER_RE.fullmatch, lines) if match}
     endings = Counter(map(_last_key_of, paths))
+    for path in paths:
+        if (parent := path.rpartition(".")[0]).endswith("s") and is_title(parent):
+            del endings[_last_key_of(path)]  # [hosts.web1] and [bmcs.web1] share a name, and not a domain
     for number, line in enumerate([*lines, "", "[]"], 1):
         if header := _SECTION_HEADER_RE.fullmatch(line) or line == "[]":
             path = "" if header is True else header[1]
