@@ -444,7 +444,7 @@ async def roll_back_data(work: NodeWork, item: RestoreItem, *, wait_for_health: 
                 timeout=temporary_service_stop.START_TIMEOUT,
                 check=True,
             )
-            await start_dependents(work, service.unit_name, temporary_service_stop.START_TIMEOUT)
+            await start_dependents(work, service.unit_name)
             if wait_for_health:
                 await temporary_service_stop.wait_for_healthy_service(work, service)
 

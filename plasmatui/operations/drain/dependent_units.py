@@ -6,13 +6,18 @@ They are stored in the journal, because another operation or another engine may 
 from __future__ import annotations
 
 import json
+from typing import Final
 
+from plasmatui.model.command import ProgramTimeoutError
 from plasmatui.operations.runner.journal_keys import STOPPED_DEPENDENTS_KEY_PREFIX
 from plasmatui.operations.runner.node_work import NodeWork
 from plasmatui.operations.runner.ssh import system_host
 from plasmatui.remote.retrying import run_with_retries
 from plasmatui.remote.units import read_dependent_units, read_unit
 from plasmatui.text import last_lines
+
+_START_TIMEOUT: Final = 20.0
+"""Seconds to wait for a failure. systemd goes on with a slower unit, which must not use up the time of the step."""
 
 
 def stopped_dependents(work: NodeWork) -> dict[str, list[str]]:
@@ -30,14 +35,18 @@ async def remember_dependents(work: NodeWork, unit: str, timeout: float) -> None
         _store(work, unit, sorted(running.union(earlier) if is_still_stopped else running))
 
 
-async def start_dependents(work: NodeWork, unit: str, timeout: float) -> None:
+async def start_dependents(work: NodeWork, unit: str) -> None:
     """Start the units that were stopped together with `unit`. A failure is only a warning. Raises `CommandError`."""
     if units := stopped_dependents(work).get(unit):
-        ran = await run_with_retries(system_host(work), ("systemctl", "start", "--", *units), timeout=timeout)
-        if ran.status != 0:
-            work.add_to_message(
-                f"a unit that depends on {unit} did not start again: {''.join(last_lines(ran.err)[:1])}"
-            )
+        argv = ("systemctl", "start", "--", *units)
+        try:
+            ran = await run_with_retries(system_host(work), argv, timeout=_START_TIMEOUT)
+        except ProgramTimeoutError:
+            work.add_to_message(f"a unit that depends on {unit} is still starting")
+        else:
+            if ran.status != 0:
+                why = "".join(last_lines(ran.err)[:1])
+                work.add_to_message(f"a unit that depends on {unit} did not start again: {why}")
         _store(work, unit, [])
 
 

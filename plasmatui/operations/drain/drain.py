@@ -369,7 +369,7 @@ async def _start_service(work: NodeWork, step: ServiceStep) -> None:
     clients = work.site.cluster()
     checks = ServiceHealthChecker(clients)
     if await _run_systemctl(work, "start", step):
-        await start_dependents(work, step.unit, SYSTEMCTL_TIMEOUT)
+        await start_dependents(work, step.unit)
         await _wait_until_cluster_confirms(
             work,
             step,

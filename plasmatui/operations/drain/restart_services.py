@@ -109,7 +109,7 @@ async def _start_services(work: NodeWork, services: tuple[str, ...]) -> None:
         try:
             await run_with_retries(host, ("systemctl", "start", "--", step.unit), timeout=SYSTEMCTL_TIMEOUT, check=True)
             started.append(step)
-            await start_dependents(work, step.unit, SYSTEMCTL_TIMEOUT)
+            await start_dependents(work, step.unit)
         except CommandFailedError as error:
             if error.status != NO_SUCH_UNIT_STATUS:  # a missing unit was not stopped either
                 raise

@@ -115,7 +115,7 @@ async def start_service(work: NodeWork, service: Service, between: Callable[[], 
         ran = await host.run(("systemctl", "start", "--", unit), timeout=START_TIMEOUT)
         if ran.status != 0:
             raise await start_failure_error(work, unit)
-        await start_dependents(work, unit, START_TIMEOUT)
+        await start_dependents(work, unit)
 
     async def is_started() -> bool:
         is_running = (await read_unit(system_host(work), unit, QUERY_TIMEOUT)).is_running

@@ -9,11 +9,17 @@ import pytest
 
 from plasmatui.cluster.raft import STATUS_NEVER_STARTED
 from plasmatui.cluster.service_order import ClusterConfirmation
-from plasmatui.model.command import Completed
+from plasmatui.model.command import Completed, ProgramTimeoutError
 from plasmatui.model.step import Effect, Step, StepRecord
 from plasmatui.model.words import StepResult
 from plasmatui.operations.backup import backup, node_data, restore
-from plasmatui.operations.drain import cordon_workloads, drain, restart_services, temporary_service_stop
+from plasmatui.operations.drain import (
+    cordon_workloads,
+    dependent_units,
+    drain,
+    restart_services,
+    temporary_service_stop,
+)
 from plasmatui.operations.etcd import joining
 from plasmatui.operations.runner.errors import NodeCancelledError, NodeFailedError
 from plasmatui.remote.units import Unit
@@ -132,6 +138,16 @@ async def test_missing_unit_keeps_no_other_service_from_starting_again(monkeypat
     answer(monkeypatch, restart_services, system_host=Mock(run=run))
     await restart_services._start_services(Mock(node="n1", site=Mock(memory={})), ("kv", "app"))
     assert [call.args[-1] for call in confirm.call_args_list] == expected
+
+
+@pytest.mark.parametrize("is_slow", [True, False])
+async def test_dependent_unit_that_is_slow_to_start_is_only_a_warning(monkeypatch, is_slow):
+    result = ProgramTimeoutError("n1", ("systemctl",), 20, "it was ended") if is_slow else Completed(0)
+    answer(monkeypatch, dependent_units, system_host=None, run_with_retries=result, stopped_dependents={"kv": ["web"]})
+    work = StepWork()
+    await dependent_units.start_dependents(work, "kv")
+    assert ("is still starting" in work.record.message) == is_slow
+    assert work.site.memory.put.call_args.args[1] == b'{"kv": []}'
 
 
 @pytest.mark.parametrize(
