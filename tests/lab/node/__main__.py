@@ -65,7 +65,7 @@ def main() -> None:
         return
     lab = Lab(given.directory)
     if given.command == "up":
-        _up(lab, qemu=given.qemu, blank=given.blank, grub=given.handle_grub, zfs=given.zfs)
+        _up(lab, qemu=given.qemu, blank=given.blank, grub=given.grub, zfs=given.zfs)
     elif not lab.ready.exists():
         raise LabError(f"{lab.directory} is no lab's directory")
     elif given.command == "down":
