@@ -13,6 +13,7 @@ from plasmatui.model.findings import FINDINGS
 from plasmatui.model.health import GroupState, MemberState
 from plasmatui.model.node import BmcState, Finding, Node, NodeState, PowerState, StageState
 from plasmatui.model.operation import NodeRecord, OperationRecord, Pace
+from plasmatui.model.parts import ArrayRole, ArrayState, ArrayStatus, Part, PartKind
 from plasmatui.model.step import Effect, StepRecord
 from plasmatui.model.units_down import UnitsDown
 from plasmatui.model.why_off import OffReason, WhyOff
@@ -38,6 +39,11 @@ def node(name, *findings, **fields):
     return NodeState(
         name, findings=found, **{"power": ON, "bmc": BmcState(BmcStatus.UP), "holds_system": True, **fields}
     )
+
+
+def with_dead_system_disk(name, *, lacks_boot_partition=True):
+    array = ArrayStatus("rpool", ArrayState.DEGRADED, ArrayRole.SYSTEM_MIRROR, (), lacks_boot_partition)
+    return node(name, finding("mirror-degraded", Part("sda3", PartKind.DISK, array=array)))
 
 
 def booting():

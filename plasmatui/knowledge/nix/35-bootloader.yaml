@@ -152,6 +152,15 @@ rules:
       Skipping "/boot/EFI/a.efi", newer boot loader version in place already
       updating systemd-boot from 9 to 8
 
+  # install-grub.pl resolves the link of each disk that exists.
+  - id: bootloader-failed
+    match: cannot find a GRUB drive for (?P<path>/dev/disk/by-\S+)\.\s
+    cause: GRUB cannot be installed on {path}, because that disk is missing
+    remedy: >-
+      If the disk has failed, see `plasmatui help disks replace-a-mirrors-disk`. Otherwise correct its name in the
+      node's `disks`, or in `boot.loader.grub`.
+    example: 'grub-install: error: cannot find a GRUB drive for /dev/disk/by-id/nvme-eui.01.  Check your device.map.'
+
   - id: bootloader-failed
     match: cannot find a (?:GRUB drive|device) for (?P<path>[^\s.]+)
     cause: GRUB cannot tell which disk {path} is on

@@ -11,6 +11,7 @@ import msgspec
 
 from plasmatui import units
 from plasmatui.bmc.controller import BmcError
+from plasmatui.model.array_repairs import lacks_boot_partition
 from plasmatui.model.boot import OTHER_SYSTEM
 from plasmatui.model.command import CommandError
 from plasmatui.model.evidence import restarts_after_crash
@@ -60,6 +61,7 @@ from plasmatui.operations.runner.site_access import SiteAccess
 from plasmatui.operations.runner.ssh import system_host
 from plasmatui.operations.update.activation import ACTIVATION_REFUSED_ERROR, activate
 from plasmatui.operations.update.boot_entries import (
+    boots_next_from_each_disk,
     make_boot_default,
     point_profile_argv,
     read_boot_loader,
@@ -559,6 +561,10 @@ async def restore_boot_default(work: NodeWork, change: SystemChange, cause: str 
     try:
         await make_boot_default(work, old, change.old.running)
     except NodeFailedError as error:
+        # No system can write its boot loader to a disk that is gone, and only the other disks can boot.
+        is_disk_gone = error.id == BOOTLOADER_FAILED_ERROR and lacks_boot_partition(work.site.state(work.node))
+        if is_disk_gone and await boots_next_from_each_disk(work, old, change.old.running):
+            return
         if error.id == ACTIVATION_REFUSED_ERROR or not await _delete_added_generation(work, change, old):
             raise
         await make_boot_default(work, old, change.old.running)

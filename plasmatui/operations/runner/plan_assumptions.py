@@ -78,6 +78,7 @@ class PlanAssumptions:
         self.order = order
         self._kind = kind_of(order)
         self._site = site = site_for_order(site, order)
+        self.state_of = site.state
         self._node_count = count
         self.depends_on_running_system = self._kind.depends_on_running_system
         self.uses_bmc = self._kind.needs_bmc or self._kind.powers_on or isinstance(order, TO_BMCS)

@@ -5,8 +5,12 @@ It also clears leftover one-time choices.
 
 from __future__ import annotations
 
+from dataclasses import replace
+from typing import NamedTuple
+
 from plasmatui.model.system import Mark
 from plasmatui.nix import boot_entries, boot_loader, generations, grub, system_history
+from plasmatui.nix.boot_entries import BootEntry
 from plasmatui.nix.boot_loader import BootLoader, LoaderKind
 from plasmatui.nix.generations import remove_unit_argv
 from plasmatui.operations.runner.errors import NodeFailedError
@@ -86,7 +90,7 @@ async def prepare_one_time_boot(work: NodeWork, change: SystemChange, state: Boo
         if not (why := await _select_for_one_boot(work, change, written)):
             return
     if not change.method.allows_no_rollback:
-        raise no_rollback_error(work.node, why)
+        raise no_rollback_error(work.site.state(work.node), why)
     await check_deferred_units(work, change)
     written = await _write_boot_loader(
         work, new.system, (*marks, point_profile_argv(new), *clear_efi_choices_argvs(work))
@@ -171,51 +175,96 @@ async def force_boot_default(work: NodeWork, target: TargetSystem, runs: str) ->
     except NodeFailedError as error:
         failure = error
 
-    def is_default(found: BootLoader) -> bool:
+    async def is_default(found: BootLoader) -> bool:
         if found.kind is LoaderKind.OTHER:
             return is_written
-        return found.boots_by_default(target.generation or _newest_generation(found), target.system, runs)
+        if found.kind is LoaderKind.GRUB and not is_written:
+            return await _is_default_on_each_disk(work, found, target, runs)
+        return _is_default_of(found, target, runs)
 
     found = await read_boot_loader(work, target.system)
-    if is_default(found):
+    if await is_default(found):
         return
-    entry = found.entry_for(runs) or found.entry_for(target.system, target.generation)
-    if entry is None:
+    if (entry := _entry_of(found, target, runs)) is None:
         raise failure
     work.log(failure.message)
-    remark = "Its boot menu could not be written again, so only its default was changed. Check whether /boot is full."
+    remark = "Its boot menu could not be written again, so only its default was changed."
     if found.kind is LoaderKind.GRUB:
-        await _overwrite_grub_default(work, entry.id)
+        await _overwrite_grub_defaults(work, found, target, runs)
+        remark += " Check whether /boot is full, or a disk is missing."
     else:
         await run_with_retries(system_host(work), boot_entries.set_default_argv(entry.id), timeout=QUERY_TIMEOUT)
-        remark += ' Before another tool updates the node, run `bootctl set-default ""` there.'
-    if not is_default(await read_boot_loader(work, target.system)):
+        remark += (
+            ' Check whether /boot is full. Before another tool updates the node, run `bootctl set-default ""` there.'
+        )
+    if not await is_default(await read_boot_loader(work, target.system)):
         raise failure
     work.add_to_message(remark)
 
 
-async def _overwrite_grub_default(work: NodeWork, entry_id: str) -> None:
+async def boots_next_from_each_disk(work: NodeWork, target: TargetSystem, runs: str) -> bool:
+    """Whether the node has GRUB, and boots `target` next from whichever disk the firmware starts."""
+    found = await read_boot_loader(work, target.system)
+    if found.kind is not LoaderKind.GRUB or any(found.next_entries):
+        return False
+    return await _is_default_on_each_disk(work, found, target, runs)
+
+
+def _is_default_of(loader: BootLoader, target: TargetSystem, runs: str) -> bool:
+    return loader.boots_by_default(target.generation or _newest_generation(loader), target.system, runs)
+
+
+def _entry_of(loader: BootLoader, target: TargetSystem, runs: str) -> BootEntry | None:
+    return loader.entry_for(runs) or loader.entry_for(target.system, target.generation)
+
+
+class _GrubMenu(NamedTuple):
+    path: str
+    text: str
+    loader: BootLoader
+
+
+async def _read_grub_menus(work: NodeWork, loader: BootLoader) -> list[_GrubMenu]:
+    """Return the menu of each disk that has entries of NixOS.
+
+    They differ after a failed write: NixOS writes one disk after the other, and stops at the first that fails. If the
+    first disk is missing, it writes that menu into the empty folder /boot (nixpkgs' install-grub.pl).
+    """
+    host = system_host(work)
+    listed = await run_with_retries(host, grub.LIST_MENUS_ARGV, timeout=QUERY_TIMEOUT)
+    menus = []
+    for path in listed.out.decode(errors="replace").split():
+        text = (await host.read_file(path, timeout=QUERY_TIMEOUT)).decode(errors="surrogateescape")
+        if entries := grub.parse_menu(text, loader.grub_environment).entries:
+            menus.append(_GrubMenu(path, text, replace(loader, entries=entries)))
+    return menus
+
+
+async def _is_default_on_each_disk(work: NodeWork, loader: BootLoader, target: TargetSystem, runs: str) -> bool:
+    menus = await _read_grub_menus(work, loader)
+    return bool(menus) and all(_is_default_of(menu.loader, target, runs) for menu in menus)
+
+
+async def _overwrite_grub_defaults(work: NodeWork, loader: BootLoader, target: TargetSystem, runs: str) -> None:
     """Change only the default entry in GRUB's menus.
 
     The next system that writes the menu makes itself the default again.
     """
-    host = system_host(work)
-    listed = await run_with_retries(host, grub.LIST_MENUS_ARGV, timeout=QUERY_TIMEOUT)
-    for path in listed.out.decode(errors="replace").split():
+    for menu in await _read_grub_menus(work, loader):
+        if _is_default_of(menu.loader, target, runs) or (entry := _entry_of(menu.loader, target, runs)) is None:
+            continue
         try:
-            changed = grub.menu_with_default((await host.read_file(path, timeout=QUERY_TIMEOUT)).decode(), entry_id)
+            changed = grub.menu_with_default(menu.text, entry.id).encode()
         except ValueError as error:
             raise NodeFailedError("bootloader-failed", f"{work.node}: /boot may be full, and {error}") from error
-        await run_with_retries(
-            host, grub.overwrite_argv(path), input=changed.encode(), timeout=QUERY_TIMEOUT, check=True
-        )
+        argv = grub.overwrite_argv(menu.path)
+        await run_with_retries(system_host(work), argv, input=changed, timeout=QUERY_TIMEOUT, check=True)
 
 
 async def verify_boot_default(work: NodeWork, loader: BootLoader, target: TargetSystem, runs: str) -> None:
     """Check that `target`, or its specialisation `runs`, boots next, and correct the boot loader if not.
 
-    `loader` is the
-    boot loader's state as it was just written.
+    `loader` is the boot loader's state as it was just written.
 
     Raises:
         NodeFailedError: "bootloader-failed".

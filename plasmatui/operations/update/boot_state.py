@@ -11,9 +11,11 @@ from typing import TYPE_CHECKING, Final
 
 from msgspec.structs import replace
 
+from plasmatui.model.array_repairs import lacks_boot_partition
 from plasmatui.model.command import Completed
 from plasmatui.model.consequences import Change
 from plasmatui.model.facts import SystemFacts
+from plasmatui.model.node import NodeState
 from plasmatui.model.system import Mark
 from plasmatui.nix import boot_loader, kernel_changes, system_history
 from plasmatui.nix.kernel_changes import BootParts
@@ -67,10 +69,13 @@ class BootState:
         return boot_loader.why_no_rollback(self.loader, old.as_boot_trial(), self.generations, configuration_limit)
 
 
-def no_rollback_error(node: str, why: str) -> NodeFailedError:
+def no_rollback_error(node: NodeState, why: str) -> NodeFailedError:
     """Return the error for a reboot that is refused, because it could not be rolled back."""
-    text = f"{node}: there is no rollback if its reboot fails: {why}"
-    return NodeFailedError(NO_ROLLBACK_ERROR, text, remedy="To reboot it anyway, add `--without-way-back`.")
+    remedy = "To reboot it anyway, add `--without-way-back`."
+    if lacks_boot_partition(node):  # `why` would describe the empty folder /boot
+        why, remedy = "it has lost a boot partition with a failed disk", "Replace that disk first."
+    text = f"{node.name}: there is no rollback if its reboot fails: {why}"
+    return NodeFailedError(NO_ROLLBACK_ERROR, text, remedy=remedy)
 
 
 def boot_changes_argvs(toplevel: str) -> tuple[Sequence[str], ...]:

@@ -331,7 +331,7 @@ async def _read_starting_state(
             work.refuse_if_own_host("reboot")
         why = state.why_no_rollback(old, entry_limit) if reboots else ""
         if why and not method.allows_no_rollback:
-            raise no_rollback_error(work.node, why)
+            raise no_rollback_error(work.site.state(work.node), why)
         return StartingState(
             old, state.system_to_run, state.boot_changes, state.facts, boots_on_trial=reboots and not why
         )

@@ -81,9 +81,8 @@ def with_reboot_and_rollback(
         else ""
     )
     if why and not method.allows_no_rollback:
-        return NodePlan(
-            plan.node, skipped=message_with_remedy(no_rollback_error(plan.node, why)), error=NO_ROLLBACK_ERROR
-        )
+        refusal = no_rollback_error(assumptions.state_of(plan.node), why)
+        return NodePlan(plan.node, skipped=message_with_remedy(refusal), error=NO_ROLLBACK_ERROR)
     if method.is_for_next_boot:
         way_back = WayBack.NOT_NEEDED
     elif reboots is Reboot.NO:
