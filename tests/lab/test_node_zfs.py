@@ -13,6 +13,7 @@ import pytest
 
 from tests.lab.conftest import started
 from tests.lab.node.marks import REAL_NODE
+from tests.lab.test_node_recover import MISSING_MOUNT
 from tests.lab.zfs import debian
 from tests.lab.zfs.disks import SYSTEM_DISK_SIZE, by_id, disk_name
 from tests.lab.zfs.site import DATA_DISK_SIZE, KEY, Site
@@ -31,7 +32,7 @@ def pool_command(symptom):
 
 @pytest.fixture(scope="module")
 def shared_site(tmp_path_factory):
-    setup = {"qemu": True, "loader": "grub", "zfs": True, "debian": str(debian.build())}
+    setup = {"qemu": True, "loader": "grub", "zfs": True, "installer": True, "debian": str(debian.build())}
     with started(tmp_path_factory.mktemp("zfs"), **setup) as node:
         site = Site(node)
         site.set_up()
@@ -84,6 +85,45 @@ def test_dead_system_disk_is_one_fault_and_its_recipe_makes_the_new_disk_boot(si
     assert b"BdsDxe: failed to load" not in node.lab.console.read_bytes()[console:]
     site.assert_has_its_data()
     assert site.alerts() == ["PROBLEM node01: mirror-degraded"]
+
+
+@pytest.mark.parametrize(("position", "boot"), [(0, "/boot"), (1, "/boot-1")])
+def test_update_without_a_system_disk_is_rolled_back_and_names_that_disk(site, position, boot):
+    node, serial, old = site.node, site.system_disk(position), site.node.running()
+    site.bays.pull(serial)
+    site.wait_for_step("mirror-degraded", DISK)
+    site.next_system()
+    assert site.update() == 1
+    said = " ".join(node.output.split())
+    assert "Rolled back to generation" in said
+    assert serial in said.partition("Next:")[2]
+    site.wait_for_step("mirror-degraded", DISK)
+
+    assert site.operate("reboot") == 0
+    assert node.booted() == old
+    site.reconnect_system_disk(serial, boot)
+    site.assert_has_its_data()
+
+
+def test_recover_without_the_first_disk_lasts_beyond_the_next_reboot(site):
+    node, serial, good = site.node, site.system_disk(0), site.node.booted()
+    parameters, symptom = MISSING_MOUNT
+    site.next_system(kernelParams=parameters)
+    assert site.update("--reboot", "never") == 0
+    site.bays.lose_at_next_boot(serial)
+    console = node.lab.console.stat().st_size
+    assert node.plasmatui("power", "cycle", "node01", "--yes") == 0
+    node.lab.wait_for(lambda: symptom in node.lab.console.read_bytes()[console:], "the failure of its boot")
+
+    assert node.order("recover") == 0
+    site.wait_for_step("mirror-degraded", DISK)
+    assert site.operate("reboot") == 0
+    assert node.booted() == good
+
+    site.reconnect_system_disk(serial, "/boot")
+    site.next_system()
+    assert site.update() == 0  # that disk still had the broken default
+    site.assert_has_its_data()
 
 
 def test_suspended_pool_is_lost_storage_until_its_disk_is_back_and_it_is_cleared(site):

@@ -193,7 +193,8 @@ class Lab:
         usual |= {"network": "DHCP=ipv4"} if setup.qemu else {}
         usual |= {"networkUnit": provisioning_unit(load(self.inventory), "node01")} if setup.builtin else {}
         usual |= {"mirror": "1"} if setup.mirror else {}
-        usual |= {"zfs": "1"} if setup.zfs else {}
+        if setup.zfs:
+            usual |= {"zfs": "1", "mirrorDisks": " ".join(load(self.inventory).nodes["node01"].disks)}
         usual |= luks.SETTINGS if setup.luks else {}
         file.write_text(json.dumps(usual | settings | {"version": str(number)}))
         return f"25.11.{number}"

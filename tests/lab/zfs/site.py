@@ -2,9 +2,10 @@
 
 import re
 
+from plasmatui.inventory.loader import load
 from tests.lab.node.node import SSH
 from tests.lab.zfs.bays import Bays
-from tests.lab.zfs.disks import by_id
+from tests.lab.zfs.disks import by_id, disk_name
 from tests.support.watched import headlines
 
 DATA_DISKS = ("TANK0", "TANK1", "VAULT")
@@ -61,6 +62,19 @@ class Site:
 
     def update(self, *options):
         return self.operate("update", "--soak", "1", *options)
+
+    def system_disk(self, position):
+        """Return the serial number of the disk that the inventory has at this position."""
+        return load(self.node.lab.inventory).nodes["node01"].disks[position].removeprefix(by_id(""))
+
+    def reconnect_system_disk(self, serial, boot):
+        self.bays.put_back(serial)
+        self.node.ssh(f"""
+            udevadm wait {by_id(serial)}-part2 {by_id(serial)}-part3
+            zpool online rpool {disk_name(serial)}-part3; zpool wait -t resilver rpool; zpool clear rpool
+            mountpoint -q {boot} || mount {boot}; systemctl reset-failed
+        """)
+        self.wait_for_faults()
 
     def assert_has_its_data(self):
         assert self.node.ssh(f"cat {' '.join(_FILES)}").split() == ["precious"] * len(_FILES)

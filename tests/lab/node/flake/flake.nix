@@ -11,6 +11,7 @@
         entryLimit = "100"; # its configurationLimit
         biosDisks = ""; # GRUB's `devices`, from which a BIOS can boot
         mirror = ""; # "1": GRUB is on two further disks, as /boot and /boot-1
+        mirrorDisks = ""; # the `devices` of GRUB's `mirroredBoots`, which must exist
         zfs = ""; # "1": the layout `zfs` on two disks
         dataPools = ""; # with it: further pools that each boot imports
         dataMounts = ""; # and their lines of fstab

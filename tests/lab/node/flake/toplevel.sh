@@ -26,8 +26,8 @@ printf x86_64-linux >system
 echo "$params" >kernel-params
 for program in "$programs"/*; do
     case ${program##*/} in nixos-*) to=etc/bin ;; *) to=bin ;; esac
-    sed "s|@out@|$out|; s|@loader@|$loader|; s|@limit@|$entryLimit|; s|@biosDisks@|$biosDisks|" \
-        "$program" >"$to/${program##*/}"
+    sed -e "s|@out@|$out|; s|@loader@|$loader|; s|@limit@|$entryLimit|" \
+        -e "s|@biosDisks@|$biosDisks|; s|@mirrorDisks@|$mirrorDisks|" "$program" >"$to/${program##*/}"
 done
 
 # /var/log/activations is for the tests: it shows which systems the node has tried.
