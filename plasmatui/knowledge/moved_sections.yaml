@@ -86,6 +86,7 @@ extending:
   add-an-action-of-the-screen: extending#add-an-action-of-the-tui
 testing:
   the-generated-system-booted-from-its-disks: testing#what-it-was-tested-on
+  what-only-more-runs: testing#tiers
 rented:
   next-set-up-alerts: rented#next-step
   what-is-checked-before-the-wipe: network-trial#what-is-checked-before-the-wipe

@@ -2,6 +2,9 @@
 
 A person's own command may restart a working machine. So the judge asks who has decided an act. The product has, if the
 operation was its next step, if it is `recover`, if it rolls back, or if an operation over SSH turns to the BMC.
+
+The judge demands only what is observable. It allows seconds to notice a change, and excuses a disk that vanishes while
+its machine is down.
 """
 
 from __future__ import annotations

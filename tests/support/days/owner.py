@@ -1,4 +1,7 @@
-"""An owner who knows only what `plasmatui nodes --json` and `plasmatui ops` show, and follows the next steps."""
+"""An owner who knows only what `plasmatui nodes --json` and `plasmatui ops` show, and follows the next steps.
+
+They type each proposed command, mostly while the faults last. A manual step's `then` comes only after its recipe.
+"""
 
 from __future__ import annotations
 
