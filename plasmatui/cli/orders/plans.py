@@ -16,6 +16,7 @@ from plasmatui.cli.node_sets import fold
 from plasmatui.cli.orders.operation_output import REFUSAL_ERROR_IDS, flake_json
 from plasmatui.cli.orders.options import OrderOptions
 from plasmatui.cli.output import colour_lines, group_results, json_error, print_json, print_note, print_result, sanitise
+from plasmatui.model.failed import OF_LOGIN
 from plasmatui.model.operation import (
     InstallOrder,
     NodePlan,
@@ -30,6 +31,8 @@ from plasmatui.report.glyphs import PLAIN_GLYPHS
 from plasmatui.report.lines import TextLine, text_line
 from plasmatui.report.plan_details import detail_lines, downgrade_rows, labelled_lines, lines_beyond_summary
 from plasmatui.report.plan_summary import plan_summary_lines, warning_rows
+
+_NO_INSTALLER_ERROR_IDS = (*OF_LOGIN, "ssh-hostkey-changed", "not-an-installer")
 
 MAX_FULL_PLAN_LINES = 40
 """Lines up to which a plan is printed whole."""
@@ -188,7 +191,8 @@ def _all_skipped_message(plan: Plan) -> str:
 
 
 def _needs_installer(plan: Plan) -> bool:
-    return isinstance(plan.order, InstallOrder) and not plan.order.kexec
+    is_absent = any(node.cause in _NO_INSTALLER_ERROR_IDS for node in plan.nodes)
+    return isinstance(plan.order, InstallOrder) and not plan.order.kexec and is_absent
 
 
 def _shell_quote(phrase: str) -> str:

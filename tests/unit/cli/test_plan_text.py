@@ -3,11 +3,12 @@
 import pytest
 from msgspec.structs import replace
 
+from plasmatui.cli.failure import Failure
 from plasmatui.cli.orders.options import OrderOptions
-from plasmatui.cli.orders.plans import MAX_FULL_PLAN_LINES, _confirmation_lines, plan_lines
+from plasmatui.cli.orders.plans import MAX_FULL_PLAN_LINES, _confirmation_lines, plan_lines, warn_about_skipped_nodes
 from plasmatui.inventory.ranges import fold
 from plasmatui.model.consequences import Change, Consequences, GuardVerdict, Reboot, SharedDetail, WayBack
-from plasmatui.model.operation import NodePlan, Pace, Plan, PowerOrder, Step, Summary, UpdateOrder
+from plasmatui.model.operation import InstallOrder, NodePlan, Pace, Plan, PowerOrder, Step, Summary, UpdateOrder
 from plasmatui.model.system import Disk
 from plasmatui.model.words import Power, PowerAction
 
@@ -101,3 +102,20 @@ def test_nodes_that_do_not_reboot_get_a_sentence_that_fits_each_of_them():
     plan, known = update_of(2), Consequences(boot_changes=(Change("Linux", "6.12.58", "6.12.41"),))
     text = " ".join(shown(replace(plan, nodes=tuple(replace(node, consequences=known) for node in plan.nodes))))
     assert "Each node will keep running without a reboot, so these changes" in text
+
+
+@pytest.mark.parametrize(
+    ("reason", "needs_installer"),
+    [
+        ({"cause": "ssh-refused"}, True),
+        ({"cause": "ssh-hostkey-changed"}, True),
+        ({"cause": "not-an-installer"}, True),
+        ({"cause": "disk-mismatch"}, False),
+        ({"error": "build-failed"}, False),
+    ],
+)
+def test_installation_of_no_node_advises_a_boot_only_if_the_installer_is_missing(reason, needs_installer):
+    plan = Plan(InstallOrder(), (NodePlan("n1", skipped="why", **reason),), Pace(), "plasmatui install n1", 3)
+    with pytest.raises(Failure) as raised:
+        warn_about_skipped_nodes(plan, as_json=False)
+    assert ("needs a running installer" in raised.value.message, bool(raised.value.hint)) == (needs_installer,) * 2
