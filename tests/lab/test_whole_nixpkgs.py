@@ -222,10 +222,10 @@ def test_generated_system_comes_up_on_its_card_and_its_serial_port(evaluate, tmp
     assert "DHCP=ipv4" in it.network
     for parameters in (it.parameters, it.image):
         assert [word for word in parameters if word.startswith("console=")] == ["console=tty0", "console=ttyS1,57600n8"]
-    assert "serial --unit=1 --speed=57600" in it.handle_grub["extraConfig"]
+    assert "serial --unit=1 --speed=57600" in it.grub["extraConfig"]
     grub = Path(os.environ["PLASMATUI_NIXPKGS"], "nixos/modules/system/boot/loader/grub/grub.nix").read_text()
     assert (configuration.has_efibootmgr, "optional cfg.efiSupport efibootmgr" in grub) == (True, True)
-    assert it.handle_grub["efiInstallAsRemovable"]  # the path that our boot entry names
+    assert it.grub["efiInstallAsRemovable"]  # the path that our boot entry names
     assert serial_port_banner.PRINT_FINGERPRINTS_SCRIPT in it.prints
     old = Disk("sdb", "/dev/sdb", parts=((it.root.removeprefix("/dev/disk/by-partlabel/"), "ext4"),))
     assert list(label_clashes(configuration.layout, [old])) == [(old, ["disk-main-root"])]
