@@ -104,7 +104,7 @@ async def test_each_layout_is_refused_or_gets_new_file_systems(tmp_path, old, pl
                 with pytest.raises(NodeFailedError, match="virtio-B") as refusal:
                     await install(guest, *evaluate(module))
         if place == "both":
-            await guest.shell(re.search("run `(.*?)`", refusal.value.message)[1] + " && udevadm settle")
+            await guest.shell(re.search("run `(.*?)`", refusal.value.remedy)[1] + " && udevadm settle")
             await install(guest, *evaluate(MODULES["single"]))
 
 

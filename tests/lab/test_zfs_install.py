@@ -83,7 +83,7 @@ async def test_pool_on_a_kept_disk_is_refused_until_the_message_is_followed(tmp_
             await give_history(guest, f"{history}; zpool export -a")
             with pytest.raises(NodeFailedError, match="virtio-B") as refusal:
                 await install_layout(guest, *single)
-            await guest.shell(re.search("run `(.*?)`", refusal.value.message)[1] + " && udevadm settle")
+            await guest.shell(re.search("run `(.*?)`", refusal.value.remedy)[1] + " && udevadm settle")
             await assert_installs(guest, *single, ["vda3"])
 
 
