@@ -76,7 +76,10 @@ class Mishap:
                 self.step = step.id
                 if how == "fail":
                     raise NodeFailedError("timeout", f"{work.node}: it broke")
-                world.engines.engine._runner.cancel(work.operation_number, "anna")
+                # A real cancel comes from another task, and so is taken by a wait. Otherwise it would hit the clean-up.
+                with work._cancellable():
+                    world.engines.engine._runner.cancel(work.operation_number, "anna")
+                    await asyncio.sleep(0)
             return await begin(work, step, *arguments, **options)
 
         monkeypatch.setattr(NodeWork, "_begin_step", begin_or_end)
