@@ -42,7 +42,7 @@ async def start_dependents(work: NodeWork, unit: str) -> None:
         try:
             ran = await run_with_retries(system_host(work), argv, timeout=_START_TIMEOUT)
         except ProgramTimeoutError:
-            work.add_to_message(f"a unit that depends on {unit} is still starting")
+            work.add_to_message(f"a unit that depends on {unit} was not seen to start within {_START_TIMEOUT:g} s")
         else:
             if ran.status != 0:
                 why = "".join(last_lines(ran.err)[:1])

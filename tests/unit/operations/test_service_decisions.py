@@ -146,7 +146,7 @@ async def test_dependent_unit_that_is_slow_to_start_is_only_a_warning(monkeypatc
     answer(monkeypatch, dependent_units, system_host=None, run_with_retries=result, stopped_dependents={"kv": ["web"]})
     work = StepWork()
     await dependent_units.start_dependents(work, "kv")
-    assert ("is still starting" in work.record.message) == is_slow
+    assert ("was not seen to start" in work.record.message) == is_slow
     assert work.site.memory.put.call_args.args[1] == b'{"kv": []}'
 
 
