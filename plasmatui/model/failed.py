@@ -21,6 +21,8 @@ POWER_CUT: Final = "power-cut"
 
 UNEXPECTED_RESET_ERROR: Final = "unordered-reset"
 
+BOOTLOADER_FAILED_ERROR: Final = "bootloader-failed"
+
 JOIN_REFUSED: Final = "join-refused"
 
 NOT_RECOVERED: Final = "not-recovered"

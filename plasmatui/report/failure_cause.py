@@ -14,6 +14,7 @@ from plasmatui.inventory.ranges import fold
 from plasmatui.model.array_repairs import lacks_boot_partition
 from plasmatui.model.evidence import OF_LOST_STORAGE, OF_QUORUM, OF_SERVICES, end_of_boot
 from plasmatui.model.failed import (
+    BOOTLOADER_FAILED_ERROR,
     JOIN_REFUSED,
     NOT_RECOVERED,
     OF_LOGIN,
@@ -53,7 +54,6 @@ MAX_FINDING_DELAY: Final = 300.0
 """The same for a finding that begins only after a grace period."""
 
 _TIMEOUT: Final = "timeout"
-_BOOTLOADER_FAILED: Final = "bootloader-failed"
 _OF_UNITS: Final = (UNIT_FAILED, UNIT_WARNING)
 _FINDINGS_BY_ERROR: Final = {
     JOIN_REFUSED: _OF_UNITS,
@@ -69,7 +69,10 @@ _FINDINGS_BY_ERROR: Final = {
 _FINDING_BY_REPEATED_ERROR: Final = {"rebooted-to-network": "install-loop"}
 """What monitoring reports if an error goes on happening. It begins anew each time."""
 
-_MOUNTS_BY_ERROR: Final = {_BOOTLOADER_FAILED: ("/boot", "/boot/efi"), "install-no-space": ("/", "/nix", "/nix/store")}
+_MOUNTS_BY_ERROR: Final = {
+    BOOTLOADER_FAILED_ERROR: ("/boot", "/boot/efi"),
+    "install-no-space": ("/", "/nix", "/nix/store"),
+}
 
 _UNREACHABLE_FINDINGS: Final = (NODE_DOWN, LOGIN_LOST, "service-silent")
 _REPAIRED_FINDINGS: Final = (NODE_DOWN, LOGIN_LOST, POWER_LOST, IN_INSTALLER, UNIT_FAILED, UNIT_WARNING, *OF_SERVICES)
@@ -88,8 +91,10 @@ def finding_behind_node_failure(
         return finding_that_outlasted_repair(state, end)
     if (full := _full_file_system_behind(state, row, end)) is not None:
         return full
-    if row.error == _BOOTLOADER_FAILED and lacks_boot_partition(state):
-        return state.finding(MIRROR_DEGRADED)
+    if row.error == BOOTLOADER_FAILED_ERROR and lacks_boot_partition(state):
+        mirror = state.finding(MIRROR_DEGRADED)
+        if mirror is not None and mirror.since <= end + MAX_FINDING_DELAY:
+            return mirror
     if row.error == UNEXPECTED_RESET_ERROR and (crashes := state.finding(KEEPS_RESTARTING)) is not None:
         return crashes if crashes.since <= end + MAX_FINDING_DELAY else None
     same = state.finding(_FINDING_BY_REPEATED_ERROR.get(row.error, "")) or state.finding(row.error)

@@ -16,7 +16,7 @@ from plasmatui.model.boot import OTHER_SYSTEM
 from plasmatui.model.command import CommandError
 from plasmatui.model.evidence import restarts_after_crash
 from plasmatui.model.facts import SystemFacts
-from plasmatui.model.failed import NOT_RECOVERED, UNEXPECTED_RESET_ERROR, may_have_lost_machine
+from plasmatui.model.failed import BOOTLOADER_FAILED_ERROR, NOT_RECOVERED, UNEXPECTED_RESET_ERROR, may_have_lost_machine
 from plasmatui.model.health import POWER_LOST
 from plasmatui.model.operation import Step
 from plasmatui.model.position import Rollback
@@ -93,8 +93,6 @@ from plasmatui.remote.batch import MustSucceed, run_batch_with_retries
 SSH_RETURN_TIMEOUT = 60.0
 """Seconds to wait for SSH of a node that is alive and has no rollback timer. A restart of the network may need a new
 lease, and DHCP clients repeat their request after 4, 8, 16 and 32 s (RFC 2131, 4.1)."""
-
-BOOTLOADER_FAILED_ERROR = "bootloader-failed"
 
 ROLLBACK_PRECONDITION = "the new system is unhealthy"
 
@@ -561,15 +559,25 @@ async def restore_boot_default(work: NodeWork, change: SystemChange, cause: str 
     try:
         await make_boot_default(work, old, change.old.running)
     except NodeFailedError as error:
-        # No system can write its boot loader to a disk that is gone, and only the other disks can boot.
-        is_disk_gone = error.id == BOOTLOADER_FAILED_ERROR and lacks_boot_partition(work.site.state(work.node))
-        if is_disk_gone and await boots_next_from_each_disk(work, old, change.old.running):
-            return
-        if error.id == ACTIVATION_REFUSED_ERROR or not await _delete_added_generation(work, change, old):
-            raise
-        await make_boot_default(work, old, change.old.running)
+        if not await _has_failed_only_for_lost_disk(work, error, old, change.old.running):
+            if error.id == ACTIVATION_REFUSED_ERROR or not await _delete_added_generation(work, change, old):
+                raise
+            await make_boot_default(work, old, change.old.running)
     if change.old.boots_specialisation:
-        await activate(work, change.old.running, "boot")
+        try:
+            await activate(work, change.old.running, "boot")
+        except NodeFailedError as error:
+            if not await _has_failed_only_for_lost_disk(work, error, old, change.old.running):
+                raise
+
+
+async def _has_failed_only_for_lost_disk(work: NodeWork, error: NodeFailedError, old: TargetSystem, runs: str) -> bool:
+    """Whether the remaining disks of a mirror boot `old` next, although writing the boot loader ended with `error`.
+
+    No system can write its boot loader to a disk that is gone, and only the other disks can boot.
+    """
+    is_disk_gone = error.id == BOOTLOADER_FAILED_ERROR and lacks_boot_partition(work.site.state(work.node))
+    return is_disk_gone and await boots_next_from_each_disk(work, old, runs)
 
 
 async def _delete_added_generation(work: NodeWork, change: SystemChange, old: TargetSystem) -> bool:

@@ -3,6 +3,7 @@
 from types import SimpleNamespace
 
 import pytest
+from msgspec.structs import replace
 
 from plasmatui.model.facts import SystemFacts, SystemKind
 from plasmatui.model.operation import NodeRecord
@@ -100,6 +101,40 @@ async def test_rollback_is_complete_if_each_remaining_disk_boots_the_old_system(
     work.site.state.return_value = with_dead_system_disk("n1", lacks_boot_partition=is_disk_gone)
     work.earlier("switch")
     assert await failure_of(automatic_rollback.restore_boot_default(work, change, NO_DISK.id)) is error
+
+
+async def test_rollback_makes_a_specialisation_the_default_again_on_the_remaining_disk(monkeypatch, menus):
+    async def activate(_work, system, action):
+        assert action == "boot"
+        menus[FIRST] = menu(system)
+        raise NO_DISK
+
+    menus[FIRST] = menu("/old")
+    facts = SystemFacts(1.0, SystemKind.NIXOS, generation=5, running="/special", next="/old", profile="/old")
+    old = BootState(facts, (), loader_of(menus[FIRST]), (), "/new").running_system
+    old = replace(old, default="/old", running="/special", specialisation="special", boots_specialisation=True)
+    method = ChangeMethod(RebootRule.AUTO, True, 300, 90)
+    change = SystemChange(method, old, TargetSystem("/new"), "/new", HealthBaseline())
+    answer(
+        monkeypatch,
+        automatic_rollback,
+        read_nixos_facts=facts,
+        make_boot_default=NO_DISK,
+        _delete_added_generation=False,
+    )
+    monkeypatch.setattr(automatic_rollback, "activate", activate)
+    work = StepWork()
+    work.site.state.return_value = with_dead_system_disk("n1", lacks_boot_partition=True)
+    work.earlier("switch")
+    await automatic_rollback.restore_boot_default(work, change, NO_DISK.id)
+    assert defaults(menus) == ["/special/init"]
+
+
+def test_disk_that_failed_later_does_not_explain_a_boot_loader_failure():
+    state = with_dead_system_disk("n1", lacks_boot_partition=True)
+    day_before = state.finding("mirror-degraded").since - 86400
+    row = NodeRecord("n1", OperationState.FAILED, error=NO_DISK.id)
+    assert finding_behind_node_failure(state, row, day_before) is None
 
 
 @pytest.mark.parametrize("is_disk_gone", [True, False])
