@@ -88,6 +88,8 @@ _SHELL_ARRAY_ELEMENT_RE: Final = re.compile(r"""(\w{1,60})\[([0-9]{1,6})\]=["']?
 _SECTION_HEADER_RE: Final = re.compile(r"\s*\[+\s*([^\[\]\n]{1,100}?)\s*\]+\s*(?:[#;].*)?")
 _COMMENT_START_RE: Final = re.compile(r"\s*(?!##+ )[#;]")
 """A heading of Markdown, `## Host: web1`, is no comment."""
+_TOP_HEADING_RE: Final = re.compile(r"# ([\w ]{1,60}): +(\S{1,253})\s*")
+"""`# Host: web1` may be either, so it names only a paragraph that has no other name."""
 
 
 def has_paragraph_records(source: SourceFile) -> bool:
@@ -108,7 +110,7 @@ def parse_paragraph_records(source: SourceFile) -> list[tuple[str, MappingValue]
     found: list[tuple[str, MappingValue]] = []
     indexed: dict[str, MappingValue] = {}
     current = MappingValue()
-    section = table = key_prefix = ""
+    section = table = key_prefix = name_in_heading = ""
     lines = source.text.split("\n")[:200_000]
     paths = {match[1] for match in map(_SECTION_HEADER_RE.fullmatch, lines) if match}
     endings = Counter(map(_last_key_of, paths))
@@ -141,9 +143,14 @@ def parse_paragraph_records(source: SourceFile) -> list[tuple[str, MappingValue]
             quoted = _QUOTED_VALUE_RE.fullmatch(value := (pair[2] or pair[4]).strip())
             key = key_prefix + (pair[1] or pair[3]).strip()
             current[key] = ScalarValue(quoted[2] if quoted else value, number)
-        elif not line.strip() and current and not section:
-            found.append((machine_name_in(current), current))
-            current = MappingValue()
+        elif not current and (heading := _TOP_HEADING_RE.fullmatch(line)):
+            name_in_heading = machine_name_in(MappingValue({heading[1]: ScalarValue(heading[2], number)}))
+        elif not line.strip() and not section:
+            if name_in_heading and not machine_name_in(current):
+                current[NAME_KEY] = ScalarValue(name_in_heading, current.line)
+            if current:
+                found.append((machine_name_in(current), current))
+            current, name_in_heading = MappingValue(), ""
     found += [(machine_name_in(record), record) for record in indexed.values()]
     return [(name, record) for name, record in found if name and len(record) > 1 and contains_address(record)]
 

@@ -109,6 +109,21 @@ def concepts_in(title: str) -> frozenset[str]:
     """Return the concepts in a column title or variable name: keys of `WORDS_BY_CONCEPT`, and "other"."""
     if len(title) > 80:
         return frozenset()
+    text = _spellings_of(title)
+    patterns = _pattern_by_concept()
+    found = {concept for concept, pattern in patterns.items() if pattern.search(text)}
+    if "host" in found and not patterns["other"].search(patterns["host"].sub("", text)):
+        found.discard("other")  # a DNS name
+    return frozenset(found)
+
+
+def bmc_words_in(title: str) -> frozenset[str]:
+    """Return the words by which a title names a BMC, such as "ilo"."""
+    return frozenset(_pattern_by_concept()["bmc"].findall(_spellings_of(title)))
+
+
+def _spellings_of(title: str) -> str:
+    """Return the normalised title in each way in which its words can be separated, with blanks around each word."""
     split = normalise_text(_CAMEL_CASE_BOUNDARY_RE.sub(" ", title))
     whole = normalise_text(title)
     forms = {
@@ -117,12 +132,7 @@ def concepts_in(title: str) -> frozenset[str]:
         *(_JOINED_WORDS_RE.sub(lambda found: " ".join(_JOINABLE_WORD_RE.findall(found[0])), x) for x in (whole, split)),
     }
     forms |= {re.sub(r"(?<=[a-z])[0-9]+\b", "", form) for form in forms}
-    text = "".join(f" {form} " for form in sorted(forms))
-    patterns = _pattern_by_concept()
-    found = {concept for concept, pattern in patterns.items() if pattern.search(text)}
-    if "host" in found and not patterns["other"].search(patterns["host"].sub("", text)):
-        found.discard("other")  # a DNS name
-    return frozenset(found)
+    return "".join(f" {form} " for form in sorted(forms))
 
 
 def is_title(text: str) -> bool:

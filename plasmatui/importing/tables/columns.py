@@ -13,7 +13,7 @@ from plasmatui.importing.machine import ImportNotes
 from plasmatui.importing.merge_entries import machine_name_of_bmc
 from plasmatui.importing.tables.layout import UUID_RE, TableBlock
 from plasmatui.importing.tables.text_tables import SheetRow
-from plasmatui.importing.title_words import concepts_in, is_title, normalise_text
+from plasmatui.importing.title_words import bmc_words_in, concepts_in, is_title, normalise_text
 
 COLUMN_ROLES: Final = (
     "name", "mac", "bmc", "ip", "provisioning_ip", "production_ip", "rack", "unit", "user", "password",
@@ -439,7 +439,17 @@ def _select_login_columns(
                 f"if it is, {_column_option_hint(role, repr(title))}"
             )
         if bmc_columns:
-            # Each vendor may have a column of its own, and "Admin" beside them is the system's.
-            certain = [column for column in bmc_columns if "bmc" in column.title_concepts]
-            columns_by_role[role] = certain or bmc_columns[:1]
+            columns_by_role[role] = _first_column_of_each_vendor(bmc_columns) or bmc_columns[:1]
             bmcs.add(columns_by_role[role][0].index)
+
+
+def _first_column_of_each_vendor(logins: Sequence[TableColumn]) -> list[TableColumn]:
+    """Return one column for each name of a BMC, such as iLO or iDRAC.
+
+    "Admin" beside them is the system's login, and "Old BMC password" is no substitute for "BMC password".
+    """
+    by_vendor: dict[frozenset[str], TableColumn] = {}
+    for column in logins:
+        if "bmc" in column.title_concepts:
+            by_vendor.setdefault(bmc_words_in(column.title), column)
+    return list(by_vendor.values())

@@ -79,9 +79,7 @@ def read_script(source: SourceFile, notes: ImportNotes) -> Iterator[ListedMachin
         except ValueError:
             notes.add_question(place, "found a quotation mark that nothing closes; the command is skipped")
             continue
-        if tool == "ipmitool":  # getopt also takes -Uadmin
-            words = [re.sub(r"^(-[HUPp])(?=.)", r"\1=", word) for word in words]
-        options, others = _parse_options(words, number)
+        options, others = _parse_options(_join_ipmitool_options(words) if tool == "ipmitool" else words, number)
         if tool == "ipmitool":
             remark = _TRAILING_COMMENT_RE.search(line)
             yield from _machine_of_ipmitool_command(place, options, remark[1] if remark else "", notes)
@@ -161,6 +159,18 @@ def _split_command(text: str) -> list[str]:
 
 def _expand_variables(word: str, variables: dict[str, str]) -> str:
     return _VARIABLE_RE.sub(lambda match: variables.get(match[1] or match[2], match[0]), word)[:1000]
+
+
+def _join_ipmitool_options(words: list[str]) -> list[str]:
+    """Return the words with address, port and login as `-U=admin`.
+
+    As for getopt, a value is the rest of its word, or else the next word, even if that begins with a dash.
+    """
+    joined, remaining = [], iter(words)
+    for word in remaining:
+        has_value = word[:2] in ("-H", "-p", "-U", "-P")
+        joined.append(f"{word[:2]}={word[2:] or next(remaining, '')}" if has_value else word)
+    return joined
 
 
 def _parse_options(words: list[str], line: int) -> tuple[MappingValue, list[str]]:
