@@ -114,6 +114,7 @@ class RemoteFileSource(SupervisedSource):
         self._commands = commands
         self._start_point = start
         self._parse_line_time = parse_line_time
+        self._lookback_bytes = _MAX_LOOKBACK_BYTES
         self._rotation_check_interval = rotation_check_interval
         self._partial_line_timeout = partial_line_timeout
         self._gap_reason = ""
@@ -226,9 +227,13 @@ class RemoteFileSource(SupervisedSource):
         """Return where to begin in a file that was never read. A start time is only searched near its end."""
         if isinstance(self._start_point, StartPoint) or self._parse_line_time is None:
             return file.size if self._start_point is StartPoint.END else 0
-        begin = max(0, file.size - _MAX_LOOKBACK_BYTES)
+        begin = max(0, file.size - self._lookback_bytes)
         argv = ["sh", "-c", READ_RANGE_SCRIPT, "sh", str(begin + 1), file.name, str(file.size - begin)]
-        data = await run_for_output(self._commands, argv, _COMMAND_TIMEOUT)
+        try:
+            data = await run_for_output(self._commands, argv, _COMMAND_TIMEOUT)
+        except CommandError:
+            self._lookback_bytes //= 4  # on a slow link, each attempt with the same amount would time out
+            raise
         offset = begin + data.rfind(b"\n") + 1
         for line in reversed(split_complete_lines(data, begin)):
             if (wall := self._parse_line_time(line.raw)) is not None and wall < self._start_point:

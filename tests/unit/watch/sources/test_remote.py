@@ -17,7 +17,12 @@ from plasmatui.remote.other_host_connections import Connections
 from plasmatui.watch.sources.base import SourceStatus, StartPoint
 from plasmatui.watch.sources.factory import make_source
 from plasmatui.watch.sources.process import LocalCommands
-from plasmatui.watch.sources.remote_file import FOLLOW_FILE_SCRIPT, LIST_FILES_SCRIPT, RemoteFileSource
+from plasmatui.watch.sources.remote_file import (
+    FOLLOW_FILE_SCRIPT,
+    LIST_FILES_SCRIPT,
+    READ_RANGE_SCRIPT,
+    RemoteFileSource,
+)
 from plasmatui.watch.sources.supervised import SourceBackoff
 from tests.unit.watch.sources.collector import Collector, append, numbered, until
 from tests.unit.watch.sources.sshd import Sshd
@@ -135,6 +140,30 @@ async def test_a_first_reading_begins_at_the_start_time(tmp_path: Path, written:
     await until(lambda: written in collector.numbers[-1:])
     await reader.close()
     assert collector.numbers == list(range(first, written + 1))
+
+
+async def test_a_first_reading_looks_less_far_back_on_a_slow_link(tmp_path: Path) -> None:
+    class Slow(LocalCommands):
+        async def run(self, argv: Sequence[str]) -> CommandStream:
+            if READ_RANGE_SCRIPT in argv and int(argv[-1]) > 500_000:
+                raise TimeoutError
+            return await super().run(argv)
+
+    path, collector = tmp_path / "a.log", Collector()
+    path.write_bytes(numbered(0, 40_000))
+    reader = RemoteFileSource(
+        "log",
+        str(path),
+        Slow(),
+        collector,
+        start=39_995.0,
+        parse_line_time=lambda raw: float(raw.split()[1]),
+        backoff=SourceBackoff(0.02, 0.1),
+    )
+    reader.start()
+    await until(lambda: 39_999 in collector.numbers)
+    await reader.close()
+    assert collector.numbers == list(range(39_995, 40_000))
 
 
 async def test_a_host_that_has_run_out_of_inotify_instances_is_polled(tmp_path: Path) -> None:
