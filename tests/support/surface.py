@@ -213,10 +213,19 @@ def main() -> None:
     for kind, collect in (*SURFACE.items(), ("json", released_keys)):
         known = released.setdefault(kind, {})
         for name, parts in collect().items():
-            known[name] = parts if kind == "python" else sorted({*known.get(name, ()), *parts})
+            if kind != "python":
+                known[name] = sorted({*known.get(name, ()), *parts})
+            elif name in known or _is_on_python_page(name):
+                known[name] = parts
     released.setdefault("wire", {}).setdefault(protocol(), wire_hash())
     DATA.write_text(_text(released), encoding="utf-8")
     sys.stdout.write(f"{DATA}: {sum(map(len, released.values()))} names\n")
+
+
+def _is_on_python_page(name: str) -> bool:
+    """Whether the manual names both it and its module or class. Other new names are private."""
+    page = (PACKAGE.parent / "docs/reference/python.md").read_text(encoding="utf-8")
+    return all(re.search(rf"\b{word}\b", page) for word in name.split(".")[-2:])
 
 
 def _text(released: dict[str, dict[str, Any]]) -> str:
