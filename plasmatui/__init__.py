@@ -7,7 +7,7 @@ from collections.abc import Sequence
 from importlib.machinery import ModuleSpec
 from types import ModuleType
 
-__version__ = "0.13.0"
+__version__ = "0.14.0"
 
 
 class _MovedModuleFinder:
