@@ -51,14 +51,20 @@ def _conserver(root, line):
         f"console m3 {{ master 127.0.0.1; type host; host 127.0.0.1; protocol raw; port {line.port}; rw *; }}\n"
     )
     with socket.create_server(("127.0.0.1", 0)) as free:
-        options = ["-E", "-M", "127.0.0.1", "-p", str(free.getsockname()[1])]
+        address = free.getsockname()
+    options = ["-E", "-M", "127.0.0.1", "-p", str(address[1])]
     server = ["/usr/sbin/conserver", "-C", root / "conserver.cf", "-P", os.devnull, *options]
     with Program(server, stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL) as process:
         try:
-            wait_for("conserver", lambda: line.connection)
+            wait_for("conserver", lambda: line.connection and _is_listening(address))  # it opens its lines first
             yield ["console", "-n", *options, "m3"]
         finally:
             process.terminate()
+
+
+def _is_listening(address):
+    with socket.socket() as client:
+        return client.connect_ex(address) == 0
 
 
 def _type(program, peer):
