@@ -128,7 +128,7 @@ def iso_timestamp(wall: float) -> str:
 
 def file_timestamp(wall: float | None = None) -> str:
     """Format a time in UTC for names of files and versions: 20261121T143005Z. The default is now."""
-    return time.strftime("%Y%m%dT%H%M%SZ", time.gmtime(wall))
+    return time.strftime("%Y%m%dT%H%M%SZ", time.gmtime(time.time() if wall is None else wall))
 
 
 def _format_time(wall: float, pattern: str, fraction: str = "", *, zone: bool = True) -> str:

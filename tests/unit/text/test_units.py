@@ -95,3 +95,8 @@ def test_the_zone_is_kept(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> No
 def test_suggested_times_are_accepted() -> None:
     for example in ACCEPTED_TIME_EXAMPLES.replace(" or ", ", ").split(", "):
         parse_user_time(example.partition(" (")[0], WALL)
+
+
+def test_file_timestamp_reads_the_same_clock_as_all_other_times(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(time, "time", lambda: 86_400.0)
+    assert units.file_timestamp() == "19700102T000000Z"
