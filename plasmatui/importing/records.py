@@ -144,7 +144,8 @@ def parse_paragraph_records(source: SourceFile) -> list[tuple[str, MappingValue]
             key = key_prefix + (pair[1] or pair[3]).strip()
             current[key] = ScalarValue(quoted[2] if quoted else value, number)
         elif not current and (heading := _TOP_HEADING_RE.fullmatch(line)):
-            name_in_heading = machine_name_in(MappingValue({heading[1]: ScalarValue(heading[2], number)}))
+            as_record = MappingValue({heading[1]: ScalarValue(heading[2], number)})
+            name_in_heading = machine_name_in(as_record) or name_in_heading
         elif not line.strip() and not section:
             if name_in_heading and not machine_name_in(current):
                 current[NAME_KEY] = ScalarValue(name_in_heading, current.line)
