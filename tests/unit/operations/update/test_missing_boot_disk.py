@@ -79,6 +79,25 @@ async def test_recovery_fails_if_a_disk_has_no_entry_for_its_system(menus):
     assert await failure_of(boot_entries.force_boot_default(StepWork(), OLD, "/old")) is NO_DISK
 
 
+async def roll_back(monkeypatch, menus, *, is_disk_gone=True, writes=NO_DISK, **of_old_system):
+    """Return the error of restoring the boot default, or None. `writes` is how writing the boot loader ends."""
+    facts = SystemFacts(1.0, SystemKind.NIXOS, generation=5, running="/old", next="/old", profile="/old")
+    old = replace(BootState(facts, (), loader_of(menus[FIRST]), (), "/new").running_system, **of_old_system)
+    method = ChangeMethod(RebootRule.AUTO, True, 300, 90)
+    change = SystemChange(method, old, TargetSystem("/new"), "/new", HealthBaseline())
+    answer(
+        monkeypatch,
+        automatic_rollback,
+        read_nixos_facts=facts,
+        make_boot_default=writes,
+        _delete_added_generation=False,
+    )
+    work = StepWork()
+    work.site.state.return_value = with_dead_system_disk("n1", lacks_boot_partition=is_disk_gone)
+    work.earlier("switch")
+    return await failure_of(automatic_rollback.restore_boot_default(work, change, NO_DISK.id))
+
+
 @pytest.mark.parametrize(
     ("second", "is_disk_gone", "error"), [("/old", True, None), ("/new", True, NO_DISK), ("/old", False, NO_DISK)]
 )
@@ -86,47 +105,22 @@ async def test_rollback_is_complete_if_each_remaining_disk_boots_the_old_system(
     monkeypatch, menus, second, is_disk_gone, error
 ):
     menus.update({FIRST: menu("/old"), SECOND: menu(second)})
-    facts = SystemFacts(1.0, SystemKind.NIXOS, generation=5, running="/old", next="/old", profile="/old")
-    old = BootState(facts, (), loader_of(menus[FIRST]), (), "/new").running_system
-    method = ChangeMethod(RebootRule.AUTO, True, 300, 90)
-    change = SystemChange(method, old, TargetSystem("/new"), "/new", HealthBaseline())
-    answer(
-        monkeypatch,
-        automatic_rollback,
-        read_nixos_facts=facts,
-        make_boot_default=NO_DISK,
-        _delete_added_generation=False,
-    )
-    work = StepWork()
-    work.site.state.return_value = with_dead_system_disk("n1", lacks_boot_partition=is_disk_gone)
-    work.earlier("switch")
-    assert await failure_of(automatic_rollback.restore_boot_default(work, change, NO_DISK.id)) is error
+    assert await roll_back(monkeypatch, menus, is_disk_gone=is_disk_gone) is error
 
 
-async def test_rollback_makes_a_specialisation_the_default_again_on_the_remaining_disk(monkeypatch, menus):
+@pytest.mark.parametrize(("is_disk_gone", "writes", "error"), [(True, NO_DISK, None), (False, None, NO_DISK)])
+async def test_rollback_makes_a_specialisation_the_default_again_on_the_remaining_disk(
+    monkeypatch, menus, is_disk_gone, writes, error
+):
     async def activate(_work, system, action):
         assert action == "boot"
         menus[FIRST] = menu(system)
         raise NO_DISK
 
     menus[FIRST] = menu("/old")
-    facts = SystemFacts(1.0, SystemKind.NIXOS, generation=5, running="/special", next="/old", profile="/old")
-    old = BootState(facts, (), loader_of(menus[FIRST]), (), "/new").running_system
-    old = replace(old, default="/old", running="/special", specialisation="special", boots_specialisation=True)
-    method = ChangeMethod(RebootRule.AUTO, True, 300, 90)
-    change = SystemChange(method, old, TargetSystem("/new"), "/new", HealthBaseline())
-    answer(
-        monkeypatch,
-        automatic_rollback,
-        read_nixos_facts=facts,
-        make_boot_default=NO_DISK,
-        _delete_added_generation=False,
-    )
     monkeypatch.setattr(automatic_rollback, "activate", activate)
-    work = StepWork()
-    work.site.state.return_value = with_dead_system_disk("n1", lacks_boot_partition=True)
-    work.earlier("switch")
-    await automatic_rollback.restore_boot_default(work, change, NO_DISK.id)
+    old = {"running": "/special", "specialisation": "special", "boots_specialisation": True}
+    assert await roll_back(monkeypatch, menus, is_disk_gone=is_disk_gone, writes=writes, **old) is error
     assert defaults(menus) == ["/special/init"]
 
 
