@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import importlib
 import sqlite3
 
 SCHEMA_VERSION = 5
@@ -116,10 +115,3 @@ def prepare_schema(connection: sqlite3.Connection) -> None:
         connection.executescript(
             f"BEGIN IMMEDIATE; {_CREATE_TABLES_SQL} {since} PRAGMA user_version={SCHEMA_VERSION}; COMMIT;"
         )
-
-
-def __getattr__(name: str) -> object:
-    """Keep the old path of `prune`, whose module imports this one."""
-    if name != "prune":
-        raise AttributeError(f"module {__name__!r} has no attribute {name!r}")
-    return importlib.import_module("plasmatui.journal.pruning").prune

@@ -4,7 +4,7 @@ Text has no control characters.
 """
 
 from collections.abc import Iterable
-from typing import TYPE_CHECKING, Final
+from typing import Final
 
 import msgspec
 
@@ -428,17 +428,6 @@ def machine_word(finding: str) -> str:
 
 def machine_findings(state: NodeState) -> tuple[Finding, ...]:
     return tuple(each for each in state.findings if machine_word(each.id))
-
-
-if not TYPE_CHECKING:
-
-    def __getattr__(name: str) -> dict[str, str]:
-        """Released programs import `MACHINE_FINDINGS`."""
-        if name != "MACHINE_FINDINGS":
-            raise AttributeError(f"module {__name__!r} has no attribute {name!r}")
-        from plasmatui.model.findings import FINDINGS
-
-        return {id_: kind.machine for id_, kind in FINDINGS.items() if kind.machine}
 
 
 def health_of(findings: Iterable[Finding]) -> Health:

@@ -8,7 +8,6 @@ from __future__ import annotations
 
 import asyncio
 import contextlib
-import importlib
 import math
 import time
 from collections.abc import Awaitable, Callable, Mapping
@@ -147,11 +146,3 @@ def _write_nics(editor: Editor, inventory: Inventory, nics: Mapping[str, _Learne
             editor.boots_with(name, nic.mac, nic.address)
     if blank:
         editor.fill_nodes(blank)
-
-
-def __getattr__(name: str) -> object:
-    """Keep the old paths of two names whose modules import this one."""
-    current_names = {"Site": "SiteAccess", "evidence_for": "evidence_for"}
-    if name not in current_names:
-        raise AttributeError(f"module {__name__!r} has no attribute {name!r}")
-    return getattr(importlib.import_module("plasmatui.operations.power.address_learning"), current_names[name])

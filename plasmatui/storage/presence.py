@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import importlib
 import re
 from collections.abc import Collection, Mapping, Sequence
 from dataclasses import dataclass, field, replace
@@ -168,12 +167,3 @@ async def read_mounts_without_disk(host: Host, entries: Sequence[FstabEntry]) ->
     answers = await run_isolated_queries(host, [("test", "-e", entry.disk_device) for entry in asked]) if asked else []
     statuses = (None if done is None or done.err else done.status for done in answers)
     return frozenset(entry.path for entry, status in zip(asked, statuses, strict=True) if status == 1)
-
-
-if not TYPE_CHECKING:
-
-    def __getattr__(name: str) -> object:
-        """These names were released under this module. It does not depend on the one that has them now."""
-        if name not in ("Holdings", "lost"):
-            raise AttributeError(f"module {__name__!r} has no attribute {name!r}")
-        return getattr(importlib.import_module("plasmatui.storage.expected_storage"), name)

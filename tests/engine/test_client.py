@@ -124,6 +124,6 @@ def test_an_engine_starts_without_what_it_may_never_need() -> None:
     drivers = "'pyghmi', 'httpx', 'asyncssh', 'cryptography', 'textual', 'click'"
     patterns = "'plasmatui.watch.console.reader', 'plasmatui.watch.rules.rule_order', 'plasmatui.nix.failures'"
     heavy = f"{{{drivers}, {patterns}, 'plasmatui.engine.boots.log_feed', 'plasmatui.operations.install.install'}}"
-    code = f"import sys, plasmatui.engine.main; print(sorted({heavy} & set(sys.modules)))"
+    code = f"import sys, plasmatui.engine.process.main; print(sorted({heavy} & set(sys.modules)))"
     done = subprocess.run([sys.executable, "-c", code], capture_output=True, text=True, check=True)
     assert done.stdout.strip() == "[]"

@@ -29,13 +29,13 @@ Namespaces = dict[str, dict[str, Any]]
 
 def pytest_collection_finish() -> None:
     """A module that is first imported during a test would keep that test's stand-ins, and its clock."""
-    import_all("plasmatui", "plasmatui._moved", "plasmatui.pxe.rpc")  # the last one needs an optional library
+    import_all("plasmatui", "plasmatui.pxe.rpc")  # the last one needs an optional library
 
 
 @functools.cache
 def _owners() -> dict[str, object]:
-    """Return the product's modules and their classes. A moved module counts once, under its present name."""
-    modules = {module.__name__: module for name, module in sys.modules.copy().items() if name.startswith("plasmatui.")}
+    """Return the product's modules and their classes."""
+    modules = {name: module for name, module in sys.modules.copy().items() if name.startswith("plasmatui.")}
     return modules | {
         f"{place}.{name}": value
         for place, module in modules.items()

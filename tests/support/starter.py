@@ -239,6 +239,6 @@ def _import_all(package: str, *left_out: str) -> None:
 
 
 if __name__ == "__main__":
-    _import_all("plasmatui", SCREEN, "plasmatui._moved")
+    _import_all("plasmatui", SCREEN)
     Starter(socket.socket(fileno=int(sys.argv[1])), sys.argv[2]).run()
     shutil.rmtree(Path(sys.argv[2]).parent)

@@ -9,12 +9,10 @@ from __future__ import annotations
 import ast
 import hashlib
 import importlib
-import inspect
 import json
 import re
 import sys
-from collections.abc import Callable, Iterator
-from enum import Enum
+from collections.abc import Callable
 from pathlib import Path
 from typing import Any, Final
 
@@ -25,9 +23,6 @@ import plasmatui
 
 PACKAGE: Final = Path(plasmatui.__file__).parent
 DATA: Final = Path(__file__).parents[1] / "data" / "released" / "names.json"
-
-PUBLIC: Final = ("client", "model", "inventory", "replay.py", "text.py", "paths")
-"""Modules that scripts may use."""
 
 Names = dict[str, list[str]]
 
@@ -96,58 +91,6 @@ def inventory_keys() -> Names:
     return found
 
 
-def python_names() -> Names:
-    """Public names of the modules that scripts may use, with their arguments; an optional one ends in `=`."""
-    found: Names = {}
-    for entry in PUBLIC:
-        paths = [PACKAGE / entry] if entry.endswith(".py") else sorted((PACKAGE / entry).rglob("*.py"))
-        for path in paths:
-            words = path.relative_to(PACKAGE.parent).with_suffix("").parts
-            name = ".".join(words).removesuffix(".__init__")
-            found[name] = []
-            module = importlib.import_module(name)
-            for each in _defined(path):
-                found[f"{name}.{each}"] = arguments(getattr(module, each))
-                if inspect.isclass(thing := getattr(module, each)):
-                    found |= {f"{name}.{each}.{member}": args for member, args in _members(thing)}
-    return found
-
-
-def _defined(path: Path) -> Iterator[str]:
-    for node in ast.parse(path.read_text(encoding="utf-8")).body:
-        if isinstance(node, ast.ClassDef | ast.FunctionDef | ast.AsyncFunctionDef):
-            names = [node.name]
-        else:
-            targets = node.targets if isinstance(node, ast.Assign) else [getattr(node, "target", None)]
-            names = [target.id for target in targets if isinstance(target, ast.Name)]
-        yield from (name for name in names if not name.startswith("_"))
-
-
-def _members(thing: type) -> Iterator[tuple[str, list[str]]]:
-    if issubclass(thing, Enum):
-        yield from ((name, []) for name in thing.__members__)
-    for name, member in vars(thing).items():
-        if not name.startswith("_") and not isinstance(member, Enum):
-            inner = member.__func__ if isinstance(member, classmethod | staticmethod) else member
-            yield name, arguments(inner) if inspect.isfunction(inner) else []
-
-
-def arguments(thing: object) -> list[str]:
-    """The names of what can be given; none for what cannot be called."""
-    if not callable(thing) or (inspect.isclass(thing) and issubclass(thing, Enum | Exception)):
-        return []
-    try:
-        parameters = inspect.signature(thing).parameters.values()
-    except (TypeError, ValueError):
-        return []
-    fixed = (inspect.Parameter.VAR_POSITIONAL, inspect.Parameter.VAR_KEYWORD)
-    return [
-        each.name + "=" * (each.default is not each.empty or each.kind in fixed)
-        for each in parameters
-        if each.name not in ("self", "cls")
-    ]
-
-
 def stored() -> Names:
     """What the journal keeps: the fields of its records, and the words that they may have."""
     found: Names = {}
@@ -196,7 +139,6 @@ SURFACE: Final[dict[str, Callable[[], Names]]] = {
     "findings": findings,
     "routes": routes,
     "inventory": inventory_keys,
-    "python": python_names,
     "stored": stored,
 }
 
@@ -213,19 +155,10 @@ def main() -> None:
     for kind, collect in (*SURFACE.items(), ("json", released_keys)):
         known = released.setdefault(kind, {})
         for name, parts in collect().items():
-            if kind != "python":
-                known[name] = sorted({*known.get(name, ()), *parts})
-            elif name in known or _is_on_python_page(name):
-                known[name] = parts
+            known[name] = sorted({*known.get(name, ()), *parts})
     released.setdefault("wire", {}).setdefault(protocol(), wire_hash())
     DATA.write_text(_text(released), encoding="utf-8")
     sys.stdout.write(f"{DATA}: {sum(map(len, released.values()))} names\n")
-
-
-def _is_on_python_page(name: str) -> bool:
-    """Whether the manual names both it and its module or class. Other new names are private."""
-    page = (PACKAGE.parent / "docs/reference/python.md").read_text(encoding="utf-8")
-    return all(re.search(rf"\b{word}\b", page) for word in name.split(".")[-2:])
 
 
 def _text(released: dict[str, dict[str, Any]]) -> str:

@@ -13,8 +13,6 @@ def test_command():
     units.set_display_zone(units.Zone.LOCAL)
     global_option_hints.set_global_options(lambda: "--sim")
     os.environ["SET_BY_A_COMMAND"] = "1"
-    with pytest.deprecated_call():
-        import plasmatui.bmc.helpers
 """,
     "test_2_reads.py": """
 def test_new_process():
@@ -22,7 +20,7 @@ def test_new_process():
     assert global_option_hints.with_global_options("plasmatui nodes") == "plasmatui nodes"
     assert "SET_BY_A_COMMAND" not in os.environ
 
-def test_first_use_in_a_module_that_also_has_its_old_name():
+def test_value_made_at_first_use():
     from plasmatui.bmc.ipmi import decoders
 
     decoders._get_thread_pool()

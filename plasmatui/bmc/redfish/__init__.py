@@ -1,7 +1,1 @@
 """The Redfish driver."""
-
-
-def __getattr__(name: str) -> object:
-    from plasmatui._moved import attribute
-
-    return attribute(__name__, name)

@@ -1,7 +1,1 @@
 """Serial consoles: shared by clients, recorded on disk."""
-
-
-def __getattr__(name: str) -> object:
-    from plasmatui._moved import attribute
-
-    return attribute(__name__, name)

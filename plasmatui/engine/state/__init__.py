@@ -1,7 +1,1 @@
 """The engine's state: reducer, store, history."""
-
-
-def __getattr__(name: str) -> object:
-    from plasmatui._moved import attribute
-
-    return attribute(__name__, name)

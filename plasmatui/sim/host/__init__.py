@@ -1,7 +1,1 @@
 """The operating system of a simulated machine, with SSH access."""
-
-
-def __getattr__(name: str) -> object:
-    from plasmatui._moved import attribute
-
-    return attribute(__name__, name)

@@ -1,7 +1,1 @@
 """A simulated machine: power, boot, serial line."""
-
-
-def __getattr__(name: str) -> object:
-    from plasmatui._moved import attribute
-
-    return attribute(__name__, name)

@@ -7,7 +7,6 @@ a node hidden by yesterday's filter would look as if it were gone.
 from __future__ import annotations
 
 import contextlib
-import importlib
 from pathlib import Path
 
 import msgspec
@@ -68,10 +67,3 @@ def write(path: Path, state: Kept) -> None:
 def valid_sort_column(column_id: str) -> str:
     """Return the sort column, or the default if it no longer exists."""
     return column_id if column_id in COLUMN_BY_ID else "node"
-
-
-def __getattr__(name: str) -> object:
-    """Provide `ScreenStateKeeper` under its former name `Keeper`. The import is lazy: its module imports this one."""
-    if name != "Keeper":
-        raise AttributeError(f"module {__name__!r} has no attribute {name!r}")
-    return importlib.import_module("plasmatui.ui.screens.state_persistence").ScreenStateKeeper
